@@ -34,9 +34,9 @@ from totemviz.tui.faults.catalog import (
 )
 from totemviz.units import SECOND, Duration
 
-MAX_PRESSES = {Picture.CARDS: 25, Picture.RING: 40}
+MAX_PRESSES = {Picture.RACK: 25, Picture.RING: 40}
 MAX_RANDOM_PRESSES = 50
-CARDS_AND_RING = pytest.mark.parametrize("picture", [Picture.CARDS, Picture.RING])
+CARDS_AND_RING = pytest.mark.parametrize("picture", [Picture.RACK, Picture.RING])
 
 DAMAGE = {
     do.StartNode: do.CutPower(node=3),
@@ -91,7 +91,7 @@ def test_entry_of_the_fault_menu(entry: FaultMenuEntry, picture: Picture) -> Non
         tour.session.advance(30 * SECOND)
         tour = Tour(tour.stepper)
     check_ending(tour, intervention, picture)
-    if picture is Picture.CARDS and damage is None:
+    if picture is Picture.RACK and damage is None:
         tour.check_way_back()
         assert tour.session.moment == tour.frames[0].moment
 
@@ -218,7 +218,7 @@ def test_impossible_action_is_refused_and_creates_no_branch(presses: int) -> Non
 def test_clock_stays_if_nothing_is_going_to_happen() -> None:
     tour = Tour(Stepper(start().session, CASCADE_LAYERS))
     assert (tour.forward(), len(tour.frames)) == (MoveResult.IDLE, 1)
-    check_ending(tour, do.DropToken(), Picture.CARDS)
+    check_ending(tour, do.DropToken(), Picture.RACK)
     outcome = tour.session.moment
     assert (tour.forward(), tour.session.moment) == (MoveResult.IDLE, outcome)
     assert outcome.time_ns < 6 * SECOND
@@ -250,7 +250,7 @@ def test_playback_continues_after_a_brief_experiment_and_its_laps_do_not_count_a
 
 
 def test_outcome_comes_once_even_if_no_event_follows() -> None:
-    tour = start(Picture.CARDS, nodes=1, ha=False)
+    tour = start(Picture.RACK, nodes=1, ha=False)
     tour.act(do.CutPower(node=1))
     assert play(tour, 100 * SECOND) is MoveResult.OUTCOME
     outcome = tour.session.moment
@@ -266,7 +266,7 @@ def test_saved_run_has_the_same_outcome() -> None:
 
 
 def test_new_action_gives_recurring_trouble_its_steps_again() -> None:
-    tour = start(Picture.CARDS, ha=False)
+    tour = start(Picture.RACK, ha=False)
     tour.act(do.FlapLink(node=3, duration=Duration(60 * SECOND)))
     while tour.steps[-1].kind is not StepKind.RECURS:
         tour.forward()
@@ -286,7 +286,7 @@ _PAIRED_ENTRIES = [entry for entry in ALL_FAULTS if entry not in FAULT_GROUPS[QD
 @given(data=st.data())
 def test_any_two_actions(data: st.DataObject) -> None:
     node_count = data.draw(st.integers(2, 5), label="nodes")
-    tour = start(data.draw(st.sampled_from([Picture.CARDS, Picture.RING])), nodes=node_count)
+    tour = start(data.draw(st.sampled_from([Picture.RACK, Picture.RING])), nodes=node_count)
     session = tour.session
     expected = []
     for _ in range(2):

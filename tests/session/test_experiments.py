@@ -64,15 +64,15 @@ EXPERIMENTS = {
     "lost-token": Experiment(Picture.RING, [4, do.DropToken(), 4], {"ha": False}, LARGE),
     "new-membership": Experiment(Picture.RING, [do.CutPower(node=2), 7], {"ha": False}),
     "split-ring": Experiment(Picture.RING, [do.CutLinks(nodes=(2, 4)), 9], {"ha": False, "nodes": 4}),
-    "one-way-cut": Experiment(Picture.CARDS, [do.CutLinkOneWay(source=1, target=2), 4], {"nodes": 2, "qdevice": True}),
-    "write": Experiment(Picture.CARDS, [write(2), 12], size=LARGE),
-    "lost-write": Experiment(Picture.CARDS, [write(1), 10, *(do.CutPower(node=each) for each in (1, 2, 3)), 1]),
-    "failover": Experiment(Picture.CARDS, [ISOLATE, 15]),
-    "resync": Experiment(Picture.CARDS, [ISOLATE, 6, write(3), 1, write(1), 10, do.RestoreLinks(), 8]),
-    "stalled-sync": Experiment(Picture.CARDS, [stall(15), 2, do.KillProcess(node=1, process="pmxcfs"), 7], size=LARGE),
-    "stalled-fsync": Experiment(Picture.CARDS, [stall(4), write(3), 22], {"host_model": "article"}),
+    "one-way-cut": Experiment(Picture.RACK, [do.CutLinkOneWay(source=1, target=2), 4], {"nodes": 2, "qdevice": True}),
+    "write": Experiment(Picture.RACK, [write(2), 12], size=LARGE),
+    "lost-write": Experiment(Picture.RACK, [write(1), 10, *(do.CutPower(node=each) for each in (1, 2, 3)), 1]),
+    "failover": Experiment(Picture.RACK, [ISOLATE, 15]),
+    "resync": Experiment(Picture.RACK, [ISOLATE, 6, write(3), 1, write(1), 10, do.RestoreLinks(), 8]),
+    "stalled-sync": Experiment(Picture.RACK, [stall(15), 2, do.KillProcess(node=1, process="pmxcfs"), 7], size=LARGE),
+    "stalled-fsync": Experiment(Picture.RACK, [stall(4), write(3), 22], {"host_model": "article"}),
     "full-disk-on-a-phone": Experiment(
-        Picture.CARDS, [do.InjectDiskFault(node=3, fault="full"), write(3), 12], size=PHONE
+        Picture.RACK, [do.InjectDiskFault(node=3, fault="full"), write(3), 12], size=PHONE
     ),
 }
 

@@ -75,7 +75,7 @@ def iter_moments(story: str, model: HostModel) -> Iterator[Simulation]:
 
 def read_card(session: Simulation) -> PlaceLabels:
     context = RenderContext(session, session.cursor_time_ns)
-    return build_scene(context, PICTURE_LAYERS[Picture.CARDS]).nodes[NODE].values
+    return build_scene(context, PICTURE_LAYERS[Picture.RACK]).nodes[NODE].values
 
 
 def restart(session: Simulation, *interventions: do.Intervention) -> str:

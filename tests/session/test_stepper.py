@@ -31,7 +31,7 @@ from totemviz.sim.scenario import build_cluster_conf, load_scenario, make_defaul
 from totemviz.units import SECOND
 
 TOKEN = PICTURE_LAYERS[Picture.RING]
-WRITE = PICTURE_LAYERS[Picture.CARDS]
+WRITE = PICTURE_LAYERS[Picture.RACK]
 FAULT = CASCADE_LAYERS
 MAX_STEPS = 60
 
@@ -156,7 +156,7 @@ def test_fault_just_before_the_events_of_the_latest_instant_needs_no_branch() ->
 
 
 def test_saved_run_opens_with_the_subject_of_its_actions() -> None:
-    assert choose_opening_picture(Session(start_write().timeline)) is Picture.CARDS
+    assert choose_opening_picture(Session(start_write().timeline)) is Picture.RACK
 
 
 @pytest.mark.slow

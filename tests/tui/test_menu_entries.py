@@ -50,8 +50,8 @@ async def test_node_menu_causes_each_fault_and_then_repairs_it() -> None:
         await user.press("n", "n")
         for label, state, picture in [
             ("Isolate B", State.ISOLATED, Picture.RING),
-            ("Stall the disk on B", State.DISK_STALLED, Picture.CARDS),
-            ("Cut the power to B", State.OFF, Picture.CARDS),
+            ("Stall the disk on B", State.DISK_STALLED, Picture.RACK),
+            ("Cut the power to B", State.OFF, Picture.RACK),
         ]:
             await user.press("enter")
             await user.click_text(label)

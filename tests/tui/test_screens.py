@@ -63,7 +63,7 @@ async def test_simulator(size: tuple[int, int], snapshot: SnapshotAssertion) -> 
     session = started()
     session.intervene(WriteFile(node=1))
     while not any(packet.kind == "mcast" for packet in session.cursor.state.packets_in_flight.values()):
-        Stepper(session, PICTURE_LAYERS[Picture.CARDS]).forward()
+        Stepper(session, PICTURE_LAYERS[Picture.RACK]).forward()
     changed = []
     async with drive(TotemvizApp(session), size) as user:
         for name, keys in {"cluster": "1", "sequence": "3", "details": "4", "faults": "xx", "help": "?"}.items():

@@ -57,7 +57,7 @@ async def test_picture_changes_only_when_the_user_acts_or_asks() -> None:
     async with drive(open_sandbox(), (80, 24)) as user:
         workspace = user.workspace
         await act(user, HANG, keeps_picture=True)
-        assert (workspace.picture, workspace.playback.step.kind) == (Picture.CARDS, StepKind.ACTION)
+        assert (workspace.picture, workspace.playback.step.kind) == (Picture.RACK, StepKind.ACTION)
         assert "v ring" in user.lines[-1]
         moment = workspace.session.moment
         await user.press("v")
@@ -65,12 +65,12 @@ async def test_picture_changes_only_when_the_user_acts_or_asks() -> None:
         assert "page cache" not in user.text
 
         await user.press("w", "right")
-        assert workspace.picture is Picture.CARDS
+        assert workspace.picture is Picture.RACK
         nodes = user.simulator.views.visible_content.scene.nodes
         assert nodes[1].corosync.detail and nodes[3].disk.state.kind == State.DISK_HUNG, "both are drawn"
         await act(user, do.CutPower(node=2))
         await user.press(*["right"] * 6)
-        assert workspace.picture is Picture.CARDS
+        assert workspace.picture is Picture.RACK
 
 
 async def test_ring_marks_a_change_that_it_does_not_draw() -> None:
@@ -102,7 +102,7 @@ async def test_end_of_a_demo_offers_the_comparison() -> None:
     async with drive(open_sandbox(), (80, 24)) as user:
         workspace = user.workspace
         await act(user, HANG)
-        workspace.picture = Picture.CARDS
+        workspace.picture = Picture.RACK
         workspace.session.demo_end_ns = 20_000 * MS
         for _ in range(100):
             if not workspace.session.is_demo_unfinished:

@@ -41,7 +41,7 @@ def simulate_write(duration_ns: int) -> tuple[Simulation, range]:
 @pytest.mark.parametrize("duration_ns", [MS // 10, MS, 5 * SECOND])
 def test_frames_are_the_steps_in_the_range(duration_ns: int) -> None:
     session, events = simulate_write(duration_ns)
-    stepper = Stepper(session, PICTURE_LAYERS[Picture.CARDS])
+    stepper = Stepper(session, PICTURE_LAYERS[Picture.RACK])
     moments = [frame.moment for frame in choose_keyframes(stepper, events) if not frame.is_wait]
     assert (moments[0].event_id, moments[-1].event_id) == (events[0], events[-1])
     assert 3 <= len(moments) <= MAX_FRAMES

@@ -147,7 +147,7 @@ class StateRow(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     labels: tuple[str, ...] = ()
     tile: tuple[str, str] | None = None
     end_tile: tuple[str, str] | None = None
-    end_label: str = "OK"
+    end_label: str = ""
     text: str = ""
     end_text: str = ""
     past: str = ""

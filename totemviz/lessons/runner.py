@@ -20,7 +20,7 @@ from totemviz.lessons.recordings import find_recording
 from totemviz.lessons.schema import NEAR_MISS_EVENT_NAME, Lesson, LessonStep
 from totemviz.lessons.step_explanation import format_step_explanation, format_verdict
 from totemviz.lessons.task_tracker import TaskTracker
-from totemviz.model.steps.layers import Layer, resolve_step_layers
+from totemviz.model.steps.layers import Layer, resolve_layers, resolve_step_layers
 from totemviz.model.steps.step import Moment
 from totemviz.session.jobs import Job, run_job
 from totemviz.session.pacer import Pacer
@@ -189,6 +189,17 @@ class LessonRun:
     def layers(self) -> frozenset[Layer]:
         """The layers that determine where the arrow keys and playback stop in the current lesson step."""
         return resolve_step_layers(self.lesson.get_shown_names(min(self.index, len(self.lesson.steps) - 1)))
+
+    @property
+    def upcoming_layers(self) -> frozenset[Layer]:
+        """The layers after all of the following lesson steps that only add to the picture."""
+        layers = self.layers
+        for index in range(self.index + 1, len(self.lesson.steps)):
+            following = resolve_layers(self.lesson.get_shown_names(index))
+            if not following >= layers:
+                break
+            layers = following
+        return layers
 
     @property
     def stepper(self) -> Stepper:

@@ -1,4 +1,4 @@
-"""Chooses whether the Cluster view shows the ring or the node cards.
+"""Chooses whether the Cluster view shows the ring or the rack.
 
 The picture changes only when a session opens or the user performs an action.
 """
@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from totemviz.events.actions import ActionTopic, collect_actions
+from totemviz.events.actions import ActionTopic, collect_actions, load_actions
 from totemviz.events.events import Intervened
 from totemviz.events.state_table import ProtocolStage, Severity
 from totemviz.model.state.cluster import ClusterState
@@ -25,11 +25,11 @@ def choose_opening_picture(session: Session) -> Picture:
         return PANEL_PICTURES[session.panel]
     state = session.cursor.state
     if _has_diverged(state):
-        return Picture.CARDS
+        return Picture.RACK
     if isinstance(session, Simulation):
         return _choose_for_actions(each.to_event_body() for each in session.to_scenario().interventions)
     session.cascade.read_until(session.now_ns)
-    return Picture.CARDS if state.is_from_logs else _choose_for_steps(session.cascade.steps)
+    return Picture.RACK if state.is_from_logs else _choose_for_steps(session.cascade.steps)
 
 
 def choose_picture_after_action(state: ClusterState, current: Picture, *, keeps_picture: bool = False) -> Picture:
@@ -44,17 +44,31 @@ def choose_picture_after_action(state: ClusterState, current: Picture, *, keeps_
     action = state.last_intervention.body
     assert isinstance(action, Intervened)
     needs_own_picture = action.action in collect_actions(ActionTopic.MESSAGE, ActionTopic.WRITE, ActionTopic.DISK_FAULT)
-    is_following_write = current is Picture.CARDS and bool(list_followed_writes(state))
+    is_following_write = current is Picture.RACK and bool(list_followed_writes(state))
     if not needs_own_picture and (keeps_picture or is_following_write):
         return current
     return _choose_for_actions([action])
+
+
+def is_about_storage(session: Session) -> bool:
+    """Return whether the rack shows the page cache and the disk, instead of giving their place to HA and the guests.
+
+    Only an action that begins an experiment, or one that wasn't planned, can change the result.
+    """
+    state = session.cursor.state
+    experiment = state.experiment or next(reversed(state.ended_experiments), None)
+    topics = set(experiment.topics if experiment else ())
+    if isinstance(session, Simulation):
+        planned = (each for each in session.scenario.interventions if each.after_event < 0)
+        topics.update(load_actions()[str(each.__struct_config__.tag)].topic for each in planned)
+    return ActionTopic.OTHER not in topics or not topics.isdisjoint((ActionTopic.WRITE, ActionTopic.DISK_FAULT))
 
 
 def _choose_for_actions(actions: Iterable[Intervened]) -> Picture:
     is_about_packets = all(
         action.action in collect_actions(ActionTopic.MESSAGE, ActionTopic.PACKET) for action in actions
     )
-    return Picture.RING if is_about_packets else Picture.CARDS
+    return Picture.RING if is_about_packets else Picture.RACK
 
 
 def _choose_for_steps(steps: Iterable[Step]) -> Picture:
@@ -64,7 +78,7 @@ def _choose_for_steps(steps: Iterable[Step]) -> Picture:
     stages = {span.row.stage for span in spans}
     has_fault = any(span.row.severity is Severity.FAULT for span in spans)
     is_about_writes = ProtocolStage.WRITE in stages and ProtocolStage.MESSAGE_RESEND not in stages
-    return Picture.CARDS if has_fault or is_about_writes else Picture.RING
+    return Picture.RACK if has_fault or is_about_writes else Picture.RING
 
 
 def _has_diverged(state: ClusterState) -> bool:

@@ -78,7 +78,7 @@ async def test_widgets_follow_steps_notices_and_resizes():
     app = Host(SITUATIONS["write"]())
     async with app.run_test(size=(120, 30)) as pilot:
         assert app.find("◆ 3")
-        Stepper(app.session, PICTURE_LAYERS[Picture.CARDS]).forward()
+        Stepper(app.session, PICTURE_LAYERS[Picture.RACK]).forward()
         app.show()
         app.narration.notice = "Saved."
         await pilot.pause()
@@ -94,7 +94,7 @@ async def test_steps_taken_while_the_view_is_hidden_appear_when_it_is_shown():
     async with app.run_test(size=(120, 30)) as pilot:
         app.view.display = False
         await pilot.pause()
-        Stepper(app.session, PICTURE_LAYERS[Picture.CARDS]).forward()
+        Stepper(app.session, PICTURE_LAYERS[Picture.RACK]).forward()
         app.show()
         await pilot.pause()
         app.view.display = True

@@ -129,7 +129,7 @@ def test_nodes_hold_still_through_a_write_an_isolation_and_a_reset():
 
 def build_final_scene(session: Session) -> ClusterScene:
     session.cursor.move_to(len(session.timeline) - 1)
-    return build_scene(RenderContext(session, session.cursor_time_ns), PICTURE_LAYERS[Picture.CARDS])
+    return build_scene(RenderContext(session, session.cursor_time_ns), PICTURE_LAYERS[Picture.RACK])
 
 
 def record(*reports) -> Session:
@@ -315,7 +315,7 @@ def test_node_names_cannot_control_the_terminal_or_shift_the_picture():
 def test_failed_write_shows_the_linux_error_message_on_any_host(monkeypatch):
     session = simulate(15, CUT, do.WriteFile(at=at(14), node=3))
     monkeypatch.setattr("os.strerror", lambda number: f"Unknown error: {number}")
-    scene = build_scene(RenderContext(session, session.cursor_time_ns), PICTURE_LAYERS[Picture.CARDS])
+    scene = build_scene(RenderContext(session, session.cursor_time_ns), PICTURE_LAYERS[Picture.RACK])
     assert scene.nodes[3].fuse.wordings[0] == "▼ Permission denied"
 
 

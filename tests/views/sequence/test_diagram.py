@@ -293,7 +293,7 @@ def test_a_temporary_file_is_not_shown_as_the_file_that_it_will_replace(snapshot
     assert labels[:3] == snapshot
     cut_ns = rows[1].event.time_ns + 2 * US
     aborted = simulate(5.01, write, do.CutPower(at=Duration(cut_ns), node=1))
-    headline = " ".join(Stepper(aborted, PICTURE_LAYERS[Picture.CARDS]).headline)
+    headline = " ".join(Stepper(aborted, PICTURE_LAYERS[Picture.RACK]).headline)
     assert headline == snapshot
 
 

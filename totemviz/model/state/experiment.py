@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import msgspec
 
+from totemviz.events.actions import ActionTopic
 from totemviz.events.events import EventId
 
 
@@ -21,6 +22,7 @@ class Experiment(msgspec.Struct, frozen=True):
         usual_write_ns: How long the last write to /etc/pve before the experiment took, or 0.
         slowest_write_ns: How long the slowest successful write during the experiment took, or 0.
         slowest_hop_ns: The longest time that the token took from one node to the next.
+        topics: What the actions are about. This includes the previous experiment if it has left a problem.
         end_ns: The time of the outcome, or None until then.
         end_id: The ID of the last event up to the outcome.
     """
@@ -34,5 +36,6 @@ class Experiment(msgspec.Struct, frozen=True):
     usual_write_ns: int = 0
     slowest_write_ns: int = 0
     slowest_hop_ns: int = 0
+    topics: frozenset[ActionTopic] = frozenset()
     end_ns: int | None = None
     end_id: EventId = -1

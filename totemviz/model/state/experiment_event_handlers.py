@@ -40,6 +40,7 @@ def on_intervened(state: ClusterData, event: ev.Event, body: ev.Intervened) -> N
         faults_end_ns=max(experiment.faults_end_ns, event.time_ns + measure_action_ns(body)),
         is_brief=experiment.is_brief and row.is_brief,
         awaits_drop=experiment.awaits_drop or row.awaits_drop,
+        topics=experiment.topics | {row.topic},
     )
     _schedule_check(state, state.experiment)
 
@@ -57,7 +58,9 @@ def on_status(state: ClusterData, event: ev.Event, body: Status) -> None:
 
 
 def _begin(state: ClusterData, event: ev.Event, *, is_brief: bool) -> Experiment:
-    return Experiment(event.id, event.time_ns, event.time_ns, is_brief, usual_write_ns=state.latest_write_ns)
+    experiment = Experiment(event.id, event.time_ns, event.time_ns, is_brief, usual_write_ns=state.latest_write_ns)
+    is_sequel = state.ended_experiments and state.spans.list_problems(event.time_ns)
+    return replace(experiment, topics=state.ended_experiments[-1].topics) if is_sequel else experiment
 
 
 def _schedule_check(state: ClusterData, experiment: Experiment) -> None:

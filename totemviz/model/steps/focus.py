@@ -53,14 +53,14 @@ class Focus:
 
     @property
     def has_places(self) -> bool:
-        """Whether the node cards show the watched line in the page cache and on the disk."""
+        """Whether the rack shows the watched line in the page cache and on the disk."""
         return Layer.FILE in self.layers and Layer.DISK in self.layers
 
     @property
     def has_token_resends(self) -> bool:
         """Whether each attempt to resend a lost token is a step.
 
-        This is false for the node cards, on which all attempts would look the same.
+        This is false for the rack, on which all attempts would look the same.
         """
         return self.has_visits and Layer.FILE not in self.layers
 

@@ -1,4 +1,4 @@
-"""The two pictures of the Cluster view (the ring and the node cards), and the layers that each picture contains.
+"""The two pictures of the Cluster view (the ring and the rack), and the layers that each picture contains.
 
 A lesson can show a subset of the layers.
 """
@@ -12,8 +12,8 @@ from enum import StrEnum
 class Layer(StrEnum):
     """A part of the Cluster view that a lesson can show or hide.
 
-    Without any layer, the view shows only the nodes, the ring, and the token. Most members correspond to the section of
-    the same name in each node's card.
+    Without any layer, the view shows only the nodes, the ring, and the token. Most members correspond to the box of
+    the same name in the rack.
 
     Attributes:
         MESSAGES: The messages that each node has queued, and those on the network.
@@ -32,8 +32,8 @@ class Layer(StrEnum):
         QUORUM: The votes and the QDevice.
         FILE: The watched line, and the progress of the latest write.
         ARRIVALS: The latest values of that line, in the order in which they arrived.
-        DISK: The fsync line and the disk. With `FILE`, also the watched line in the page cache and on the disk.
-        WAL: The gauge of the write-ahead log, and the main file of config.db.
+        DISK: The page cache and the disk. With `FILE`, they show the watched line.
+        WAL: The gauge of the write-ahead log.
         CLIENT: The process that writes to /etc/pve.
         NAMES: The names of FUSE, memdb, and CPG on every node, even while they are idle.
         LOCK: The HA lock.
@@ -70,10 +70,10 @@ class Layer(StrEnum):
 
 
 class Picture(StrEnum):
-    """How the Cluster view draws the nodes: as a ring to show the token, or as cards to show writes and faults."""
+    """How the Cluster view draws the nodes: as a ring to show the token, or as a rack to show writes and faults."""
 
     RING = "ring"
-    CARDS = "cards"
+    RACK = "rack"
 
 
 def _parse(names: str) -> frozenset[Layer]:
@@ -87,17 +87,18 @@ CASCADE_LAYERS = _parse("guests watchdog lock fuse pmxcfs disk corosync timers q
 
 PICTURE_LAYERS = {
     Picture.RING: _parse("corosync messages slots timers stages phases seq aru"),
-    Picture.CARDS: _WRITE_LAYERS | CASCADE_LAYERS | {Layer.SYNC},
+    Picture.RACK: _WRITE_LAYERS | CASCADE_LAYERS | {Layer.SYNC},
 }
 
 PANEL_PICTURES = {
     "ring": Picture.RING,
-    "cards": Picture.CARDS,
+    "rack": Picture.RACK,
+    "cards": Picture.RACK,
     "token": Picture.RING,
-    "write": Picture.CARDS,
-    "fault": Picture.CARDS,
+    "write": Picture.RACK,
+    "fault": Picture.RACK,
 }
-"""The picture for each name in `Scenario.panel`. Files from versions before 2.2 use the last three."""
+"""The picture for each name in `Scenario.panel`. Files from earlier versions use the last four."""
 
 PAGE_LAYERS = {
     "sequence": PICTURE_LAYERS[Picture.RING],
@@ -108,7 +109,7 @@ PAGE_LAYERS = {
 ALL_LAYERS = frozenset(Layer)
 HA_LAYERS = _parse("guests watchdog lock")
 ROUND_RING_LAYERS = PICTURE_LAYERS[Picture.RING] | _parse("copies order configurations quorum guarantees")
-"""The layers that the ring picture can show. All other layers require the node cards."""
+"""The layers that the ring picture can show. All other layers require the rack."""
 NODE_DETAIL_LAYERS = _parse("slots timers phases")
 """The layers that the ring picture draws inside its nodes."""
 VALUE_ONLY = _parse("pmxcfs file fuse arrivals messages")
@@ -117,7 +118,8 @@ VALUE_ONLY = _parse("pmxcfs file fuse arrivals messages")
 _LAYERS_BY_NAME: dict[str, frozenset[Layer]] = {
     **{layer.value: frozenset({layer}) for layer in Layer},
     "token": PICTURE_LAYERS[Picture.RING],
-    "cards": PICTURE_LAYERS[Picture.CARDS],
+    "rack": PICTURE_LAYERS[Picture.RACK],
+    "cards": PICTURE_LAYERS[Picture.RACK],  # This is the name in version 2.2.
     "write": _WRITE_LAYERS,
     "fault": CASCADE_LAYERS,
     "ring": frozenset(),
@@ -136,7 +138,7 @@ _LAYERS_BY_NAME: dict[str, frozenset[Layer]] = {
     "client": _parse("client fuse pmxcfs file"),
     "disk": _parse("disk pmxcfs file fuse"),
     "wal": _parse("wal disk pmxcfs"),
-    "checklist": _parse("disk pmxcfs file fuse"),  # The node cards replace the checklist of version 2.1.
+    "checklist": _parse("disk pmxcfs file fuse"),  # The rack replaces the checklist of version 2.1.
     "lock": _parse("lock fuse"),
     "ha": HA_LAYERS,
 }

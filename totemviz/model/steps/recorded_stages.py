@@ -53,7 +53,7 @@ def choose_followed_purposes(layers: frozenset[Layer], *, has_foreground: bool) 
 
     Background messages are included only if the recording has no foreground messages.
     """
-    if Layer.FILE in layers:  # The node cards show only messages that change a file.
+    if Layer.FILE in layers:  # The rack shows only messages that change a file.
         return frozenset({Purpose.FILE_CHANGE})
     return FOREGROUND_PURPOSES if has_foreground else FOREGROUND_PURPOSES | BACKGROUND_PURPOSES
 
@@ -170,7 +170,7 @@ class RecordedStages:
         return None if kind is None else _create_step(event, kind)
 
     def _tells_cascade(self) -> bool:
-        """Return whether the node cards are showing a fault, in which case stepping skips writes."""
+        """Return whether the rack is showing a fault, in which case stepping skips writes."""
         if Layer.FILE not in self.focus.layers or not self.focus.has_visits:
             return False
         problems = self.state.spans.list_problems(self.state.time_ns)

@@ -107,7 +107,7 @@ def classify_event(state: ClusterState, layers: frozenset[Layer]) -> StepKind | 
 def narrow_layers(state: ClusterState, layers: frozenset[Layer], step: Step | None) -> frozenset[Layer]:
     """Return the subset of `layers` that is relevant to `step`.
 
-    The node cards hide the token's details if the step isn't about the token.
+    The rack hides the token's details if the step isn't about the token.
     """
     if not {Layer.FILE, Layer.STAGES} <= layers:
         return layers
@@ -216,7 +216,7 @@ def _is_eventful_stage(state: ClusterState, event: ev.Event, layers: frozenset[L
 
 
 def _follows_repairs(state: ClusterState, layers: frozenset[Layer]) -> bool:
-    """Return whether retransmissions are steps. During an ongoing fault, the node cards show its effects instead."""
+    """Return whether retransmissions are steps. During an ongoing fault, the rack shows its effects instead."""
     is_lasting_fault = state.is_recorded or (state.experiment is not None and not state.experiment.is_brief)
     return Layer.FILE not in layers or not is_lasting_fault or bool(list_followed_writes(state))
 

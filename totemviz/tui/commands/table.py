@@ -149,7 +149,7 @@ COMMANDS = (
         Command("page.up", "Scroll up", "move_page(-1)", "pageup", "scroll"),
         Command("page.down", "Scroll down", "move_page(1)", "pagedown", "scroll"),
         Command("node.next", "Select the next node", "cycle_node(1)", "n", "node"),
-        Command("subject", "Ring or cards", "switch_picture", "v", "picture", "Switch the picture of the Cluster view"),
+        Command("subject", "Ring or rack", "switch_picture", "v", "picture", "Switch the picture of the Cluster view"),
         Command("zoom", "Change the zoom level", "zoom", "z", "zoom"),
         Command("timeline.steps", "List all steps", "toggle_all_steps", "a", "all steps"),
         Command("filter", "Filter the events", "filter", caption="filter"),

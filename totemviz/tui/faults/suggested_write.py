@@ -19,7 +19,7 @@ _INCREMENTS = {"cores": 2, "memory": 2048}
 
 
 def suggest_write(state: ClusterState, nodeid: int) -> WriteInPlace | WriteFile:
-    """Return a single-message write that increases the watched value, which is the value shown on the node cards.
+    """Return a single-message write that increases the watched value, which is the value shown in the rack.
 
     If the watched file has no such value, another guest's file is changed. If no guest exists, the write creates one.
     If `nodeid` is 0, the first node on which pmxcfs is running is used.

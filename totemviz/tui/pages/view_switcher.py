@@ -24,7 +24,7 @@ SOURCE_WIDTH = 90
 """The width, in columns, of the source code panel beside the Cluster view."""
 
 MIN_PICTURE_WIDTH = 80
-WIDTH_PER_NODE = {Picture.RING: 15, Picture.CARDS: 26}
+WIDTH_PER_NODE = {Picture.RING: 15, Picture.RACK: 0}
 """The minimum width per node, in columns, that the Cluster view needs when the source code panel is shown."""
 
 

@@ -73,7 +73,7 @@ def choose_footer_hints(
     session = context.session
     page_keys = _PAGE_KEYS.get(page, _DEFAULT_PAGE_KEYS)
     if page is Page.CLUSTER:
-        page_keys = KeyHint("subject", "cards" if picture is Picture.RING else "ring"), *page_keys
+        page_keys = KeyHint("subject", "rack" if picture is Picture.RING else "ring"), *page_keys
     hints = [KeyHint("lesson.next", "lesson", priority=1)] if has_lesson else []
     caption = "size" if step_size is StepSize.STEP else f"by {step_size}"
     # A small step changes almost nothing in the Timeline view, so the view's own keys matter more than the step size.
@@ -92,7 +92,7 @@ def choose_footer_hints(
         page_keys = tuple(hint for hint in page_keys if hint.command_id != "compare.next")
     if not session.can_intervene:
         return *hints, *page_keys
-    if page is Page.CLUSTER and picture is Picture.CARDS:
+    if page is Page.CLUSTER and picture is Picture.RACK:
         hints += [KeyHint("write", priority=0 if suggested_model else 1), KeyHint("fault", priority=1)]
         return *hints, *page_keys, KeyHint("packets")
     if page is Page.CLUSTER:

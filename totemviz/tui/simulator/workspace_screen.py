@@ -260,6 +260,7 @@ class WorkspaceScreen(Screen[None]):
             is_lagging=playback.is_lagging and not playback.is_stepping,
             hides_cause=self.hides_cause,
             in_lesson=workspace.guiding_lesson is not None,
+            upcoming_layers=workspace.guiding_lesson.upcoming_layers if workspace.guiding_lesson else frozenset(),
             invites_click=is_clickable and self._is_untouched_sandbox,
             event_filter=self.event_filter,
             picked_event_id=workspace.picked_event_id,

@@ -274,7 +274,7 @@ class Playback:
             self.pause()
 
     def follow_picture(self) -> None:
-        """Update forward playback to use the steps of the newly selected picture (the ring or the cards)."""
+        """Update forward playback to use the steps of the newly selected picture (the ring or the rack)."""
         if self._pacer is not None:
             self._pacer = self._create_pacer()
 

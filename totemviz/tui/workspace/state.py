@@ -47,7 +47,7 @@ class Workspace:
         session: The session on the screen.
         lesson: The lesson that the session belongs to, or None.
         playback: Moves the cursor of the session.
-        picture: Whether the Cluster view shows the ring or the cards, unless a lesson overrides the choice.
+        picture: Whether the Cluster view shows the ring or the rack, unless a lesson overrides the choice.
         notice: A message to the user, which stays until the cursor moves.
         is_notice_optional: Whether the notice only suggests a key, so that a long headline can take its place.
         is_comparing: Whether the Timeline view has a second run to compare the session with.
@@ -365,6 +365,6 @@ class Workspace:
         self.playback.hold()
 
     def switch_picture(self) -> None:
-        """Switch between the ring and the cards."""
-        self.picture = Picture.CARDS if self.picture is Picture.RING else Picture.RING
+        """Switch between the ring and the rack."""
+        self.picture = Picture.RACK if self.picture is Picture.RING else Picture.RING
         self.playback.follow_picture()

@@ -1,12 +1,12 @@
-"""The Cluster view, which shows the nodes on a ring (to follow the token) or as cards (to follow writes and faults).
+"""The Cluster view, which shows the nodes on a ring (to follow the token) or in a rack (to follow writes and faults).
 
 A picture is made in three steps:
 
 1. The table in `totemviz.model.steps.layers` defines which layers each picture has.
 2. `scene_builder` reads the cluster state and returns an immutable `ClusterScene`, with the help of the `*_labels`
    modules. All text about a fault comes from the open spans, through `status_labels`.
-3. `scene_renderer` draws the scene on a `Canvas`, as a `round_ring`, as cards, or as `compact_node_rows`. The `layout`
-   depends on the layers and the size of the screen, but not on time, so the picture doesn't move.
+3. `scene_renderer` draws the scene on a `Canvas`, as a `round_ring` or as a `rack`. Their layouts depend on the
+   layers and the size of the screen, but not on time, so the picture doesn't move.
 
 `totemviz.tui.pages.cluster` has the widget.
 """

@@ -22,6 +22,12 @@ from totemviz.views.cluster.status_labels import StatusLabels
 from totemviz.views.drawing.palette import Tone
 
 STAGE_NAMES = ("receive", "retransmit", "multicast", "pass")
+STAGES = (
+    create_label("stage", Tone.FAINT, "1 receive", term="receive stage"),
+    create_label("stage", Tone.FAINT, "2 retransmit check", "2 retransmit", "2 check", term="retransmit stage"),
+    create_label("stage", Tone.FAINT, "3 multicast", "3 send", term="multicast stage"),
+    create_label("stage", Tone.FAINT, "4 update and pass", "4 pass on", term="pass stage"),
+)
 MAX_VOTE_DOTS = 7
 MAX_LATENESS_NS = 1 * MS
 """How long an empty bar remains visible. A timer can fire slightly after its deadline."""
@@ -87,6 +93,12 @@ class CorosyncLabels:
             return LayerLabels(problem, timer, queue)
         return self._label_operational(queue)
 
+    def label_stage(self) -> Label:
+        """Return the current stage of the node's token visit, or `NO_LABEL`."""
+        if self._visit is None or Layer.STAGES not in self._layers or self._node.state in FORMING_STATES:
+            return NO_LABEL
+        return STAGES[self.stop - 1]._replace(tone=Tone.TOKEN, solid=True)
+
     def label_timeout(self, statuses: StatusLabels) -> Label:
         """Return the countdown to the node's timeout, or `NO_LABEL`. The label is faint while the token is moving."""
         timer = find_timeout(self._node, self._state)
@@ -95,13 +107,15 @@ class CorosyncLabels:
         left_ns = max(0, timer.deadline_ns - self._now_ns)
         if self._node.state == GATHER:
             term = "consensus timeout"
+            noun = "consensus"
             tone = Tone.MEMBERSHIP
         else:
             term = "token timeout"
+            noun = "timeout in"
             tone = Tone.TOKEN if self._has_token_stopped(statuses) else Tone.FAINT
         # Match the headline, which uses the reported deadline and so ignores very small changes.
         left = statuses.format_time_left(Part.TOKEN) or format_countdown(left_ns)
-        wordings = f"{term} in {left}", f"timeout in {left}", f"timeout {left}", left
+        wordings = f"{term} in {left}", f"{noun} {left}", f"timeout {left}"
         return Label("timeout", tone, wordings, term=term, share=1 - left_ns / timer.length_ns)
 
     def _has_token_stopped(self, statuses: StatusLabels) -> bool:
@@ -110,6 +124,9 @@ class CorosyncLabels:
         if position.status == "lost" or position.resends or measure_token_delay_ns(self._state, position, self._now_ns):
             return True
         is_unread = position.status == "waiting"
+        if is_unread and self._state.spans.get_state(position.node, Part.TOKEN) is State.TOKEN_STUCK:
+            stuck = self._state.spans.get_current(position.node, Part.TOKEN)
+            return stuck is not None and stuck.is_notable(self._now_ns)
         is_overdue = is_unread or node.state in FORMING_STATES or statuses.find(Part.TOKEN) is not None
         return is_overdue and self._now_ns - node.token_armed_ns >= MIN_STOP_NS
 
@@ -175,7 +192,7 @@ class CorosyncLabels:
         count = self._node.queue
         if count <= 0 or not self._node.corosync_alive or Layer.MESSAGES not in self._layers:
             return NO_LABEL
-        wordings = f"send queue {'■' * min(count, 6)} {count}", f"■ {count} queued", f"■ {count}"
+        wordings = f"send queue {'■' * min(count, 6)} {count}", f"■ {count} queued"
         return create_label("send_queue", Tone.DATA, *wordings, term="send queue")
 
 
@@ -222,7 +239,7 @@ def label_ring(state: ClusterState, ring: RingGroup, layers: Collection[Layer], 
     if Layer.WINDOW in layers and ring.token is not None:
         yield _label_window(state, ring, ring.token.fcc)
     if ring.might_have_more_nodes:
-        yield create_label("ring", Tone.TOKEN, "the ring might have more nodes", "members unknown", term="ring")
+        yield create_label("partial_ring", Tone.FAINT, "the ring might have more nodes", "members unknown", term="ring")
     elif not (is_split and votes):
         yield create_label("ring", Tone.TOKEN, "logical ring", "ring", term="ring")
     if state.qdevice is not None and Layer.QUORUM not in layers:  # That layer draws the QDevice itself.
@@ -239,6 +256,22 @@ def _label_window(state: ClusterState, ring: RingGroup, sent_count: int) -> Labe
     count = f"{used} of {size}"
     wordings = f"window {'█' * filled}{'░' * (8 - filled)} {count} messages per lap", f"window {count}"
     return create_label("window", Tone.DATA, *wordings, term="window")
+
+
+def label_vote_counts(node: NodeSnapshot) -> Iterator[Label]:
+    """Yield how many votes a node's membership has, and how many it needs, if these are known."""
+    expected = max(node.votes, node.expected_votes)
+    if node.votes >= 0:
+        total = format_count(expected, "vote")
+        yield create_label("vote_count", Tone.TEXT, f"{node.votes} of {total}", f"{node.votes}/{total}", term="votes")
+    if node.votes >= 0 and node.quorum > 0:
+        yield create_label(
+            "votes_needed",
+            Tone.DIM,
+            f"{format_count(node.quorum, 'vote')} needed",
+            f"{node.quorum} needed",
+            term="quorum",
+        )
 
 
 def _label_votes(state: ClusterState, ring: RingGroup) -> Label:

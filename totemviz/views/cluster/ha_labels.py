@@ -1,4 +1,4 @@
-"""The labels of a node's role, its guests, and its healthy watchdog and HA lock."""
+"""The labels of a node's role, its guests, its watchdog, and its HA lock."""
 
 from __future__ import annotations
 
@@ -6,16 +6,19 @@ from collections.abc import Collection, Sequence
 from itertools import product
 
 from totemviz.events.events import WORLD
+from totemviz.events.state_table import Severity
 from totemviz.events.status import Part, State
-from totemviz.formatting import format_count, format_seconds
-from totemviz.model.narration.formatting import format_guest
+from totemviz.formatting import format_count, format_seconds, pluralize
+from totemviz.model.narration.formatting import format_guest, format_nodes
 from totemviz.model.state.cluster import ClusterState
 from totemviz.model.state.guest import GuestSnapshot
 from totemviz.model.state.node import NodeSnapshot
 from totemviz.model.state.spans import Span
 from totemviz.views.cluster.scene import NO_LABEL, Label, create_label
-from totemviz.views.cluster.status_labels import label_span
+from totemviz.views.cluster.status_labels import WRITE_PATH, StatusLabels, label_span
 from totemviz.views.drawing.palette import Tone
+
+_MAX_LISTED_GUESTS = 2
 
 
 def label_master(state: ClusterState, node: NodeSnapshot) -> Label:
@@ -26,22 +29,25 @@ def label_master(state: ClusterState, node: NodeSnapshot) -> Label:
     return create_label("ha_master", Tone.FAINT, "HA master", "master", term="HA master")
 
 
-def label_guests(state: ClusterState, nodeid: int, problems: Sequence[Span], now_ns: int) -> Label:
-    """Return a label that covers a node's worst-affected guests and its running guests."""
+def label_guest_problem(state: ClusterState, nodeid: int, problems: Sequence[Span], now_ns: int) -> Label:
+    """Return a label for a node's worst-affected guests, or `NO_LABEL`."""
     spans = [span for span in problems if span.status.part is Part.GUEST and nodeid in span.status.peers]
-    running = [guest.name for guest in state.guests.values() if nodeid in _list_hosts(state, guest)]
-    if spans:
-        status = label_span(state, spans[0], now_ns)
-        names = _list_names([span.status.name for span in spans if span.state is spans[0].state])
-        wordings = [*map(" ".join, product(names, status.wordings))]
-        if healthy := [name for name in running if state.spans.get_state(WORLD, Part.GUEST, name) is State.OK]:
-            wordings[:0] = map(", ● ".join, product(wordings, _list_names(healthy)))
-        return status._replace(wordings=(*wordings, status.wordings[-1]))
-    if not running:
+    if not spans:
         return NO_LABEL
-    if state.nodes[nodeid].is_powered_off:  # A separate step reports that the guests are down.
-        return create_label("guests", Tone.FAINT, *_list_names(running))
-    return create_label("guests", Tone.TEXT, *_list_names(running)).add_prefix("● ")
+    status = label_span(state, spans[0], now_ns)
+    names = _list_names([span.status.name for span in spans if span.state is spans[0].state])
+    return status._replace(wordings=tuple(map(" ".join, product(names, status.wordings))))
+
+
+def label_guests(state: ClusterState, nodeid: int, problems: Sequence[Span]) -> tuple[Label, ...]:
+    """Return labels for the guests that run on a node and have no problem. A label's kind is its service IDs."""
+    troubled = {span.status.name for span in problems if nodeid in span.status.peers}
+    hosted = (guest.name for guest in state.guests.values() if nodeid in _list_hosts(state, guest))
+    running = [name for name in hosted if name not in troubled]
+    groups = [running] if len(running) > _MAX_LISTED_GUESTS else [[name] for name in running]
+    # If the node is off, a separate step reports that its guests are down.
+    mark, tone = ("", Tone.FAINT) if state.nodes[nodeid].is_powered_off else ("● ", Tone.TEXT)
+    return tuple(create_label(" ".join(group), tone, *_list_names(group)).add_prefix(mark) for group in groups)
 
 
 def _list_hosts(state: ClusterState, guest: GuestSnapshot) -> Collection[int]:
@@ -53,21 +59,51 @@ def _list_hosts(state: ClusterState, guest: GuestSnapshot) -> Collection[int]:
 def _list_names(service_ids: Sequence[str]) -> list[str]:
     """Return the wordings for some guests, from the longest to the shortest."""
     names = ", ".join(map(format_guest, service_ids))
-    vmids = ", ".join(service_id.partition(":")[2] for service_id in service_ids)
-    return [names, vmids, min(vmids, format_count(len(service_ids), "guest"), key=len)]
+    return [names, format_count(len(service_ids), "guest")][: len(service_ids)]
 
 
-def label_healthy_watchdog(state: ClusterState, node: NodeSnapshot) -> Label:
-    """Return whether the watchdog is armed, or `NO_LABEL` if the node is off or that is unknown."""
+def label_ha(state: ClusterState, statuses: StatusLabels, problems: Sequence[Span], *, is_master: bool) -> Label:
+    """Return when the lock of a missing node expires, whose lock the master waits for, or another state of HA."""
+    label = statuses.label(Part.HA)
+    if label.kind in (State.AWAITING_LOCK, State.HA_MISSING):
+        left = statuses.format_time_left(Part.HA)
+        countdown = f"its lock expires in {left}", f"lock expires in {left}"
+        return label._replace(wordings=countdown if left else ("offline for HA",))
+    awaited = sorted(span.node for span in problems if span.state is State.AWAITING_LOCK)
+    if label or not (is_master and awaited):
+        return label
+    names = format_nodes(state, awaited)
+    wordings = f"waits for the {pluralize(awaited, 'lock', 'locks')} of {names}", f"waits for lock of {names}"
+    return create_label("master_waits", Tone.MEMBERSHIP, *wordings, "waits for lock", term="HA lock")
+
+
+def label_watchdog(state: ClusterState, node: NodeSnapshot, statuses: StatusLabels) -> Label:
+    """Return the state of a node's watchdog, or `NO_LABEL` if the node is off."""
+    if span := statuses.find(Part.WATCHDOG):
+        label = statuses.label(Part.WATCHDOG).add_prefix("watchdog ")
+        left = statuses.format_time_left(Part.WATCHDOG)
+        noun = "reset in" if span.row.severity is Severity.FAULT else "watchdog"
+        shortest = f"{noun} {'≈' * span.is_inferred}{left}"
+        return label._replace(wordings=(*label.wordings, shortest)) if left else label
     status = state.spans.get_state(node.info.nodeid, Part.WATCHDOG)
-    if node.is_powered_off or status is State.UNKNOWN:
+    if node.is_powered_off:
         return NO_LABEL
-    return create_label("watchdog", Tone.FAINT, *(("not armed", "idle") if status is State.INACTIVE else ("armed",)))
+    if status is State.UNKNOWN:
+        return statuses.label_if_unknown(Part.WATCHDOG)
+    wordings = ("watchdog not armed", "watchdog idle") if status is State.INACTIVE else ("watchdog armed",)
+    return create_label("watchdog", Tone.FAINT, *wordings, term="watchdog")
 
 
-def label_lock_age(state: ClusterState, node: NodeSnapshot, now_ns: int, tone: Tone) -> Label:
-    """Return when a node last renewed its HA lock, or `NO_LABEL` if it has none or that is unknown."""
-    if node.ha_lock_renewed_ns < 0 or state.spans.get_state(node.info.nodeid, Part.LOCK) is not State.OK:
+def label_lock(state: ClusterState, node: NodeSnapshot, statuses: StatusLabels, now_ns: int, *, has_age: bool) -> Label:
+    """Return the state of a node's HA lock, or `NO_LABEL`. With `has_age`, a healthy lock says when it was renewed."""
+    if problem := statuses.label(Part.LOCK):
+        return problem.add_prefix("lock ")
+    is_held = node.ha_lock_renewed_ns >= 0 and state.spans.get_state(node.info.nodeid, Part.LOCK) is State.OK
+    if statuses.label_wait([Part.WATCHDOG], WRITE_PATH):
+        wordings = "can't renew its lock", "can't renew lock", "lock overdue"
+        return create_label("lock_waits", Tone.PROBLEM, *wordings, term="HA lock")
+    if not is_held or statuses.find(Part.HA):
         return NO_LABEL
     age = format_seconds(now_ns - node.ha_lock_renewed_ns)
-    return create_label("lock_age", tone, f"renewed {age} ago", f"{age} old")
+    ages = (f"lock renewed {age} ago", f"lock {age} old") if has_age else ()
+    return create_label("lock_age", Tone.FAINT, *ages, "lock held", term="HA lock")

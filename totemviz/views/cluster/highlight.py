@@ -8,14 +8,14 @@ from functools import partial
 from typing import Any, NamedTuple
 
 from totemviz.events.actions import describe_action_tile
+from totemviz.events.state_table import load_table
 from totemviz.events.status import Part
 from totemviz.model.narration.formatting import format_guest, format_nodes
 from totemviz.model.narration.status_text import fill_wording, list_labels
 from totemviz.model.state.spans import Span
-from totemviz.model.steps.layers import Layer
 from totemviz.model.steps.step import Step
-from totemviz.views.cluster.scene import ClusterScene, Label, NodeScene, PlaceLabels, create_label
-from totemviz.views.cluster.status_labels import label_span, name_part
+from totemviz.views.cluster.scene import ClusterScene, Label, NodeScene, create_label
+from totemviz.views.cluster.status_labels import NAMED_PARTS, label_span, name_part
 from totemviz.views.drawing.palette import Tone
 
 MARKER = "» "
@@ -23,15 +23,14 @@ MARKER = "» "
 
 
 class _Place(NamedTuple):
-    """The position of a label: a field of `NodeScene`, or one `line` of such a field, and the layer that draws it.
+    """The position of a label: a field of `NodeScene`, or one `line` of such a field.
 
-    `is_standalone` is true if the part's name isn't drawn next to the label.
+    `noun` precedes the label if its box doesn't name the part.
     """
 
-    layer: Layer | None
     field: str
     line: str = ""
-    is_standalone: bool = False
+    noun: str = ""
 
     def get(self, node: NodeScene) -> Label:
         value = getattr(node, self.field)
@@ -43,22 +42,21 @@ class _Place(NamedTuple):
         return replace(node, **{self.field: value})
 
 
-_TITLE = _Place(None, "status", is_standalone=True)
-
 _PLACES = {
-    Part.DISK: _Place(Layer.DISK, "disk", "state", is_standalone=True),
-    Part.FSYNC: _Place(Layer.DISK, "disk", "detail"),
-    Part.PMXCFS: _Place(Layer.PMXCFS, "pmxcfs", "state"),
-    Part.REPLICATION: _Place(Layer.PMXCFS, "pmxcfs", "state"),
-    Part.COROSYNC: _Place(Layer.COROSYNC, "corosync", "state"),
-    Part.TOKEN: _Place(Layer.COROSYNC, "corosync", "content"),
-    Part.CLIENT: _Place(Layer.FUSE, "fuse"),
-    Part.HA_DAEMON: _Place(Layer.LOCK, "feed"),
-    Part.LOCK: _Place(Layer.LOCK, "lock"),
-    Part.WATCHDOG: _Place(Layer.WATCHDOG, "watchdog"),
-    Part.GUEST: _Place(Layer.GUESTS, "guests"),
+    Part.DISK: _Place("disk", "state"),
+    Part.FSYNC: _Place("fsync", "caption"),
+    Part.PMXCFS: _Place("pmxcfs", "state"),
+    Part.REPLICATION: _Place("pmxcfs", "state"),
+    Part.COROSYNC: _Place("corosync", "state"),
+    Part.TOKEN: _Place("corosync", "content"),
+    Part.CLIENT: _Place("client", "state"),
+    Part.HA: _Place("ha"),
+    Part.HA_DAEMON: _Place("ha_daemon"),
+    Part.LOCK: _Place("lock", noun="lock "),
+    Part.WATCHDOG: _Place("watchdog", noun="watchdog "),
+    Part.GUEST: _Place("guest_problem"),
 }
-"""Where a card shows each part. Any other part is highlighted in the title."""
+"""Where the rack shows each part. Any other part is highlighted beside the node's name."""
 
 
 def highlight_step(scene: ClusterScene, step: Step) -> ClusterScene:
@@ -68,24 +66,31 @@ def highlight_step(scene: ClusterScene, step: Step) -> ClusterScene:
     """
     nodes = {nodeid: _remove_emphasis(node) for nodeid, node in scene.nodes.items()}
     for span in step.effects or step.spans:
-        place = _PLACES.get(span.status.part, _TITLE)
-        if place.layer not in scene.layers:
-            place = _TITLE
         for nodeid in _list_nodes(scene, span):
-            if nodes[nodeid].highlight:  # An action's first effect is its most direct one.
-                continue
-            label = _choose_label(scene, span, place.get(nodes[nodeid]))._replace(solid=True, is_highlight=True)
-            standalone = name_part(label, span).add_prefix(MARKER)
-            node = place.put(nodes[nodeid], standalone if place.is_standalone else label.add_prefix(MARKER))
-            nodes[nodeid] = replace(node, highlight=standalone)
+            if not nodes[nodeid].highlight:  # An action's first effect is its most direct one.
+                nodes[nodeid] = _highlight(nodes[nodeid], span, _choose_label(scene, span))
     return replace(scene, nodes=nodes)
 
 
+def _highlight(node: NodeScene, span: Span, label: Label) -> NodeScene:
+    label = label._replace(solid=True, is_highlight=True)
+    standalone = name_part(label, span)
+    if span.intervention is None and (place := _PLACES.get(span.status.part)):
+        label = label.add_prefix(place.noun)
+        shown = place.get(node)
+        if shown.kind == label.kind:  # It is worded for its box, and can cover several guests.
+            label = label._replace(wordings=shown.wordings)
+            standalone = label if span.status.part in (Part.GUEST, Part.WATCHDOG) else standalone
+        node = place.put(node, label)
+    other_guests = tuple(guest for guest in node.guests if guest.kind != span.status.name)
+    return replace(node, highlight=standalone, guests=other_guests)
+
+
 def _remove_emphasis(node: NodeScene) -> NodeScene:
-    for place in (_TITLE, *_PLACES.values()):
+    for place in (_Place("status"), _Place("link"), _Place("qdevice"), *_PLACES.values()):
         if (label := place.get(node)).solid:
             node = place.put(node, label._replace(solid=False))
-    return replace(node, values=PlaceLabels(*(value._replace(solid=False) for value in node.values)))
+    return replace(node, acting_part="")
 
 
 def _list_nodes(scene: ClusterScene, span: Span) -> Iterable[int]:
@@ -103,25 +108,24 @@ def _list_nodes(scene: ClusterScene, span: Span) -> Iterable[int]:
     return [nodeid for nodeid in nodeids if nodeid in scene.nodes] or scene.nodes
 
 
-def _choose_label(scene: ClusterScene, span: Span, shown: Label) -> Label:
-    """Return the label for a span. `shown` is the label that would otherwise appear in the same position."""
+def _choose_label(scene: ClusterScene, span: Span) -> Label:
     name_nodes = partial(format_nodes, scene.state)
     if span.intervention is not None:
         lines = describe_action_tile(span.intervention, name_nodes)
         return create_label("action", Tone.DATA, " ".join(lines), lines[-1])
+    label = label_span(scene.state, span, scene.now_ns)
     if span.has_recovered:
-        wording = span.row.end_tile[1] if span.row.end_tile else span.row.end_label
-        label = create_label("recovered", Tone.SUCCESS, fill_wording(wording, [span], name_nodes, scene.now_ns), "OK")
-    elif shown.kind == span.state and span.status.part is Part.GUEST:  # The existing label lists all affected guests.
-        return shown
+        label = create_label("recovered", Tone.SUCCESS, *_list_recovery_wordings(scene, span))
     elif span.row.has_separate_timer:
-        label = create_label(span.state, Tone.PROBLEM, *list_labels(span, name_nodes, scene.now_ns))
-    else:
-        label = label_span(scene.state, span, scene.now_ns)
-    if span.status.part is not Part.GUEST:
-        return label
-    guest = format_guest(span.status.name)
-    named = label.add_prefix(f"{guest} ")
-    # This position shows each guest in turn as HA recovers it.
-    short = (guest,) if span.row.is_moment else label.wordings
-    return label._replace(wordings=named.wordings + short)
+        label = create_label(span.state, label.tone, *list_labels(span, name_nodes, scene.now_ns))
+    return label.add_prefix(f"{format_guest(span.status.name)} ") if span.status.part is Part.GUEST else label
+
+
+def _list_recovery_wordings(scene: ClusterScene, span: Span) -> list[str]:
+    """Return what a part does when it recovers, followed by its healthy state if that is shorter."""
+    wording = span.row.end_tile[1] if span.row.end_tile else span.row.end_label
+    event = fill_wording(wording, [span], partial(format_nodes, scene.state), scene.now_ns)
+    part = load_table().parts[span.status.part]
+    if not event:
+        return [f"{part.title} OK" if span.status.part not in NAMED_PARTS else "OK again"]
+    return [event, *(healthy for healthy in part.healthy_labels[-1:] if len(healthy) < len(event))]

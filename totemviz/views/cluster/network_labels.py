@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Sequence
-from itertools import pairwise, product
+from itertools import pairwise
 
 from totemviz.events.events import NORMAL_DELAY_NS
 from totemviz.events.message_contents import Purpose, has_purpose
 from totemviz.events.status import Part, State
 from totemviz.model.narration.formatting import shorten_seq
-from totemviz.model.narration.message_text import label_message
+from totemviz.model.narration.message_text import label_message, select_main_content
 from totemviz.model.narration.watched_value_text import format_value
 from totemviz.model.state.cluster import ClusterState
 from totemviz.model.state.deliveries import Message
@@ -24,7 +24,7 @@ from totemviz.protocols.totem.states import OPERATIONAL
 from totemviz.units import MS
 from totemviz.views.cluster.scene import NO_LABEL, Label, PacketScene, create_label
 from totemviz.views.cluster.status_labels import LINK_PARTS, StatusLabels, label_span
-from totemviz.views.cluster.value_labels import choose_message_tone, list_line_wordings
+from totemviz.views.cluster.value_labels import choose_message_tone, choose_sender_tones, list_line_wordings
 from totemviz.views.drawing.palette import Tone
 
 MAX_PACKETS = 3
@@ -74,25 +74,37 @@ def _list_multicasts(state: ClusterState, now_ns: int, layers: Collection[Layer]
 
 
 def _label_message(state: ClusterState, progress: MulticastProgress, layers: Collection[Layer]) -> Label:
-    """Return the label of a multicast, or `NO_LABEL` for routine traffic on the cards."""
+    """Return the label of a multicast, or `NO_LABEL` for routine traffic in the rack."""
     message = state.deliveries.find_message(progress.ring_id, progress.seq)
     if Layer.PMXCFS in layers and message and not _concerns_files(message, layers):
         return NO_LABEL
     contents = label_message(state, message.contents) if message else ()
-    if message and carries_watched_file(state, message):
-        contents = format_value(read_watched_value(state, message.sender)) or contents[0], *contents
     seq = shorten_seq(progress.seq)
     number = f"{seq} again" if len(progress.send_event_ids) > 1 else seq
-    if contents:
-        contents = *contents[:-1], *list_line_wordings(contents[-1])
-    wordings = *(f"{number}: {content}" for content in contents), f"message {number}", number, seq
-    if Layer.PMXCFS in layers and Layer.SEQ not in layers and contents:  # Only the content matters.
-        wordings = contents
+    if Layer.PMXCFS in layers and message:
+        wordings = *_name_chip(state, message, contents), f"message {seq}", f"msg {seq}"
+    else:
+        contents += tuple(filter(None, (content.partition(":")[2].strip() for content in contents[-1:])))
+        wordings = *(f"{number}: {content}" for content in contents), f"message {number}", number, seq
     if progress.is_delayed:  # If space is short, the content matters more than the delay.
         wordings = *(f"delayed {wording}" for wording in wordings[: len(contents)]), *wordings
     has_own_color = Layer.SLOTS in layers or (Layer.FILE in layers and message and message.file_changes)
     tone = choose_message_tone(state, message) if has_own_color else Tone.DATA
+    if Layer.FILE in layers and message and carries_watched_file(state, message):
+        tone = choose_sender_tones(state).get(read_watched_value(state, message.sender).writer, tone)
     return create_label("packet", Tone.MEMBERSHIP if progress.recovery_seq else tone, *wordings, term="multicast")
+
+
+def _name_chip(state: ClusterState, message: Message, contents: tuple[str, ...]) -> tuple[str, ...]:
+    """Return the wordings of a message in the rack, where a value has the same text as in the boxes."""
+    content = select_main_content(message.contents)
+    watched = state.files.watched
+    line = ""
+    if carries_watched_file(state, message):
+        line = format_value(read_watched_value(state, message.sender))
+    elif watched and watched.matches(content.file) and not (content.offset or content.is_secret):
+        line = format_value(watched.select(content.data)) if content.operation == "write" else ""
+    return list_line_wordings(line) if line else tuple(filter(None, (*contents, content.operation)))
 
 
 def _concerns_files(message: Message, layers: Collection[Layer]) -> bool:
@@ -113,18 +125,14 @@ def _list_latest_join(state: ClusterState, now_ns: int) -> Iterator[PacketScene]
 
 def find_splits(problems: Sequence[Span], node_order: Sequence[int]) -> tuple[tuple[int, int], ...]:
     """Return the pairs of adjacent nodes in `node_order` that a network partition separates."""
-    isolated = [span for span in problems if span.state is State.ISOLATED]
-    # A divider next to an isolated node would look like a single cut link, so the node gets a label instead.
-    if len(isolated) == 1:
-        return ()
-    cuts = [*isolated, *(span for span in problems if span.state is State.CUT)]
+    cuts = (span for span in problems if span.state in (State.ISOLATED, State.CUT))
     pairs = {frozenset((span.node, peer)) for span in cuts for peer in span.status.peers}
-    splits = []
-    for index, neighbors in enumerate(pairwise(node_order), 1):
-        crossing = product(node_order[:index], node_order[index:])
-        if all(frozenset(pair) in pairs for pair in crossing):
-            splits.append(neighbors)
-    return tuple(splits)
+
+    def is_split(neighbors: tuple[int, int]) -> bool:
+        upper, lower = neighbors
+        return all({upper, other} in pairs or {lower, other} in pairs for other in node_order)
+
+    return tuple(filter(is_split, pairwise(node_order)))
 
 
 def label_link(state: ClusterState, node: NodeSnapshot, statuses: StatusLabels) -> Label:
@@ -160,5 +168,5 @@ def label_qdevice_vote(node: NodeSnapshot, statuses: StatusLabels) -> Label:
     if problem := statuses.label(Part.QDEVICE):
         return problem.add_prefix("✕ ")._replace(link=(node.info.nodeid, 0))
     if node.corosync_alive and node.qdevice_vote == "granted":
-        return create_label("qdevice_granted", Tone.SUCCESS, "▼ vote granted", "▼ vote", term="QDevice")
+        return create_label("qdevice_granted", Tone.SUCCESS, "● QDevice vote", "● vote", term="QDevice")
     return NO_LABEL

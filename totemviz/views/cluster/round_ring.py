@@ -12,8 +12,9 @@ from totemviz.events.status import State
 from totemviz.model.state.rings import RingStatus
 from totemviz.model.steps.layers import Layer
 from totemviz.protocols.totem.states import GATHER
-from totemviz.views.cluster.card_ring import choose_ring_color, draw_token_labels
 from totemviz.views.cluster.circle import Curve, Point, choose_arrow, clip, find_point, plot, trace_hop, trace_route
+from totemviz.views.cluster.highlight import MARKER
+from totemviz.views.cluster.ring_style import choose_ring_color, draw_token_labels
 from totemviz.views.cluster.round_ring_layout import lay_out_ring
 from totemviz.views.cluster.round_ring_node import draw_ring_node, find_title
 from totemviz.views.cluster.scene import (
@@ -64,7 +65,7 @@ class RoundRing:
             self._draw_route(packet, target)
         for nodeid, box in self._boxes.items():
             draw_ring_node(self._canvas, scene, scene.nodes[nodeid], box, is_selected=nodeid == selected)
-            self._draw_highlight(scene.nodes[nodeid].highlight, box)
+            self._draw_highlight(scene.nodes[nodeid].highlight.add_prefix(MARKER), box)
         for ring in rings:
             if ring.token is not None:
                 self._draw_token(ring, ring.token)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
-from enum import Enum, auto
+from enum import Enum, IntEnum, auto
 from typing import NamedTuple
 
 from totemviz.model.state.cluster import ClusterState
@@ -18,7 +18,7 @@ from totemviz.short_names import shorten_names
 from totemviz.views.drawing.canvas import Hotspot
 from totemviz.views.drawing.geometry import Region
 from totemviz.views.drawing.palette import Tone
-from totemviz.views.drawing.text import choose_fitting_wording, choose_label
+from totemviz.views.drawing.text import Span, choose_fitting_wording, choose_label
 
 MIN_SHORTENED_NAME = 6
 
@@ -38,6 +38,7 @@ class Label(NamedTuple):
         link: The (source, target) node IDs of the faulty link that a click opens, or None.
         share: The fraction of a running timer that has passed, or None.
         is_highlight: Whether the current step is about this label.
+        spans: The first wording in pieces, if it has several colors.
     """
 
     kind: str = ""
@@ -49,6 +50,7 @@ class Label(NamedTuple):
     link: tuple[int, int] | None = None
     share: float | None = None
     is_highlight: bool = False
+    spans: tuple[Span, ...] = ()
 
     def __bool__(self) -> bool:
         return bool(self.kind)
@@ -64,6 +66,10 @@ class Label(NamedTuple):
     def create_hotspot(self, region: Region) -> Hotspot:
         """Return the hotspot that explains the label, which is drawn in `region`."""
         return Hotspot(region, self.term, link=self.link, tooltip=self.tooltip)
+
+    def shorten(self) -> Label:
+        """Return the label with only its shortest wording."""
+        return self._replace(wordings=self.wordings[-1:])
 
     def narrow_to(self, width: int) -> Label:
         """Return the label with only the wording that `fit` chooses for `width`."""
@@ -87,10 +93,10 @@ def join_labels(labels: Sequence[Label]) -> Label:
 
 
 class LayerLabels(NamedTuple):
-    """The labels of one section of a node's card, such as pmxcfs or the disk. Each label can be `NO_LABEL`.
+    """The labels of one part of a node, such as pmxcfs or the disk. Each label can be `NO_LABEL`.
 
     Attributes:
-        state: The status in the section's header, such as "blocked".
+        state: The part's status, such as "blocked".
         content: What this part of the node holds or does, such as "sends 12 to all".
         detail: One more line, such as the cause of a problem.
     """
@@ -98,6 +104,40 @@ class LayerLabels(NamedTuple):
     state: Label = NO_LABEL
     content: Label = NO_LABEL
     detail: Label = NO_LABEL
+
+
+class ClientLabels(NamedTuple):
+    """What a client writes, and the state of its write."""
+
+    content: Label = NO_LABEL
+    state: Label = NO_LABEL
+
+
+class Flow(IntEnum):
+    """The direction in which something passes along a wire or waits. `FORWARD` is from left to right."""
+
+    BACKWARD = -1
+    NONE = 0
+    FORWARD = 1
+
+
+class WireScene(NamedTuple):
+    """The state of the connection between two parts of a node. A red arrow points at what is being waited for.
+
+    Attributes:
+        flow: The direction of the arrow.
+        tone: Its color role.
+        caption: The name of the connection, or what happens on it.
+        chip: What the wire carries.
+    """
+
+    flow: Flow = Flow.NONE
+    tone: Tone = Tone.FAINT
+    caption: Label = NO_LABEL
+    chip: Label = NO_LABEL
+
+
+IDLE_WIRE = WireScene()
 
 
 class PlaceLabels(NamedTuple):
@@ -119,11 +159,23 @@ class NodeScene:
         short_name: The node's letter, or its host name if it has no letter.
         is_forming: Whether the node is in a membership change.
         status: The label next to the node's name, such as "no quorum".
-        problem: One label for all of the node's problems, for pictures without cards.
-        feed: The connection from the watchdog to the HA lock. `fuse` and `cpg` connect pmxcfs to its clients and to
-            corosync.
-        pmxcfs: The status of pmxcfs, its temporary file, and what it is waiting for.
-        disk: The disk's status, its type, and the label on the fsync line.
+        problem: One label for all of the node's problems, for the round ring.
+        guests: The running guests. `guest_problem` has the worst-affected guests.
+        ha_role: Whether the node is the HA master.
+        ha: What the HA master is waiting for or has decided. `ha_daemon` is a problem with the node's HA daemons.
+        client: The program that writes to /etc/pve.
+        client_name: The kind of client, if it is known.
+        pmxcfs: The status of pmxcfs, and its temporary file.
+        disk: The disk's status, the gauge of the write-ahead log, and the disk's type.
+        fuse: The wire from the client to pmxcfs.
+        cpg: The wire from corosync to pmxcfs.
+        sqlite: The wire from pmxcfs to the page cache.
+        fsync: The wire from the page cache to the disk.
+        renewal: The wire from pmxcfs to HA, over which HA renews its lock.
+        ring_id_write: The wire from corosync to the disk.
+        acting_part: The glossary term of the part that a write or a token visit has just reached, or "".
+        queued_change: The followed write, while it is in the send queue.
+        stage: The current stage of a token visit, if the step is about it.
         corosync: The status of corosync, what it is doing, and its send queue.
         timeout: The running token timeout or consensus timeout, which is faint while the ring is healthy.
         gap: The messages that the node is missing, and the messages that are held back as a result.
@@ -143,15 +195,26 @@ class NodeScene:
     is_forming: bool
     problem: Label
     status: Label
-    guests: Label
+    guests: tuple[Label, ...]
+    guest_problem: Label
+    ha_role: Label
+    ha: Label
+    ha_daemon: Label
     watchdog: Label
-    feed: Label
     lock: Label
-    client: LayerLabels
-    fuse: Label
+    client: ClientLabels
+    client_name: Label
     pmxcfs: LayerLabels
     disk: LayerLabels
-    cpg: Label
+    fuse: WireScene
+    cpg: WireScene
+    sqlite: WireScene
+    fsync: WireScene
+    renewal: WireScene
+    ring_id_write: WireScene
+    acting_part: str
+    queued_change: Label
+    stage: Label
     corosync: LayerLabels
     timeout: Label
     gap: Label
@@ -166,8 +229,8 @@ class NodeScene:
     @property
     def labels(self) -> Iterator[Label]:
         """All labels of the node that aren't empty."""
-        single = self.status, self.guests, self.watchdog, self.feed, self.lock, self.fuse, self.cpg
-        blocks = *self.client, *self.pmxcfs, *self.disk, *self.corosync
+        single = self.status, *self.guests, self.guest_problem, self.ha, self.ha_daemon, self.watchdog, self.lock
+        blocks = *self.client, *self.pmxcfs, *self.disk, *self.corosync, self.cpg.caption, self.fsync.caption
         return filter(None, (*single, *blocks, *self.values, self.value_notice, self.link, self.qdevice))
 
     @property
@@ -276,6 +339,7 @@ class RingScene:
         token: The ring's token, or None if it has none or its position is unknown.
         token_fields: The visible fields of that token, such as its seq.
         captions: The labels on the ring, starting with the most important one.
+        vote_counts: How many votes the ring has and needs, if the first caption shows its quorum.
     """
 
     nodeids: tuple[int, ...]
@@ -286,6 +350,7 @@ class RingScene:
     token: TokenScene | None
     token_fields: tuple[Label, ...]
     captions: tuple[Label, ...]
+    vote_counts: tuple[Label, ...]
 
 
 @dataclass(frozen=True, slots=True)
@@ -295,21 +360,22 @@ class ClusterScene:
     Use `build_scene` to get an instance.
 
     Attributes:
-        state: The state at the cursor, from which a row or a panel can read further facts while it is drawn.
+        state: The state at the cursor, from which a box or a panel can read further facts while it is drawn.
         now_ns: The current virtual time.
         layers: The visible layers.
+        planned_layers: The layers for which the rack has places, including those that a lesson is about to reveal.
         is_lesson: Whether a lesson has chosen the layers, so that healthy parts show their details too.
         nodes: The nodes by ID, in the order in which they are drawn.
         rings: The nodes, grouped by ring.
         active_ring: The entry in `rings` that the stage panel describes, or None if there are no nodes.
         packets: The packets in flight, with the oldest first.
         lost_packets: The copies of messages that have just been lost.
-        splits: The pairs of neighboring nodes between which the network is cut in two.
+        splits: The pairs of neighboring nodes that are in different partitions.
         qdevice: The state of the QDevice, or `NO_LABEL` if none is shown.
         write: The write whose progress is shown, or None.
-        watched: The line of a file in /etc/pve whose value the cards show, or None.
+        is_following_write: Whether the picture is about that write, because nothing has gone wrong.
+        watched: The line of a file in /etc/pve whose value the rack shows, or None.
         guarantees: The verdict on each guarantee.
-        shows_storage: Whether the cards draw config.db. It is left out during an unrelated fault.
         trail: The causes that have led to the current step.
         sender_tones: The color of the data that each node has written, by node ID.
         marked_packets: In a puzzle, the packets that are drawn in place of the network. Otherwise None.
@@ -318,6 +384,7 @@ class ClusterScene:
     state: ClusterState = field(compare=False, repr=False)
     now_ns: int
     layers: frozenset[Layer]
+    planned_layers: frozenset[Layer]
     is_lesson: bool
     nodes: dict[int, NodeScene]
     rings: tuple[RingScene, ...]
@@ -327,9 +394,9 @@ class ClusterScene:
     splits: tuple[tuple[int, int], ...] = ()
     qdevice: Label = NO_LABEL
     write: WriteProgress | None = None
+    is_following_write: bool = False
     watched: WatchedLine | None = None
     guarantees: dict[Guarantee, Verdict] = field(default_factory=dict)
-    shows_storage: bool = True
     trail: Sequence[Crumb] = ()
     sender_tones: dict[int, Tone] = field(default_factory=dict)
     marked_packets: tuple[MarkedPacket, ...] | None = None

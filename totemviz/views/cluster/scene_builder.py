@@ -2,11 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-from functools import partial
-from itertools import combinations
-
-from totemviz.events.actions import ActionTopic, collect_actions
 from totemviz.events.status import Part, State
 from totemviz.formatting import format_count, format_countdown
 from totemviz.model.narration.formatting import format_node
@@ -15,17 +10,15 @@ from totemviz.model.state.durability import find_current_write
 from totemviz.model.state.guarantees import Guarantee, Verdict, check_guarantees
 from totemviz.model.state.node import FORMING_STATES, NodeSnapshot
 from totemviz.model.state.rings import RingGroup, RingStatus, group_rings
-from totemviz.model.state.spans import Span
 from totemviz.model.state.watched_line import WatchedLine
 from totemviz.model.state.watched_values import choose_lost_line, find_watched_line
 from totemviz.model.state.writes import WriteProgress
 from totemviz.model.steps.focus import get_focus
-from totemviz.model.steps.layers import ALL_LAYERS, HA_LAYERS, PICTURE_LAYERS, Layer
+from totemviz.model.steps.layers import ALL_LAYERS, HA_LAYERS, PICTURE_LAYERS, VALUE_ONLY, Layer
 from totemviz.model.steps.stages import narrow_layers
-from totemviz.model.steps.step import StepKind
 from totemviz.model.steps.trail import Crumb, list_trail
 from totemviz.protocols.totem.states import COMMIT, RECOVERY
-from totemviz.session.pictures import choose_opening_picture
+from totemviz.session.pictures import choose_opening_picture, is_about_storage
 from totemviz.session.session import Session
 from totemviz.units import MS
 from totemviz.views.cluster import ha_labels, network_labels, version_labels
@@ -33,12 +26,16 @@ from totemviz.views.cluster.corosync_labels import (
     CorosyncLabels,
     label_ring,
     label_token_fields,
+    label_vote_counts,
     measure_token_delay_ns,
 )
 from totemviz.views.cluster.highlight import highlight_step
 from totemviz.views.cluster.scene import (
+    IDLE_WIRE,
     NO_LABEL,
+    ClientLabels,
     ClusterScene,
+    Flow,
     Label,
     LayerLabels,
     NodeScene,
@@ -46,11 +43,13 @@ from totemviz.views.cluster.scene import (
     RingScene,
     TokenMotion,
     TokenScene,
+    WireScene,
     create_label,
+    join_labels,
 )
-from totemviz.views.cluster.status_labels import PMXCFS_PARTS, TITLE_PARTS, StatusLabels
+from totemviz.views.cluster.status_labels import PMXCFS_PARTS, TITLE_PARTS, WRITE_PATH, StatusLabels
 from totemviz.views.cluster.value_labels import ValueLabels, choose_sender_tones, find_displayed_loss
-from totemviz.views.cluster.write_labels import WriteLabels, label_disk_type
+from totemviz.views.cluster.write_labels import CPG, FUSE, WriteLabels, label_disk_type, label_log
 from totemviz.views.drawing.context import RenderContext
 from totemviz.views.drawing.palette import Tone
 
@@ -61,14 +60,8 @@ MAX_UNSEEN_HOP_NS = 5 * MS
 
 _INVITATION = create_label("invitation", Tone.DATA, "click a node")
 _HA_PARTS = frozenset({Part.WATCHDOG, Part.LOCK, Part.HA})
-_STORAGE_PARTS = frozenset({Part.DISK, Part.FSYNC, Part.PMXCFS})
-_MESSAGE_STEPS = (StepKind.WRITE, StepKind.VISIT, StepKind.ARRIVAL, StepKind.SYNC)
-"""The kinds of steps that track a message.
-
-During these steps, the labels for the HA lock and HA's waits would be distracting, so they are hidden.
-"""
-_WRITE_PATH = (*PMXCFS_PARTS, Part.QUORUM, Part.COROSYNC, Part.TOKEN)
-"""The parts that a write to /etc/pve can wait for. Renewing the HA lock is such a write."""
+_STORAGE_LAYERS = frozenset({Layer.DISK, Layer.FILE, Layer.CLIENT})
+_SEND_QUEUE = create_label("send_queue", Tone.DATA, "send queue", term="send queue")
 
 
 def build_scene(context: RenderContext, layers: frozenset[Layer] = ALL_LAYERS, phase: float = 0.0) -> ClusterScene:
@@ -105,14 +98,6 @@ def _find_absent_layers(session: Session) -> set[Layer]:
     return absent
 
 
-def _order_nodes(rings: Sequence[RingGroup]) -> list[int]:
-    """Return the node IDs from left to right. They stay sorted, unless two rings would cross each other."""
-    grouped = [nodeid for ring in rings for nodeid in ring.nodeids]
-    loops = [ring.nodeids for ring in rings if ring.status is not RingStatus.NONE and len(ring.nodeids) > 1]
-    would_cross = any(first[-1] > second[0] for first, second in combinations(loops, 2))
-    return grouped if would_cross else sorted(grouped)
-
-
 class _SceneBuilder:
     def __init__(self, context: RenderContext, layers: frozenset[Layer], phase: float) -> None:
         state = context.state
@@ -122,41 +107,39 @@ class _SceneBuilder:
         self._now_ns = max(context.now_ns, state.time_ns)
         self._has_chosen_layers = layers not in PICTURE_LAYERS.values()
         self._is_lesson = context.in_lesson or self._has_chosen_layers
-        self._absent = layers & _find_absent_layers(context.session)
+        absent = _find_absent_layers(context.session)
+        self._absent = layers & absent
         self._layers = layers - self._absent
         self._label_layers = narrow_layers(state, self._layers, context.step)
         self._rings = group_rings(state)
         self._problems = state.spans.list_problems(self._now_ns)
         self._statuses = {nodeid: StatusLabels(state, nodeid, self._problems, self._now_ns) for nodeid in state.nodes}
-        self._write = find_current_write(state) if Layer.FILE in layers else None
+        is_about_files = self._is_lesson or (not state.is_from_logs and is_about_storage(context.session))
+        self._drawn_layers = self._layers if is_about_files else self._layers - _STORAGE_LAYERS
+        self._planned_layers = self._drawn_layers | (context.upcoming_layers - absent)
+        if layers != VALUE_ONLY:
+            self._planned_layers |= {Layer.COROSYNC}
+        shows_values = Layer.FILE in self._drawn_layers
+        self._write = find_current_write(state) if shows_values else None
         self._watched = _choose_line(state, self._write)
         self._guarantees = _choose_guarantees(state)
-        troubled = {span.status.part for span in self._problems}
-        self._has_ha_trouble = not troubled.isdisjoint(_HA_PARTS)
-        self._shows_ha_chain = context.step is None or context.step.kind not in _MESSAGE_STEPS
-        # If nothing was written, file values don't help to explain a fault. The storage rows are then shown only for
-        # faults that involve a disk or pmxcfs.
-        self._is_about_fault = bool(troubled) and state.files.watched is None and not self._is_lesson
-        self._shows_storage = not self._is_about_fault or any(map(self._concerns_storage, self._problems))
-        displayed_line = self._watched if Layer.FILE in layers and self._shows_storage else None
+        # If nothing was written, the values don't help to explain a fault.
+        self._dims_values = bool(self._problems) and state.files.watched is None and not self._is_lesson
+        displayed_line = self._watched if shows_values else None
         self._values = ValueLabels(state, displayed_line, self._guarantees[Guarantee.SAME_FILES])
-
-    def _concerns_storage(self, problem: Span) -> bool:
-        """Return whether a problem is in pmxcfs or a disk, or began with a disk fault."""
-        actions = {self._state.spans[root].status.name for root in problem.roots}
-        return problem.status.part in _STORAGE_PARTS or not actions.isdisjoint(collect_actions(ActionTopic.DISK_FAULT))
 
     def build(self) -> ClusterScene:
         state = self._state
         rings = {nodeid: ring for ring in self._rings for nodeid in ring.nodeids}
-        order = _order_nodes(self._rings)
+        order = sorted(state.nodes)
         qdevice = network_labels.label_qdevice(state, self._problems, self._now_ns)
         is_fast = self._context.is_time_lapse
         ring_scenes = tuple(map(self._build_ring, self._rings))
         return ClusterScene(
             state=state,
             now_ns=self._now_ns,
-            layers=self._layers,
+            layers=self._drawn_layers,
+            planned_layers=self._planned_layers,
             is_lesson=self._is_lesson,
             nodes={nodeid: self._build_node(state.nodes[nodeid], rings[nodeid]) for nodeid in order},
             rings=ring_scenes,
@@ -166,9 +149,9 @@ class _SceneBuilder:
             splits=network_labels.find_splits(self._problems, order),
             qdevice=qdevice if Layer.QUORUM in self._layers else NO_LABEL,
             write=self._write,
+            is_following_write=self._write is not None and not (self._problems or self._is_lesson),
             watched=self._watched,
             guarantees=self._guarantees,
-            shows_storage=self._shows_storage,
             trail=self._list_trail(),
             sender_tones=choose_sender_tones(state),
         )
@@ -186,18 +169,22 @@ class _SceneBuilder:
         state = self._state
         nodeid = node.info.nodeid
         statuses = self._statuses[nodeid]
-        write = WriteLabels(state, node, self._now_ns, self._write, self._watched)
+        write = WriteLabels(state, node, self._now_ns, self._write, self._watched, statuses)
         shows_visit = self._label_layers == self._layers and not (self._is_circling(ring) or self._is_stalled(ring))
         position = ring.position if shows_visit else None
         corosync = CorosyncLabels(state, node, position, self._now_ns, self._label_layers)
         values = self._values.label_places(nodeid)
-        if self._is_about_fault:
+        if self._dims_values:
             values = PlaceLabels(*(value._replace(tone=Tone.FAINT) for value in values))
         disk = statuses.label(Part.DISK)
-        disk = disk._replace(wordings=disk.add_prefix("disk ").wordings + disk.wordings)
-        call = write.label_fsync_line(statuses, is_unflushed=self._values.is_unflushed(nodeid))
-        unplaced_disk = disk if Layer.DISK in self._absent else NO_LABEL
-        lock = statuses.label(Part.LOCK) or statuses.label_lock_timeout() or self._label_held_lock(node, statuses)
+        unplaced_disk = NO_LABEL if Layer.DISK in self._drawn_layers else disk.add_prefix("disk ")
+        role = ha_labels.label_master(state, node)
+        has_age = self._is_lesson or self._context.selected_node == nodeid
+        lock = ha_labels.label_lock(state, node, statuses, self._now_ns, has_age=has_age)
+        is_renewal_stuck = statuses.label_wait([Part.LOCK, Part.WATCHDOG], WRITE_PATH)
+        queued_change = write.label_queued_change()
+        corosync_labels = corosync.label(statuses)
+        stage = corosync.label_stage()
         return NodeScene(
             nodeid=nodeid,
             short_name=format_node(state, nodeid),
@@ -205,19 +192,28 @@ class _SceneBuilder:
             is_offline=node.is_powered_off,
             is_forming=node.state in FORMING_STATES,
             problem=statuses.summarize(),
-            status=statuses.label(*TITLE_PARTS) or unplaced_disk or self._label_role(node),
-            guests=ha_labels.label_guests(state, nodeid, self._problems, self._now_ns),
-            watchdog=statuses.label(Part.WATCHDOG) or self._label_calm_watchdog(node, statuses),
-            feed=self._label_feed(statuses) if self._shows_ha_chain else NO_LABEL,
-            lock=lock if self._shows_ha_chain else NO_LABEL,
-            client=write.label_client(),
-            fuse=self._label_fuse(write, statuses),
-            pmxcfs=LayerLabels(
-                self._label_pmxcfs(node, statuses), write.label_temporary_file(), _label_disk_as_cause(statuses)
-            ),
-            disk=LayerLabels(disk, label_disk_type(node), call or statuses.label(Part.FSYNC)),
-            cpg=_label_corosync_wait(statuses) or write.label_cpg(),
-            corosync=corosync.label(statuses),
+            status=join_labels([*filter(None, (statuses.label(*TITLE_PARTS), unplaced_disk, self._label_votes(node)))]),
+            guests=ha_labels.label_guests(state, nodeid, self._problems),
+            guest_problem=ha_labels.label_guest_problem(state, nodeid, self._problems, self._now_ns),
+            ha_role=role,
+            ha=ha_labels.label_ha(state, statuses, self._problems, is_master=bool(role)),
+            ha_daemon=statuses.label(Part.HA_DAEMON),
+            watchdog=self._reveal(Layer.WATCHDOG, ha_labels.label_watchdog(state, node, statuses)),
+            lock=self._reveal(Layer.LOCK, lock),
+            client=write.label_client() if Layer.CLIENT in self._layers else ClientLabels(),
+            client_name=write.name_client(),
+            pmxcfs=LayerLabels(self._label_pmxcfs(node, ring), write.label_temporary_file()),
+            disk=LayerLabels(disk, label_log(node) if Layer.WAL in self._layers else NO_LABEL, label_disk_type(node)),
+            fuse=self._name_wire(write.label_fuse(), FUSE) if Layer.CLIENT in self._layers else IDLE_WIRE,
+            cpg=self._name_wire(write.label_cpg(), CPG),
+            sqlite=write.label_sqlite(),
+            fsync=write.label_fsync(is_unflushed=self._values.is_unflushed(nodeid)),
+            renewal=WireScene(Flow.BACKWARD, Tone.PROBLEM) if is_renewal_stuck else IDLE_WIRE,
+            ring_id_write=write.label_ring_id_write(),
+            acting_part="corosync" if stage else write.acting_part,
+            queued_change=queued_change,
+            stage=stage,
+            corosync=corosync_labels._replace(detail=_SEND_QUEUE) if queued_change else corosync_labels,
             timeout=corosync.label_timeout(statuses),
             gap=corosync.gap,
             stop=corosync.stop,
@@ -228,54 +224,47 @@ class _SceneBuilder:
             qdevice=network_labels.label_qdevice_vote(node, statuses),
         )
 
-    def _label_role(self, node: NodeSnapshot) -> Label:
+    def _reveal(self, layer: Layer, label: Label) -> Label:
+        return label if layer in self._layers else NO_LABEL
+
+    def _name_wire(self, wire: WireScene, name: Label) -> WireScene:
+        """Return a wire that shows its name while it is idle, if a lesson introduces the names."""
+        return wire._replace(caption=wire.caption or name) if Layer.NAMES in self._layers else wire
+
+    def _label_votes(self, node: NodeSnapshot) -> Label:
         if Layer.QUORUM in self._layers and node.info.votes > 1:  # Otherwise, the votes wouldn't seem to add up.
             return create_label("node_votes", Tone.DIM, format_count(node.info.votes, "vote"), term="votes")
-        return ha_labels.label_master(self._state, node) if Layer.GUESTS in self._layers else NO_LABEL
+        return NO_LABEL
 
-    def _label_pmxcfs(self, node: NodeSnapshot, statuses: StatusLabels) -> Label:
+    def _label_pmxcfs(self, node: NodeSnapshot, ring: RingGroup) -> Label:
+        statuses = self._statuses[node.info.nodeid]
         if problem := statuses.label(*PMXCFS_PARTS):
             return problem
-        if node.quorate is False and statuses.find(Part.QUORUM):
+        has_lost_quorum = self._state.spans.get_state(node.info.nodeid, Part.QUORUM) is State.NO_QUORUM
+        if node.quorate is False and (has_lost_quorum or statuses.find(Part.QUORUM)):
             return create_label("read_only", Tone.PROBLEM, "read-only")
+        if self._values.label_places(node.info.nodeid).memory:
+            return NO_LABEL
+        if node.quorate and node.dcdb_mode == "SYNCED" and self._is_intact(ring):
+            return create_label("writable", Tone.FAINT, "writable")
         return statuses.label_if_unknown(Part.PMXCFS)
+
+    def _is_intact(self, ring: RingGroup) -> bool:
+        """Return whether a ring is operational, and no fault on or between its members can hold up a write."""
+        if ring.status is not RingStatus.OPERATIONAL or ring.position is None or ring.position.status == "lost":
+            return False
+        faults = (
+            self._statuses[each].find(Part.HOST, Part.COROSYNC, Part.TOKEN, Part.NETWORK) for each in ring.nodeids
+        )
+        return all(
+            fault.status.peers and {*fault.status.peers}.isdisjoint(ring.nodeids) for fault in filter(None, faults)
+        )
 
     def _label_version(self, node: NodeSnapshot) -> Label:
         if Layer.SYNC not in self._layers:
             return NO_LABEL
         role = version_labels.label_sync_role(self._state, node, self._now_ns)
         return role or (version_labels.label_version(node) if self._has_chosen_layers else NO_LABEL)
-
-    def _label_calm_watchdog(self, node: NodeSnapshot, statuses: StatusLabels) -> Label:
-        is_wanted = self._is_lesson or self._has_ha_trouble
-        healthy = ha_labels.label_healthy_watchdog(self._state, node) if is_wanted else NO_LABEL
-        return healthy or statuses.label_if_unknown(Part.WATCHDOG)
-
-    def _label_feed(self, statuses: StatusLabels) -> Label:
-        """Return why the watchdog isn't being updated, or `NO_LABEL`."""
-        if daemon := statuses.label(Part.HA_DAEMON):
-            return daemon.add_prefix("✕ ")
-        wait = statuses.label_wait("▲", [Part.WATCHDOG], [Part.LOCK, *_WRITE_PATH])
-        return wait and wait._replace(wordings=("▲ waits for the HA lock", "▲ waits for lock", "▲ waits"))
-
-    def _label_held_lock(self, node: NodeSnapshot, statuses: StatusLabels) -> Label:
-        if statuses.label_wait("", [Part.WATCHDOG], _WRITE_PATH):
-            age = ha_labels.label_lock_age(self._state, node, self._now_ns, Tone.PROBLEM)
-            return age or create_label("lock_age", Tone.PROBLEM, "waits")
-        is_wanted = self._is_lesson or self._context.selected_node == node.info.nodeid
-        return ha_labels.label_lock_age(self._state, node, self._now_ns, Tone.FAINT) if is_wanted else NO_LABEL
-
-    def _label_fuse(self, write: WriteLabels, statuses: StatusLabels) -> Label:
-        """Return the label for the FUSE row, which shows the client's call or the reason that a write waits."""
-        ha_parts = [Part.LOCK, Part.WATCHDOG] if self._shows_ha_chain and Layer.LOCK in self._layers else []
-        # These labels name the waiting component. Otherwise, they would seem to refer to the disk directly above them.
-        labels = (
-            write.label_fuse() if Layer.CLIENT in self._layers else NO_LABEL,
-            statuses.label_wait("▲", [Part.CLIENT], _WRITE_PATH, "write"),
-            statuses.label_wait("▲", ha_parts, _WRITE_PATH, "HA"),
-            statuses.label(Part.CLIENT).add_prefix("▲ "),
-        )
-        return next(filter(None, labels), NO_LABEL)
 
     # Rings
 
@@ -305,6 +294,7 @@ class _SceneBuilder:
         is_unidentified = len(ring.nodeids) == 1 and members and ring.witness not in members  # Its ID is unknown.
         fields = label_token_fields(self._state, ring, self._label_layers)
         captions = tuple(label_ring(self._state, ring, self._layers, is_stalled=is_stalled))
+        has_votes = any(caption.kind == "votes" for caption in captions)
         return RingScene(
             nodeids=ring.nodeids,
             status=RingStatus.NONE if is_unidentified else ring.status,
@@ -314,6 +304,7 @@ class _SceneBuilder:
             token=self._build_token(ring, fields),
             token_fields=fields,
             captions=(*captions, _INVITATION) if self._context.invites_click else captions,
+            vote_counts=tuple(label_vote_counts(self._state.nodes[ring.witness])) if has_votes else (),
         )
 
     def _build_commit_token(self, ring: RingGroup) -> TokenScene | None:
@@ -337,7 +328,7 @@ class _SceneBuilder:
             tag = create_label("token_lost", Tone.PROBLEM, "token lost", "lost")
             return TokenScene(TokenMotion.LOST, position.node, (tag,), float(bool(position.target)), Tone.PROBLEM)
         if position.status == "waiting":
-            tag = create_label("token_unread", Tone.TOKEN, "token unread", "unread")
+            tag = create_label("token_unread", Tone.TOKEN, "token waits", "token")
             return TokenScene(TokenMotion.UNREAD, position.node, (tag,))
         if self._is_circling(ring):
             return TokenScene(TokenMotion.CIRCLING, position.node, (), self._phase / CIRCLING_LAP_S % 1)
@@ -353,22 +344,6 @@ class _SceneBuilder:
         return TokenScene(TokenMotion.IN_FLIGHT, position.node, tags, progress)
 
 
-def _label_corosync_wait(statuses: StatusLabels) -> Label:
-    """Return a label for what a blocked corosync waits for. If that is both pmxcfs and the disk, name pmxcfs."""
-    wait = partial(statuses.label_wait, "▼", [Part.COROSYNC])
-    return wait([Part.PMXCFS]) or wait([Part.DISK])
-
-
-def _label_disk_as_cause(statuses: StatusLabels) -> Label:
-    """Return a label if the disk has blocked pmxcfs, or has made it fail."""
-    wait = statuses.label_wait("▼", [Part.PMXCFS], [Part.DISK])
-    if not wait:
-        return NO_LABEL
-    if statuses.label(Part.PMXCFS).kind == State.PMXCFS_BLOCKED:
-        return wait._replace(wordings=("▼ blocked by the disk", "▼ blocked by disk", "▼ blocked"))
-    return wait._replace(wordings=("▼ failed due to the disk", "▼ failed (disk)", "▼ failed"))
-
-
 def _choose_guarantees(state: ClusterState) -> dict[Guarantee, Verdict]:
     """Return the verdicts to show.
 
@@ -381,7 +356,7 @@ def _choose_guarantees(state: ClusterState) -> dict[Guarantee, Verdict]:
 
 
 def _choose_line(state: ClusterState, write: WriteProgress | None) -> WatchedLine | None:
-    """Return the line that the cards show. Unless it is pinned, it is in the file of the write that they report on."""
+    """Return the line that the rack shows. Unless it is pinned, it is in the file of the followed write."""
     watched = find_watched_line(state)
     if watched is None or watched.is_pinned:
         return watched

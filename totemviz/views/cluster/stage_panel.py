@@ -10,8 +10,8 @@ from totemviz.model.state.node import FORMING_STATES
 from totemviz.model.state.rings import RingStatus
 from totemviz.model.steps.layers import Layer
 from totemviz.protocols.totem.states import OPERATIONAL, GatherReason
-from totemviz.views.cluster.card_ring import draw_token_labels
 from totemviz.views.cluster.corosync_labels import STAGE_NAMES
+from totemviz.views.cluster.ring_style import draw_token_labels
 from totemviz.views.cluster.scene import ClusterScene, Label, RingScene, TokenMotion, create_label, join_labels
 from totemviz.views.cluster.stage_labels import label_phases, label_stages
 from totemviz.views.drawing.canvas import Canvas

@@ -15,18 +15,33 @@ from totemviz.model.state.spans import Span
 from totemviz.views.cluster.scene import NO_LABEL, Label, create_label
 from totemviz.views.drawing.palette import Tone
 
-TITLE_PARTS = (Part.HOST, Part.QUORUM, Part.MEMBERSHIP, Part.CLOCK, Part.HA)
+TITLE_PARTS = (Part.HOST, Part.QUORUM, Part.MEMBERSHIP, Part.CLOCK)
 PMXCFS_PARTS = (Part.PMXCFS, Part.REPLICATION)
 LINK_PARTS = (Part.NETWORK, Part.KNET)
-"""The parts in each of these groups share one position on a card, which shows the first notable status."""
+"""The parts in each of these groups share one position in the rack, which shows the first notable status."""
 
-_NAMED_PARTS = (Part.DISK, Part.PMXCFS, Part.COROSYNC, Part.LOCK, Part.WATCHDOG)
+WRITE_PATH = (*PMXCFS_PARTS, Part.QUORUM, Part.COROSYNC, Part.TOKEN)
+"""The parts that a write to /etc/pve can wait for. Renewing the HA lock is such a write."""
+
+NAMED_PARTS = (Part.DISK, Part.PMXCFS, Part.COROSYNC, Part.LOCK, Part.WATCHDOG)
 """The parts whose labels, such as "blocked", need the part's name if they stand alone."""
 _SUMMARIZED_PARTS = [part for part in Part if part not in (Part.KNET, Part.TOKEN)]
 """The parts in a node's summary.
 
 Links and the token are excluded, because even a healthy node reports problems with them when a peer fails.
 """
+_NOTICED_STATES = (
+    State.TOKEN_LATE,
+    State.TOKEN_TIMEOUT,
+    State.FORMING,
+    State.SERVICES_SYNCING,
+    State.SEPARATED,
+    State.AWAITING_LOCK,
+    State.HA_MISSING,
+)
+_PROGRESS_STATES = (State.LOCK_EXPIRED, State.GUEST_REASSIGNED)
+_TONES = dict.fromkeys(_NOTICED_STATES, Tone.MEMBERSHIP) | dict.fromkeys(_PROGRESS_STATES, Tone.SUCCESS)
+"""The states that aren't red, because the part is neither broken nor blocked."""
 
 
 def label_span(state: ClusterState, span: Span, now_ns: int) -> Label:
@@ -38,27 +53,32 @@ def label_span(state: ClusterState, span: Span, now_ns: int) -> Label:
     share = None
     if span.row.timer and (left := format_time_left([span], now_ns)):
         wordings = _add_countdown(span, wordings, left)
-        elapsed_ns = span.get_duration_ns(now_ns)
-        share = elapsed_ns / (elapsed_ns + (span.status.deadline_ns or 0) - now_ns)
-    tone = Tone.TEXT if span.row.severity is Severity.INFO else Tone.PROBLEM
+        share = _measure_share(span, now_ns)
+    tone = _TONES.get(span.state, Tone.TEXT if span.row.severity is Severity.INFO else Tone.PROBLEM)
     has_earlier_fault = any(state.spans[cause].state is not State.ACTION for cause in span.causes)
     is_root = tone is Tone.PROBLEM and (span.status.part is Part.HOST or not has_earlier_fault)
     label = Label(span.state, tone, tuple(wordings), solid=is_root, tooltip=tooltip, share=share)
     return label.add_prefix("≈ ") if span.is_inferred else label
 
 
+def _measure_share(span: Span, now_ns: int) -> float:
+    if span.state is State.WATCHDOG_EXPIRED:  # A new bar for the last seconds would look like a reprieve.
+        return 1
+    elapsed_ns = span.get_duration_ns(now_ns)
+    return elapsed_ns / (elapsed_ns + (span.status.deadline_ns or 0) - now_ns)
+
+
 def name_part(label: Label, span: Span) -> Label:
     """Return a span's label in a form that can stand alone, such as "pmxcfs blocked" instead of "blocked"."""
-    return label.add_prefix(f"{_get_title(span)} ") if span.status.part in _NAMED_PARTS else label
+    return label.add_prefix(f"{_get_title(span)} ") if span.status.part in NAMED_PARTS else label
 
 
 def _add_countdown(span: Span, wordings: list[str], left: str) -> list[str]:
     """Return the wordings with the remaining time added. For the watchdog, every wording includes the time."""
     if span.status.part is not Part.WATCHDOG:
         return [*(f"{wording}, {left} left" for wording in wordings), *wordings]
-    is_final = span.row.severity is Severity.FAULT
-    countdown = f"reset in {left}" if is_final else f"{left} left"
-    return [*(f"{wording}, {countdown}" for wording in wordings), countdown, f"reset {left}" if is_final else left]
+    countdown = f"reset in {left}" if span.row.severity is Severity.FAULT else f"expires in {left}"
+    return [*(f"{wording}, {countdown}" for wording in wordings[:1]), countdown]
 
 
 class StatusLabels:
@@ -86,28 +106,20 @@ class StatusLabels:
             return NO_LABEL
         return label_span(self._state, span, self._now_ns)._replace(solid=False)
 
-    def find_wait_for_disk(self) -> Span | None:
-        """Return the span of a daemon that is blocked directly on disk I/O, or None."""
-        blocked = (
-            span for span in self._problems.values() if span.state in (State.PMXCFS_BLOCKED, State.COROSYNC_BLOCKED)
-        )
-        return next((span for span in blocked if not span.status.peers), None)
+    def is_blocked_by_disk(self, part: Part) -> bool:
+        """Return whether a daemon is blocked on disk I/O of its own node, and not by another node."""
+        span = self.find(part)
+        return bool(span and span.state in (State.PMXCFS_BLOCKED, State.COROSYNC_BLOCKED) and not span.status.peers)
 
     def format_time_left(self, part: Part) -> str:
         """Return the time until the deadline of a part's notable span, or "" if it has none."""
         span = self.find(part)
         return format_time_left([span], self._now_ns) if span else ""
 
-    def label_lock_timeout(self) -> Label:
-        """Return when the node's HA lock times out, if HA is waiting for that."""
-        left = self.format_time_left(Part.HA)
-        wordings = f"times out in {left}", f"{left} left", left
-        return create_label("lock_timeout", Tone.PROBLEM, *wordings) if left else NO_LABEL
-
     def label_if_unknown(self, part: Part) -> Label:
-        """Return a question mark if nothing is known about a part, so that it doesn't look healthy."""
+        """Return a label if nothing is known about a part, so that it doesn't look healthy."""
         is_unknown = self._state.spans.get_state(self._nodeid, part) is State.UNKNOWN
-        return create_label("unknown", Tone.FAINT, "?") if is_unknown else NO_LABEL
+        return create_label("unknown", Tone.FAINT, "unknown") if is_unknown else NO_LABEL
 
     def summarize(self) -> Label:
         """Return one label for the whole node, which describes the part where its problems originate."""
@@ -116,19 +128,14 @@ class StatusLabels:
             return NO_LABEL
         return name_part(label_span(self._state, span, self._now_ns), span)
 
-    def label_wait(self, arrow: str, waiting: Sequence[Part], awaited: Sequence[Part], subject: str = "") -> Label:
-        """Return a "waits for" label if a part in `waiting` is waiting for a part in `awaited`, or else `NO_LABEL`.
-
-        `subject` names the waiting part if the label's position doesn't make that clear.
-        """
-        for span in filter(None, map(self.find, waiting)):
+    def label_wait(self, waiting: Sequence[Part], awaited: Sequence[Part]) -> Label:
+        """Return a "waits for" label if a part in `waiting` is waiting for a part in `awaited`, or else `NO_LABEL`."""
+        for span in filter(None, map(self._problems.get, waiting)):
             for cause in trace_wait(self._state.spans, span, self._now_ns):
                 if cause.node == self._nodeid and cause.status.part in awaited:
-                    arrow += " ≈" if span.is_inferred or cause.is_inferred else ""
                     title = "pmxcfs" if cause.status.part in PMXCFS_PARTS else _get_title(cause)
-                    start = f"{arrow} {subject}".rstrip()
-                    wordings = f"{start} waits for {title}", f"{start} needs {title}", f"{start} waits"
-                    return create_label("waits", Tone.PROBLEM, *wordings)
+                    label = create_label("waits", Tone.PROBLEM, f"waits for {title}", "waits")
+                    return label.add_prefix("≈ ") if span.is_inferred or cause.is_inferred else label
         return NO_LABEL
 
 

@@ -20,12 +20,11 @@ from totemviz.model.state.watched_values import read_content
 from totemviz.views.cluster.scene import NO_LABEL, Label, PlaceLabels, create_label
 from totemviz.views.drawing.palette import SENDER_TONES, Tone
 
-# How many characters of a key remain if it has to be shortened.
 _MIN_KEY_LENGTH = 3
-_MAX_KEY_LENGTH = 24
+"""How many characters of a key remain if it has to be shortened."""
 
-_ERASED = create_label("erased", Tone.PROBLEM, "erased")
-_UNKNOWN = create_label("unknown", Tone.FAINT, "?")
+_ERASED = create_label("erased", Tone.DIM, "erased")
+_UNKNOWN = create_label("unknown", Tone.FAINT, "unknown")
 
 
 def choose_sender_tones(state: ClusterState) -> dict[int, Tone]:
@@ -42,16 +41,11 @@ def choose_message_tone(state: ClusterState, message: Message | None) -> Tone:
 
 
 def list_line_wordings(line: str) -> tuple[str, ...]:
-    """Return a line such as `memory: 2048`, followed by its value alone if it has one."""
-    value = line.partition(":")[2].strip()
-    return (line, value) if value else (line,)
-
-
-def _list_shortened_lines(line: str) -> tuple[str, ...]:
-    """Return the wordings of `list_line_wordings`, and between them the line with less and less of its key."""
-    key, colon, value = line.partition(":")
-    lengths = range(min(len(key) - 2, _MAX_KEY_LENGTH), _MIN_KEY_LENGTH - 1, -1) if value else ()
-    return line, *(f"{key[:length]}…{colon}{value}" for length in lengths), *list_line_wordings(line)[1:]
+    """Return a line such as `memory: 2048`, followed by a form with a shortened key if the key is long."""
+    key, _, value = line.partition(": ")
+    start = key[:_MIN_KEY_LENGTH]
+    is_long = value and len(key) > _MIN_KEY_LENGTH + 2
+    return (line, f"{start}…{value}") if is_long else (line,)
 
 
 def find_displayed_loss(state: ClusterState) -> StoredWrite | None:
@@ -100,9 +94,13 @@ class ValueLabels:
         if not (text := format_value(value)):
             return create_label("no_value", Tone.DIM, *list_absence_wordings(self._watched, value.presence))
         if not value.writer:
-            return create_label("value", Tone.TEXT, *_list_shortened_lines(text))
+            return create_label("value", Tone.TEXT, *list_line_wordings(text), term="watched line")
         label = create_label(
-            "new_value", self._tones.get(value.writer, Tone.DATA), *_list_shortened_lines(text), solid=True
+            "new_value",
+            self._tones.get(value.writer, Tone.DATA),
+            *list_line_wordings(text),
+            solid=True,
+            term="watched line",
         )
         # In a recording, the value is inferred from a message.
         return label if self._state.is_simulated else label.add_prefix("≈ ")
@@ -139,7 +137,7 @@ class ValueLabels:
         if line and content == self._lost.content:  # Another write had the same content.
             wordings = [f"✕ the write on {format_node(self._state, self._lost.node)} is lost"]
         elif line and not has_line(content, line):
-            wordings = [f"✕ {subject} is lost" for subject in list_line_wordings(line)]
+            wordings = [f"✕ {line} is lost"]
         else:  # The file itself can still exist.
             wordings = [f"✕ the change to {name} is lost", f"✕ change to {name} lost"]
         wordings += [f"✕ {format_node(self._state, self._lost.node)}'s write lost", "✕ write lost"]

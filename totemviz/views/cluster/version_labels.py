@@ -23,12 +23,14 @@ def label_sync_role(state: ClusterState, node: NodeSnapshot, now_ns: int) -> Lab
         return NO_LABEL
     version = sync.versions[nodeid].version
     if not state.is_simulated and sync.might_have_updated(node):
-        return create_label("tree_version", Tone.DIM, f"was version {version}", f"was {version}", term="leader")
+        return create_label("tree_version", Tone.DIM, f"was version {version}", f"was v{version}", term="leader")
     if not sync.is_decided(state.nodes):
         return create_label("tree_version", Tone.HEAD, f"version {version}", f"v{version}", term="leader")
     role = sync.find_role(node, is_simulated=state.is_simulated)
     text = (
-        f"{version} → {sync.versions[sync.leader].version}" if role is SyncRole.UPDATED else f"{version} {role or ''}"
+        f"{version} → {sync.versions[sync.leader].version}"
+        if role is SyncRole.UPDATED
+        else f"{version} {role or ''}".strip()
     )
     tone = _TONES.get(role, Tone.DIM)
     return create_label(

@@ -1,4 +1,4 @@
-"""The labels on the path of a write: the client, FUSE, the temporary file, the fsync line, and CPG."""
+"""The labels on the path of a write: the client, the send queue, the temporary file, and the wires."""
 
 from __future__ import annotations
 
@@ -14,16 +14,30 @@ from totemviz.model.state.writes import WriteProgress, WriteStage
 from totemviz.protocols.pmxcfs.linux_errno import strerror
 from totemviz.sim.storage.disk_profiles import DISK_PROFILES
 from totemviz.units import MS, SECOND
-from totemviz.views.cluster.scene import NO_LABEL, Label, LayerLabels, create_label
-from totemviz.views.cluster.status_labels import StatusLabels
-from totemviz.views.cluster.value_labels import find_displayed_loss, list_line_wordings
+from totemviz.views.cluster.scene import IDLE_WIRE, NO_LABEL, ClientLabels, Flow, Label, WireScene, create_label
+from totemviz.views.cluster.status_labels import WRITE_PATH, StatusLabels
+from totemviz.views.cluster.value_labels import choose_sender_tones, find_displayed_loss, list_line_wordings
 from totemviz.views.drawing.palette import Tone
 
 RESULT_VISIBLE_NS = 3 * SECOND
-"""How long a card shows the result of an earlier write."""
+"""How long the rack shows the result of an earlier write."""
 MAX_QUEUE_SQUARES = 8
 DEFAULT_DISK = "nvme"
+CHECKPOINT_BYTES = 32 + 1000 * (24 + 4096)
+"""The size of a write-ahead log with 1,000 pages, at which SQLite checkpoints (`SQLITE_DEFAULT_WAL_AUTOCHECKPOINT`)."""
 
+FUSE = create_label("name", Tone.FAINT, "FUSE", term="FUSE")
+CPG = create_label("name", Tone.FAINT, "CPG", term="CPG")
+_WEB_UI = create_label("name", Tone.DIM, "web UI")
+_GAUGE_LENGTHS = (12, 8, 6, 4)
+_ACTING_PARTS: dict[WriteStage | None, str] = {
+    WriteStage.CALLED: "client",
+    WriteStage.QUEUED: "corosync",
+    WriteStage.APPLIED: "pmxcfs",
+    WriteStage.CACHED: "page cache",
+    WriteStage.DURABLE: "disk",
+    WriteStage.FINISHED: "client",
+}
 _SQLITE_CALLS = {
     (False, True): ("log write", "write"),
     (False, False): ("checkpoint", "write"),
@@ -41,6 +55,17 @@ def label_disk_type(node: NodeSnapshot) -> Label:
     return create_label("disk_type", Tone.FAINT, profile.short_title if profile else node.disk)
 
 
+def label_log(node: NodeSnapshot) -> Label:
+    """Return a gauge that shows how soon the write-ahead log will be checkpointed, or `NO_LABEL` if the node is off."""
+    share = min(1, node.wal_bytes / CHECKPOINT_BYTES)
+    gauges = (f"log {'█' * round(share * length):░<{length}}" for length in _GAUGE_LENGTHS)
+    return NO_LABEL if node.is_powered_off else create_label("log", Tone.DATA, *gauges, term="write-ahead log")
+
+
+def _create_arrow(caption: Label, chip: Label = NO_LABEL, flow: Flow = Flow.FORWARD) -> WireScene:
+    return WireScene(flow, caption.tone, caption, chip)
+
+
 class WriteLabels:
     """The labels that show how far a write has come on one node.
 
@@ -49,7 +74,11 @@ class WriteLabels:
         node: The node to describe.
         now_ns: The current virtual time.
         write: The write that the view follows, or None.
-        watched: The line that the cards show, or None.
+        watched: The line that the rack shows, or None.
+        statuses: The states of the node's parts.
+
+    Attributes:
+        acting_part: The glossary term of the part that the write has just reached on this node, or "".
     """
 
     def __init__(
@@ -59,6 +88,7 @@ class WriteLabels:
         now_ns: int,
         write: WriteProgress | None,
         watched: WatchedLine | None,
+        statuses: StatusLabels,
     ) -> None:
         self._state = state
         self._node = node
@@ -68,6 +98,10 @@ class WriteLabels:
         self._watched = watched
         self._stage = self._find_stage()
         self._own_write = self._find_own_write()
+        self._statuses = statuses
+        self._tone = choose_sender_tones(state).get(write.node, Tone.DATA) if write else Tone.DATA
+        self._client_wait = statuses.label_wait([Part.CLIENT], WRITE_PATH)
+        self.acting_part = _ACTING_PARTS.get(self._stage, "")
 
     def _find_stage(self) -> WriteStage | None:
         """Return the stage that the current step shows on this node. Several nodes can share a step."""
@@ -102,45 +136,55 @@ class WriteLabels:
         line = format_value(watched.select(write.content)) if watched and watched.matches(write.path) else ""
         return list_line_wordings(line) if line else (write.path.rpartition("/")[2],)
 
-    def label_client(self) -> LayerLabels:
-        """Return the status of the node's client, and what it writes."""
+    def _label_change(self) -> Label:
+        """Return the chip for the latest message of the followed write."""
+        assert self._write is not None
+        operation = self._write.changes[-1].operation
+        wordings = self._list_written(self._write) if operation == "write" else (operation,)
+        return create_label("change", self._tone, *wordings, solid=True)
+
+    def name_client(self) -> Label:
+        """Return the kind of client if it saves a file as the web UI does, or else `NO_LABEL`."""
+        write = self._own_write
+        return _WEB_UI if write and any(map(write.uses_temporary_file, write.changes)) else NO_LABEL
+
+    def label_client(self) -> ClientLabels:
+        """Return what the node's client writes, and the state of that write."""
         write = self._own_write
         if write is None:
-            return LayerLabels()
-        is_acting = self._stage in (WriteStage.CALLED, WriteStage.FINISHED)
-        line, *values = self._list_written(write)
-        content = create_label("client_file", Tone.TEXT, line, *map("→ {}".format, values))
-        return LayerLabels(self._label_result(write)._replace(solid=is_acting), content)
+            return ClientLabels(state=self._statuses.label(Part.CLIENT))
+        if self._stage is WriteStage.CALLED:
+            return ClientLabels(self._label_change())
+        content = create_label("client_file", Tone.TEXT, *self._list_written(write))
+        return ClientLabels(content, self._label_result(write)._replace(solid=self._stage is WriteStage.FINISHED))
 
     def _label_result(self, write: WriteProgress) -> Label:
         if write.finished_ns < 0 or write.awaited_lock:
             waited_ns = self._now_ns - write.started_ns
             wordings = [f"waits {format_countdown(waited_ns)}"] if waited_ns > MS else []
-            return create_label("client_waits", Tone.DATA, *wordings, "waits")
+            return create_label("client_waits", Tone.PROBLEM if self._client_wait else Tone.DATA, *wordings, "waits")
         if write.failed:
-            return create_label("client_failed", Tone.PROBLEM, "✕ failed", "✕")
+            return create_label(
+                "client_failed", Tone.PROBLEM, f"✕ {strerror(write.result)}" if write.result else "✕ failed"
+            )
         if not self._is_recent(write.finished_ns):  # A green OK would suggest that another write would succeed too.
             return create_label("client_ok", Tone.DIM, "got its OK", "got OK", "OK")
         took = format_duration(write.finished_ns - write.started_ns)
         return create_label("client_ok", Tone.SUCCESS, f"✓ OK after {took}", "✓ OK")
 
-    def label_fuse(self) -> Label:
-        """Return the label for the line from the client to pmxcfs, if a call or its result is passing through."""
-        write = self._own_write
-        if write is not None and write.failed and write.result:
-            return create_label("fuse_error", Tone.PROBLEM, f"▼ {strerror(write.result)}")
+    def label_fuse(self) -> WireScene:
+        """Return the wire from the client to pmxcfs."""
         if self._stage is WriteStage.FINISHED:
-            return create_label(
-                "fuse_reply",
-                Tone.DATA,
-                "▼ pmxcfs replies via FUSE",
-                "▼ from pmxcfs (FUSE)",
-                "▼ FUSE reply",
-                "▼ FUSE",
-            )
+            return _create_arrow(FUSE._replace(tone=self.label_client().state.tone), flow=Flow.BACKWARD)
         if self._stage is WriteStage.CALLED:
-            return create_label("fuse_call", Tone.DATA, "▲ to pmxcfs via FUSE", "▲ FUSE")
-        return NO_LABEL
+            return _create_arrow(FUSE._replace(tone=self._tone))
+        return WireScene(Flow.FORWARD, Tone.PROBLEM) if self._client_wait else IDLE_WIRE
+
+    def label_queued_change(self) -> Label:
+        """Return the chip of the followed write while it waits in this node's send queue, or else `NO_LABEL`."""
+        write = self._own_write
+        is_queued = write and write is self._write and write.changes and write.changes[-1].is_queued
+        return self._label_change() if write and is_queued and not write.failed else NO_LABEL
 
     def label_temporary_file(self) -> Label:
         """Return a label with the content of a save's temporary file, or `NO_LABEL` once the file has been renamed."""
@@ -151,58 +195,75 @@ class WriteLabels:
         change = next((change for change in accepted if self._nodeid in change.applied), None)
         if change is None or change in write.list_effective_changes() or self._node.is_powered_off:
             return NO_LABEL
-        contents = self._list_written(write) if change.operation == "write" else ("empty",)
-        wordings = (f"{name}: {content}" for content in contents for name in ("temp file", "temp"))
-        return create_label("temporary", Tone.DATA, *wordings, "temp file", solid=self._stage is WriteStage.APPLIED)
+        is_empty = change.operation != "write"
+        content = "empty" if is_empty else self._list_written(write)[0]
+        wordings = f"temp file: {content}", *(["temp file"] if is_empty else [])
+        return create_label("temporary", Tone.DIM if is_empty else self._tone, *wordings, solid=not is_empty)
 
-    def label_fsync_line(self, statuses: StatusLabels, *, is_unflushed: bool) -> Label:
-        """Return the label for the line between the page cache and the disk.
+    def label_sqlite(self) -> WireScene:
+        """Return the wire from pmxcfs to the page cache."""
+        if self._statuses.is_blocked_by_disk(Part.PMXCFS) or self._statuses.label_wait([Part.PMXCFS], [Part.DISK]):
+            return WireScene(Flow.FORWARD, Tone.PROBLEM)
+        return WireScene(Flow.FORWARD, self._tone) if self._stage is WriteStage.CACHED else IDLE_WIRE
+
+    def label_fsync(self, *, is_unflushed: bool) -> WireScene:
+        """Return the wire from the page cache to the disk.
 
         It names the current or just completed I/O call, or shows that cached data hasn't been flushed yet.
         """
         node = self._node
         is_syncing = node.fsync_since_ns >= 0
         calls = _SQLITE_CALLS[is_syncing, node.last_wrote_wal]
-        if span := statuses.find_wait_for_disk():
-            calls = calls if span.status.part is Part.PMXCFS else ("ring ID write", "write")
-            wordings = f"waits: {span.status.detail}", *(f"{call} waits" for call in calls)
-            return create_label("call_waits", Tone.PROBLEM, *wordings, "waits")
-        if is_syncing:
+        if self._statuses.is_blocked_by_disk(Part.PMXCFS):
+            caption = create_label("call_waits", Tone.PROBLEM, f"{calls[-1]} waits")
+        elif self._statuses.label_wait([Part.PMXCFS], [Part.DISK]):
+            caption = create_label("call_failed", Tone.PROBLEM, "write fails")
+        elif stall := self._statuses.label(Part.FSYNC):
+            caption = stall._replace(wordings=(stall.wordings[0], "fsync waits"))
+        elif is_syncing:
             calls = ("log header fsync", "fsync") if node.only_wal_header_written else calls
-            return create_label("fsync", Tone.DATA, *calls, solid=self._stage is WriteStage.SYNCING).add_prefix("▼ ")
-        if self._stage is WriteStage.DURABLE:
+            caption = create_label("fsync", self._tone, *calls, solid=self._stage is WriteStage.SYNCING)
+        elif self._stage is WriteStage.DURABLE:
             is_flush = self._state.last_event is not None and isinstance(self._state.last_event.body, DiskWrittenBack)
-            return create_label("durable", Tone.SUCCESS, "▼ flushed" if is_flush else "▼ fsync done")
-        return create_label("cached", Tone.DIM, "no fsync yet", "no fsync") if is_unflushed else NO_LABEL
+            caption = create_label("durable", self._tone, *(("flushed", "flush") if is_flush else ("fsync done",)))
+        else:
+            cached = create_label("cached", Tone.DIM, "no fsync yet", "no fsync", term="fsync")
+            return WireScene(caption=cached) if is_unflushed else IDLE_WIRE
+        return _create_arrow(caption._replace(term="fsync"))
 
-    def label_cpg(self) -> Label:
-        """Return a label for the change that is passing between pmxcfs and corosync, or for pmxcfs's backlog."""
-        write = self._write
-        if write is None or not write.changes or self._node.is_powered_off:
-            return self._label_backlog("")
-        change = write.changes[-1]
-        content = self._list_written(write)[0] if change.operation == "write" else "change"
-        if find_stall(self._state.spans, self._nodeid, Part.PMXCFS):
-            unapplied = change.delivered.keys() - {*change.applied, *change.lost}
-            return self._label_backlog(content if self._nodeid in unapplied else "")
-        if self._stage is WriteStage.DELIVERED:
-            return create_label("cpg_delivers", Tone.DATA, f"▼ {content} via CPG", "▼ via CPG", "▼ CPG", solid=True)
-        if write is self._own_write and change.is_queued and not write.failed:
-            wordings = f"▲ {content} via CPG", "CPG → queue", "▲ CPG"
-            return create_label("cpg_queues", Tone.DATA, *wordings, solid=self._stage is WriteStage.QUEUED)
-        return NO_LABEL
+    def label_ring_id_write(self) -> WireScene:
+        """Return the wire from corosync to the disk, on which corosync waits while it stores a new ring ID."""
+        if not self._statuses.is_blocked_by_disk(Part.COROSYNC) or self._label_corosync_wait():
+            return IDLE_WIRE
+        return _create_arrow(create_label("ring_id_waits", Tone.PROBLEM, "ring ID write waits", term="ring ID file"))
 
-    def _label_backlog(self, content: str) -> Label:
-        """Return a label for the messages that are queued for a stalled pmxcfs, or `NO_LABEL`.
-
-        `content` describes the user's change if it is among these messages, and is "" otherwise.
-        """
-        count = self._state.files.count_backlog(self._nodeid)
-        if not count or not find_stall(self._state.spans, self._nodeid, Part.PMXCFS):
+    def _label_corosync_wait(self) -> Label:
+        if not (self._state.is_article_model and self._statuses.label_wait([Part.COROSYNC], [Part.PMXCFS])):
             return NO_LABEL
-        squares = "■" * min(count, MAX_QUEUE_SQUARES)
-        wordings = [f"▼ {squares} {count} queued", f"▼ {count} queued"]
-        if content:
-            others = f" +{count - 1} more" if count > 1 else ""
-            wordings[:0] = f"▼ {content}{others} queued", f"▼ {content} queued", f"▼ {content}"
-        return create_label("backlog", Tone.DATA, *wordings, solid=self._stage is WriteStage.DELIVERED)
+        wordings = "waits for pmxcfs (article model)", "article model: waits", "article model"
+        return create_label("waits", Tone.PROBLEM, *wordings, term="article model")
+
+    def label_cpg(self) -> WireScene:
+        """Return the wire from corosync to pmxcfs."""
+        if wait := self._label_corosync_wait():
+            return _create_arrow(wait)
+        if find_stall(self._state.spans, self._nodeid, Part.PMXCFS):
+            return self._label_backlog()
+        if self._stage is WriteStage.DELIVERED:
+            return _create_arrow(CPG._replace(tone=self._tone), self._label_change())
+        if self._stage is WriteStage.QUEUED:
+            return _create_arrow(CPG._replace(tone=self._tone), flow=Flow.BACKWARD)
+        wait = self._statuses.label_wait([Part.CLIENT, Part.LOCK, Part.WATCHDOG], [Part.COROSYNC])
+        return WireScene(Flow.BACKWARD, Tone.PROBLEM) if wait else IDLE_WIRE
+
+    def _label_backlog(self) -> WireScene:
+        """Return the wire with the messages that are queued for a stalled pmxcfs."""
+        count = self._state.files.count_backlog(self._nodeid)
+        if not count:
+            return IDLE_WIRE
+        squares = ("■" * length for length in range(min(count, MAX_QUEUE_SQUARES), 0, -1))
+        chip = create_label("backlog_squares", Tone.DATA, *squares)
+        for change in self._write.changes[-1:] if self._write else ():
+            if self._nodeid in change.delivered.keys() - {*change.applied, *change.lost}:
+                chip = self._label_change()
+        return _create_arrow(create_label("backlog", Tone.DATA, f"{count} queued", term="CPG"), chip)

@@ -163,12 +163,6 @@ class Canvas:
         for row in self._backgrounds[max(0, y) : max(0, y + height)] if backgrounds else ():
             row[start:stop] = backgrounds
 
-    def invert(self, x: int, y: int, width: int, tone: Tone) -> None:
-        """Show the text of the `width` cells that start at (`x`, `y`) on a background of the color `tone`."""
-        self.shade(x, y, width, 1, tone)
-        for column in range(max(0, x), min(self.width, x + width)) if 0 <= y < self.height else ():
-            self._foregrounds[y][column] = Tone.INK
-
     def explain(self, x: int, y: int, width: int, term: str) -> None:
         """Make the glossary entry `term` the tooltip of the `width` cells that start at column `x` of row `y`."""
         self.hotspots.append(Hotspot(Region(x, y, width, 1), term))

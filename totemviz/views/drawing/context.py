@@ -10,6 +10,7 @@ from totemviz.events.events import Event
 from totemviz.events.timeline import Timeline
 from totemviz.model.state.cluster import ClusterState
 from totemviz.model.state.node import NodeSnapshot
+from totemviz.model.steps.layers import Layer
 from totemviz.model.steps.step import Step
 from totemviz.session.session import Session
 
@@ -29,6 +30,7 @@ class RenderContext(msgspec.Struct, frozen=True):
         hides_cause: Whether a lesson asks the user to diagnose an outage. If so, only logs and status output can be
             shown.
         in_lesson: Whether a lesson is guiding the user, which hides branches and takes over Enter.
+        upcoming_layers: The layers that the next steps of a lesson add to the Cluster view.
         invites_click: Whether the Cluster view shows a hint that the nodes can be clicked.
         event_filter: The predicate for the user's event filter, or None.
         picked_event_id: The event that the user explicitly jumped to, or -1.
@@ -46,6 +48,7 @@ class RenderContext(msgspec.Struct, frozen=True):
     is_lagging: bool = False
     hides_cause: bool = False
     in_lesson: bool = False
+    upcoming_layers: frozenset[Layer] = frozenset()
     invites_click: bool = False
     event_filter: Callable[[Event], bool] | None = None
     picked_event_id: int = -1

@@ -1,1 +1,1 @@
-"""The panels under the nodes. `totemviz.views.cluster.contents` lists them in order."""
+"""The tables and lines that accompany the ring and the rack."""

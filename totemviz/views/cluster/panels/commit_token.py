@@ -8,7 +8,7 @@ from totemviz.model.narration.formatting import format_node, format_nodes
 from totemviz.model.state.commit_table import CommitRow, CommitTable, read_commit_table
 from totemviz.model.steps.layers import Layer
 from totemviz.protocols.totem.effects import RingId
-from totemviz.views.cluster.parts import Panel, Space
+from totemviz.views.cluster.panels.panel import Panel, Space
 from totemviz.views.cluster.scene import ClusterScene
 from totemviz.views.drawing.canvas import Canvas
 from totemviz.views.drawing.geometry import Region

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from totemviz.model.state.guarantees import Guarantee, Status
 from totemviz.model.steps.layers import Layer
-from totemviz.views.cluster.scene import ClusterScene
+from totemviz.views.cluster.scene import ClusterScene, Label, create_label
 from totemviz.views.drawing.canvas import Canvas
 from totemviz.views.drawing.geometry import Region
 from totemviz.views.drawing.palette import Tone
@@ -23,14 +23,22 @@ _VIOLATIONS = {
 }
 
 
+def label_broken_guarantees(scene: ClusterScene) -> list[Label]:
+    """Return a label for each broken guarantee."""
+    return [
+        create_label("guarantee", Tone.PROBLEM, f"✕ {_VIOLATIONS[guarantee]}", solid=True, term=_NAMES[guarantee])
+        for guarantee, verdict in scene.guarantees.items()
+        if verdict.status is Status.BROKEN and scene.shows_ring
+    ]
+
+
 def draw_broken_guarantees(canvas: Canvas, scene: ClusterScene, region: Region) -> int:
     """Draw the broken guarantees in a region of one line, and return the next free column."""
     x = region.x
-    for guarantee, verdict in scene.guarantees.items():
-        if verdict.status is Status.BROKEN and scene.shows_ring:
-            end = canvas.put_chip(x, region.y, f"✕ {_VIOLATIONS[guarantee]}", Tone.PROBLEM)
-            canvas.explain(x, region.y, end - x, _NAMES[guarantee])
-            x = end + 1
+    for label in label_broken_guarantees(scene):
+        end = canvas.put_chip(x, region.y, label.wordings[0], label.tone)
+        canvas.explain(x, region.y, end - x, label.term)
+        x = end + 1
     return x
 
 

@@ -5,20 +5,23 @@ A copy is discarded when both bars cover it. The panel appears while a lost mess
 
 from __future__ import annotations
 
+from collections.abc import Mapping
+
 from totemviz.model.state.kept_copies import CopyStatus, find_message_at_stake, get_copy_status
 from totemviz.model.state.multicasts import MulticastProgress
 from totemviz.model.steps.layers import Layer
 from totemviz.protocols.totem.config import ProtocolRule
 from totemviz.protocols.totem.states import OPERATIONAL
-from totemviz.views.cluster.parts import Card, Panel, Space
-from totemviz.views.cluster.scene import ClusterScene
+from totemviz.views.cluster.panels.panel import Panel, Space
+from totemviz.views.cluster.scene import ClusterScene, NodeScene
 from totemviz.views.drawing.canvas import Canvas, Hotspot
 from totemviz.views.drawing.geometry import Region
 from totemviz.views.drawing.palette import Blend, Tone
 from totemviz.views.drawing.text import choose_label
 
 _NAMES = ("previous aru", "prev aru", "prev"), ("latest aru", "last aru", "last"), ("copies", "copy")
-_MIN_CARD_WIDTH = 13
+_MIN_FRAME_WIDTH = 13
+_HEIGHT = 1 + len(_NAMES)
 _GAP = 3
 _STUB_WIDTH = 5
 """The part of a bar that stands for all older messages."""
@@ -53,67 +56,73 @@ def _draw(canvas: Canvas, scene: ClusterScene, region: Region) -> None:
     if message is None:
         return
     # If not all nodes fit, those that have missed the message and the one with the token come first.
-    count = min(len(scene.nodes), max(1, (region.width + _GAP) // (_MIN_CARD_WIDTH + _GAP)))
+    count = min(len(scene.nodes), max(1, (region.width + _GAP) // (_MIN_FRAME_WIDTH + _GAP)))
     ranked = sorted(scene.nodes.values(), key=lambda node: (node.nodeid not in message.missed_by, not node.has_turn))
     pitch = (region.width + _GAP) // count
     for index, node in enumerate(sorted(ranked[:count], key=lambda node: node.nodeid)):
         frame = Region(region.x + index * pitch, region.y, pitch - _GAP, region.height)
-        canvas.fill(frame, Tone.BOX)
-        canvas.hotspots.append(Hotspot(frame, nodeid=node.nodeid))
-        card = Card(canvas, scene, node, frame, {}, has_neighbors=False)
-        status = _read_status(scene, node.nodeid, message, message.seq)
-        text, tone = _STATUS_LABELS[status] if status else ("", Tone.DIM)
-        canvas.put_line(card.x + 1, card.y, [(node.short_name, Tone.HEAD)], card.right)
-        canvas.put_right(card.right - 1, card.y, text, tone, bold=True)
-        card.y += 1
-        _draw_readings(card, message, status)
+        _draw_node(canvas, scene, node, message, frame)
 
 
-def _draw_readings(card: Card, message: MulticastProgress, status: CopyStatus | None) -> None:
-    scene = card.scene
-    canvas = card.canvas
-    nodeid = card.node.nodeid
+def _draw_beside(canvas: Canvas, scene: ClusterScene, region: Region, rows: Mapping[int, int]) -> None:
+    if message := _find_subject(scene):
+        for nodeid, y in rows.items():
+            _draw_node(canvas, scene, scene.nodes[nodeid], message, region._replace(y=y - 2, height=_HEIGHT))
+
+
+def _draw_node(canvas: Canvas, scene: ClusterScene, node: NodeScene, message: MulticastProgress, frame: Region) -> None:
+    canvas.fill(frame, Tone.BOX)
+    canvas.hotspots.append(Hotspot(frame, nodeid=node.nodeid))
+    inside = frame.shrink((0, canvas.flat, 0, canvas.flat))
+    canvas.put_line(inside.x + 1, inside.y, [(node.short_name, Tone.HEAD)], inside.right)
+    if status := _read_status(scene, node.nodeid, message, message.seq):
+        canvas.put_right(inside.right - 1, inside.y, *_STATUS_LABELS[status], bold=True)
+        _draw_readings(canvas, scene, node, message, inside.shrink((1, 0, 0, 0)))
+
+
+def _draw_readings(
+    canvas: Canvas, scene: ClusterScene, node: NodeScene, message: MulticastProgress, area: Region
+) -> None:
+    nodeid = node.nodeid
     readings = scene.state.nodes[nodeid].aru_readings
-    if readings is None or status is None:
-        return
+    assert readings is not None
     digits = len(str(message.seq))
-    name_width = next((width for width in (12, 8) if card.width - width >= 2 * digits + 14), 4)
-    left = card.x + name_width + 2
-    cell_width = max(digits + 1, min(11, (card.right - left - _STUB_WIDTH) // 2))
-    left = min(left, card.right - 2 * cell_width - 1)
-    first_x = card.right - 2 * cell_width
-    for y, names in enumerate(_NAMES, card.y):
-        canvas.put(card.x + 1, y, choose_label(names, min(name_width, left - card.x - 1)), Tone.DIM)
-        canvas.explain(card.x, y, card.width, "kept copy")
-    is_acting = card.node.corosync.state.kind == "has_token"
-    for y, aru in (card.y, readings.previous), (card.y + 1, readings.latest):
-        if y == card.y and ProtocolRule.SECOND_ARU_READING in scene.state.missing_rules:
-            canvas.put_line(left, y, [("ignored", Tone.PROBLEM)], card.right)
+    name_width = next((width for width in (12, 8) if area.width - width >= 2 * digits + 14), 4)
+    left = area.x + name_width + 2
+    cell_width = max(digits + 1, min(11, (area.right - left - _STUB_WIDTH) // 2))
+    left = min(left, area.right - 2 * cell_width - 1)
+    first_x = area.right - 2 * cell_width
+    for y, names in enumerate(_NAMES, area.y):
+        canvas.put(area.x + 1, y, choose_label(names, min(name_width, left - area.x - 1)), Tone.DIM)
+        canvas.explain(area.x, y, area.width, "kept copy")
+    is_acting = node.corosync.state.kind == "has_token"
+    for y, aru in (area.y, readings.previous), (area.y + 1, readings.latest):
+        if y == area.y and ProtocolRule.SECOND_ARU_READING in scene.state.missing_rules:
+            canvas.put_line(left, y, [("ignored", Tone.PROBLEM)], area.right)
         elif aru >= 0:
             covered = max(0, min(2, aru - message.seq + 2))
             columns = range(left, first_x + covered * cell_width - 1)
             # This is the aru that the node read from the token. Its own aru and the aru that it passes on can be lower.
             labels = f" read aru {aru}", f" aru {aru}"
-            _draw_bar(card, y, columns, choose_label(labels, len(columns) - 1) or str(aru), is_acting=is_acting)
+            _draw_bar(canvas, y, columns, choose_label(labels, len(columns) - 1) or str(aru), is_acting=is_acting)
     for x, seq in (first_x, message.seq - 1), (first_x + cell_width, message.seq):
         is_subject = is_acting and seq == message.seq
-        _draw_copy(card, range(x, x + cell_width - 1), seq, _read_status(scene, nodeid, message, seq), is_subject)
+        _draw_copy(
+            canvas, Region(x, area.y + 2, cell_width - 1, 1), seq, _read_status(scene, nodeid, message, seq), is_subject
+        )
 
 
-def _draw_bar(card: Card, y: int, columns: range, label: str, *, is_acting: bool) -> None:
+def _draw_bar(canvas: Canvas, y: int, columns: range, label: str, *, is_acting: bool) -> None:
     """Draw a reading as a bar that ends with its label. Without shades, the bar is a line."""
-    text = f"{label} ".rjust(len(columns), "━" if card.canvas.flat else " ")
-    if is_acting and not card.canvas.flat:
-        card.canvas.put(columns.start, y, text, Tone.INK, Tone.TOKEN, bold=True)
+    text = f"{label} ".rjust(len(columns), "━" if canvas.flat else " ")
+    if is_acting and not canvas.flat:
+        canvas.put(columns.start, y, text, Tone.INK, Tone.TOKEN, bold=True)
     else:
-        card.canvas.put(columns.start, y, text, Tone.TOKEN, Blend(Tone.PAGE, Tone.TOKEN, 0.25))
+        canvas.put(columns.start, y, text, Tone.TOKEN, Blend(Tone.PAGE, Tone.TOKEN, 0.25))
 
 
-def _draw_copy(card: Card, columns: range, seq: int, status: CopyStatus | None, is_subject: bool) -> None:
-    canvas = card.canvas
-    x = columns.start
-    y = card.y + 2
-    width = len(columns)
+def _draw_copy(canvas: Canvas, line: Region, seq: int, status: CopyStatus | None, is_subject: bool) -> None:
+    x, y, width, _ = line
     if status is CopyStatus.KEPT and (is_subject or canvas.flat):
         text = choose_label([f"[{seq}]"] if canvas.flat else [], width) or str(seq)
         canvas.put(x, y, text.center(width), Tone.INK, Tone.DATA, bold=True)
@@ -125,4 +134,4 @@ def _draw_copy(card: Card, columns: range, seq: int, status: CopyStatus | None, 
         canvas.put(x, y, choose_label((f" {seq} ", str(seq)), width).center(width, "┄"), Tone.FAINT)
 
 
-COPIES = Panel({Layer.COPIES}, lambda _: [Space(1, 1 + len(_NAMES))], _draw)
+COPIES = Panel({Layer.COPIES}, lambda _: [Space(1, _HEIGHT)], _draw, _draw_beside)

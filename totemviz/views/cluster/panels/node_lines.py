@@ -7,7 +7,7 @@ from typing import NamedTuple
 
 from totemviz.formatting import format_count
 from totemviz.model.narration.formatting import format_nodes
-from totemviz.views.cluster.parts import Space
+from totemviz.views.cluster.panels.panel import Space
 from totemviz.views.cluster.scene import ClusterScene
 from totemviz.views.drawing.canvas import Canvas
 from totemviz.views.drawing.geometry import Region

@@ -6,7 +6,7 @@ The log leaves out routine messages, picks the columns that explain the most, an
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from typing import NamedTuple
 
 from rich.cells import cell_len
@@ -26,9 +26,9 @@ from totemviz.model.state.order_table import (
 from totemviz.model.steps.layers import Layer
 from totemviz.sanitize import escape_controls
 from totemviz.views.cluster.panels.node_lines import draw_node_names, group_nodes, measure_table
-from totemviz.views.cluster.parts import Panel
+from totemviz.views.cluster.panels.panel import Panel
 from totemviz.views.cluster.scene import ClusterScene
-from totemviz.views.cluster.value_labels import find_displayed_loss
+from totemviz.views.cluster.value_labels import find_displayed_loss, list_line_wordings
 from totemviz.views.drawing.canvas import Canvas, Hotspot
 from totemviz.views.drawing.geometry import Region
 from totemviz.views.drawing.palette import TINT, Blend, Tone
@@ -67,12 +67,14 @@ class _Column(NamedTuple):
     skip: str
 
 
-def _draw(canvas: Canvas, scene: ClusterScene, region: Region) -> None:
+def _draw(canvas: Canvas, scene: ClusterScene, region: Region, rows: Mapping[int, int] | None = None) -> None:
+    """Draw the log as a table or, if `rows` has the row of each node, as the continuation of those rows."""
+    own_rows = {nodeid: y - region.y for nodeid, y in (rows or {}).items()}
     largest = max(list_order_blocks(scene.state), key=lambda block: len(block.nodeids))
     block = largest._replace(nodeids=tuple(sorted(scene.nodes)))
     # Most steps only move the token, and the log takes a third of the time of a frame, so its picture is reused.
     inputs = (
-        (block, region.size, canvas.flat, scene.layers),
+        (block, region.size, own_rows, canvas.flat, scene.layers),
         summarize_order_inputs(scene.state),
         (scene.watched, bool(scene.write), find_displayed_loss(scene.state), scene.sender_tones),
         [(node.short_name, node.is_offline) for node in scene.nodes.values()],
@@ -80,7 +82,11 @@ def _draw(canvas: Canvas, scene: ClusterScene, region: Region) -> None:
     picture = next((picture for known, picture in _recent_pictures if known == inputs), None)
     if picture is None:
         picture = Canvas(*region.size, flat=canvas.flat)
-        _BlockPainter(picture, scene, block, Region(0, 0, *region.size)).draw()
+        painter = _BlockPainter(picture, scene, block, Region(0, 0, *region.size))
+        if own_rows:
+            painter.continue_rows(own_rows)
+        else:
+            painter.draw_table()
         _recent_pictures.appendleft((inputs, picture))
     canvas.paste(picture, *region.offset)
 
@@ -104,13 +110,26 @@ class _BlockPainter:
         self._block = block
         self._region = region
         self._line_count = region.height - 1
+        self._max_content_width = _MAX_CONTENT_WIDTH
         self._table = OrderTable(scene.state, block)
         self._wordings: dict[Message, tuple[str, ...]] = {}
         self._rejected_packets = find_rejected_packets(scene.state)
         lost = find_displayed_loss(scene.state)
         self._lost_place = lost and (lost.membership, scene.state.writes[lost.write].changes[lost.change].seq)
 
-    def draw(self) -> None:
+    def continue_rows(self, rows: Mapping[int, int]) -> None:
+        region = self._region
+        heading_y = min(rows.values()) - 1
+        self._canvas.shade(*region, Tone.BOX)
+        self._canvas.put(region.x + 1, heading_y - 1, f"{_TITLE} of delivery", Tone.DIM)
+        self._canvas.hotspots.append(Hotspot(region, "total order"))
+        self._max_content_width = min(_MAX_CONTENT_WIDTH, region.width // 2 - len(" A   ") - 1)  # Two columns must fit.
+        for column in self._place_columns(region.x):
+            self._draw_heading(column, heading_y)
+            for nodeid, y in rows.items():
+                self._draw_cell(self._table.get_outcome(nodeid, column.item), column, y, nodeid)
+
+    def draw_table(self) -> None:
         canvas = self._canvas
         region = self._region
         nodeids = self._block.nodeids
@@ -125,7 +144,7 @@ class _BlockPainter:
         lines = group_nodes(contents, self._line_count)
         draw_node_names(canvas, self._scene, lines, Region(region.x + 1, region.y + 1, name_width, len(lines)))
         for index, column in enumerate(columns):
-            self._draw_heading(column)
+            self._draw_heading(column, region.y)
             for y, line in enumerate(lines, region.y + 1):
                 if line.are_alike:
                     self._draw_cell(cells[line.nodeids[0]][index], column, y, line.nodeids[0])
@@ -166,18 +185,19 @@ class _BlockPainter:
     def _measure(self, item: Item) -> int:
         if isinstance(item, Configuration):
             return max(len(self._name_configuration(item)), len(self._label_configuration(item, 16)) + 1) + 2
-        content = choose_fitting_wording(_MAX_CONTENT_WIDTH, *self._label_message(item))
+        content = choose_fitting_wording(self._max_content_width, *self._label_message(item))
         return max(_MIN_CELL_WIDTH, cell_len(content) + self._measure_sender(item) + 2)
 
     def _label_message(self, message: Message) -> tuple[str, ...]:
         if message not in self._wordings:
             wordings = label_message(self._state, message.contents)
             watched = self._scene.watched
-            # The cards already name the watched file.
+            # The rack already names the watched file.
             unnamed = tuple(text for text in wordings if not (watched and text.endswith(f" {watched.file_name}")))
             is_rejected = (message.membership.ring_id, message.seq) in self._rejected_packets
             failed = *(f"failed {change.operation}" for change in message.file_changes[:1]), "failed"
-            self._wordings[message] = failed if is_rejected else unnamed or wordings
+            *longer, shortest = failed if is_rejected else unnamed or wordings
+            self._wordings[message] = *longer, *list_line_wordings(shortest)
         return self._wordings[message]
 
     def _measure_sender(self, message: Message) -> int:
@@ -231,12 +251,11 @@ class _BlockPainter:
         wordings = [f"{names} ({left} left)"] if left else []
         return choose_fitting_wording(width, *wordings, names, f"{len(item.members)} nodes") if names else "?"
 
-    def _draw_heading(self, column: _Column) -> None:
+    def _draw_heading(self, column: _Column, y: int) -> None:
         canvas = self._canvas
-        y = self._region.y
         canvas.put(column.x - len(column.skip), y, column.skip, Tone.FAINT if column.skip == _SKIP else Tone.MEMBERSHIP)
         if isinstance(column.item, Message):
-            self._explain_message(column.item, Region(column.x, y, column.width, 1 + self._line_count))
+            self._explain_message(column.item, Region(column.x, y, column.width, self._region.bottom - y))
             seq = shorten_seq(column.item.seq)
             canvas.put(column.x + 1, y, seq, Tone.DIM if column.item.file_changes else Tone.FAINT)
             return
@@ -255,7 +274,7 @@ class _BlockPainter:
             text = f"{'┇' if cell.is_transitional else '┃'} {self._label_configuration(cell, width - 2)}"
             canvas.put(x, y, fit_text(text, width), Tone.MEMBERSHIP, Blend(Tone.BOX, Tone.MEMBERSHIP, TINT))
         elif cell is Absence.NEVER and (self._scene.nodes[nodeid].is_offline or not self._is_change(column.item)):
-            canvas.put(x + 1, y, "–", Tone.FAINT)  # Nothing depends on this message, or the card explains the reason.
+            canvas.put(x + 1, y, "–", Tone.FAINT)  # Nothing depends on this message, or the node is off.
         else:
             tone, wordings = _ABSENCES[cell]
             background = Blend(Tone.BOX, tone, TINT) if tone is Tone.PROBLEM else None
@@ -267,7 +286,7 @@ class _BlockPainter:
         return isinstance(item, Message) and bool(item.file_changes)
 
     def _is_highlighted(self, message: Message) -> bool:
-        """Return whether a message writes to the file shown on the cards, which also color values by writer."""
+        """Return whether a message writes to the file shown in the rack, which also colors values by writer."""
         watched = self._scene.watched
         writes = (change for change in message.file_changes if change.operation == "write")
         return any(watched is None or watched.matches(write.file) for write in writes)
@@ -298,4 +317,4 @@ class _BlockPainter:
         self._canvas.hotspots.append(Hotspot(region, tooltip=f"Message {message.seq}\n{sentence}"))
 
 
-ORDER_LOG = Panel({Layer.ORDER}, measure_table, _draw)
+ORDER_LOG = Panel({Layer.ORDER}, measure_table, _draw, _draw)

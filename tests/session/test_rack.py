@@ -73,7 +73,7 @@ def step_to_ok(tour: Tour) -> None:
     [("measured", (NEW, NEW, OLD)), pytest.param("article", (NEW, NEW, NEW), marks=pytest.mark.slow)],
 )
 def test_new_value_moves_down_one_place_at_a_time(model: str, at_ok: tuple[str, ...]) -> None:
-    tour = start(Picture.CARDS, host_model=model)
+    tour = start(Picture.RACK, host_model=model)
     write(tour, 2)
     seen = {}
     while not tour.stepper.is_at_outcome:
@@ -86,7 +86,7 @@ def test_new_value_moves_down_one_place_at_a_time(model: str, at_ok: tuple[str, 
 
 
 def test_power_cut_on_all_nodes_is_one_step_that_leaves_only_the_old_value() -> None:
-    tour = start(Picture.CARDS)
+    tour = start(Picture.RACK)
     write(tour, 1)
     step_to_ok(tour)
     tour.forward()
@@ -98,7 +98,7 @@ def test_power_cut_on_all_nodes_is_one_step_that_leaves_only_the_old_value() -> 
 
 @pytest.mark.slow
 def test_write_that_is_still_in_flight_survives_a_reboot_of_its_writer() -> None:
-    tour = start(Picture.CARDS)
+    tour = start(Picture.RACK)
     write(tour, 1)
     step_to_ok(tour)
     tour.act(do.CutPower(node=1))
@@ -109,7 +109,7 @@ def test_write_that_is_still_in_flight_survives_a_reboot_of_its_writer() -> None
 
 
 def test_stall_blocks_a_write_to_the_log_while_the_token_moves_and_messages_queue_up() -> None:
-    tour = start(Picture.CARDS)
+    tour = start(Picture.RACK)
     tour.act(STALL)
     blocked = step_to(tour, State.PMXCFS_BLOCKED)
     assert "config.db-wal" in blocked.headline[0]
@@ -126,7 +126,7 @@ def test_stall_blocks_a_write_to_the_log_while_the_token_moves_and_messages_queu
 
 
 def test_stall_in_the_article_model_blocks_an_fsync_and_the_token() -> None:
-    tour = start(Picture.CARDS, host_model="article")
+    tour = start(Picture.RACK, host_model="article")
     tour.act(STALL)
     assert all("fsync" in picture for picture in step_to(tour, State.TOKEN_STUCK).pictures)
     assert StepKind.UNAFFECTED_TOKEN not in {step.kind for step in tour.steps}
@@ -135,7 +135,7 @@ def test_stall_in_the_article_model_blocks_an_fsync_and_the_token() -> None:
     assert all(part in crumb.text for part, crumb in zip(expected, read_scene(tour).trail, strict=True))
 
 
-@pytest.mark.parametrize("picture", [Picture.RING, pytest.param(Picture.CARDS, marks=pytest.mark.slow)])
+@pytest.mark.parametrize("picture", [Picture.RING, pytest.param(Picture.RACK, marks=pytest.mark.slow)])
 def test_trail_is_drawn_at_every_step_of_a_fault_and_starts_at_its_root(picture: Picture) -> None:
     tour = start(picture)
     tour.act(do.CutLinks(nodes=(3,)))
@@ -151,7 +151,7 @@ def test_trail_is_drawn_at_every_step_of_a_fault_and_starts_at_its_root(picture:
 
 @pytest.mark.parametrize(("count", "away"), [(3, 1), pytest.param(5, 4, marks=pytest.mark.slow)])
 def test_resync_compares_versions_chooses_a_leader_and_sends_the_value(count: int, away: int) -> None:
-    tour = start(Picture.CARDS, nodes=count)
+    tour = start(Picture.RACK, nodes=count)
     tour.act(do.CutLinks(nodes=(away,)))
     step_to(tour, State.WATCHDOG_OVERDUE)
     write(tour, 2)
@@ -178,7 +178,7 @@ def test_resync_compares_versions_chooses_a_leader_and_sends_the_value(count: in
 def test_healthy_node_names_the_member_that_it_waits_for_and_the_trail_has_both_faults(
     process: str, state: State
 ) -> None:
-    tour = start(Picture.CARDS)
+    tour = start(Picture.RACK)
     tour.act(do.InjectDiskFault(node=3, fault="stuck"))
     step_to(tour, State.WATCHDOG_OVERDUE)
     tour.act(do.RestartService(node=2, process=process))
@@ -188,7 +188,7 @@ def test_healthy_node_names_the_member_that_it_waits_for_and_the_trail_has_both_
 
 
 def test_trail_follows_the_write_that_the_step_is_about() -> None:
-    tour = start(Picture.CARDS)
+    tour = start(Picture.RACK)
     write(tour, 1)
     write(tour, 2)
     state = tour.session.cursor.state
@@ -206,7 +206,7 @@ def test_trail_follows_the_write_that_the_step_is_about() -> None:
 
 
 def test_trail_and_card_show_a_dropped_copy_of_a_write() -> None:
-    tour = start(Picture.CARDS)
+    tour = start(Picture.RACK)
     tour.act(do.DropMessage(target=2))
     write(tour, 1)
     step_to_ok(tour)
@@ -216,14 +216,14 @@ def test_trail_and_card_show_a_dropped_copy_of_a_write() -> None:
 
 @pytest.mark.slow
 def test_later_fsyncs_of_a_lying_disk_are_not_steps_of_the_write() -> None:
-    tour = start(Picture.CARDS, host_model="article")
+    tour = start(Picture.RACK, host_model="article")
     tour.act(do.InjectDiskFault(node=1, fault="lies"))
     write(tour, 1)
     tour.finish(25)
 
 
 def test_network_fault_without_a_write_hides_the_values_and_moves_no_node() -> None:
-    tour = start(Picture.CARDS)
+    tour = start(Picture.RACK)
     tour.act(do.CutLinks(nodes=(3,)))
     picture = step_to(tour, State.WATCHDOG_OVERDUE).pictures[0]
     assert OLD in tour.frames[0].pictures[0] and OLD not in picture
@@ -233,7 +233,7 @@ def test_network_fault_without_a_write_hides_the_values_and_moves_no_node() -> N
 
 @pytest.mark.slow
 def test_recording_shows_no_value_in_a_blocked_pmxcfs_and_no_page_cache() -> None:
-    tour = Tour(Stepper(find_recording("one-disk-fences-all").open_session(), PICTURE_LAYERS[Picture.CARDS]))
+    tour = Tour(Stepper(find_recording("one-disk-fences-all").open_session(), PICTURE_LAYERS[Picture.RACK]))
     frame = step_to(tour, State.PMXCFS_SYNCING)
     assert [bool(node.values.memory) for node in read_scene(tour).nodes.values()] == [True, True, False]
     assert all("waits for" in picture and "cache" not in picture for picture in frame.pictures)
@@ -245,7 +245,7 @@ def test_recording_shows_no_value_in_a_blocked_pmxcfs_and_no_page_cache() -> Non
 
 
 def test_trail_of_a_failed_write_ends_with_the_failure() -> None:
-    tour = start(Picture.CARDS)
+    tour = start(Picture.RACK)
     tour.act(do.InjectDiskFault(node=3, fault="full"))
     write(tour, 3)
     step_to_ok(tour)
@@ -255,7 +255,7 @@ def test_trail_of_a_failed_write_ends_with_the_failure() -> None:
 
 @pytest.mark.slow
 def test_trail_of_a_flush_does_not_end_with_the_earlier_failure_of_the_client() -> None:
-    tour = start(Picture.CARDS, ha=False)
+    tour = start(Picture.RACK, ha=False)
     write(tour, 1)
     step_to_stage(tour, WriteStage.CACHED, 1)
     tour.act(do.CutPower(node=1))
@@ -264,7 +264,7 @@ def test_trail_of_a_flush_does_not_end_with_the_earlier_failure_of_the_client() 
 
 
 def test_lost_token_is_not_said_to_move_during_a_stall() -> None:
-    tour = start(Picture.CARDS)
+    tour = start(Picture.RACK)
     tour.act(STALL)
     step_to(tour, StepKind.UNAFFECTED_TOKEN)
     tour.act(do.DropToken())
@@ -273,7 +273,7 @@ def test_lost_token_is_not_said_to_move_during_a_stall() -> None:
 
 @pytest.mark.slow
 def test_different_versions_do_not_hide_a_stalled_synchronization() -> None:
-    tour = start(Picture.CARDS)
+    tour = start(Picture.RACK)
     tour.act(do.InjectDiskFault(node=3, fault="stuck"))
     step_to(tour, State.WATCHDOG_OVERDUE)
     write(tour, 1)
@@ -292,7 +292,7 @@ def test_different_versions_do_not_hide_a_stalled_synchronization() -> None:
 
 @pytest.mark.slow
 def test_values_stay_visible_while_a_node_recovers_from_a_stall() -> None:
-    tour = start(Picture.CARDS, host_model="article")
+    tour = start(Picture.RACK, host_model="article")
     tour.act(do.StallDisk(node=3, duration=Duration(2 * SECOND)))
     tour.finish(15)
     assert all(OLD in picture for frame in tour.frames for picture in frame.pictures)
@@ -300,7 +300,7 @@ def test_values_stay_visible_while_a_node_recovers_from_a_stall() -> None:
 
 @pytest.mark.slow
 def test_trail_of_a_rejoin_follows_the_return_of_the_node() -> None:
-    tour = Tour(Stepper(find_recording("lost-write").open_session(), PICTURE_LAYERS[Picture.CARDS]))
+    tour = Tour(Stepper(find_recording("lost-write").open_session(), PICTURE_LAYERS[Picture.RACK]))
     step_to(tour, State.REMOVED)
     assert step_to(tour, State.REMOVED).step.kind is StepKind.ENDS
     assert [crumb.severity for crumb in read_scene(tour).trail[-2:]] == [Severity.HEALTHY] * 2
@@ -309,7 +309,7 @@ def test_trail_of_a_rejoin_follows_the_return_of_the_node() -> None:
 
 
 def test_pmxcfs_that_is_stopping_has_no_value() -> None:
-    tour = start(Picture.CARDS)
+    tour = start(Picture.RACK)
     write(tour, 1)
     step_to_ok(tour)
     tour.forward()
@@ -320,7 +320,7 @@ def test_pmxcfs_that_is_stopping_has_no_value() -> None:
 
 @pytest.mark.slow
 def test_late_fsync_is_shown_only_on_its_own_node() -> None:
-    tour = start(Picture.CARDS, host_model="article", ha=False)
+    tour = start(Picture.RACK, host_model="article", ha=False)
     tour.act(STALL)
     write(tour, 1)
     step_to_stage(tour, WriteStage.DURABLE, 3)
@@ -329,7 +329,7 @@ def test_late_fsync_is_shown_only_on_its_own_node() -> None:
 
 @pytest.mark.slow
 def test_write_counts_as_durable_as_soon_as_the_disk_row_has_it() -> None:
-    tour = start(Picture.CARDS, ha=False, fault=("restart_service node=3 at=17s",))
+    tour = start(Picture.RACK, ha=False, fault=("restart_service node=3 at=17s",))
     write(tour, 1)
     step_to_ok(tour)
     tour.forward()
@@ -342,7 +342,7 @@ def test_write_counts_as_durable_as_soon_as_the_disk_row_has_it() -> None:
 
 @pytest.mark.slow
 def test_failed_pmxcfs_does_not_remove_the_steps_of_the_other_nodes() -> None:
-    tour = start(Picture.CARDS)
+    tour = start(Picture.RACK)
     tour.act(do.InjectDiskFault(node=3, fault="full"))
     step_to(tour, State.PMXCFS_FAILED)
     write(tour, 1)
@@ -351,7 +351,7 @@ def test_failed_pmxcfs_does_not_remove_the_steps_of_the_other_nodes() -> None:
 
 @pytest.mark.slow
 def test_phone_shows_the_values_while_they_differ() -> None:
-    tour = start(Picture.CARDS)
+    tour = start(Picture.RACK)
     tour.act(do.CutLinks(nodes=(3,)))
     step_to(tour, State.WATCHDOG_OVERDUE)
     write(tour, 1)
@@ -361,7 +361,7 @@ def test_phone_shows_the_values_while_they_differ() -> None:
 
 
 def test_delayed_copy_is_marked() -> None:
-    tour = start(Picture.CARDS)
+    tour = start(Picture.RACK)
     write(tour, 1)
     step_to_stage(tour, WriteStage.SENT, 1)
     (packet,) = read_scene(tour).packets
@@ -372,7 +372,7 @@ def test_delayed_copy_is_marked() -> None:
 
 
 def kill_pmxcfs_on_a_while_b_is_blocked() -> Tour:
-    tour = start(Picture.CARDS, nodes=4)
+    tour = start(Picture.RACK, nodes=4)
     tour.act(do.StallDisk(node=2, duration=Duration(20 * SECOND)))
     tour.forward()
     write(tour, 4)
@@ -403,7 +403,7 @@ def test_recovery_of_two_nodes_is_not_credited_to_a_cause_of_only_one() -> None:
 
 
 def test_trail_has_one_entry_for_a_state_that_follows_from_itself() -> None:
-    tour = start(Picture.CARDS)
+    tour = start(Picture.RACK)
     session = tour.session
     for peers in (2, 3), (3,):
         status = Status(Part.KNET, State.KNET_RECONNECTING, peers=peers)
@@ -415,7 +415,7 @@ def test_trail_has_one_entry_for_a_state_that_follows_from_itself() -> None:
 
 
 def test_resync_mentions_a_name_once_even_if_two_directories_have_it() -> None:
-    tour = start(Picture.CARDS, ha=False)
+    tour = start(Picture.RACK, ha=False)
     tour.act(do.KillPermanently(node=3, process="pmxcfs"))
     for path in "nodes/pve1/notes", "nodes/pve2/notes", "plans":
         tour.act(do.MakeDirectory(node=1, path=path))

@@ -1,0 +1,83 @@
+"""The labels that only lessons show: the gather sets, the window share, and the order of arrival.
+
+Each function yields at most one label for a node.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator
+
+from totemviz.formatting import format_count
+from totemviz.model.state.deliveries import Message
+from totemviz.protocols.totem.states import GATHER, OPERATIONAL
+from totemviz.views.cluster.scene import ClusterScene, Label, NodeScene
+from totemviz.views.drawing.node_glyphs import format_node_set, get_short_label
+from totemviz.views.drawing.palette import Tone
+from totemviz.views.drawing.text import Line
+
+_MAX_ARRIVALS = 3
+
+
+def _join_spans(kind: str, spans: Line, *shorter: str) -> Label:
+    return Label(kind, Tone.TEXT, ("".join(text for text, _ in spans), *shorter), spans=tuple(spans))
+
+
+def _label_set(scene: ClusterScene, node: NodeScene, members: Collection[int], new: Collection[int]) -> Iterator[Label]:
+    """Yield a set in which every node has a fixed place, so that a difference between two nodes is a visible shape."""
+    state = scene.state
+    if state.nodes[node.nodeid].state == GATHER and state.nodes[node.nodeid].proc:
+        places = (get_short_label(state, nodeid) if nodeid in members else "·" for nodeid in scene.nodes)
+        wordings = " ".join(places), format_node_set(state, members)
+        yield Label("gather_set", Tone.MEMBERSHIP, wordings, solid=node.corosync.state.solid and bool(new))
+
+
+def label_proc_set(scene: ClusterScene, node: NodeScene) -> Iterator[Label]:
+    """Yield the nodes that a gathering node knows. The label is solid if the set has just grown."""
+    snapshot = scene.state.nodes[node.nodeid]
+    return _label_set(scene, node, snapshot.proc, snapshot.added_to_sets.difference(snapshot.failed))
+
+
+def label_fail_set(scene: ClusterScene, node: NodeScene) -> Iterator[Label]:
+    """Yield the nodes that a gathering node considers failed. The label is solid if the set has just grown."""
+    snapshot = scene.state.nodes[node.nodeid]
+    return _label_set(scene, node, snapshot.failed, snapshot.added_to_sets.intersection(snapshot.failed))
+
+
+def label_agreement(scene: ClusterScene, node: NodeScene) -> Iterator[Label]:
+    """Yield which of a gathering node's candidates have sent it the same sets."""
+    snapshot = scene.state.nodes[node.nodeid]
+    candidates = set(snapshot.proc) - set(snapshot.failed)
+    spans: Line = []
+    for nodeid in sorted(candidates):
+        mark, tone = ("✓", Tone.SUCCESS) if nodeid in snapshot.answered else ("?", Tone.HEAD)
+        spans += (" ", tone), (get_short_label(scene.state, nodeid) + mark, tone)
+    if snapshot.state == GATHER and spans:
+        agreed = _join_spans("agreed", spans[1:], format_node_set(scene.state, snapshot.answered & candidates))
+        yield agreed._replace(tone=Tone.MEMBERSHIP)
+
+
+def label_window_share(scene: ClusterScene, node: NodeScene) -> Iterator[Label]:
+    """Yield one square for each message of a node's last token visit and of its current one. They add up to the fcc."""
+    snapshot = scene.state.nodes[node.nodeid]
+    visit = scene.state.visit
+    previous = snapshot.sent_last_visit
+    current = visit.sent_count if visit and visit.node == node.nodeid and visit.multicast and not visit.passed else 0
+    number = f"{previous}+{current}" if previous and current else str(previous + current)
+    squares = ("■" * previous, scene.get_sender_tone(node.nodeid)), ("■" * current, Tone.HEAD)
+    if snapshot.state == OPERATIONAL:
+        yield _join_spans("sent", [(f"{number:>2} ", Tone.TEXT), *squares], format_count(previous + current, "message"))
+
+
+def label_arrivals(scene: ClusterScene, node: NodeScene) -> Iterator[Label]:
+    """Yield the last values that a node has delivered for the watched line, in the colors of their senders."""
+    line = scene.watched
+    deliveries = scene.state.deliveries.list_deliveries(node.nodeid)
+    messages = (item for _, item in deliveries if isinstance(item, Message))
+    arrivals = [
+        (line.select(change.data).text.rpartition(" ")[2], scene.get_sender_tone(message.sender))
+        for message in messages
+        for change in message.file_changes
+        if line and line.matches(change.file)
+    ]
+    if spans := [span for arrival in arrivals[-_MAX_ARRIVALS:] for span in ((" → ", Tone.DIM), arrival)]:
+        yield _join_spans("arrivals", spans[1:])

@@ -1,0 +1,14 @@
+"""The list of panels. To add one, define it in a module of this package, and list it here."""
+
+from __future__ import annotations
+
+from totemviz.model.steps.layers import Layer
+from totemviz.views.cluster.panels import commit_token, kept_copies, order_log
+from totemviz.views.cluster.panels.panel import Panel
+
+PANELS = (kept_copies.COPIES, commit_token.MEMBERSHIP_CHANGE, order_log.ORDER_LOG)
+
+
+def list_panels(layers: frozenset[Layer]) -> list[Panel]:
+    """Return the panels that some layers show, from top to bottom."""
+    return [panel for panel in PANELS if panel.layers & layers]

@@ -1,0 +1,40 @@
+"""The definition of a panel."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass
+from typing import NamedTuple
+
+from totemviz.model.steps.layers import Layer
+from totemviz.views.cluster.scene import ClusterScene
+from totemviz.views.drawing.canvas import Canvas
+from totemviz.views.drawing.geometry import Region
+
+
+class Space(NamedTuple):
+    """A request for `height` lines, which are granted together or not at all.
+
+    If the screen is too small, the requests with the highest `priority` numbers are dropped first.
+    """
+
+    priority: int
+    height: int = 1
+
+
+@dataclass(frozen=True, eq=False)
+class Panel:
+    """A drawing that compares the nodes, such as the order log.
+
+    Attributes:
+        layers: If any of these layers is visible, space is reserved for the panel, even while it is empty.
+        measure: Returns the panel's height requirements for a given number of nodes, starting with the minimum.
+        draw: Draws the panel in a region below the nodes.
+        draw_beside: Draws the panel in a region beside the rack, given the row of each node's wire by node ID. It is
+            None if the panel has no such form.
+    """
+
+    layers: set[Layer]
+    measure: Callable[[int], Sequence[Space]]
+    draw: Callable[[Canvas, ClusterScene, Region], None]
+    draw_beside: Callable[[Canvas, ClusterScene, Region, Mapping[int, int]], None] | None = None

@@ -1,0 +1,181 @@
+"""The boxes of a server. To add a box, add an entry to `BOXES`."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable
+from dataclasses import dataclass, replace
+from typing import TypeAlias
+
+from totemviz.model.steps.layers import HA_LAYERS, Layer
+from totemviz.views.cluster import mechanism_labels
+from totemviz.views.cluster.scene import NO_LABEL, ClusterScene, Label, NodeScene, WireScene, create_label
+from totemviz.views.drawing.palette import Tone
+
+Widths: TypeAlias = tuple[int, int, int, int, int]
+"""A width in cells for a phone, and for terminals with about 80, 100, 120, and 160 columns."""
+
+ATTACHED: Widths = (-1, -1, -1, -1, -1)
+"""The gap of a compartment, which shares a border with the box to its left."""
+
+
+@dataclass(frozen=True, eq=False)
+class Box:
+    """A part of a node, which has the same column on every server.
+
+    Attributes:
+        names: The wordings of the title, from the longest to the shortest.
+        term: The glossary entry that explains the box.
+        layers: The box is drawn if any of these layers is visible.
+        read: Returns the labels in the box, from top to bottom. Empty labels are skipped.
+        widths: The width, including the border.
+        gaps: The distance from the box to its left.
+        read_wire: Returns the state of the wire in that gap. It is None if there is no wire.
+        unless: The layers that remove the box from the main row.
+        rank: On a narrow screen, the box with the highest rank is omitted first.
+        border: The top left corner, the top edge, the top right corner, the side, and the two bottom corners.
+        noun: The prefix for a state or a value that is drawn outside the box.
+    """
+
+    names: tuple[str, ...]
+    term: str
+    layers: Iterable[Layer]
+    read: Callable[[ClusterScene, NodeScene], Iterable[Label]]
+    widths: Widths
+    gaps: Widths = ATTACHED
+    read_wire: Callable[[NodeScene], WireScene] | None = None
+    unless: Iterable[Layer] = ()
+    rank: int = 1
+    border: str = "╭─╮│╰╯"
+    noun: str = ""
+
+
+def _name_database(scene: ClusterScene, value: Label, name: str) -> Label:
+    """Return the name of the database that holds a value, if the value is new or a lesson introduces the names."""
+    is_named = (value.solid and Layer.DISK in scene.layers) or Layer.NAMES in scene.layers
+    return create_label("name", Tone.FAINT, name, term=name) if is_named else NO_LABEL
+
+
+def _read_corosync(scene: ClusterScene, node: NodeScene) -> Iterable[Label]:
+    if node.is_offline:
+        return [create_label("off", Tone.DIM, "node is off", "off").add_prefix("≈ " * scene.state.is_recorded)]
+    state, activity, queue = node.corosync
+    timeout = NO_LABEL if node.timeout.tone is Tone.FAINT else node.timeout
+    if node.queued_change:
+        return node.stage or state, queue, node.queued_change, timeout
+    return node.stage or state, activity, queue, timeout
+
+
+def _read_pmxcfs(scene: ClusterScene, node: NodeScene) -> Iterable[Label]:
+    value = node.values.memory
+    return value, *node.pmxcfs, node.version, node.value_notice, _name_database(scene, value, "memdb")
+
+
+def _read_cache(scene: ClusterScene, node: NodeScene) -> Iterable[Label]:
+    return node.values.cache, _name_database(scene, node.values.cache, "config.db")
+
+
+def _read_disk(scene: ClusterScene, node: NodeScene) -> Iterable[Label]:
+    state, log, disk_type = node.disk
+    return (
+        node.values.disk,
+        state._replace(share=None),
+        log,
+        disk_type,
+        _name_database(scene, node.values.disk, "config.db"),
+    )
+
+
+COROSYNC = Box(
+    names=("corosync",),
+    term="corosync",
+    layers={Layer.COROSYNC},
+    read=_read_corosync,
+    widths=(14, 17, 21, 24, 32),
+    rank=0,
+    noun="corosync: ",
+)
+PMXCFS = Box(
+    names=("pmxcfs",),
+    term="pmxcfs",
+    layers={Layer.DISK},
+    read=_read_pmxcfs,
+    widths=(12, 12, 14, 16, 22),
+    gaps=(1, 6, 11, 14, 20),
+    read_wire=lambda node: node.cpg,
+    noun="pmxcfs: ",
+)
+CACHE = Box(
+    names=("page cache", "cache"),
+    term="page cache",
+    layers={Layer.DISK},
+    read=_read_cache,
+    widths=(12, 14, 14, 16, 20),
+    gaps=(1, 1, 2, 3, 6),
+    read_wire=lambda node: node.sqlite,
+    rank=3,
+    noun="cache: ",
+)
+DISK = Box(
+    names=("disk",),
+    term="disk",
+    layers={Layer.DISK},
+    read=_read_disk,
+    widths=(12, 12, 13, 16, 20),
+    gaps=(2, 5, 9, 12, 18),
+    read_wire=lambda node: node.fsync,
+    rank=2,
+    border="╔═╗║╚╝",
+    noun="disk: ",
+)
+HA = Box(
+    names=("HA",),
+    term="HA",
+    layers=HA_LAYERS,
+    read=lambda _, node: (node.ha, node.ha_daemon, node.lock, node.watchdog),
+    widths=(15, 18, 24, 30, 36),
+    gaps=(1, 2, 3, 4, 7),
+    read_wire=lambda node: node.renewal,
+    unless={Layer.DISK},
+)
+GUESTS = Box(
+    names=("guests",),
+    term="guests",
+    layers={Layer.GUESTS},
+    read=lambda _, node: (node.guest_problem, *node.guests),
+    widths=(11, 12, 16, 19, 26),
+    gaps=(0, 1, 1, 2, 3),
+    unless={Layer.DISK},
+    rank=2,
+)
+CLIENT = Box(("client",), "client", {Layer.CLIENT}, lambda _, node: node.client, PMXCFS.widths, noun="client: ")
+"""The client is above the main row. So are HA and the guests, if the storage takes their place."""
+
+_SET_WIDTHS = (9, 13, 15, 18, 22)
+_LIST_WIDTHS = (15, 24, 26, 28, 32)
+
+BOXES = (
+    COROSYNC,
+    Box(("proc set", "proc"), "proc set", {Layer.MEMBERSHIP}, mechanism_labels.label_proc_set, _SET_WIDTHS),
+    Box(("fail set", "fail"), "fail set", {Layer.MEMBERSHIP}, mechanism_labels.label_fail_set, _SET_WIDTHS),
+    Box(("agreed",), "consensus", {Layer.MEMBERSHIP}, mechanism_labels.label_agreement, (11, 16, 18, 20, 24), rank=2),
+    Box(("sent",), "fcc", {Layer.WINDOW}, mechanism_labels.label_window_share, _LIST_WIDTHS),
+    # pmxcfs has three sizes: beside the storage, with only a value, and without a value.
+    PMXCFS,
+    replace(PMXCFS, layers={Layer.FILE}, unless={Layer.DISK}, widths=(16, 16, 18, 20, 28), gaps=(1, 1, 5, 13, 18)),
+    replace(
+        PMXCFS,
+        layers={Layer.PMXCFS},
+        unless={Layer.DISK, Layer.FILE},
+        widths=(13, 13, 14, 17, 26),
+        gaps=(1, 1, 2, 3, 7),
+        rank=3,
+    ),
+    Box(
+        ("order of arrival", "arrival"), "total order", {Layer.ARRIVALS}, mechanism_labels.label_arrivals, _LIST_WIDTHS
+    ),
+    CACHE,
+    DISK,
+    HA,
+    GUESTS,
+)
+"""The main row of a server, from left to right."""

@@ -1,0 +1,319 @@
+"""Decides where the servers and their boxes go.
+
+The layout depends on the layers and on the size of the screen, but not on what happens, so no box moves between steps.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+from functools import lru_cache
+from itertools import accumulate, pairwise
+from math import floor
+from typing import NamedTuple
+
+from rich.cells import cell_len
+
+from totemviz.model.steps.layers import Layer
+from totemviz.views.cluster.panels.catalog import list_panels
+from totemviz.views.cluster.panels.panel import Panel
+from totemviz.views.cluster.rack.boxes import ATTACHED, BOXES, Box, Widths
+from totemviz.views.cluster.scene import ClusterScene, NodeScene
+from totemviz.views.drawing.geometry import Region
+
+RING_INDENT = 2
+"""The distance of the ring from the left border of corosync."""
+BORDERED_HEIGHT = 3
+"""The height from which a box has a border. Lower boxes share one heading for each column."""
+UPPER_BOX_HEIGHT = 4
+MAX_BOX_HEIGHT = 5
+"""The height of the tallest boxes. Only corosync can be taller, to list its four stages."""
+
+_MIN_WIDTH_FOR_UPPER_BOXES = 100
+_MIN_WIDTH_FOR_SIDE_PANEL = 80
+_MAX_NAME_WIDTH = 10
+_QDEVICE_WIRE_WIDTH = 2
+_NETWORK_BESIDE_STORAGE = (4, 13, 16, 19, 26)
+_NETWORK = (4, 16, 19, 22, 26)
+_NETWORK_OF_PUZZLE = (20, 22, 24, 26, 28)
+_MIN_NETWORK_OF_PUZZLE = 14
+_NOTES = (15, 17, 21, 24, 34)
+_SIDE_PANEL = (29, 30, 40, 54, 76)
+_NOTHING = (0, 0, 0, 0, 0)
+
+
+class Shape(NamedTuple):
+    """The size of a server, in rows.
+
+    Attributes:
+        upper: The rows above the boxes, which hold the name, the notes, and the clients of pmxcfs.
+        box: The height of the boxes, including any border.
+        gap: The blank rows between two servers.
+        margin: The rows that the rack needs in addition, for its headings or its footer.
+    """
+
+    upper: int
+    box: int
+    gap: int
+    margin: int = 1
+
+    @property
+    def has_borders(self) -> bool:
+        return self.box >= BORDERED_HEIGHT
+
+    def measure(self, count: int) -> int:
+        """Return the height of `count` servers."""
+        return count * (self.upper + self.box + self.gap) - self.gap
+
+
+_GOOD_SHAPE = Shape(1, 4, 1)
+_SMALLEST_BORDERED_SHAPE = Shape(1, 3, 0, margin=0)
+_SHAPES = (
+    Shape(4, 8, 2),
+    Shape(4, 8, 1),
+    Shape(4, 5, 1),
+    Shape(4, 4, 1),
+    Shape(2, 4, 1),
+    _GOOD_SHAPE,
+    Shape(1, 4, 0),
+    _SMALLEST_BORDERED_SHAPE,
+    Shape(1, 2, 0),
+    Shape(1, 1, 0),
+    Shape(0, 1, 0),
+)
+
+
+class Server(NamedTuple):
+    """The place of one node.
+
+    Attributes:
+        region: The whole server.
+        name: The line for the node's name.
+        notes: The area for labels that have no box, or that don't fit into theirs.
+        row: The main row of boxes.
+        boxes: The region of each box in that row, from left to right.
+        wire_y: The row of the wire that joins them.
+    """
+
+    region: Region
+    name: Region
+    notes: Region
+    row: Region
+    boxes: dict[Box, Region]
+    wire_y: int
+
+    def find_box(self, term: str) -> Region:
+        """Return the region of the box with a glossary term. The region is empty if the box isn't in the main row."""
+        return next((region for box, region in self.boxes.items() if box.term == term), Region())
+
+
+@dataclass(frozen=True)
+class RackLayout:
+    """The places of everything in the rack. A region that doesn't fit or isn't needed is empty.
+
+    Attributes:
+        shape: The size of each server.
+        servers: The servers by node ID, from top to bottom. If the screen is too low, some nodes are missing.
+        omitted: The boxes for which the screen is too narrow.
+        network: The area to the left of the servers, including the header and the footer.
+        header: The line above the first server.
+        footer: The line below the last server.
+        side_panels: The panel that continues the row of each node, if any.
+        panels: The panels below the rack.
+    """
+
+    shape: Shape
+    servers: dict[int, Server]
+    omitted: list[Box]
+    network: Region
+    qdevice: Region
+    header: Region
+    footer: Region
+    side_panels: dict[Panel, Region]
+    panels: dict[Panel, Region]
+    trail: Region
+
+    @property
+    def ring_x(self) -> int:
+        """The column in which the ring runs down through the servers."""
+        return self.network.right + RING_INDENT
+
+
+class _Needs(NamedTuple):
+    """The facts about a scene that determine its layout."""
+
+    nodeids: tuple[int, ...]
+    layers: frozenset[Layer]
+    name_width: int
+    has_qdevice: bool
+    is_lesson: bool
+    is_puzzle: bool
+
+
+def lay_out_rack(scene: ClusterScene, width: int, height: int, selected: int = 0) -> RackLayout:
+    """Return the layout for `width` × `height` cells. The node with the ID `selected` always gets a server."""
+
+    def rank(node: NodeScene) -> tuple[bool, ...]:
+        return node.nodeid == selected, bool(node.highlight), any(node.client), node.has_problem
+
+    capacity = max(1, height - len(("header", "footer", "trail")) - bool(scene.qdevice))
+    nodes = list(scene.nodes.values())
+    if len(nodes) > capacity + 1:  # The footer counts the other nodes.
+        nodes = sorted(nodes, key=rank, reverse=True)[:capacity]
+    needs = _Needs(
+        nodeids=tuple(sorted(node.nodeid for node in nodes)),
+        layers=scene.planned_layers,
+        name_width=min(_MAX_NAME_WIDTH, max(cell_len(node.short_name) for node in scene.nodes.values())),
+        has_qdevice=bool(scene.qdevice),
+        is_lesson=scene.is_lesson,
+        is_puzzle=scene.marked_packets is not None,
+    )
+    return _lay_out(needs, width, height)
+
+
+def measure_rack(scene: ClusterScene, width: int) -> int:
+    """Return the number of rows in which the rack shows all of a scene at `width` columns."""
+    count = len(scene.nodes)
+    beside = _choose_side_panels(scene.layers, width)
+    panels = sum(panel.measure(count)[0].height for panel in list_panels(scene.layers) if panel not in beside)
+    return _GOOD_SHAPE.measure(count) + panels + BORDERED_HEIGHT * bool(scene.qdevice) + 3
+
+
+def _choose_side_panels(layers: frozenset[Layer], width: int) -> list[Panel]:
+    is_crowded = layers & {Layer.DISK, Layer.GUESTS, Layer.MEMBERSHIP} or width < _MIN_WIDTH_FOR_SIDE_PANEL
+    return [] if is_crowded else [panel for panel in list_panels(layers) if panel.draw_beside][:1]
+
+
+@lru_cache(maxsize=32)
+def _lay_out(needs: _Needs, width: int, height: int) -> RackLayout:
+    count = len(needs.nodeids)
+    # In a lesson, the borders matter more than the trail.
+    room = height - (not needs.is_lesson)
+    spare = room - _SMALLEST_BORDERED_SHAPE.measure(count)
+    qdevice_height = needs.has_qdevice * (BORDERED_HEIGHT if spare >= BORDERED_HEIGHT else 1)
+    room -= qdevice_height
+    beside = _choose_side_panels(needs.layers, width) if spare >= qdevice_height else []
+    panel_heights = {}
+    for panel in list_panels(needs.layers):
+        panel_height = panel.measure(count)[0].height
+        if panel not in beside and room - panel_height > count:
+            panel_heights[panel] = panel_height
+            room -= panel_height
+    shape = _choose_shape(needs, width, room)
+
+    spare = height - qdevice_height - sum(panel_heights.values()) - shape.measure(count)
+    wishes = ("trail", "footer", "header", "blank") if shape.has_borders else ("header", "trail", "footer", "blank")
+    extra = {name: int(index < spare) for index, name in enumerate(wishes)}
+    heights = qdevice_height, extra["header"], shape.measure(count), extra["footer"], *panel_heights.values()
+    edges = accumulate((*heights, extra["blank"], extra["trail"]), initial=max(0, spare - len(wishes)) // 3)
+
+    columns = _lay_out_columns(needs, shape, width, has_side_panel=bool(beside))
+    left = columns.network.start - _QDEVICE_WIRE_WIDTH * needs.has_qdevice
+    rows = (Region.from_corners(left, top, columns.end.stop, bottom) for top, bottom in pairwise(edges))
+    qdevice, header, body, footer, *panels, _, trail = rows
+    tops = body.line_range[:: shape.measure(1) + shape.gap]
+    return RackLayout(
+        shape=shape,
+        servers={
+            nodeid: _place_server(needs, shape, columns, top) for nodeid, top in zip(needs.nodeids, tops, strict=True)
+        },
+        omitted=columns.omitted,
+        network=Region.from_corners(columns.network.start, header.y, columns.network.stop, footer.bottom),
+        qdevice=qdevice,
+        header=header,
+        footer=footer,
+        side_panels=dict.fromkeys(beside, Region(columns.end.start + 1, body.y, len(columns.end) - 1, body.height)),
+        panels=dict(zip(panel_heights, panels, strict=True)),
+        trail=trail._replace(width=width - left),
+    )
+
+
+def _choose_shape(needs: _Needs, width: int, height: int) -> Shape:
+    """Return the largest shape that fits, without the rows for which the layers have no use."""
+    layers = needs.layers
+    has_upper_boxes = Layer.DISK in layers and layers & {Layer.CLIENT, Layer.GUESTS}
+    is_wide = width >= _MIN_WIDTH_FOR_UPPER_BOXES
+    has_many_notes = Layer.DISK in layers or width < _MIN_WIDTH_FOR_SIDE_PANEL
+    max_upper = UPPER_BOX_HEIGHT if has_upper_boxes and is_wide else 1 + has_many_notes
+    lists_stages = {Layer.STAGES, Layer.DISK} <= layers and is_wide
+    for shape in _SHAPES:
+        box = shape.box if lists_stages else min(shape.box, MAX_BOX_HEIGHT)
+        trimmed = shape._replace(upper=min(shape.upper, max_upper), box=box)
+        if trimmed.measure(len(needs.nodeids)) + shape.margin <= height:
+            break
+    return trimmed
+
+
+class _Columns(NamedTuple):
+    """The columns of the network, of the boxes, and of the notes or the side panel at the `end` of each row."""
+
+    network: range
+    boxes: dict[Box, range]
+    end: range
+    omitted: list[Box]
+
+
+def _lay_out_columns(needs: _Needs, shape: Shape, width: int, *, has_side_panel: bool) -> _Columns:
+    layers = needs.layers
+    boxes = [box for box in BOXES if layers.intersection(box.layers) and layers.isdisjoint(box.unless)]
+    network = _NETWORK_BESIDE_STORAGE if Layer.DISK in layers else _NETWORK
+    if needs.is_puzzle:
+        network = _NETWORK_OF_PUZZLE if has_side_panel else (_MIN_NETWORK_OF_PUZZLE, *_NETWORK_OF_PUZZLE[1:])
+    end = _SIDE_PANEL if has_side_panel else _NOTHING
+    start = _QDEVICE_WIRE_WIDTH * needs.has_qdevice
+    omitted = []
+    while True:
+        parts = [network, *_list_widths(needs, shape, boxes)]
+        parts.append(end if shape.upper else _NOTES)
+        if len(boxes) == 1 or start + sum(part[0] for part in parts) <= width:
+            break
+        omitted.append(max(reversed(boxes), key=lambda box: box.rank))
+        boxes.remove(omitted[-1])
+    first, *others, last = _distribute(parts, range(start, width))
+    return _Columns(first, dict(zip(boxes, others[::2], strict=True)), last, omitted)
+
+
+def _list_widths(needs: _Needs, shape: Shape, boxes: Sequence[Box]) -> list[Sequence[int]]:
+    """Return the widths of the boxes, alternating with the gaps between them."""
+    first, *others = boxes
+    missing_borders = 0 if shape.has_borders else 2
+    widths: list[Sequence[int]] = [
+        _widen(first.widths, (0 if shape.upper else needs.name_width + 1) - missing_borders // 2)
+    ]
+    for box in others:
+        widths.append(_widen(box.gaps, missing_borders * (box.gaps is ATTACHED)))
+        widths.append(_widen(box.widths, -missing_borders))
+    return widths
+
+
+def _widen(widths: Widths, cells: int) -> list[int]:
+    return [width + cells for width in widths]
+
+
+def _distribute(parts: Sequence[Sequence[int]], columns: range) -> list[range]:
+    """Divide `columns` among some parts, by interpolating between the two nearest of their `Widths`."""
+    pairs = list(pairwise(zip(*parts, strict=True)))
+    narrow, wide = next((pair for pair in pairs if sum(pair[1]) >= len(columns)), pairs[-1])
+    total = max(sum(narrow), min(len(columns), sum(wide)))
+    share = (total - sum(narrow)) / (sum(wide) - sum(narrow))
+    sizes = (small + (large - small) * share for small, large in zip(narrow, wide, strict=True))
+    left = columns.start + max(0, len(columns) - total) // 2
+    edges = accumulate(sizes, initial=left + 0.499)  # Exact halves could round two edges in different directions.
+    return [range(floor(start), floor(stop)) for start, stop in pairwise(edges)]
+
+
+def _place_server(needs: _Needs, shape: Shape, columns: _Columns, top: int) -> Server:
+    left = columns.network.stop
+    row = Region(left, top + shape.upper, columns.end.start - left, shape.box)
+    boxes = {
+        box: Region(cells.start, row.y, len(cells), min(shape.box, MAX_BOX_HEIGHT) if box.rank else shape.box)
+        for box, cells in columns.boxes.items()
+    }
+    name_x = left + RING_INDENT + 2
+    if shape.upper:
+        notes = Region(name_x, top, row.right - name_x, shape.upper)
+        name = Region(name_x, top, min(notes.width // 3, 2 * _MAX_NAME_WIDTH), 1)
+    else:
+        notes = Region(row.right, top, len(columns.end), 1)
+        name = Region(name_x, top, needs.name_width + 1, 1)
+    return Server(row.union(notes), name, notes, row, boxes, row.y + shape.has_borders)

@@ -1,0 +1,176 @@
+"""Fits labels into the rack, and keeps track of the cells that they use so that they don't overlap."""
+
+from __future__ import annotations
+
+import re
+from collections import defaultdict
+from collections.abc import Iterable, Iterator, Sequence
+from enum import IntEnum, auto
+from functools import lru_cache
+from itertools import product
+from textwrap import wrap
+from typing import NamedTuple
+
+from rich.cells import cell_len
+
+from totemviz.sanitize import escape_controls
+from totemviz.views.cluster.highlight import MARKER
+from totemviz.views.cluster.scene import Label
+from totemviz.views.drawing.canvas import Canvas
+from totemviz.views.drawing.geometry import Region
+from totemviz.views.drawing.palette import HUES, Tone
+from totemviz.views.drawing.text import choose_label
+
+# An alignment is the share of the spare cells that is to the left of a text.
+LEFT = 0.0
+CENTER = 0.5
+RIGHT = 1.0
+
+PADDING = 2
+"""The blank cells around a text, one on each side."""
+
+_UNBREAKABLE_SPACE = re.compile(r"(?<=\d) (?=(?:m?s|min)\b)|(?<=VM|CT) |(?<=[✕✓●≈]) ")
+_NO_BREAK_SPACE = "\N{NO-BREAK SPACE}"
+
+
+class Urgency(IntEnum):
+    """The order in which labels get their space."""
+
+    HIGHLIGHT = auto()
+    PROBLEM = auto()
+    ACTING = auto()
+    COLORED = auto()
+    PLAIN = auto()
+
+
+class PlacedLabel(NamedTuple):
+    """One line of a `label` on the canvas. The `region` holds the `text` without its padding."""
+
+    label: Label
+    text: str
+    region: Region
+
+
+def rank_label(label: Label) -> Urgency:
+    """Return how much a label matters for the current step."""
+    if label.is_highlight:
+        return Urgency.HIGHLIGHT
+    if label.tone is Tone.PROBLEM:
+        return Urgency.PROBLEM
+    if label.solid or label.share is not None:
+        return Urgency.ACTING
+    return Urgency.COLORED if label.tone in HUES else Urgency.PLAIN
+
+
+@lru_cache(maxsize=4096)
+def break_lines(wordings: tuple[str, ...], width: int, line_counts: range) -> list[str]:
+    """Return the lines of the longest wording that fits into `width` cells and the lowest possible of `line_counts`.
+
+    The result is empty if no wording fits.
+    """
+    for line_count, wording in product(line_counts, map(escape_controls, wordings)):
+        if cell_len(wording) <= width:
+            return [wording]
+        words = _UNBREAKABLE_SPACE.sub(_NO_BREAK_SPACE, wording)
+        lines = wrap(words, max(1, width), break_long_words=False, break_on_hyphens=False)
+        if len(lines) <= line_count and all(cell_len(line) <= width for line in lines):
+            return [line.replace(_NO_BREAK_SPACE, " ") for line in lines]
+    return []
+
+
+def _measure(label: Label) -> int:
+    """Return the number of cells that a label needs in a row."""
+    return cell_len(escape_controls(label.wordings[-1])) + PADDING + len(MARKER) * label.is_highlight
+
+
+class Lettering:
+    """Draws labels on a canvas.
+
+    Attributes:
+        placed: Everything that has been drawn so far.
+    """
+
+    def __init__(self, canvas: Canvas) -> None:
+        self.canvas = canvas
+        self.placed: list[PlacedLabel] = []
+        self._taken: dict[int, list[tuple[int, int]]] = defaultdict(list)
+
+    def reserve(self, region: Region) -> None:
+        """Exclude a region from the results of `iter_gaps`."""
+        for y in region.line_range:
+            self._taken[y].append((region.x, region.right))
+
+    def iter_gaps(self, area: Region) -> Iterator[Region]:
+        """Yield the unused parts of each line of `area`, in reading order."""
+        for y in area.line_range:
+            x = area.x
+            for start, stop in sorted([*self._taken[y], (area.right, area.right)]):
+                if x < start <= area.right:
+                    yield Region(x, y, start - x, 1)
+                x = max(x, stop)
+
+    def is_free(self, line: Region) -> bool:
+        """Return whether no cell of a one-line region is in use."""
+        return line in self.iter_gaps(line)
+
+    def put(self, label: Label, text: str, line: Region, alignment: float = LEFT) -> Region:
+        """Draw one of a label's texts in `line`, with padding if there is room. Return the cells that it covers."""
+        length = cell_len(text)
+        prefixes = (f" {MARKER}", MARKER.strip()) if label.is_highlight else (" ",)
+        prefix = choose_label(prefixes, max(line.width - length - 1, min(1, line.width - length)))
+        width = min(line.width, len(prefix) + length + 1)
+        region = Region(line.x + int((line.width - width) * alignment), line.y, width, 1)
+        padded = prefix + text + " " * (width - len(prefix) - length)
+        if label.solid:
+            self.canvas.put(region.x, line.y, padded, Tone.INK, label.tone, bold=True)
+        else:
+            self.canvas.put(region.x, line.y, padded, label.tone, bold=label.tone in (Tone.PROBLEM, Tone.HEAD))
+        if label.spans and text == label.wordings[0]:
+            self.canvas.put_line(region.x + len(prefix), line.y, list(label.spans))
+        if label.term or label.tooltip or label.link:
+            self.canvas.hotspots.append(label.create_hotspot(region))
+        self.placed.append(PlacedLabel(label, text, Region(region.x + len(prefix), line.y, length, 1)))
+        self._taken[line.y].append((region.x, region.x + width))
+        return region
+
+    def write(self, label: Label, lines: Sequence[Region], alignment: float = LEFT) -> list[Region]:
+        """Draw a label in the first of some equally wide lines, and wrap it if necessary.
+
+        Return the cells that it covers in each line. If the label doesn't fit, draw nothing.
+        """
+        if not (label and lines):
+            return []
+        width = lines[0].width
+        deserves_two_lines = len(lines) > 2 and (label.is_highlight or label.share is not None)
+        line_counts = range(1 + deserves_two_lines, len(lines) + 1)
+        texts = break_lines(label.wordings, width - PADDING, line_counts)
+        texts = texts or break_lines(label.wordings, width - label.is_highlight, line_counts)
+        regions = []
+        for text, line in zip(texts, lines, strict=False):
+            regions.append(self.put(label, text, line, alignment))
+            label = label._replace(is_highlight=False)  # Only the first line has the marker.
+        return regions
+
+    def write_row(self, labels: Sequence[Label], line: Region, alignment: float = LEFT) -> list[Label]:
+        """Draw labels side by side, and return those that don't fit. The most urgent ones get their space first."""
+        spare = line.width
+        texts = {}
+        for label in sorted(labels, key=rank_label):
+            if _measure(label) <= spare:
+                texts[label] = escape_controls(label.wordings[-1])
+                spare -= _measure(label)
+        for label, shortest in texts.items():
+            texts[label] = label.fit(cell_len(shortest) + spare)
+            spare -= cell_len(texts[label]) - cell_len(shortest)
+        x = line.x + int(spare * alignment)
+        for label in filter(texts.__contains__, dict.fromkeys(labels)):
+            x = self.put(label, texts[label], Region(x, line.y, line.right - x, 1)).right
+        return [label for label in labels if label not in texts]
+
+    def scatter(self, labels: Iterable[Label], area: Region, alignment: float = LEFT) -> list[Label]:
+        """Draw labels in the unused parts of `area`, and return those that don't fit."""
+        remaining = list(filter(None, labels))
+        gaps = self.iter_gaps(area)
+        while remaining and (gap := next(gaps, None)):
+            remaining = self.write_row(remaining, gap, alignment)
+        return remaining

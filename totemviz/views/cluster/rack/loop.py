@@ -1,0 +1,180 @@
+"""Draws a ring as a loop through the corosync of each member, with its votes inside and its token on it."""
+
+from __future__ import annotations
+
+from itertools import groupby, pairwise
+
+from totemviz.model.state.rings import RingStatus
+from totemviz.protocols.totem.states import GATHER
+from totemviz.views.cluster.rack.layout import MAX_BOX_HEIGHT, RackLayout
+from totemviz.views.cluster.rack.lettering import CENTER, PADDING, RIGHT, Lettering, break_lines
+from totemviz.views.cluster.rack.wires import Stroke, Wire, draw_wires, trace_wire
+from totemviz.views.cluster.ring_style import choose_ring_color
+from totemviz.views.cluster.scene import ClusterScene, Label, RingScene, TokenMotion, TokenScene, create_label
+from totemviz.views.drawing.canvas import Hotspot
+from totemviz.views.drawing.geometry import Offset, Region
+from totemviz.views.drawing.palette import Tone
+
+_SPINE_WIDTH = 3
+"""The columns in which a loop passes another loop: one for each direction, and one for the messages between them."""
+_TITLE = create_label("ring", Tone.DIM, "token ring", "ring", term="ring")
+
+
+def list_loops(lettering: Lettering, scene: ClusterScene, layout: RackLayout) -> list[Loop]:
+    """Return a loop for each ring that has a visible member."""
+    rings = [
+        ring for ring in scene.rings if ring.status is not RingStatus.NONE and layout.servers.keys() & ring.nodeids
+    ]
+    return [Loop(lettering, scene, layout, ring, rings) for ring in rings if scene.shows_ring]
+
+
+def _break_caption(label: Label, width: int) -> list[str]:
+    """Return the lines of a caption. Each label about the votes has one line, because there are three of them."""
+    if label.kind == "window":  # It changes while messages fill the loop, so it is always a note.
+        return []
+    line_count = 1 if label.term in ("quorum", "votes") else 3
+    return break_lines(label.wordings, width - PADDING, range(line_count, line_count + 1))
+
+
+class Loop:
+    """The picture of `ring`, which is one of `rings`.
+
+    A loop has a lobe for each group of adjacent members, and goes around the nodes between two lobes.
+
+    Attributes:
+        members: The IDs of the visible members, from top to bottom.
+        wire: The cells of the loop, in the direction in which the token travels.
+    """
+
+    def __init__(
+        self, lettering: Lettering, scene: ClusterScene, layout: RackLayout, ring: RingScene, rings: list[RingScene]
+    ) -> None:
+        self._lettering = lettering
+        self._canvas = lettering.canvas
+        self._scene = scene
+        self._layout = layout
+        self._ring = ring
+        self.members = [nodeid for nodeid in layout.servers if nodeid in ring.nodeids]
+        groups = groupby(layout.servers, ring.nodeids.__contains__)
+        self._lobes = [self._find_rows(list(nodeids)) for is_member, nodeids in groups if is_member]
+        network = layout.network
+        depth = sum(other.nodeids[0] < ring.nodeids[0] < other.nodeids[-1] for other in rings)
+        self._left = min(network.x + depth * _SPINE_WIDTH, network.right - 1)
+        strangers = (nodeid for other in rings if other is not ring for nodeid in other.nodeids)
+        self._passes_a_loop = any(ring.nodeids[0] < nodeid < ring.nodeids[-1] for nodeid in strangers)
+        self.wire = self._trace(self._left + _SPINE_WIDTH - 1 if self._passes_a_loop else network.right - 2)
+
+    def _find_rows(self, nodeids: list[int]) -> range:
+        """Return the rows of the lobe for some adjacent nodes, including its edges."""
+        layout = self._layout
+        top = layout.servers[nodeids[0]].region.y
+        bottom = layout.servers[nodeids[-1]].region.bottom
+        top -= layout.header.height * (top == layout.header.bottom)
+        bottom += layout.footer.height if bottom == layout.footer.y else bool(layout.shape.gap)
+        return range(top, bottom)
+
+    def _trace(self, detour_x: int) -> Wire:
+        ring_x = self._layout.ring_x
+        start = self._left, self._lobes[0].start
+        corners = [start]
+        for lobe, following in pairwise(self._lobes):
+            corners += (ring_x, lobe[-1]), (detour_x, following.start)
+        return trace_wire(*corners, (ring_x, self._lobes[-1][-1]), start, (self._left + 1, start[1]))
+
+    def draw_line(self) -> None:
+        """Draw the loop. It is dashed if the ring is forming, stalled, or only partly known."""
+        ring = self._ring
+        layout = self._layout
+        if self._scene.state.nodes[ring.witness].state == GATHER:  # There is no ring until the nodes agree on one.
+            return
+        color = choose_ring_color(ring)
+        is_dashed = ring.status is RingStatus.FORMING or ring.is_stalled or ring.might_have_more_nodes
+        draw_wires(self._canvas, (self.wire,), color, Stroke.DASHED if is_dashed else Stroke.LIGHT)
+        rows = range(self._lobes[0].start + 1, self._lobes[-1][-1])
+        if rows:
+            self._canvas.put(self._left, rows[len(rows) // 2], "▲", color)
+        for nodeid in self.members:
+            if not self._scene.nodes[nodeid].is_offline and layout.servers[nodeid].row.y in rows:
+                self._canvas.put(layout.ring_x, layout.servers[nodeid].row.y, "▼", color)
+        if rows.start == layout.header.bottom:
+            self._lettering.write(_TITLE, [self._get_line(layout.header.y)], CENTER)
+
+    def _get_line(self, y: int) -> Region:
+        return Region.from_corners(self._left + 1, y, self._layout.network.right, y + 1)
+
+    def draw_captions(self) -> list[Label]:
+        """Write the votes and the other captions inside the loop. Return the important ones that don't fit."""
+        ring = self._ring
+        captions = [caption for caption in ring.captions if caption.kind not in ("ring", "qdevice")]
+        is_whole = len(ring.nodeids) == len(self._scene.nodes)
+        important = [caption for caption in captions if not (is_whole and caption.tone is Tone.SUCCESS)]
+        is_busy = self._scene.packets or self._scene.marked_packets or self._scene.is_following_write
+        labels = important if is_busy and important != captions else [*captions[:1], *ring.vote_counts, *captions[1:]]
+        largest, *others = sorted(self._lobes, key=len, reverse=True)
+        for lobe in others:  # This shows which lobes belong together.
+            self._write_inside(lobe, labels[:1] * self._passes_a_loop)
+        placed = self._write_inside(largest, labels)
+        needed = ring.vote_counts[1:] if not is_whole else ()
+        return [label for label in (*important, *needed) if label not in placed]
+
+    def _write_inside(self, lobe: range, labels: list[Label]) -> list[Label]:
+        """Write labels below each other near the middle of a lobe, and return those that fit."""
+        width = self._get_line(0).width
+        servers = self._layout.servers.values()
+        token_rows = {server.row.y - 1 for server in servers if self._layout.shape.has_borders}
+        rows = [y for y in lobe if y not in token_rows and self._lettering.is_free(self._get_line(y))]
+        lines: list[tuple[Label, str]] = []
+        for label in labels:
+            texts = _break_caption(label, width)
+            if not texts or len(lines) + len(texts) > len(rows):
+                break
+            lines += ((label, text) for text in texts)
+
+        def rank(block: list[int]) -> tuple[int, int]:
+            return block[-1] - block[0], abs(block[0] + block[-1] - lobe[0] - lobe[-1])
+
+        blocks = (rows[start : start + len(lines)] for start in range(len(rows) - len(lines) + 1) if lines)
+        for (label, text), y in zip(lines, min(blocks, key=rank, default=()), strict=True):
+            self._lettering.put(label, text, self._get_line(y), CENTER)
+        return [label for label, _ in lines]
+
+    def draw_token(self) -> None:
+        """Draw the token and its labels, if it is at a visible node or has just left one."""
+        token = self._ring.token
+        if token is None or token.node not in self.members:
+            return
+        x, y = self._locate(token)
+        # Beside a label or at the edge of the screen, the token does without its padding.
+        is_padded = x == self._layout.ring_x
+        has_neighbor = not self._lettering.is_free(Region(x + 1, y, 1, 1))
+        region = Region(x - is_padded, y, 1 + is_padded * (2 - has_neighbor), 1)
+        self._lettering.put(Label("token", token.tone, solid=True), token.symbol, region)
+        term = "commit token" if token.tone is Tone.MEMBERSHIP else "token"
+        self._canvas.hotspots.append(Hotspot(region, term, token_node=token.node))
+        if all(packet.content for packet in self._scene.marked_packets or ()):
+            self._draw_tags(token, y)
+
+    def _draw_tags(self, token: TokenScene, y: int) -> None:
+        """Draw the token's labels to its left. Inside corosync, the token already has a name."""
+        is_inside = token.motion is TokenMotion.VISITING
+        tags = [tag for tag in token.tags if not (is_inside and tag.kind == "token")]
+        for row in (y, y - 1, y + 1, y - 2) if is_inside else (y, y - 1):
+            line = self._get_line(row).grow((0, row == y and not is_inside, 0, 0))
+            for gap in self._lettering.iter_gaps(line):
+                if tags and gap.right == line.right and row in self._layout.network.line_range:
+                    tags = self._lettering.write_row(tags, gap, RIGHT)
+
+    def _locate(self, token: TokenScene) -> Offset:
+        """Return the cell of a token. Between two nodes, it is just above the corosync that it is going to."""
+        layout = self._layout
+        if token.motion is TokenMotion.CIRCLING:
+            cells = [cell for cell in self.wire if self._lettering.is_free(Region(*cell, 1, 1))] or self.wire
+            return cells[int(token.progress * len(cells))]
+        server = layout.servers[token.node]
+        node = self._scene.nodes[token.node]
+        if token.motion is TokenMotion.IN_FLIGHT or token.progress:
+            server = layout.servers[self.members[(self.members.index(token.node) + 1) % len(self.members)]]
+        elif token.motion is not TokenMotion.UNREAD:
+            lists_stages = bool(node.stage) and layout.shape.box > MAX_BOX_HEIGHT
+            return Offset(layout.ring_x, server.wire_y + lists_stages * (node.stop - 1))
+        return Offset(layout.ring_x, server.row.y - bool(layout.shape.upper))

@@ -1,0 +1,164 @@
+"""Draws what lies between the servers: the packets, the walls of a split, and the QDevice."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from itertools import cycle
+from typing import NamedTuple
+
+from totemviz.views.cluster.rack.boxes import COROSYNC
+from totemviz.views.cluster.rack.layout import RackLayout, Server
+from totemviz.views.cluster.rack.lettering import CENTER, PADDING, RIGHT, Lettering
+from totemviz.views.cluster.rack.server import draw_border
+from totemviz.views.cluster.rack.wires import IDLE_COLOR, Stroke, Wire, draw_arrowhead, draw_wires, trace_wire
+from totemviz.views.cluster.scene import ClusterScene, Label, MarkedPacket, create_label
+from totemviz.views.cluster.selection import NUMBER_WIDTH, draw_packet_number
+from totemviz.views.cluster.value_labels import list_line_wordings
+from totemviz.views.drawing.canvas import Hotspot
+from totemviz.views.drawing.geometry import Region
+from totemviz.views.drawing.palette import Blend, Tone
+
+_WALL = create_label("wall", Tone.PROBLEM, "network cut", "cut", term="partition")
+_WALL_COLOR = Blend(Tone.PAGE, Tone.PROBLEM, 0.6)
+_ROOMY_NETWORK_WIDTH = 15
+_QDEVICE_WIDTH = 35
+
+
+class _Copy(NamedTuple):
+    """One copy of a packet. `event_id` is -1 if it can't be selected, and `number` is its key in a puzzle."""
+
+    source: int
+    target: int
+    label: Label
+    event_id: int = -1
+    progress: float = RIGHT
+    is_lost: bool = False
+    number: int = 0
+
+
+def _iter_copies(scene: ClusterScene) -> Iterator[_Copy]:
+    if marked := [packet for packet in scene.marked_packets or () if packet.content]:
+        yield from (_mark(packet, scene.get_sender_tone(packet.source)) for packet in marked)
+        return
+    for packet in *scene.packets, *scene.lost_packets:
+        is_lost = packet in scene.lost_packets
+        label = packet.label._replace(solid=not is_lost)
+        for target in packet.targets:
+            yield _Copy(packet.source, target, label, packet.event_id, packet.progress, is_lost)
+
+
+def _mark(packet: MarkedPacket, tone: Tone) -> _Copy:
+    content = packet.content or "token"
+    wordings = list_line_wordings(content)
+    if packet.fate:
+        wordings = *(f"{wording} {packet.fate}" for wording in wordings), packet.fate
+    label = create_label("marked_packet", tone, *wordings, solid=packet.is_selected)
+    event_id = packet.event_id if packet.number else -1
+    return _Copy(packet.source, packet.target, label, event_id, is_lost=packet.fate == "dropped", number=packet.number)
+
+
+def _cycle_ports(server: Server) -> Iterator[int]:
+    """Iterate over the rows in which wires can reach a server, so that each copy gets its own row if possible."""
+    return cycle(sorted(server.region.line_range, key=lambda y: (y < server.wire_y, abs(y - server.wire_y))))
+
+
+def draw_packets(lettering: Lettering, scene: ClusterScene, layout: RackLayout) -> dict[int, Label]:
+    """Draw each copy of a packet as a chip on the wire to its recipient.
+
+    Return the labels for which the wires are too short, by the ID of the sender.
+    """
+    network = layout.network
+    copies = [copy for copy in _iter_copies(scene) if {copy.source, copy.target} <= layout.servers.keys()]
+    ports = {nodeid: _cycle_ports(layout.servers[nodeid]) for copy in copies for nodeid in (copy.source, copy.target)}
+    rows = [next(ports[copy.target]) for copy in copies]
+    sources = dict.fromkeys(copy.source for copy in copies)
+    first_x = network.x + 1 + (network.width >= _ROOMY_NETWORK_WIDTH and len(sources) == 1 and not scene.marked_packets)
+    chip_x = min(first_x + len(sources), network.right - 2)
+    for x, source in enumerate(sources, first_x):
+        start = network.right, next(ports[source])
+        own = [(copy, y) for copy, y in zip(copies, rows, strict=True) if copy.source == source]
+        wires = tuple(trace_wire(start, (min(x, chip_x - 1), y), (network.right, y)) for _, y in own)
+        _draw_bus(lettering, wires, [copy for copy, _ in own])
+    unplaced = {}
+    for copy, y in zip(copies, rows, strict=True):
+        if not _draw_chip(lettering, copy, Region.from_corners(chip_x, y, network.right - 1, y + 1)):
+            unplaced[copy.source] = copy.label._replace(solid=False).add_prefix("■ ")
+    for packet in scene.marked_packets or ():
+        if not packet.content and packet.target in layout.servers:
+            line = Region(chip_x, layout.servers[packet.target].row.y - 1, network.right + 1 - chip_x, 1)
+            _draw_chip(lettering, _mark(packet, Tone.TOKEN), line)
+    for y in rows:
+        lettering.reserve(Region(network.x, y, network.width, 1))
+    return unplaced
+
+
+def _draw_bus(lettering: Lettering, wires: tuple[Wire, ...], copies: list[_Copy]) -> None:
+    """Draw the wires of the copies from one sender."""
+    tone = copies[0].label.tone
+    draw_wires(lettering.canvas, wires, tone, Stroke.HEAVY)
+    for wire, copy in zip(wires, copies, strict=True):
+        if copy.is_lost:
+            lettering.canvas.put(*wire[-2], "✕", Tone.PROBLEM, bold=True)
+        else:
+            draw_arrowhead(lettering.canvas, wire, tone)
+        x = min(wire).x
+        top, bottom = sorted((wire[0].y, wire[-1].y))
+        lettering.reserve(Region(x, top, 1, bottom + 1 - top))
+        lettering.reserve(Region(wire[1].x, wire[1].y, 1, 1))
+
+
+def _draw_chip(lettering: Lettering, copy: _Copy, line: Region) -> bool:
+    """Draw a copy in the unused part of `line`, and return whether its label fits. Otherwise, draw a square."""
+    gap = max(lettering.iter_gaps(line), key=lambda gap: gap.width, default=Region())
+    lines = [gap.shrink((0, 0, 0, NUMBER_WIDTH * bool(copy.number)))]
+    labeled = lettering.write(copy.label, lines, copy.progress)
+    for region in labeled or lettering.write(copy.label._replace(wordings=("■",), solid=False), lines, copy.progress):
+        chip = region.grow((0, 0, 0, NUMBER_WIDTH * bool(copy.number)))
+        if copy.number:
+            draw_packet_number(lettering.canvas, *chip.offset, str(copy.number), is_selected=copy.label.solid)
+            lettering.reserve(chip)
+        if copy.event_id >= 0:
+            lettering.canvas.hotspots.append(Hotspot(chip, copy.label.term, copy.target, event_id=copy.event_id))
+    return bool(labeled)
+
+
+def draw_walls(lettering: Lettering, scene: ClusterScene, layout: RackLayout) -> None:
+    """Draw a wall between each pair of servers that a split separates. Without a blank row, it follows the notes."""
+    for link in scene.splits:
+        if layout.shape.upper and layout.servers.keys() >= set(link):
+            notes = layout.servers[link[1]].notes
+            gaps = list(lettering.iter_gaps(Region(notes.x, notes.y - bool(layout.shape.gap), notes.width, 1)))
+            for gap in gaps:
+                lettering.canvas.put(gap.x, gap.y, " ╳" * (gap.width // 2), _WALL_COLOR)
+                lettering.canvas.hotspots.append(Hotspot(gap, _WALL.term, link=link))
+            lettering.write(_WALL, gaps[-1:], CENTER)
+
+
+def draw_qdevice_wires(lettering: Lettering, scene: ClusterScene, layout: RackLayout) -> None:
+    """Draw the QDevice above the ring, with a wire to each corosync. A wire without a vote is dashed."""
+    canvas = lettering.canvas
+    label = scene.qdevice
+    area = layout.qdevice
+    frame = area._replace(width=min(area.width, _QDEVICE_WIDTH, len(label.wordings[0]) + 2 * PADDING))
+    canvas.shade(*frame, Tone.BLOCK)
+    if frame.height > 1:
+        draw_border(canvas, frame, COROSYNC.border, label.tone)
+        canvas.put(frame.x, frame.bottom - 1, "├", label.tone)
+    lettering.write(label, [Region(frame.x + 1, frame.y + frame.height // 2, frame.width - 2, 1)], CENTER)
+    wires = {
+        nodeid: trace_wire((area.x, area.bottom - 1), (area.x, server.wire_y), (layout.network.right, server.wire_y))
+        for nodeid, server in layout.servers.items()
+    }
+    voting = tuple(wire for nodeid, wire in wires.items() if scene.nodes[nodeid].qdevice.tone is Tone.SUCCESS)
+    draw_wires(canvas, tuple(wires.values()), IDLE_COLOR, Stroke.DASHED)
+    draw_wires(canvas, voting, Tone.SUCCESS)
+    for wire in voting:
+        draw_arrowhead(canvas, wire, Tone.SUCCESS)
+
+
+def draw_qdevice_vote(lettering: Lettering, layout: RackLayout, nodeid: int, vote: Label) -> bool:
+    """Draw a node's vote on its wire from the QDevice, and return whether it fits."""
+    line = Region(layout.network.x + 1, layout.servers[nodeid].wire_y, layout.network.width - 2, 1)
+    is_placed = lettering.is_free(line) and bool(lettering.write(vote, [line], CENTER))
+    lettering.reserve(line.grow((0, 1, 0, 0)))
+    return is_placed

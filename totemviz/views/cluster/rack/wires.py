@@ -1,0 +1,82 @@
+"""Traces and draws the wires of the rack. A wire is the list of its cells, in order."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from enum import Enum
+from functools import lru_cache
+from itertools import pairwise
+from typing import TypeAlias
+
+from totemviz.views.cluster.scene import Flow, WireScene
+from totemviz.views.drawing.canvas import Canvas
+from totemviz.views.drawing.geometry import Offset
+from totemviz.views.drawing.palette import Blend, Paint, Tone
+
+Wire: TypeAlias = tuple[Offset, ...]
+"""Adjacent cells. The first and the last belong to the parts that the wire joins, so they aren't drawn."""
+
+IDLE_COLOR = Blend(Tone.LINE, Tone.FAINT, 0.5)
+
+_SIDES = {(-1, 0): 1, (1, 0): 2, (0, -1): 4, (0, 1): 8}
+_ARROWS = {(-1, 0): "◀", (1, 0): "▶", (0, -1): "▲", (0, 1): "▼"}
+
+
+class Stroke(Enum):
+    """The characters of a kind of line. The index is the sum of the `_SIDES` on which a cell has a neighbor."""
+
+    LIGHT = " ───│╯╰┴│╮╭┬│┤├┼"
+    DASHED = " ┄┄┄┆╯╰┴┆╮╭┬┆┤├┼"
+    HEAVY = " ━━━┃┛┗┻┃┓┏┳┃┫┣╋"
+
+
+@lru_cache(maxsize=1024)
+def trace_wire(*corners: tuple[int, int]) -> Wire:
+    """Return the wire through some (column, row) points. To reach each one, it runs sideways and then up or down."""
+    cells: list[Offset] = []
+    for (x, y), (next_x, next_y) in pairwise(corners):
+        cells += (Offset(column, y) for column in _count(x, next_x))
+        cells += (Offset(next_x, row) for row in _count(y, next_y))
+    return *cells, Offset(*corners[-1])
+
+
+def _count(start: int, stop: int) -> range:
+    return range(start, stop, 1 if start < stop else -1)
+
+
+def draw_wires(canvas: Canvas, wires: tuple[Wire, ...], color: Paint, stroke: Stroke = Stroke.LIGHT) -> None:
+    """Draw some wires, with a junction wherever they branch."""
+    for x, y, text in _list_stretches(wires, stroke):
+        canvas.put(x, y, text, color)
+
+
+@lru_cache(maxsize=1024)
+def _list_stretches(wires: tuple[Wire, ...], stroke: Stroke) -> list[tuple[int, int, str]]:
+    """Return the (column, row, text) of each horizontal stretch, which is faster to draw than single cells."""
+    sides: dict[Offset, int] = defaultdict(int)
+    for wire in wires:
+        for before, cell, after in zip(wire, wire[1:], wire[2:], strict=False):
+            sides[cell] |= _SIDES[_find_direction(cell, before)] | _SIDES[_find_direction(cell, after)]
+    texts: dict[tuple[int, int], str] = {}
+    for (x, y), index in sorted(sides.items(), reverse=True):
+        texts[x, y] = stroke.value[index] + texts.pop((x + 1, y), "")
+    return [(x, y, text) for (x, y), text in texts.items()]
+
+
+def _find_direction(cell: Offset, neighbor: Offset) -> tuple[int, int]:
+    return neighbor.x - cell.x, neighbor.y - cell.y
+
+
+def draw_arrowhead(canvas: Canvas, wire: Wire, color: Paint) -> None:
+    """Draw an arrowhead that points at the end of a wire."""
+    *_, tip, end = wire
+    canvas.put(*tip, _ARROWS[_find_direction(tip, end)], color)
+
+
+def draw_connection(canvas: Canvas, wire: Wire, scene: WireScene, idle_color: Paint = IDLE_COLOR) -> None:
+    """Draw a wire between two parts. It is a heavy arrow if something passes along it or waits."""
+    if scene.flow is Flow.NONE:
+        draw_wires(canvas, (wire,), idle_color)
+    else:
+        draw_wires(canvas, (wire,), scene.tone, Stroke.HEAVY)
+        draw_arrowhead(canvas, wire[:: scene.flow], scene.tone)

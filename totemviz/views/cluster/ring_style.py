@@ -1,0 +1,52 @@
+"""The color of a ring and the labels of its token, which the round ring shares with other drawings."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from totemviz.model.state.rings import RingStatus
+from totemviz.views.cluster.scene import Label, RingScene
+from totemviz.views.drawing.canvas import Canvas
+from totemviz.views.drawing.geometry import Region
+from totemviz.views.drawing.palette import Blend, Paint, Tone
+from totemviz.views.drawing.text import choose_label
+
+RING_COLOR = Blend(Tone.PAGE, Tone.TOKEN, 0.6)
+
+
+def choose_ring_color(ring: RingScene) -> Paint:
+    """Return the color of a ring's line: violet while it forms, gray if the token is overdue, and otherwise amber."""
+    if ring.status is RingStatus.FORMING:
+        return Blend(Tone.PAGE, Tone.MEMBERSHIP, 0.7)
+    return Tone.FAINT if ring.is_stalled else RING_COLOR
+
+
+def _fit_labels(labels: Sequence[Label], width: int, padding: int) -> list[tuple[Label, str]]:
+    """Choose the wordings with which labels fit into one row, and drop the labels that don't fit.
+
+    Args:
+        labels: The labels, with the most important one first. Space is reserved for later labels that show a problem.
+        width: The number of columns.
+        padding: The number of extra columns that each label needs.
+
+    Returns:
+        A (label, wording) pair for each label that fits.
+    """
+    fitted = []
+    for index, label in enumerate(labels):
+        reserved = sum(len(later.wordings[-1]) + padding for later in labels[index + 1 :] if later.tone is Tone.PROBLEM)
+        if text := choose_label(label.wordings, width - reserved - padding):
+            fitted.append((label, text))
+            width -= len(text) + padding
+    return fitted
+
+
+def draw_token_labels(canvas: Canvas, tags: Sequence[Label], middle: int, area: Region) -> int:
+    """Draw the labels of a token in the first line of `area`, near the column `middle`. Return the next column."""
+    fitted = _fit_labels(tags, area.width, 2)
+    width = sum(len(text) + 2 for _, text in fitted)
+    x = max(area.x, min(middle - width // 2, area.right - width))
+    for label, text in fitted:
+        canvas.explain(x, area.y, len(text) + 2, label.term or "token")
+        x = canvas.put_chip(x, area.y, text, label.tone)
+    return x

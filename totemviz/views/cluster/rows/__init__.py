@@ -1,1 +1,0 @@
-"""The rows of a node's card. `totemviz.views.cluster.contents` lists them in order."""
