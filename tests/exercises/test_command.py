@@ -41,6 +41,27 @@ def test_unusable_path_gets_one_line(name: str, tmp_path: Path) -> None:
     assert Path(name).name in result.stderr
 
 
+@pytest.mark.parametrize("options", [(), ("--headless",)])
+@pytest.mark.parametrize(
+    "source",
+    [
+        "",
+        "open('ran', 'w')",
+        "open('ran', 'w')\ndef start(): pass\ndef on_message(): pass",
+        "open('ran', 'w')\nclass Client:\n    def receive(self): pass",
+        r"open('ran', 'w').write('an invalid escape: \d')",
+    ],
+)
+def test_file_without_stages_is_refused(source: str, options: tuple[str, ...], file: Path) -> None:
+    file.write_text(source)
+    with patch("totemviz.cli.build.require_terminal"), patch("totemviz.tui.app.run_build", side_effect=AssertionError):
+        result = run_totemviz("build", file, *options, cwd=file.parent)
+    assert not (file.parent / "ran").exists()
+    assert (result.returncode, len(result.stderr.splitlines())) == (2, 1)
+    assert f"{file} defines no stage function" in result.stderr
+    assert file.read_text() == source
+
+
 @pytest.mark.parametrize("command", [(), ("run", "--headless"), ("replay",), ("lesson",), ("explain",)])
 def test_no_other_command_runs_the_file(command: tuple[str, ...], file: Path) -> None:
     file.write_text("open('ran', 'w')\n")
@@ -81,7 +102,7 @@ def test_failure_after_a_quick_pass_sets_the_exit_code(file: Path) -> None:
     ],
 )
 def test_unruly_code_gets_one_message(code: str, says: str, file: Path) -> None:
-    file.write_text(code)
+    file.write_text(f"{code}\n{STARTER}")
     result = run_totemviz("build", file, "--headless")
     assert (result.returncode, result.stderr) == (1, "")
     assert says in result.stdout.splitlines()[-1]

@@ -91,6 +91,18 @@ async def test_first_exercise(monkeypatch: pytest.MonkeyPatch) -> None:
         assert (course.exercise, course.phase) == (1, Phase.TASK)
 
 
+async def test_unrelated_file_that_replaces_the_watched_file_is_not_run() -> None:
+    async with build(STARTER) as (user, course):
+        FILE.write_text("open('ran', 'w')")
+        await user.wait_until(lambda: bool(user.app._notifications) or Path("ran").exists())
+        await user.settle()
+        assert not Path("ran").exists()
+        assert any("defines no stage function" in each.message for each in user.app._notifications)
+
+        await save(user, assemble_solution(1))
+        assert course.phase is Phase.PASSED
+
+
 async def test_finale_shows_the_write_the_failure_and_our_code() -> None:
     async with build(assemble_solution()) as (user, course):
         await user.press("enter")
@@ -155,7 +167,7 @@ async def test_child_ends(ending: str) -> None:
             # The child would never stop itself, so the connection closes only if the app ends the child.
             FILE.write_text(
                 "import socket, __main__\n__main__.MAX_TEST_S = 1e9\n"
-                f"socket.create_connection({server.getsockname()}).recv(1)\n"
+                f"socket.create_connection({server.getsockname()}).recv(1)\n{STARTER}"
             )
             connection, _ = await loop.sock_accept(server)
             if ending == "save":

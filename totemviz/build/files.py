@@ -2,13 +2,16 @@
 
 from __future__ import annotations
 
+import ast
 import os
 import shlex
 import shutil
+import warnings
 from contextlib import suppress
+from functools import lru_cache
 from pathlib import Path
 
-from totemviz.build.exercises import STARTER
+from totemviz.build.exercises import STAGES, STARTER
 from totemviz.errors import UserError
 from totemviz.fileio.input_streams import read_small_text
 
@@ -28,7 +31,7 @@ def prepare_file(name: str | Path) -> Path:
     """Create the starter file unless the named file exists, check that it can be read, and return its path.
 
     Raises:
-        UserError: The path isn't a Python file, or the file can't be created or read.
+        UserError: The path isn't a Python file, the file can't be created, or `read_source` refuses it.
     """
     path = Path(os.path.expanduser(name))
     if path.suffix.lower() != ".py":
@@ -43,7 +46,32 @@ def prepare_file(name: str | Path) -> Path:
 
 
 def read_source(path: Path) -> str:
-    """Return the learner's code, or raise `UserError` if the file can't be read as text."""
+    """Return the learner's code without running it.
+
+    Raises:
+        UserError: The file can't be read, or it defines no stage function and so might be an unrelated script.
+    """
+    source = _read_text(path)
+    try:
+        functions = _collect_function_names(source)
+    except (SyntaxError, ValueError):
+        return source  # This code can't run, and the checker reports the error.
+    except (RecursionError, MemoryError):
+        raise UserError(f"{path} is too complex for Python to parse. Check that it contains your code.") from None
+    if functions.isdisjoint(STAGES):
+        problem = f"{path} defines no stage function, such as update_and_pass, so it wasn't run."
+        raise UserError(f"{problem} Add a stage function, or use a new file name to start from the template.")
+    return source
+
+
+@lru_cache(maxsize=1)  # A watched file is read several times per second.
+def _collect_function_names(source: str) -> frozenset[str]:
+    with warnings.catch_warnings(action="ignore"):  # Python would print syntax warnings over the screen.
+        statements = ast.parse(source).body
+    return frozenset(each.name for each in statements if isinstance(each, ast.FunctionDef))
+
+
+def _read_text(path: Path) -> str:
     try:
         if path.is_file():  # Reading from a pipe could block the app.
             return read_small_text(path)
