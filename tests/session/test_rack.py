@@ -149,6 +149,25 @@ def test_trail_is_drawn_at_every_step_of_a_fault_and_starts_at_its_root(picture:
     assert sum(before != after for before, after in pairwise(trails)) >= 6
 
 
+@pytest.mark.parametrize(
+    ("node", "keep_qnetd", "root", "loser"),
+    [
+        (1, True, "network split", "B"),
+        (2, True, "network split", "B"),
+        (1, False, "A isolated", "A"),
+        (2, False, "B isolated", "B"),
+    ],
+)
+def test_trail_calls_a_node_isolated_only_if_it_loses_the_qnetd_host_too(
+    node: int, keep_qnetd: bool, root: str, loser: str
+) -> None:
+    tour = start(Picture.CARDS, nodes=2, qdevice=True)
+    tour.act(do.CutLinks(nodes=(node,), keep_qnetd=keep_qnetd))
+    step_to(tour, State.NO_QUORUM)
+    trail = read_scene(tour).trail
+    assert (trail[0].text, trail[-1].text) == (root, f"{loser} no quorum")
+
+
 @pytest.mark.parametrize(("count", "away"), [(3, 1), pytest.param(5, 4, marks=pytest.mark.slow)])
 def test_resync_compares_versions_chooses_a_leader_and_sends_the_value(count: int, away: int) -> None:
     tour = start(Picture.RACK, nodes=count)
