@@ -12,6 +12,7 @@ from itertools import product
 
 import pytest
 from rich.cells import cell_len
+from totemviz.views.cluster.rows.storage import CHECKPOINT_BYTES
 
 from tests.headlines import read_headline
 from tests.tui.snapshots import TextSnapshot
@@ -37,7 +38,6 @@ from totemviz.protocols.totem import effects as totem
 from totemviz.session.session import Session
 from totemviz.sim import interventions as do
 from totemviz.views.cluster.layout import lay_out_cards
-from totemviz.views.cluster.rows.storage import CHECKPOINT_BYTES
 from totemviz.views.cluster.scene import ClusterScene, MarkedPacket, PacketScene, TokenMotion, create_label
 from totemviz.views.cluster.scene_builder import build_scene
 from totemviz.views.cluster.scene_renderer import draw_scene

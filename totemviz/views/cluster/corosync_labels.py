@@ -219,7 +219,7 @@ def label_token_fields(state: ClusterState, ring: RingGroup, layers: Collection[
     if Layer.ARU in layers and token.aru != NO_ARU:
         fields.append(create_label("aru", Tone.TOKEN, f"aru {shorten_seq(token.aru)}", term="aru"))
     if token.rtr:
-        first = f"rtr {shorten_seq(token.rtr[0])}{'…' if token.rtr[1:] else ''}"
+        first = f"rtr {shorten_seq(token.rtr[0])}{'+' if token.rtr[1:] else ''}"
         fields.append(
             create_label("rtr", Tone.PROBLEM, f"rtr {format_seqs(token.rtr, shorten_seq)}", first, term="rtr")
         )

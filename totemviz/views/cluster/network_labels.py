@@ -88,11 +88,17 @@ def _label_message(state: ClusterState, progress: MulticastProgress, layers: Col
         wordings = *(f"{number}: {content}" for content in contents), f"message {number}", number, seq
     if progress.is_delayed:  # If space is short, the content matters more than the delay.
         wordings = *(f"delayed {wording}" for wording in wordings[: len(contents)]), *wordings
-    has_own_color = Layer.SLOTS in layers or (Layer.FILE in layers and message and message.file_changes)
-    tone = choose_message_tone(state, message) if has_own_color else Tone.DATA
-    if Layer.FILE in layers and message and carries_watched_file(state, message):
-        tone = choose_sender_tones(state).get(read_watched_value(state, message.sender).writer, tone)
-    return create_label("packet", Tone.MEMBERSHIP if progress.recovery_seq else tone, *wordings, term="multicast")
+    tone = Tone.MEMBERSHIP if progress.recovery_seq else _choose_tone(state, message, layers)
+    return create_label("packet", tone, *wordings, term="multicast")
+
+
+def _choose_tone(state: ClusterState, message: Message | None, layers: Collection[Layer]) -> Tone:
+    """Return the color of a message. A value keeps the color of its writer, even if another node resends it."""
+    if message is None or Layer.FILE not in layers:
+        return choose_message_tone(state, message) if Layer.SLOTS in layers else Tone.DATA
+    if carries_watched_file(state, message):
+        return choose_sender_tones(state).get(read_watched_value(state, message.sender).writer, Tone.DATA)
+    return choose_message_tone(state, message) if message.file_changes else Tone.DATA
 
 
 def _name_chip(state: ClusterState, message: Message, contents: tuple[str, ...]) -> tuple[str, ...]:

@@ -21,30 +21,15 @@ def choose_ring_color(ring: RingScene) -> Paint:
     return Tone.FAINT if ring.is_stalled else RING_COLOR
 
 
-def _fit_labels(labels: Sequence[Label], width: int, padding: int) -> list[tuple[Label, str]]:
-    """Choose the wordings with which labels fit into one row, and drop the labels that don't fit.
-
-    Args:
-        labels: The labels, with the most important one first. Space is reserved for later labels that show a problem.
-        width: The number of columns.
-        padding: The number of extra columns that each label needs.
-
-    Returns:
-        A (label, wording) pair for each label that fits.
-    """
-    fitted = []
-    for index, label in enumerate(labels):
-        reserved = sum(len(later.wordings[-1]) + padding for later in labels[index + 1 :] if later.tone is Tone.PROBLEM)
-        if text := choose_label(label.wordings, width - reserved - padding):
-            fitted.append((label, text))
-            width -= len(text) + padding
-    return fitted
-
-
 def draw_token_labels(canvas: Canvas, tags: Sequence[Label], middle: int, area: Region) -> int:
     """Draw the labels of a token in the first line of `area`, near the column `middle`. Return the next column."""
-    fitted = _fit_labels(tags, area.width, 2)
-    width = sum(len(text) + 2 for _, text in fitted)
+    fitted = []
+    width = 0
+    for index, label in enumerate(tags):
+        reserved = sum(len(later.wordings[-1]) + 2 for later in tags[index + 1 :] if later.tone is Tone.PROBLEM)
+        if text := choose_label(label.wordings, area.width - width - reserved - 2):
+            fitted.append((label, text))
+            width += len(text) + 2
     x = max(area.x, min(middle - width // 2, area.right - width))
     for label, text in fitted:
         canvas.explain(x, area.y, len(text) + 2, label.term or "token")

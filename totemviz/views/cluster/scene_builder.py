@@ -60,7 +60,7 @@ MAX_UNSEEN_HOP_NS = 5 * MS
 
 _INVITATION = create_label("invitation", Tone.DATA, "click a node")
 _HA_PARTS = frozenset({Part.WATCHDOG, Part.LOCK, Part.HA})
-_STORAGE_LAYERS = frozenset({Layer.DISK, Layer.FILE, Layer.CLIENT})
+_STORAGE_LAYERS = frozenset({Layer.DISK, Layer.FILE})
 _SEND_QUEUE = create_label("send_queue", Tone.DATA, "send queue", term="send queue")
 
 

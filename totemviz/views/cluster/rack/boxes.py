@@ -147,7 +147,7 @@ GUESTS = Box(
     unless={Layer.DISK},
     rank=2,
 )
-CLIENT = Box(("client",), "client", {Layer.CLIENT}, lambda _, node: node.client, PMXCFS.widths, noun="client: ")
+CLIENT = Box(("client",), "client", {Layer.CLIENT}, lambda _, node: node.client, PMXCFS.widths, noun="client ")
 """The client is above the main row. So are HA and the guests, if the storage takes their place."""
 
 _SET_WIDTHS = (9, 13, 15, 18, 22)

@@ -31,6 +31,7 @@ MAX_BOX_HEIGHT = 5
 
 _MIN_WIDTH_FOR_UPPER_BOXES = 100
 _MIN_WIDTH_FOR_SIDE_PANEL = 80
+_FRAME_HEIGHT = 3  # The header, the footer, and the trail.
 _MAX_NAME_WIDTH = 10
 _QDEVICE_WIRE_WIDTH = 2
 _NETWORK_BESIDE_STORAGE = (4, 13, 16, 19, 26)
@@ -156,7 +157,7 @@ def lay_out_rack(scene: ClusterScene, width: int, height: int, selected: int = 0
     def rank(node: NodeScene) -> tuple[bool, ...]:
         return node.nodeid == selected, bool(node.highlight), any(node.client), node.has_problem
 
-    capacity = max(1, height - len(("header", "footer", "trail")) - bool(scene.qdevice))
+    capacity = max(1, height - _FRAME_HEIGHT - bool(scene.qdevice))
     nodes = list(scene.nodes.values())
     if len(nodes) > capacity + 1:  # The footer counts the other nodes.
         nodes = sorted(nodes, key=rank, reverse=True)[:capacity]
@@ -176,7 +177,7 @@ def measure_rack(scene: ClusterScene, width: int) -> int:
     count = len(scene.nodes)
     beside = _choose_side_panels(scene.layers, width)
     panels = sum(panel.measure(count)[0].height for panel in list_panels(scene.layers) if panel not in beside)
-    return _GOOD_SHAPE.measure(count) + panels + BORDERED_HEIGHT * bool(scene.qdevice) + 3
+    return _GOOD_SHAPE.measure(count) + panels + BORDERED_HEIGHT * bool(scene.qdevice) + _FRAME_HEIGHT
 
 
 def _choose_side_panels(layers: frozenset[Layer], width: int) -> list[Panel]:

@@ -29,13 +29,14 @@ RIGHT = 1.0
 PADDING = 2
 """The blank cells around a text, one on each side."""
 
-_UNBREAKABLE_SPACE = re.compile(r"(?<=\d) (?=(?:m?s|min)\b)|(?<=VM|CT) |(?<=[✕✓●≈]) ")
+_UNBREAKABLE_SPACE = re.compile(r"(?<=\d) (?=(?:m?s|min)\b)|(?<=VM|CT) |(?<=[✕✓●■≈]) ")
 _NO_BREAK_SPACE = "\N{NO-BREAK SPACE}"
 
 
 class Urgency(IntEnum):
     """The order in which labels get their space."""
 
+    HEADING = auto()
     HIGHLIGHT = auto()
     PROBLEM = auto()
     ACTING = auto()
@@ -53,6 +54,8 @@ class PlacedLabel(NamedTuple):
 
 def rank_label(label: Label) -> Urgency:
     """Return how much a label matters for the current step."""
+    if label.kind == "heading":
+        return Urgency.HEADING
     if label.is_highlight:
         return Urgency.HIGHLIGHT
     if label.tone is Tone.PROBLEM:
@@ -78,7 +81,7 @@ def break_lines(wordings: tuple[str, ...], width: int, line_counts: range) -> li
     return []
 
 
-def _measure(label: Label) -> int:
+def measure_label(label: Label) -> int:
     """Return the number of cells that a label needs in a row."""
     return cell_len(escape_controls(label.wordings[-1])) + PADDING + len(MARKER) * label.is_highlight
 
@@ -88,11 +91,13 @@ class Lettering:
 
     Attributes:
         placed: Everything that has been drawn so far.
+        highlighted_rows: The rows that show a label of the current step.
     """
 
     def __init__(self, canvas: Canvas) -> None:
         self.canvas = canvas
         self.placed: list[PlacedLabel] = []
+        self.highlighted_rows: set[int] = set()
         self._taken: dict[int, list[tuple[int, int]]] = defaultdict(list)
 
     def reserve(self, region: Region) -> None:
@@ -109,6 +114,10 @@ class Lettering:
                     yield Region(x, y, start - x, 1)
                 x = max(x, stop)
 
+    def find_widest_gap(self, area: Region) -> Region:
+        """Return the widest unused part of a line of `area`, or an empty region."""
+        return max(self.iter_gaps(area), key=lambda gap: gap.width, default=Region())
+
     def is_free(self, line: Region) -> bool:
         """Return whether no cell of a one-line region is in use."""
         return line in self.iter_gaps(line)
@@ -116,8 +125,10 @@ class Lettering:
     def put(self, label: Label, text: str, line: Region, alignment: float = LEFT) -> Region:
         """Draw one of a label's texts in `line`, with padding if there is room. Return the cells that it covers."""
         length = cell_len(text)
-        prefixes = (f" {MARKER}", MARKER.strip()) if label.is_highlight else (" ",)
-        prefix = choose_label(prefixes, max(line.width - length - 1, min(1, line.width - length)))
+        prefix = " " * (line.width > length)
+        if label.is_highlight:
+            prefix = choose_label([f" {MARKER}"], line.width - length - 1) or MARKER.strip()
+            self.highlighted_rows.add(line.y)
         width = min(line.width, len(prefix) + length + 1)
         region = Region(line.x + int((line.width - width) * alignment), line.y, width, 1)
         padded = prefix + text + " " * (width - len(prefix) - length)
@@ -156,9 +167,9 @@ class Lettering:
         spare = line.width
         texts = {}
         for label in sorted(labels, key=rank_label):
-            if _measure(label) <= spare:
+            if measure_label(label) <= spare:
                 texts[label] = escape_controls(label.wordings[-1])
-                spare -= _measure(label)
+                spare -= measure_label(label)
         for label, shortest in texts.items():
             texts[label] = label.fit(cell_len(shortest) + spare)
             spare -= cell_len(texts[label]) - cell_len(shortest)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import defaultdict
 from collections.abc import Iterator
 from itertools import cycle
 from typing import NamedTuple
@@ -9,13 +10,19 @@ from typing import NamedTuple
 from totemviz.views.cluster.rack.boxes import COROSYNC
 from totemviz.views.cluster.rack.layout import RackLayout, Server
 from totemviz.views.cluster.rack.lettering import CENTER, PADDING, RIGHT, Lettering
-from totemviz.views.cluster.rack.server import draw_border
-from totemviz.views.cluster.rack.wires import IDLE_COLOR, Stroke, Wire, draw_arrowhead, draw_wires, trace_wire
+from totemviz.views.cluster.rack.wires import (
+    IDLE_COLOR,
+    Stroke,
+    draw_arrowhead,
+    draw_border,
+    draw_wires,
+    trace_wire,
+)
 from totemviz.views.cluster.scene import ClusterScene, Label, MarkedPacket, create_label
 from totemviz.views.cluster.selection import NUMBER_WIDTH, draw_packet_number
 from totemviz.views.cluster.value_labels import list_line_wordings
 from totemviz.views.drawing.canvas import Hotspot
-from totemviz.views.drawing.geometry import Region
+from totemviz.views.drawing.geometry import Offset, Region
 from totemviz.views.drawing.palette import Blend, Tone
 
 _WALL = create_label("wall", Tone.PROBLEM, "network cut", "cut", term="partition")
@@ -69,47 +76,50 @@ def draw_packets(lettering: Lettering, scene: ClusterScene, layout: RackLayout) 
     """
     network = layout.network
     copies = [copy for copy in _iter_copies(scene) if {copy.source, copy.target} <= layout.servers.keys()]
-    ports = {nodeid: _cycle_ports(layout.servers[nodeid]) for copy in copies for nodeid in (copy.source, copy.target)}
-    rows = [next(ports[copy.target]) for copy in copies]
-    sources = dict.fromkeys(copy.source for copy in copies)
-    first_x = network.x + 1 + (network.width >= _ROOMY_NETWORK_WIDTH and len(sources) == 1 and not scene.marked_packets)
-    chip_x = min(first_x + len(sources), network.right - 2)
-    for x, source in enumerate(sources, first_x):
-        start = network.right, next(ports[source])
-        own = [(copy, y) for copy, y in zip(copies, rows, strict=True) if copy.source == source]
-        wires = tuple(trace_wire(start, (min(x, chip_x - 1), y), (network.right, y)) for _, y in own)
-        _draw_bus(lettering, wires, [copy for copy, _ in own])
+    if not copies:
+        return {}
+    ports = {nodeid: _cycle_ports(server) for nodeid, server in layout.servers.items()}
+    buses: dict[int, dict[_Copy, int]] = defaultdict(dict)
+    for copy in copies:
+        buses[copy.source][copy] = next(ports[copy.target])
+    has_margin = network.width >= _ROOMY_NETWORK_WIDTH and not scene.marked_packets
+    first_x = network.x + 1 + has_margin
+    chip_x = min(first_x + len(buses), network.right - 2)
+    for x, (source, rows) in enumerate(buses.items(), first_x):
+        _draw_bus(lettering, Offset(network.right, next(ports[source])), min(x, chip_x - 1), rows)
     unplaced = {}
-    for copy, y in zip(copies, rows, strict=True):
-        if not _draw_chip(lettering, copy, Region.from_corners(chip_x, y, network.right - 1, y + 1)):
+    for copy in copies:
+        line = Region(chip_x, buses[copy.source][copy], network.right - 1 - chip_x, 1)
+        if not _draw_chip(lettering, copy, line):
             unplaced[copy.source] = copy.label._replace(solid=False).add_prefix("■ ")
-    for packet in scene.marked_packets or ():
-        if not packet.content and packet.target in layout.servers:
-            line = Region(chip_x, layout.servers[packet.target].row.y - 1, network.right + 1 - chip_x, 1)
-            _draw_chip(lettering, _mark(packet, Tone.TOKEN), line)
-    for y in rows:
-        lettering.reserve(Region(network.x, y, network.width, 1))
     return unplaced
 
 
-def _draw_bus(lettering: Lettering, wires: tuple[Wire, ...], copies: list[_Copy]) -> None:
-    """Draw the wires of the copies from one sender."""
-    tone = copies[0].label.tone
-    draw_wires(lettering.canvas, wires, tone, Stroke.HEAVY)
-    for wire, copy in zip(wires, copies, strict=True):
+def _draw_bus(lettering: Lettering, start: Offset, x: int, rows: dict[_Copy, int]) -> None:
+    """Draw the wires from one sender, which run along column `x` to the row of each copy."""
+    tone = next(iter(rows)).label.tone
+    wires = {copy: trace_wire(start, (x, y), (start.x, y)) for copy, y in rows.items()}
+    draw_wires(lettering.canvas, tuple(wires.values()), tone, Stroke.HEAVY)
+    for copy, wire in wires.items():
+        draw_arrowhead(lettering.canvas, wire, tone)
         if copy.is_lost:
             lettering.canvas.put(*wire[-2], "✕", Tone.PROBLEM, bold=True)
-        else:
-            draw_arrowhead(lettering.canvas, wire, tone)
-        x = min(wire).x
-        top, bottom = sorted((wire[0].y, wire[-1].y))
-        lettering.reserve(Region(x, top, 1, bottom + 1 - top))
-        lettering.reserve(Region(wire[1].x, wire[1].y, 1, 1))
+        lettering.reserve(Region(x, start.y, 1, 1).union(Region(x, rows[copy], 1, 1)))
+        lettering.reserve(Region(*wire[-2], 1, 1))
+    lettering.reserve(Region(start.x - 1, start.y, 1, 1))
+
+
+def draw_marked_tokens(lettering: Lettering, scene: ClusterScene, layout: RackLayout) -> None:
+    """Draw the label of a token that the learner can choose in a puzzle, or has tampered with."""
+    for packet in scene.marked_packets or ():
+        if not packet.content and packet.target in layout.servers:
+            line = Region(layout.network.x + 1, layout.servers[packet.target].row.y - 1, layout.network.width, 1)
+            _draw_chip(lettering, _mark(packet, Tone.TOKEN), line)
 
 
 def _draw_chip(lettering: Lettering, copy: _Copy, line: Region) -> bool:
     """Draw a copy in the unused part of `line`, and return whether its label fits. Otherwise, draw a square."""
-    gap = max(lettering.iter_gaps(line), key=lambda gap: gap.width, default=Region())
+    gap = lettering.find_widest_gap(line)
     lines = [gap.shrink((0, 0, 0, NUMBER_WIDTH * bool(copy.number)))]
     labeled = lettering.write(copy.label, lines, copy.progress)
     for region in labeled or lettering.write(copy.label._replace(wordings=("■",), solid=False), lines, copy.progress):

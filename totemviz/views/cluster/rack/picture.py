@@ -61,13 +61,13 @@ def _draw_network(
         loop.draw_line()
     for nodeid, label in network.draw_packets(lettering, scene, layout).items():
         servers[nodeid].notes.append(label)
+    network.draw_marked_tokens(lettering, scene, layout)
     for nodeid in servers if scene.qdevice else ():
         vote = scene.nodes[nodeid].qdevice
         if not network.draw_qdevice_vote(lettering, layout, nodeid, vote):
             servers[nodeid].notes.append(vote)
     for loop in loops:
         servers[loop.members[0]].notes += loop.draw_captions()
-    for loop in loops:
         loop.draw_token()
 
 

@@ -3,37 +3,37 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
-from itertools import pairwise
+from functools import partial
+from itertools import chain, pairwise
 
 from rich.cells import cell_len
 
 from totemviz.events.status import State
-from totemviz.model.steps.layers import HA_LAYERS, Layer
+from totemviz.model.steps.layers import Layer
 from totemviz.short_names import shorten_names
 from totemviz.views.cluster.corosync_labels import STAGES
-from totemviz.views.cluster.rack.boxes import ATTACHED, CACHE, CLIENT, COROSYNC, GUESTS, HA, Box
+from totemviz.views.cluster.rack.boxes import ATTACHED, CACHE, CLIENT, COROSYNC, DISK, GUESTS, HA, Box
 from totemviz.views.cluster.rack.layout import MAX_BOX_HEIGHT, RING_INDENT, UPPER_BOX_HEIGHT, RackLayout
-from totemviz.views.cluster.rack.lettering import CENTER, LEFT, PADDING, RIGHT, Lettering, Urgency, rank_label
-from totemviz.views.cluster.rack.wires import IDLE_COLOR, Wire, draw_connection, trace_wire
+from totemviz.views.cluster.rack.lettering import (
+    CENTER,
+    LEFT,
+    PADDING,
+    RIGHT,
+    Lettering,
+    Urgency,
+    measure_label,
+    rank_label,
+)
+from totemviz.views.cluster.rack.wires import IDLE_COLOR, draw_border, draw_connection, trace_wire
 from totemviz.views.cluster.scene import NO_LABEL, ClusterScene, Label, NodeScene, TokenMotion, WireScene, create_label
-from totemviz.views.drawing.canvas import Canvas, Hotspot
+from totemviz.views.drawing.canvas import Hotspot
 from totemviz.views.drawing.geometry import Region
-from totemviz.views.drawing.palette import TINT, Blend, Paint, Tone
+from totemviz.views.drawing.palette import TINT, Blend, Tone
 from totemviz.views.drawing.text import choose_fitting_wording, choose_label
 
 _HEAVY_BORDER = "┏━┓┃┗┛"
 _COMPARTMENT_BORDER = "┬─╮│┴╯"
 _TOKEN = create_label("token", Tone.TOKEN, "token", solid=True, term="token")
-
-
-def draw_border(canvas: Canvas, frame: Region, border: str, color: Paint) -> None:
-    """Draw the outline of an empty box. `border` has the same form as `Box.border`."""
-    top_left, edge, top_right, side, bottom_left, bottom_right = tuple(border)
-    inner = frame.width - 2
-    canvas.put(frame.x, frame.y, top_left + edge * inner + top_right, color)
-    for y in frame.line_range[1:-1]:
-        canvas.put(frame.x, y, side + " " * inner + side, color)
-    canvas.put(frame.x, frame.bottom - 1, bottom_left + edge * inner + bottom_right, color)
 
 
 class ServerPainter:
@@ -53,11 +53,8 @@ class ServerPainter:
         self._server = layout.servers[node.nodeid]
         self._pmxcfs = self._server.find_box("pmxcfs")
         self._has_borders = layout.shape.has_borders
-        self._has_upper_ha = Layer.DISK in scene.planned_layers and bool(scene.layers & HA_LAYERS)
         self._has_upper_boxes = layout.shape.upper == UPPER_BOX_HEIGHT and not layout.omitted
         self._idle_color = Tone.LINE if node.is_offline else IDLE_COLOR
-        self._highlight = node.highlight
-        """The label of the current step, until a box or a wire has shown it."""
 
     def draw_boxes(self, *, is_selected: bool) -> None:
         """Draw the server with its name, its boxes, and their wires."""
@@ -70,10 +67,10 @@ class ServerPainter:
                 contents[left][:0] = self._draw_wire(box.read_wire(self._node), server.boxes[left], server.boxes[box])
         for box, labels in contents.items():
             self._draw_frame(box, server.boxes[box], labels)
-        self._draw_waits()
+        bypass = self._draw_bypass()
         for box, labels in contents.items():
             self._fill(box, server.boxes[box], labels)
-        self._draw_ring_id_label()
+        self.notes += self._lettering.scatter([self._node.ring_id_write.caption], bypass, CENTER)
         for box in filter(self._is_revealed, self._layout.omitted):
             self._add_notes(self._read(box), box.noun)
         if self._has_upper_boxes:
@@ -108,12 +105,6 @@ class ServerPainter:
             if rank_label(label) in (Urgency.PROBLEM, Urgency.ACTING):
                 needs_noun = isinstance(label.kind, State) or label in self._node.values
                 self.notes.append(label.add_prefix(noun * needs_noun))
-
-    def _write(self, label: Label, lines: Sequence[Region], alignment: float) -> list[Region]:
-        regions = self._lettering.write(label, lines, alignment)
-        if regions and label.is_highlight:
-            self._highlight = NO_LABEL
-        return regions
 
     # Boxes
 
@@ -157,28 +148,34 @@ class ServerPainter:
         return [Region(x, y, width, 1) for y in frame.line_range[self._has_borders :]]
 
     def _fill(self, box: Box, frame: Region, labels: Sequence[Label]) -> None:
-        """Draw the most urgent labels in a box, and a bar for its timer."""
+        """Draw the most urgent labels in a box, and a bar for its timer. The other labels can become notes."""
         lines = self._list_lines(box, frame)
-        if box is CACHE and self._node.sqlite.tone is Tone.PROBLEM:  # The red line runs through the first line.
-            lines = lines[1:] or lines
+        if box is CACHE and self._node.sqlite.tone is Tone.PROBLEM:  # One unbroken line leads from pmxcfs to the disk.
+            self._canvas.put(self._pmxcfs.right, lines[0].y, "━" * (frame.right - self._pmxcfs.right), Tone.PROBLEM)
+            del lines[0]
         alignment = LEFT if box.gaps is ATTACHED or box is HA else CENTER
-        chosen = sorted(labels, key=rank_label)[: len(lines)]
-        unplaced = [label for label in labels if label not in chosen]
-        timers = []
-        for index, label in enumerate(sorted(chosen, key=labels.index), 1):
-            own_lines = lines[: len(lines) - len(chosen) + index]
-            leaves_bar = label.share is not None and len(own_lines) == len(lines) == 2
-            regions = self._write(label, own_lines[:leaves_bar], alignment) or self._write(label, own_lines, alignment)
-            if not regions and label in self._node.values:  # The line of a file can have any length.
-                regions = self._write(label.narrow_to(lines[0].width - PADDING), own_lines, alignment)
-            if not regions:
-                unplaced.append(label)
-            elif label.share is not None:
-                timers.append((1 - label.share, label.tone))
+        ranked = sorted(labels, key=rank_label)
+        chosen = sorted(ranked[: len(lines)], key=labels.index)
+        self._add_notes(ranked[len(lines) :], box.noun)
+        timer = NO_LABEL
+        while chosen:
+            label = chosen.pop(0)
+            regions = self._write_inside(label, lines[: len(lines) - len(chosen)], alignment)
             del lines[: len(regions)]
-        self._add_notes(unplaced, box.noun)
-        if timers and lines:
-            self._canvas.put_bar(*lines[-1][:3], *timers[-1], thin=True)
+            if not regions:
+                self._add_notes([label], box.noun)
+            elif label.share is not None:
+                timer = label
+        if timer.share is not None and lines:
+            self._canvas.put_bar(*lines[-1].offset, lines[-1].width, 1 - timer.share, timer.tone, thin=True)
+
+    def _write_inside(self, label: Label, lines: list[Region], alignment: float) -> list[Region]:
+        write = partial(self._lettering.write, alignment=alignment)
+        if label in self._node.values:  # The line of a file can have any length.
+            return write(label, lines[:2]) or write(label.narrow_to(lines[0].width - PADDING), lines)
+        if label.share is not None and len(lines) == 2:  # If possible, leave a line for the bar.
+            return write(label, lines[:1]) or write(label, lines)
+        return write(label, lines)
 
     # Wires
 
@@ -188,36 +185,24 @@ class ServerPainter:
         line = Region(left.right, y, right.x - left.right, 1)
         draw_connection(self._canvas, trace_wire((line.x - 1, y), (line.right, y)), wire, self._idle_color)
         shaft = line.shrink((0, 1, 0, 0))
-        is_chip_placed = bool(self._write(wire.chip, [shaft], RIGHT))
+        is_chip_placed = bool(self._lettering.write(wire.chip, [shaft], RIGHT))
         if wire.caption:
             lines = [line._replace(y=row) for row in right.line_range if row != y]
-            if not self._write(wire.caption, lines or [shaft] * (not is_chip_placed), CENTER):
+            if not self._lettering.write(wire.caption, lines or [shaft] * (not is_chip_placed), CENTER):
                 self._add_notes([wire.caption])
         return [wire.chip] if wire.chip.solid and not is_chip_placed else []
 
-    def _draw_waits(self) -> None:
-        """Continue the red line through the page cache, and draw corosync's own line to the disk."""
+    def _draw_bypass(self) -> Region:
+        """If corosync itself waits for the disk, draw a wire below pmxcfs, and return the line for its caption."""
         server = self._server
-        if self._node.sqlite.tone is Tone.PROBLEM and Layer.DISK in self._scene.layers:
-            length = server.find_box("page cache").right - self._pmxcfs.right
-            self._canvas.put(self._pmxcfs.right, server.wire_y, "━" * length, Tone.PROBLEM)
-        if bypass := self._find_bypass():
-            corosync_y = server.row.bottom - 2
-            disk_y = server.find_box("disk").bottom - 2
-            wire = trace_wire((bypass.x, corosync_y), bypass.offset, (bypass.right, disk_y))
-            draw_connection(self._canvas, wire, self._node.ring_id_write)
-
-    def _find_bypass(self) -> Region:
-        """Return the line below pmxcfs in which corosync waits for the disk, or an empty region."""
-        server = self._server
-        if not (self._node.ring_id_write.caption and self._has_borders and server.find_box("disk")):
+        if not (self._node.ring_id_write.flow and self._has_borders and DISK in server.boxes):
             return Region()
+        x = server.boxes[COROSYNC].right - 1
         y = server.row.bottom - (not self._layout.shape.gap)
-        return Region.from_corners(server.boxes[COROSYNC].right - 1, y, server.find_box("disk").x, y + 1)
-
-    def _draw_ring_id_label(self) -> None:
-        line = self._find_bypass().shrink((0, 1, 0, 1))
-        self.notes += self._lettering.scatter([self._node.ring_id_write.caption], line, CENTER)
+        disk = server.boxes[DISK]
+        wire = trace_wire((x, server.row.bottom - 2), (x, y), (disk.x, disk.bottom - 2))
+        draw_connection(self._canvas, wire, self._node.ring_id_write)
+        return Region.from_corners(x + 1, y, disk.x - 1, y + 1)
 
     # The clients of pmxcfs
 
@@ -225,7 +210,7 @@ class ServerPainter:
         """Draw the client, HA, and the guests in boxes above the main row."""
         server = self._server
         top = server.region.y
-        disk = server.find_box("disk")
+        disk = server.boxes[DISK]
         client = Region.from_corners(server.boxes[COROSYNC].right, top, self._pmxcfs.x + 4, server.row.y)
         ha = Region.from_corners(self._pmxcfs.right + 2, top, disk.x - 1, server.row.y)
         guests = Region.from_corners(disk.x, top, disk.right, server.row.y)
@@ -237,58 +222,43 @@ class ServerPainter:
                 self._lettering.reserve(frame)
         self._lettering.reserve(client.union(ha))
         if self._is_revealed(CLIENT):
-            self._join_client(client.right - 1, top + 1)
-            self._write(self._node.fuse.caption, [Region(client.right, top, ha.x - client.right, 1)], LEFT)
-        if self._has_upper_ha:
-            self._join_ha(ha.x, top + 1)
+            self._join(CLIENT, client.right - 1, top + 1)
+            self._lettering.write(self._node.fuse.caption, [Region(client.right, top, ha.x - client.right, 1)], LEFT)
+        if self._is_revealed(HA):
+            self._join(HA, ha.x, top + 1)
 
-    @property
-    def _client_x(self) -> int:
-        """The column in which the client's wire enters pmxcfs."""
-        return min(self._pmxcfs.x + len("╭ pmxcfs ─"), self._pmxcfs.right - 3)
+    def _find_port(self, box: Box) -> int:
+        """Return the column in which the wire of the client or of HA enters pmxcfs."""
+        ha_x = self._pmxcfs.right - 2
+        return ha_x if box is HA else min(self._pmxcfs.x + len("╭ pmxcfs ─"), ha_x - 1)
 
-    def _join_client(self, x: int, y: int) -> None:
-        wire = trace_wire((x, y), (self._client_x, self._server.wire_y))
-        self._join(wire, self._node.fuse, self._client_x)
-
-    def _join_ha(self, x: int, y: int) -> None:
-        wire = trace_wire((x, y), (self._pmxcfs.right - 2, self._server.wire_y))
-        self._join(wire[::-1], self._node.renewal, self._pmxcfs.right - 2)
-
-    def _join(self, wire: Wire, scene: WireScene, x: int) -> None:
+    def _join(self, box: Box, x: int, y: int) -> None:
+        """Draw the wire from the client or from HA, which begins at (`x`, `y`), down to pmxcfs."""
+        wire = trace_wire((x, y), (self._find_port(box), self._server.wire_y))
+        wire, scene = (wire[::-1], self._node.renewal) if box is HA else (wire, self._node.fuse)
         draw_connection(self._canvas, wire, scene, Tone.LINE)
         if self._has_borders and not scene.flow:
-            self._canvas.put(x, self._pmxcfs.y, "┴", self._idle_color)
+            self._canvas.put(self._find_port(box), self._pmxcfs.y, "┴", self._idle_color)
 
     def _find_gap_at(self, x: int) -> Region:
         """Return the unused cells around a column in the line above pmxcfs. The region is empty if there are none."""
         gaps = self._lettering.iter_gaps(self._server.notes)
         return next((gap for gap in gaps if gap.contains(x, self._pmxcfs.y - 1)), Region())
 
-    def _draw_client_line(self, labels: list[Label]) -> None:
-        """Draw the client without a box, to the left of its wire."""
-        name = self._name(CLIENT)
-        gap = self._find_gap_at(self._client_x)
-        line = Region.from_corners(gap.x + len(" client"), gap.y, self._client_x - 1, gap.bottom)
-        first = min(labels, key=rank_label, default=NO_LABEL)
-        if not gap or len(first.wordings[-1]) + PADDING > line.width:
-            self.notes += (label.add_prefix(CLIENT.noun) for label in labels if label is first)
-            return
-        self._join_client(line.right - 1, line.y)
-        self._lettering.reserve(Region(line.right, line.y, 2, 1))
-        self._add_notes(self._lettering.write_row(labels, line, RIGHT), CLIENT.noun)
-        self._lettering.write(name._replace(term="client"), [self._find_gap_at(gap.x)], RIGHT)
-
-    def _draw_ha_line(self, labels: list[Label]) -> None:
-        """Draw HA without a box, to the right of its wire."""
-        x = self._pmxcfs.right - 2
+    def _draw_unboxed(self, box: Box, labels: list[Label]) -> None:
+        """Draw the client to the left of its wire, or HA to the right of its wire. Without room, draw a note."""
+        x = self._find_port(box)
         gap = self._find_gap_at(x)
-        if gap.right - x > len("╭─ HA "):
-            self._join_ha(x + 2, gap.y)
-            self._lettering.reserve(Region(x, gap.y, 2, 1))
-            name = self._lettering.put(Label("name", Tone.TEXT, term="HA"), "HA", Region(x + 2, gap.y, 3, 1))
-            labels = self._lettering.write_row(labels, Region.from_corners(name.right, gap.y, gap.right, gap.bottom))
-        self.notes += labels
+        stub = Region(x - (box is CLIENT), gap.y, 2, 1)
+        left, right, alignment = (stub.right, gap.right, LEFT) if box is HA else (gap.x, stub.x, RIGHT)
+        heading = self._name(box)._replace(kind="heading", term=box.term)
+        essential = sorted(labels, key=rank_label)[:1]
+        if not gap or sum(map(measure_label, (heading, *essential))) > right - left:
+            self._lettering.scatter((label.add_prefix(box.noun) for label in essential), self._server.notes)
+            return
+        self._join(box, left if box is HA else right - 1, gap.y)
+        self._lettering.reserve(stub)
+        self._add_notes(self._lettering.write_row([heading, *labels], Region(left, gap.y, right - left, 1), alignment))
 
     # The name and the notes
 
@@ -312,38 +282,42 @@ class ServerPainter:
         """Draw the node's status, the notes, and any clients of pmxcfs that have no boxes."""
         node = self._node
         area = self._server.notes
-        client = [] if self._has_upper_boxes and self._is_revealed(CLIENT) else self._read(CLIENT)
-        has_ha_line = self._has_upper_ha and not self._has_upper_boxes
-        ha = [label for label in self._read(HA) if has_ha_line and rank_label(label) < Urgency.PLAIN]
-        first_placed = len(self._lettering.placed)
-        if not any(label.is_highlight for label in (*client, *ha)):
-            self._draw_highlight(is_crowded=area.height == 1 and bool(client or ha))
-        is_client_named = {Layer.NAMES, Layer.CLIENT} <= self._scene.layers and not self._has_upper_boxes
-        if client or is_client_named:
-            self._draw_client_line(client)
-        if ha:
-            self._draw_ha_line(ha)
-        if not any(each.label.is_highlight for each in self._lettering.placed[first_placed:]):
-            self._draw_highlight(is_crowded=False)
-        if node.fuse.caption and not self._has_upper_boxes:
-            self._lettering.write(node.fuse.caption, [self._find_gap_at(self._client_x + 1)])
-        shares_wall = not self._layout.shape.gap and bool(self._scene.splits)
-        notes = [node.status.shorten() if shares_wall else node.status, *self.notes]
-        if has_ha_line:
-            notes.append(node.guest_problem)
-        elif HA in self._server.boxes and not self._has_borders:
-            notes.append(node.ha_role)
+        unboxed = self._read_unboxed()
+        if Urgency.HIGHLIGHT not in map(rank_label, chain(*unboxed.values())):
+            self._draw_highlight(node.highlight.shorten() if unboxed else node.highlight)
+        for box in sorted(unboxed, key=lambda box: Urgency.HIGHLIGHT not in map(rank_label, unboxed[box])):
+            self._draw_unboxed(box, unboxed[box])
+            self._draw_highlight(node.highlight)
+        if CLIENT in unboxed:
+            self._lettering.write(node.fuse.caption, [self._find_gap_at(self._find_port(CLIENT) + 1)])
+        shares_wall = self._scene.splits and not self._layout.shape.gap
+        notes = node.status.shorten() if shares_wall else node.status, *self.notes
         self._lettering.scatter((note for note in notes if note.kind != node.highlight.kind), area)
-        if has_ha_line and self._has_borders and not self._scene.is_following_write:
-            self._lettering.scatter(
-                node.guests, Region.from_corners(self._pmxcfs.right, area.y, area.right, area.y + 1), RIGHT
-            )
+        self._lettering.scatter(
+            self._list_corner_labels(), area._replace(height=1).shrink((0, 0, 0, area.width // 2)), RIGHT
+        )
 
-    def _draw_highlight(self, *, is_crowded: bool) -> None:
-        """Draw the label of the current step as a note, unless it has been drawn."""
-        label = self._highlight
-        if not label:
-            return
-        gap = max(self._lettering.iter_gaps(self._server.notes), key=lambda gap: gap.width, default=Region())
-        label = label.shorten() if is_crowded else label
-        self._write(label.narrow_to(gap.width - PADDING), [gap], LEFT)
+    def _is_unboxed(self, box: Box) -> bool:
+        has_box = self._has_upper_boxes or box in (*self._server.boxes, *self._layout.omitted)
+        return not has_box and self._is_revealed(box)
+
+    def _read_unboxed(self) -> dict[Box, list[Label]]:
+        """Return the labels of the clients of pmxcfs that have no box, but have something to show."""
+        unboxed = {}
+        if self._is_unboxed(CLIENT) and (any(self._node.client) or Layer.NAMES in self._scene.layers):
+            unboxed[CLIENT] = self._read(CLIENT)
+        if self._is_unboxed(HA) and (labels := [each for each in self._read(HA) if each.tone is not Tone.FAINT]):
+            unboxed[HA] = labels
+        return unboxed
+
+    def _list_corner_labels(self) -> list[Label]:
+        """Return the facts that a box or its title would show, if there were room for it."""
+        if self._is_unboxed(GUESTS) and not self._scene.is_following_write:
+            return [label for label in self._read(GUESTS) if not label.is_highlight]
+        return [self._node.ha_role] if HA in self._server.boxes and not self._has_borders else []
+
+    def _draw_highlight(self, label: Label) -> None:
+        """Draw the label of the current step as a note, unless the server already shows the step."""
+        if label and self._lettering.highlighted_rows.isdisjoint(self._server.region.line_range):
+            gap = self._lettering.find_widest_gap(self._server.notes)
+            self._lettering.write(label.narrow_to(gap.width - PADDING), [gap])

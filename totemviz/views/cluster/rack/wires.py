@@ -10,7 +10,7 @@ from typing import TypeAlias
 
 from totemviz.views.cluster.scene import Flow, WireScene
 from totemviz.views.drawing.canvas import Canvas
-from totemviz.views.drawing.geometry import Offset
+from totemviz.views.drawing.geometry import Offset, Region
 from totemviz.views.drawing.palette import Blend, Paint, Tone
 
 Wire: TypeAlias = tuple[Offset, ...]
@@ -80,3 +80,13 @@ def draw_connection(canvas: Canvas, wire: Wire, scene: WireScene, idle_color: Pa
     else:
         draw_wires(canvas, (wire,), scene.tone, Stroke.HEAVY)
         draw_arrowhead(canvas, wire[:: scene.flow], scene.tone)
+
+
+def draw_border(canvas: Canvas, frame: Region, border: str, color: Paint) -> None:
+    """Draw the outline of an empty box. `border` has the same form as `Box.border`."""
+    top_left, edge, top_right, side, bottom_left, bottom_right = tuple(border)
+    inner = frame.width - 2
+    canvas.put(frame.x, frame.y, top_left + edge * inner + top_right, color)
+    for y in frame.line_range[1:-1]:
+        canvas.put(frame.x, y, side + " " * inner + side, color)
+    canvas.put(frame.x, frame.bottom - 1, bottom_left + edge * inner + bottom_right, color)

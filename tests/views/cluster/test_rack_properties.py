@@ -1,0 +1,135 @@
+"""Properties of the rack that hold at every step of any experiment, at any size."""
+
+from __future__ import annotations
+
+import re
+from collections import Counter
+from collections.abc import Iterator
+
+import pytest
+from hypothesis import example, given, settings
+from hypothesis import strategies as st
+
+from tests.interop.qdevice_recorder import build_conf
+from tests.views.cluster.situations import at, simulate
+from totemviz.model.steps.layers import PICTURE_LAYERS, Picture
+from totemviz.session.actions import apply_actions_job, show_actions
+from totemviz.session.jobs import run_job
+from totemviz.session.stepper import MoveResult, Stepper
+from totemviz.sim import interventions as do
+from totemviz.sim.host.threads import HostModel
+from totemviz.tui.faults.suggested_write import suggest_write
+from totemviz.views.cluster.rack.boxes import BOXES
+from totemviz.views.cluster.rack.layout import lay_out_rack
+from totemviz.views.cluster.rack.lettering import PlacedLabel
+from totemviz.views.cluster.rack.picture import draw_rack
+from totemviz.views.cluster.scene import ClusterScene
+from totemviz.views.cluster.scene_builder import build_scene
+from totemviz.views.drawing.canvas import Canvas
+from totemviz.views.drawing.context import RenderContext
+
+MAX_PRESSES = 22
+USUAL_SIZES = [(45, 26), (80, 12), (80, 19), (120, 33), (200, 53)]
+FAULTS = {
+    "stall": lambda node: do.StallDisk(node=node, duration=at(20)),
+    "hung disk": lambda node: do.InjectDiskFault(node=node, fault="stuck"),
+    "full disk": lambda node: do.InjectDiskFault(node=node, fault="full"),
+    "power cut": lambda node: do.CutPower(node=node),
+    "isolation": lambda node: do.CutLinks(nodes=(node,)),
+    "corosync crash": lambda node: do.KillProcess(node=node),
+    "pmxcfs restart": lambda node: do.RestartService(node=node, process="pmxcfs"),
+    "lost message": lambda node: do.DropMessage(target=node),
+    "lost token": lambda _: do.DropToken(),
+}
+NOUN = re.compile(r"[^\W\d]{3,}|\b(?:VM|CT|OK)\b|\bv\d")
+"""A word, as opposed to a unit of time."""
+
+
+def iter_steps(
+    count: int, model: HostModel, faults: list[tuple[str, int]], writer: int, has_qdevice: bool = False
+) -> Iterator[ClusterScene]:
+    """Apply some (fault, node ID) pairs and a write, and yield the steps. A node ID of 0 means no write."""
+    session = simulate(6, nodes=count, ha=True, host_model=model, conf=build_conf(count, "ffsplit") * has_qdevice)
+    stepper = Stepper(session, PICTURE_LAYERS[Picture.RACK])
+    writes = [suggest_write(session.cursor.state, min(writer, count))] if writer else []
+    for action in *writes, *(FAULTS[name](min(nodeid, count)) for name, nodeid in faults):
+        if not session.find_intervention_error(action):
+            show_actions(stepper, run_job(apply_actions_job(session, [action])))
+    for _ in range(MAX_PRESSES):
+        context = RenderContext(session, session.cursor_time_ns, step=stepper.step)
+        yield build_scene(context, stepper.layers)
+        if stepper.is_at_outcome or stepper.forward() is not MoveResult.STEP:
+            return
+
+
+def find_overlaps(canvas: Canvas, placed: list[PlacedLabel]) -> Iterator[str]:
+    uses = Counter((x, region.y) for _, _, region in placed for x in region.column_range)
+    for _, text, region in placed:
+        visible = "".join(canvas.get_cell(x, region.y)[0] for x in region.column_range)
+        if visible != text or any(uses[x, region.y] > 1 for x in region.column_range):
+            yield f"{text!r} is covered"
+
+
+def find_bare_numbers(placed: list[PlacedLabel]) -> Iterator[str]:
+    """Find the numbers without a word in their own line, or in the adjacent line of the same label."""
+    for index, (label, text, _) in enumerate(placed):
+        lines = [each.text for each in placed[max(0, index - 1) : index + 2] if each.label.kind == label.kind]
+        if re.search(r"\d", text) and (not NOUN.search(" ".join(lines)) or re.search(r"\d[. ]?…$", text)):
+            yield f"{text!r} has lost its noun"
+
+
+def find_missing_steps(scene: ClusterScene, canvas: Canvas, placed: list[PlacedLabel]) -> Iterator[str]:
+    """Find the nodes that don't show their part in the current step, or that don't say that they are off."""
+    layout = lay_out_rack(scene, canvas.width, canvas.height)
+    for nodeid, server in layout.servers.items():
+        node = scene.nodes[nodeid]
+        own = [each for each in placed if server.region.overlaps(each.region)]
+        marks = [each.region for each in own if each.label.is_highlight]
+        if len(marks) != bool(node.highlight):
+            yield f"node {nodeid} has {len(marks)} highlights"
+        if node.is_offline and not any("off" in each.text for each in own):
+            yield f"node {nodeid} doesn't say that it is off"
+        if node.acting_part == "client" and not any(each.label.kind in [x.kind for x in node.client] for each in own):
+            yield f"node {nodeid} doesn't show its client"
+        for box, frame in server.boxes.items():
+            is_current = box.term == node.acting_part or any(map(frame.overlaps, marks))
+            if is_current and layout.shape.has_borders and canvas.get_cell(frame.right - 1, frame.y)[0] != "┓":
+                yield f"{box.term} on node {nodeid} has no heavy border"
+
+
+def check_steps(steps: Iterator[ClusterScene], sizes: list[tuple[int, int]]) -> None:
+    terms = {box.term for box in BOXES} - {"HA", "total order"}  # Labels also use these terms.
+    first_places = {}
+    for scene in steps:
+        for size in sizes:
+            canvas = Canvas(*size)
+            placed = draw_rack(canvas, scene)
+            problems = [
+                *find_overlaps(canvas, placed),
+                *find_bare_numbers(placed),
+                *find_missing_steps(scene, canvas, placed),
+            ]
+            places = [(spot.term, spot.region) for spot in canvas.hotspots if spot.term in terms]
+            if first_places.setdefault(size, places) != places:
+                problems.append("a box has moved")
+            assert not problems, "\n".join([str(size), *problems, *map(canvas.get_text, range(canvas.height))])
+
+
+def test_stall_during_a_write_is_legible_at_the_usual_sizes() -> None:
+    check_steps(iter_steps(3, HostModel.ARTICLE, [("stall", 3)], 1), USUAL_SIZES)
+
+
+@pytest.mark.slow
+@settings(max_examples=25, deadline=None)
+@given(
+    count=st.integers(2, 7),
+    model=st.sampled_from(HostModel),
+    faults=st.lists(st.tuples(st.sampled_from(list(FAULTS)), st.integers(1, 7)), min_size=1, max_size=2),
+    writer=st.integers(0, 2),
+    has_qdevice=st.booleans(),
+    sizes=st.lists(st.tuples(st.integers(40, 200), st.integers(12, 56)), min_size=4, max_size=4),
+)
+@example(3, HostModel.MEASURED, [("hung disk", 3), ("corosync crash", 2)], 0, False, [])
+@example(2, HostModel.MEASURED, [("isolation", 2)], 0, True, [])
+def test_any_experiment_is_legible_at_any_size(count, model, faults, writer, has_qdevice, sizes) -> None:
+    check_steps(iter_steps(count, model, faults, writer, has_qdevice and count % 2 == 0), USUAL_SIZES + sizes)
