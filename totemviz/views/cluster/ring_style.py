@@ -1,4 +1,4 @@
-"""The color of a ring and the labels of its token, which the round ring shares with other drawings."""
+"""The color of a ring, the labels of its token, and the bar of a timer, which several drawings share."""
 
 from __future__ import annotations
 
@@ -35,3 +35,14 @@ def draw_token_labels(canvas: Canvas, tags: Sequence[Label], middle: int, area: 
         canvas.explain(x, area.y, len(text) + 2, label.term or "token")
         x = canvas.put_chip(x, area.y, text, label.tone)
     return x
+
+
+def draw_timeout_bar(canvas: Canvas, timeout: Label, line: Region) -> None:
+    """Draw a bar in `line` that shrinks as a node's timeout approaches. If `timeout` is `NO_LABEL`, draw nothing."""
+    if timeout.share is None:
+        return
+    length = round(line.width * (1 - timeout.share))
+    stroke, tone = ("─", Tone.LINE) if timeout.tone is Tone.FAINT else ("━", timeout.tone)
+    end = canvas.put(line.x, line.y, stroke * length, tone)
+    canvas.put(end, line.y, "┄" * (line.width - length), Tone.LINE)
+    canvas.hotspots.append(timeout.create_hotspot(line))

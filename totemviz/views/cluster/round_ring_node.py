@@ -9,7 +9,8 @@ from totemviz.model.state.slots import Slot, SlotStatus, list_slots
 from totemviz.model.steps.layers import NODE_DETAIL_LAYERS, Layer
 from totemviz.protocols.totem.states import GATHER
 from totemviz.short_names import shorten_names
-from totemviz.views.cluster.scene import ClusterScene, Label, NodeScene
+from totemviz.views.cluster.ring_style import draw_timeout_bar
+from totemviz.views.cluster.scene import ClusterScene, NodeScene
 from totemviz.views.cluster.value_labels import choose_message_tone
 from totemviz.views.drawing.canvas import Canvas, Hotspot
 from totemviz.views.drawing.geometry import Region
@@ -55,7 +56,7 @@ def draw_ring_node(canvas: Canvas, scene: ClusterScene, node: NodeScene, box: Re
     spare = _draw_title(canvas, scene, node, box, is_selected)
     lines = [Region(box.x + 1, y, box.width - 2, 1) for y in box.line_range[1:]]
     if Layer.TIMERS in scene.layers:
-        _draw_timeout_bar(canvas, node.timeout, lines[1] if lines[1:] else spare)
+        draw_timeout_bar(canvas, node.timeout, lines[1] if lines[1:] else spare)
     if not lines:
         return
     snapshot = scene.state.nodes[node.nodeid]
@@ -63,17 +64,6 @@ def draw_ring_node(canvas: Canvas, scene: ClusterScene, node: NodeScene, box: Re
         _draw_agreement(canvas, scene, snapshot, lines[0])
     elif Layer.SLOTS in scene.layers:
         _draw_slots(canvas, scene, node.nodeid, lines[0])
-
-
-def _draw_timeout_bar(canvas: Canvas, timeout: Label, line: Region) -> None:
-    """Draw a bar in `line` that shrinks as a node's timeout approaches. If `timeout` is `NO_LABEL`, draw nothing."""
-    if timeout.share is None:
-        return
-    length = round(line.width * (1 - timeout.share))
-    stroke, tone = ("─", Tone.LINE) if timeout.tone is Tone.FAINT else ("━", timeout.tone)
-    end = canvas.put(line.x, line.y, stroke * length, tone)
-    canvas.put(end, line.y, "┄" * (line.width - length), Tone.LINE)
-    canvas.hotspots.append(timeout.create_hotspot(line))
 
 
 def _choose_background(node: NodeScene) -> Paint:

@@ -235,7 +235,8 @@ class WriteLabels:
         """Return the wire from corosync to the disk, on which corosync waits while it stores a new ring ID."""
         if not self._statuses.is_blocked_by_disk(Part.COROSYNC) or self._label_corosync_wait():
             return IDLE_WIRE
-        return _create_arrow(create_label("ring_id_waits", Tone.PROBLEM, "ring ID write waits", term="ring ID file"))
+        wordings = "corosync's ring ID write waits for the disk", "ring ID write waits"
+        return _create_arrow(create_label("ring_id_waits", Tone.PROBLEM, *wordings, term="ring ID file"))
 
     def _label_corosync_wait(self) -> Label:
         if not (self._state.is_article_model and self._statuses.label_wait([Part.COROSYNC], [Part.PMXCFS])):

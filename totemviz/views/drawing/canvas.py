@@ -153,7 +153,7 @@ class Canvas:
             self._foregrounds[row][own] = picture._foregrounds[row - y][other]
             self._backgrounds[row][own] = picture._backgrounds[row - y][other]
             self._bold[row][own] = picture._bold[row - y][other]
-        self.hotspots += (spot._replace(region=spot.region.translate((x, y))) for spot in picture.hotspots)
+        self.hotspots += (Hotspot(spot.region.translate((x, y)), *spot[1:]) for spot in picture.hotspots)
 
     def shade(self, x: int, y: int, width: int, height: int, background: Paint) -> None:
         """Give the `width` × `height` cells that start at (`x`, `y`) a background color, and keep their text."""

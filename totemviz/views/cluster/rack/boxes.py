@@ -4,16 +4,19 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass, replace
+from functools import partial
 from typing import TypeAlias
 
 from totemviz.model.steps.layers import HA_LAYERS, Layer
 from totemviz.views.cluster import mechanism_labels
+from totemviz.views.cluster.rack.lettering import CENTER, LEFT
 from totemviz.views.cluster.scene import NO_LABEL, ClusterScene, Label, NodeScene, WireScene, create_label
 from totemviz.views.drawing.palette import Tone
 
 Widths: TypeAlias = tuple[int, int, int, int, int]
 """A width in cells for a phone, and for terminals with about 80, 100, 120, and 160 columns."""
 
+ROUND_BORDER = "╭─╮│╰╯"
 ATTACHED: Widths = (-1, -1, -1, -1, -1)
 """The gap of a compartment, which shares a border with the box to its left."""
 
@@ -33,6 +36,7 @@ class Box:
         unless: The layers that remove the box from the main row.
         rank: On a narrow screen, the box with the highest rank is omitted first.
         border: The top left corner, the top edge, the top right corner, the side, and the two bottom corners.
+        alignment: The position of the labels.
         noun: The prefix for a state or a value that is drawn outside the box.
     """
 
@@ -45,7 +49,8 @@ class Box:
     read_wire: Callable[[NodeScene], WireScene] | None = None
     unless: Iterable[Layer] = ()
     rank: int = 1
-    border: str = "╭─╮│╰╯"
+    border: str = ROUND_BORDER
+    alignment: float = CENTER
     noun: str = ""
 
 
@@ -92,6 +97,7 @@ COROSYNC = Box(
     read=_read_corosync,
     widths=(14, 17, 21, 24, 32),
     rank=0,
+    alignment=LEFT,
     noun="corosync: ",
 )
 PMXCFS = Box(
@@ -135,6 +141,7 @@ HA = Box(
     widths=(15, 18, 24, 30, 36),
     gaps=(1, 2, 3, 4, 7),
     read_wire=lambda node: node.renewal,
+    alignment=LEFT,
     unless={Layer.DISK},
 )
 GUESTS = Box(
@@ -150,29 +157,21 @@ GUESTS = Box(
 CLIENT = Box(("client",), "client", {Layer.CLIENT}, lambda _, node: node.client, PMXCFS.widths, noun="client ")
 """The client is above the main row. So are HA and the guests, if the storage takes their place."""
 
-_SET_WIDTHS = (9, 13, 15, 18, 22)
-_LIST_WIDTHS = (15, 24, 26, 28, 32)
+_create_set = partial(Box, widths=(11, 14, 16, 18, 22), border="┬─╮│┴╯", alignment=LEFT)
+_create_list = partial(_create_set, widths=(15, 24, 26, 28, 32))
+_PLAIN_PMXCFS = replace(PMXCFS, widths=(13, 13, 14, 17, 26), gaps=(1, 1, 2, 3, 7), rank=3)
 
 BOXES = (
     COROSYNC,
-    Box(("proc set", "proc"), "proc set", {Layer.MEMBERSHIP}, mechanism_labels.label_proc_set, _SET_WIDTHS),
-    Box(("fail set", "fail"), "fail set", {Layer.MEMBERSHIP}, mechanism_labels.label_fail_set, _SET_WIDTHS),
-    Box(("agreed",), "consensus", {Layer.MEMBERSHIP}, mechanism_labels.label_agreement, (11, 16, 18, 20, 24), rank=2),
-    Box(("sent",), "fcc", {Layer.WINDOW}, mechanism_labels.label_window_share, _LIST_WIDTHS),
+    _create_set(("proc set", "proc"), "proc set", {Layer.MEMBERSHIP}, mechanism_labels.label_proc_set),
+    _create_set(("fail set", "fail"), "fail set", {Layer.MEMBERSHIP}, mechanism_labels.label_fail_set),
+    _create_set(("agreed",), "consensus", {Layer.MEMBERSHIP}, mechanism_labels.label_agreement),
+    _create_list(("sent",), "fcc", {Layer.WINDOW}, mechanism_labels.label_window_share),
     # pmxcfs has three sizes: beside the storage, with only a value, and without a value.
     PMXCFS,
     replace(PMXCFS, layers={Layer.FILE}, unless={Layer.DISK}, widths=(16, 16, 18, 20, 28), gaps=(1, 1, 5, 13, 18)),
-    replace(
-        PMXCFS,
-        layers={Layer.PMXCFS},
-        unless={Layer.DISK, Layer.FILE},
-        widths=(13, 13, 14, 17, 26),
-        gaps=(1, 1, 2, 3, 7),
-        rank=3,
-    ),
-    Box(
-        ("order of arrival", "arrival"), "total order", {Layer.ARRIVALS}, mechanism_labels.label_arrivals, _LIST_WIDTHS
-    ),
+    replace(_PLAIN_PMXCFS, layers={Layer.PMXCFS}, unless={Layer.DISK, Layer.FILE}),
+    _create_list(("order of arrival", "arrival"), "total order", {Layer.ARRIVALS}, mechanism_labels.label_arrivals),
     CACHE,
     DISK,
     HA,

@@ -105,6 +105,18 @@ class Lettering:
         for y in region.line_range:
             self._taken[y].append((region.x, region.right))
 
+    def paste(self, other: Lettering, x: int, y: int) -> None:
+        """Copy another canvas and its labels, with its top left corner at (`x`, `y`)."""
+        self.canvas.paste(other.canvas, x, y)
+        for label, text, (left, top, width, _) in other.placed:
+            self._record(PlacedLabel(label, text, Region(x + left, y + top, width, 1)))
+            self._taken[y + top].append((x + left - 1, x + left + width))
+
+    def _record(self, placed: PlacedLabel) -> None:
+        self.placed.append(placed)
+        if placed.label.is_highlight:
+            self.highlighted_rows.add(placed.region.y)
+
     def iter_gaps(self, area: Region) -> Iterator[Region]:
         """Yield the unused parts of each line of `area`, in reading order."""
         for y in area.line_range:
@@ -120,7 +132,7 @@ class Lettering:
 
     def is_free(self, line: Region) -> bool:
         """Return whether no cell of a one-line region is in use."""
-        return line in self.iter_gaps(line)
+        return not any(start < line.right and line.x < stop for start, stop in self._taken[line.y])
 
     def put(self, label: Label, text: str, line: Region, alignment: float = LEFT) -> Region:
         """Draw one of a label's texts in `line`, with padding if there is room. Return the cells that it covers."""
@@ -128,7 +140,6 @@ class Lettering:
         prefix = " " * (line.width > length)
         if label.is_highlight:
             prefix = choose_label([f" {MARKER}"], line.width - length - 1) or MARKER.strip()
-            self.highlighted_rows.add(line.y)
         width = min(line.width, len(prefix) + length + 1)
         region = Region(line.x + int((line.width - width) * alignment), line.y, width, 1)
         padded = prefix + text + " " * (width - len(prefix) - length)
@@ -140,7 +151,7 @@ class Lettering:
             self.canvas.put_line(region.x + len(prefix), line.y, list(label.spans))
         if label.term or label.tooltip or label.link:
             self.canvas.hotspots.append(label.create_hotspot(region))
-        self.placed.append(PlacedLabel(label, text, Region(region.x + len(prefix), line.y, length, 1)))
+        self._record(PlacedLabel(label, text, Region(region.x + len(prefix), line.y, length, 1)))
         self._taken[line.y].append((region.x, region.x + width))
         return region
 
@@ -159,7 +170,8 @@ class Lettering:
         regions = []
         for text, line in zip(texts, lines, strict=False):
             regions.append(self.put(label, text, line, alignment))
-            label = label._replace(is_highlight=False)  # Only the first line has the marker.
+            if label.is_highlight:  # Only the first line has the marker.
+                label = label._replace(is_highlight=False)
         return regions
 
     def write_row(self, labels: Sequence[Label], line: Region, alignment: float = LEFT) -> list[Label]:

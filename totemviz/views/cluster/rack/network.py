@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from itertools import cycle
 from typing import NamedTuple
 
-from totemviz.views.cluster.rack.boxes import COROSYNC
+from totemviz.views.cluster.rack.boxes import ROUND_BORDER
 from totemviz.views.cluster.rack.layout import RackLayout, Server
 from totemviz.views.cluster.rack.lettering import CENTER, PADDING, RIGHT, Lettering
 from totemviz.views.cluster.rack.wires import (
@@ -152,7 +152,7 @@ def draw_qdevice_wires(lettering: Lettering, scene: ClusterScene, layout: RackLa
     frame = area._replace(width=min(area.width, _QDEVICE_WIDTH, len(label.wordings[0]) + 2 * PADDING))
     canvas.shade(*frame, Tone.BLOCK)
     if frame.height > 1:
-        draw_border(canvas, frame, COROSYNC.border, label.tone)
+        draw_border(canvas, frame, ROUND_BORDER, label.tone)
         canvas.put(frame.x, frame.bottom - 1, "├", label.tone)
     lettering.write(label, [Region(frame.x + 1, frame.y + frame.height // 2, frame.width - 2, 1)], CENTER)
     wires = {

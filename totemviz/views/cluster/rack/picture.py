@@ -10,7 +10,7 @@ from totemviz.views.cluster.panels.trail import draw_trail
 from totemviz.views.cluster.rack import network
 from totemviz.views.cluster.rack.boxes import COROSYNC
 from totemviz.views.cluster.rack.layout import RING_INDENT, RackLayout, lay_out_rack
-from totemviz.views.cluster.rack.lettering import CENTER, LEFT, RIGHT, Lettering, PlacedLabel
+from totemviz.views.cluster.rack.lettering import CENTER, RIGHT, Lettering, PlacedLabel
 from totemviz.views.cluster.rack.loop import list_loops
 from totemviz.views.cluster.rack.server import ServerPainter
 from totemviz.views.cluster.scene import NO_LABEL, ClusterScene, Label, NodeScene, create_label
@@ -76,9 +76,9 @@ def _draw_headings(lettering: Lettering, layout: RackLayout) -> None:
     if layout.shape.has_borders or not layout.header:
         return
     for box, frame in next(iter(layout.servers.values())).boxes.items():
-        indent, alignment = (RING_INDENT + 1, LEFT) if box is COROSYNC else (0, CENTER)
+        indent = RING_INDENT + 1 if box is COROSYNC else 0
         line = Region(frame.x + indent, layout.header.y, frame.width - indent, 1)
-        lettering.write(Label("name", Tone.DIM, box.names, term=box.term), [line], alignment)
+        lettering.write(Label("name", Tone.DIM, box.names, term=box.term), [line], box.alignment)
 
 
 def _draw_footer(lettering: Lettering, scene: ClusterScene, layout: RackLayout) -> list[Label]:

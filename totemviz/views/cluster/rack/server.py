@@ -2,8 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
-from functools import partial
+from collections.abc import Iterable
 from itertools import chain, pairwise
 
 from rich.cells import cell_len
@@ -12,7 +11,8 @@ from totemviz.events.status import State
 from totemviz.model.steps.layers import Layer
 from totemviz.short_names import shorten_names
 from totemviz.views.cluster.corosync_labels import STAGES
-from totemviz.views.cluster.rack.boxes import ATTACHED, CACHE, CLIENT, COROSYNC, DISK, GUESTS, HA, Box
+from totemviz.views.cluster.rack.box_picture import BoxState, draw_box
+from totemviz.views.cluster.rack.boxes import CACHE, CLIENT, COROSYNC, DISK, GUESTS, HA, Box
 from totemviz.views.cluster.rack.layout import MAX_BOX_HEIGHT, RING_INDENT, UPPER_BOX_HEIGHT, RackLayout
 from totemviz.views.cluster.rack.lettering import (
     CENTER,
@@ -24,15 +24,13 @@ from totemviz.views.cluster.rack.lettering import (
     measure_label,
     rank_label,
 )
-from totemviz.views.cluster.rack.wires import IDLE_COLOR, draw_border, draw_connection, trace_wire
-from totemviz.views.cluster.scene import NO_LABEL, ClusterScene, Label, NodeScene, TokenMotion, WireScene, create_label
+from totemviz.views.cluster.rack.wires import IDLE_COLOR, draw_connection, trace_wire
+from totemviz.views.cluster.scene import ClusterScene, Label, NodeScene, TokenMotion, WireScene, create_label
 from totemviz.views.drawing.canvas import Hotspot
 from totemviz.views.drawing.geometry import Region
-from totemviz.views.drawing.palette import TINT, Blend, Tone
+from totemviz.views.drawing.palette import Tone
 from totemviz.views.drawing.text import choose_fitting_wording, choose_label
 
-_HEAVY_BORDER = "┏━┓┃┗┛"
-_COMPARTMENT_BORDER = "┬─╮│┴╯"
 _TOKEN = create_label("token", Tone.TOKEN, "token", solid=True, term="token")
 
 
@@ -66,11 +64,9 @@ class ServerPainter:
             if box.read_wire is not None:
                 contents[left][:0] = self._draw_wire(box.read_wire(self._node), server.boxes[left], server.boxes[box])
         for box, labels in contents.items():
-            self._draw_frame(box, server.boxes[box], labels)
-        bypass = self._draw_bypass()
-        for box, labels in contents.items():
-            self._fill(box, server.boxes[box], labels)
-        self.notes += self._lettering.scatter([self._node.ring_id_write.caption], bypass, CENTER)
+            self._draw_box(box, server.boxes[box], labels)
+        if self._node.ring_id_write.flow:
+            self._draw_bypass(self._node.ring_id_write)
         for box in filter(self._is_revealed, self._layout.omitted):
             self._add_notes(self._read(box), box.noun)
         if self._has_upper_boxes:
@@ -106,76 +102,28 @@ class ServerPainter:
                 needs_noun = isinstance(label.kind, State) or label in self._node.values
                 self.notes.append(label.add_prefix(noun * needs_noun))
 
-    # Boxes
-
-    def _choose_accent(self, box: Box, labels: Sequence[Label]) -> tuple[Tone | None, bool]:
-        """Return the color of a box, which is None if the box is calm, and whether the current step is about it."""
-        first = min(labels, key=rank_label, default=NO_LABEL)
-        is_current = first.is_highlight or self._node.acting_part == box.term
-        is_affected = first.tone in (Tone.PROBLEM, Tone.MEMBERSHIP) and not self._node.is_offline
-        return first.tone if is_current or is_affected else None, is_current
-
-    def _draw_frame(self, box: Box, frame: Region, labels: Sequence[Label]) -> None:
-        canvas = self._canvas
-        accent, is_current = self._choose_accent(box, labels)
-        canvas.hotspots.append(Hotspot(frame, box.term))
-        if accent:
-            canvas.shade(*frame, Blend(Tone.PAGE, accent, TINT))
-        elif not self._has_borders:
-            canvas.shade(*frame, Tone.BOX if self._node.is_offline else Tone.BLOCK)
-        if not self._has_borders:
-            return
-        is_quiet = all(label in STAGES for label in labels) or frame.y < self._server.row.y
-        idle_color = Tone.LINE if is_quiet else self._idle_color
-        is_compartment = box.gaps is ATTACHED and box not in (COROSYNC, CLIENT)
-        border = _COMPARTMENT_BORDER if is_compartment else box.border
-        draw_border(canvas, frame, _HEAVY_BORDER if is_current else border, accent or idle_color)
-        line = self._list_lines(box, frame)[0]._replace(y=frame.y)
-        idle_tone = Tone.FAINT if idle_color is Tone.LINE else Tone.TEXT
-        title = self._name(box)._replace(tone=Tone.HEAD if accent else idle_tone)
-        self._lettering.put(title, title.fit(line.width - PADDING), line)
-
     def _name(self, box: Box) -> Label:
         roles = {HA: self._node.ha_role, CLIENT: self._node.client_name}
         return roles.get(box) or Label("name", Tone.DIM, box.names)
 
-    def _list_lines(self, box: Box, frame: Region) -> list[Region]:
-        """Return the lines for the labels of a box. The last one is its bottom border, if it has one."""
-        x = frame.x + (RING_INDENT + 1 if box is COROSYNC else self._has_borders)
-        if frame.overlaps(self._server.name):
-            x = self._server.name.right
-        width = frame.right - self._has_borders - x
-        return [Region(x, y, width, 1) for y in frame.line_range[self._has_borders :]]
-
-    def _fill(self, box: Box, frame: Region, labels: Sequence[Label]) -> None:
-        """Draw the most urgent labels in a box, and a bar for its timer. The other labels can become notes."""
-        lines = self._list_lines(box, frame)
-        if box is CACHE and self._node.sqlite.tone is Tone.PROBLEM:  # One unbroken line leads from pmxcfs to the disk.
-            self._canvas.put(self._pmxcfs.right, lines[0].y, "━" * (frame.right - self._pmxcfs.right), Tone.PROBLEM)
-            del lines[0]
-        alignment = LEFT if box.gaps is ATTACHED or box is HA else CENTER
-        ranked = sorted(labels, key=rank_label)
-        chosen = sorted(ranked[: len(lines)], key=labels.index)
-        self._add_notes(ranked[len(lines) :], box.noun)
-        timer = NO_LABEL
-        while chosen:
-            label = chosen.pop(0)
-            regions = self._write_inside(label, lines[: len(lines) - len(chosen)], alignment)
-            del lines[: len(regions)]
-            if not regions:
-                self._add_notes([label], box.noun)
-            elif label.share is not None:
-                timer = label
-        if timer.share is not None and lines:
-            self._canvas.put_bar(*lines[-1].offset, lines[-1].width, 1 - timer.share, timer.tone, thin=True)
-
-    def _write_inside(self, label: Label, lines: list[Region], alignment: float) -> list[Region]:
-        write = partial(self._lettering.write, alignment=alignment)
-        if label in self._node.values:  # The line of a file can have any length.
-            return write(label, lines[:2]) or write(label.narrow_to(lines[0].width - PADDING), lines)
-        if label.share is not None and len(lines) == 2:  # If possible, leave a line for the bar.
-            return write(label, lines[:1]) or write(label, lines)
-        return write(label, lines)
+    def _draw_box(self, box: Box, frame: Region, labels: list[Label]) -> None:
+        node = self._node
+        name = self._server.name
+        indent = RING_INDENT + 1 if box is COROSYNC else self._has_borders
+        state = BoxState(
+            title=self._name(box),
+            labels=tuple(labels),
+            indent=name.right - frame.x if frame.contains(name.x, name.y) else indent,
+            is_acting=node.acting_part == box.term,
+            is_offline=node.is_offline,
+            is_upper=frame.y < self._server.row.y,
+            is_crossed=box is CACHE and node.sqlite.tone is Tone.PROBLEM,
+        )
+        picture, unplaced = draw_box(box, state, frame.width, frame.height)
+        self._lettering.paste(picture, frame.x, frame.y)
+        self._add_notes(unplaced, box.noun)
+        if state.is_crossed:  # The arrow ends at the disk, and not here.
+            self._canvas.put(frame.x - 1, self._server.wire_y, "━", Tone.PROBLEM)
 
     # Wires
 
@@ -184,25 +132,26 @@ class ServerPainter:
         y = self._server.wire_y
         line = Region(left.right, y, right.x - left.right, 1)
         draw_connection(self._canvas, trace_wire((line.x - 1, y), (line.right, y)), wire, self._idle_color)
+        if not wire.caption:
+            return []
         shaft = line.shrink((0, 1, 0, 0))
         is_chip_placed = bool(self._lettering.write(wire.chip, [shaft], RIGHT))
-        if wire.caption:
-            lines = [line._replace(y=row) for row in right.line_range if row != y]
-            if not self._lettering.write(wire.caption, lines or [shaft] * (not is_chip_placed), CENTER):
-                self._add_notes([wire.caption])
+        lines = [line._replace(y=row) for row in right.line_range if row != y]
+        if not self._lettering.write(wire.caption, lines or [shaft] * (not is_chip_placed), CENTER):
+            self._add_notes([wire.caption])
         return [wire.chip] if wire.chip.solid and not is_chip_placed else []
 
-    def _draw_bypass(self) -> Region:
-        """If corosync itself waits for the disk, draw a wire below pmxcfs, and return the line for its caption."""
+    def _draw_bypass(self, wire: WireScene) -> None:
+        """Draw the wire on which corosync itself waits for the disk. It needs a blank row, to pass below pmxcfs."""
         server = self._server
-        if not (self._node.ring_id_write.flow and self._has_borders and DISK in server.boxes):
-            return Region()
-        x = server.boxes[COROSYNC].right - 1
-        y = server.row.bottom - (not self._layout.shape.gap)
-        disk = server.boxes[DISK]
-        wire = trace_wire((x, server.row.bottom - 2), (x, y), (disk.x, disk.bottom - 2))
-        draw_connection(self._canvas, wire, self._node.ring_id_write)
-        return Region.from_corners(x + 1, y, disk.x - 1, y + 1)
+        line = Region()
+        if self._layout.shape.gap and (disk := server.boxes.get(DISK)):
+            x = server.boxes[COROSYNC].right - 2
+            y = server.row.bottom
+            draw_connection(self._canvas, trace_wire((x, y - 1), (x, y), (disk.x + 1, disk.bottom - 1)), wire)
+            line = Region.from_corners(x + 1, y, disk.x, y + 1)
+        self.notes += self._lettering.scatter([wire.caption], line, CENTER)
+        self._lettering.reserve(line.grow((0, 2, 0, 1)))
 
     # The clients of pmxcfs
 
@@ -216,11 +165,8 @@ class ServerPainter:
         guests = Region.from_corners(disk.x, top, disk.right, server.row.y)
         for box, frame in (CLIENT, client), (HA, ha), (GUESTS, guests):
             if self._is_revealed(box):
-                labels = self._read(box)
-                self._draw_frame(box, frame, labels)
-                self._fill(box, frame, labels)
-                self._lettering.reserve(frame)
-        self._lettering.reserve(client.union(ha))
+                self._draw_box(box, frame, self._read(box))
+        self._lettering.reserve(client.union(guests))
         if self._is_revealed(CLIENT):
             self._join(CLIENT, client.right - 1, top + 1)
             self._lettering.write(self._node.fuse.caption, [Region(client.right, top, ha.x - client.right, 1)], LEFT)

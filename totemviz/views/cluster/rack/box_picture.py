@@ -1,0 +1,98 @@
+"""Draws one box with its labels. Most boxes look the same as in the previous step, so their pictures are cached."""
+
+from __future__ import annotations
+
+from functools import lru_cache
+from typing import NamedTuple
+
+from totemviz.views.cluster.corosync_labels import STAGES
+from totemviz.views.cluster.rack.boxes import Box
+from totemviz.views.cluster.rack.layout import BORDERED_HEIGHT
+from totemviz.views.cluster.rack.lettering import PADDING, Lettering, rank_label
+from totemviz.views.cluster.rack.wires import IDLE_COLOR, draw_border
+from totemviz.views.cluster.ring_style import draw_timeout_bar
+from totemviz.views.cluster.scene import NO_LABEL, Label
+from totemviz.views.drawing.canvas import Canvas, Hotspot
+from totemviz.views.drawing.geometry import Region
+from totemviz.views.drawing.palette import TINT, Blend, Tone
+
+_HEAVY_BORDER = "┏━┓┃┗┛"
+
+
+class BoxState(NamedTuple):
+    """What a box shows on one node.
+
+    Attributes:
+        indent: The number of columns to the left of the labels.
+        is_acting: Whether a write or the token has just reached the box.
+        is_upper: Whether the box is above the main row, where it stays in the background.
+        is_crossed: Whether the red line of a stall runs through the box.
+    """
+
+    title: Label
+    labels: tuple[Label, ...]
+    indent: int
+    is_acting: bool
+    is_offline: bool
+    is_upper: bool
+    is_crossed: bool
+
+
+@lru_cache(maxsize=512)
+def draw_box(box: Box, state: BoxState, width: int, height: int) -> tuple[Lettering, list[Label]]:
+    """Draw a box on a canvas of its own, and return it with the labels that don't fit. Don't change the result."""
+    lettering = Lettering(Canvas(width, height))
+    has_border = height >= BORDERED_HEIGHT
+    lines = [Region(state.indent, y, width - has_border - state.indent, 1) for y in range(height)]
+    _draw_frame(lettering, box, state, lines.pop(0) if has_border else Region())
+    if state.is_crossed:
+        lettering.canvas.put(0, lines.pop(0).y, "━" * width, Tone.PROBLEM)
+    return lettering, _fill(lettering, state.labels, lines, box.alignment)
+
+
+def _draw_frame(lettering: Lettering, box: Box, state: BoxState, title_line: Region) -> None:
+    """Draw the background and any border. A box takes on the color of its most urgent label, unless it is calm."""
+    canvas = lettering.canvas
+    frame = Region(0, 0, canvas.width, canvas.height)
+    canvas.hotspots.append(Hotspot(frame, box.term))
+    first = min(state.labels, key=rank_label, default=NO_LABEL)
+    is_current = first.is_highlight or state.is_acting
+    is_quiet = state.is_offline or state.is_upper or set(state.labels).issubset(STAGES)
+    color, title_tone = (Tone.LINE, Tone.FAINT) if is_quiet else (IDLE_COLOR, Tone.TEXT)
+    if is_current or (first.tone in (Tone.PROBLEM, Tone.MEMBERSHIP) and not state.is_offline):
+        color = first.tone
+        title_tone = Tone.HEAD
+        canvas.shade(*frame, Blend(Tone.PAGE, first.tone, TINT))
+    elif not state.is_offline:
+        canvas.shade(*frame, Tone.BOX if title_line else Tone.BLOCK)
+    if title_line:
+        draw_border(canvas, frame, _HEAVY_BORDER if is_current else box.border, color)
+        lettering.write(state.title._replace(tone=title_tone), [title_line])
+
+
+def _fill(lettering: Lettering, labels: tuple[Label, ...], lines: list[Region], alignment: float) -> list[Label]:
+    """Draw the most urgent labels and a bar for a timer, and return the other labels. The bottom border is a line."""
+    ranked = sorted(labels, key=rank_label)
+    chosen = sorted(ranked[: len(lines)], key=labels.index)
+    unplaced = ranked[len(lines) :]
+    timer = NO_LABEL
+    while chosen:
+        label = chosen.pop(0)
+        regions = _write(lettering, label, lines[: len(lines) - len(chosen)], alignment)
+        del lines[: len(regions)]
+        if not regions:
+            unplaced.append(label)
+        elif label.share is not None:
+            timer = label
+    if lines:
+        draw_timeout_bar(lettering.canvas, timer, lines[-1])
+    return unplaced
+
+
+def _write(lettering: Lettering, label: Label, lines: list[Region], alignment: float) -> list[Region]:
+    is_value = label.term == "watched line"  # The line of a file can have any length.
+    leaves_bar = label.share is not None and len(lines) == 2
+    regions = lettering.write(label, lines[:1] if is_value or leaves_bar else lines, alignment)
+    return regions or lettering.write(
+        label.narrow_to(lines[0].width - PADDING) if is_value else label, lines, alignment
+    )
