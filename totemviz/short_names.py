@@ -12,6 +12,8 @@ def shorten_names(names: Collection[str], width: int) -> dict[str, str]:
 
     For example, `pve-frankfurt-01.example.com` can become `…furt-01`. A name that fits stays as it is.
     """
+    if max(map(len, names), default=0) <= width:
+        return dict(zip(names, names, strict=True))
     stems = _remove_common_ending(names, width)
     for head in (0, width - 1, (width - 1) // 2):
         forms = {name: name if len(name) <= width else _cut(stems[name], width, head) for name in names}

@@ -67,8 +67,7 @@ def label_ha(state: ClusterState, statuses: StatusLabels, problems: Sequence[Spa
     label = statuses.label(Part.HA)
     if label.kind in (State.AWAITING_LOCK, State.HA_MISSING):
         left = statuses.format_time_left(Part.HA)
-        countdown = f"its lock expires in {left}", f"lock expires in {left}"
-        return label._replace(wordings=countdown if left else ("offline for HA",))
+        return label._replace(wordings=(f"lock expires in {left}",), share=None) if left else NO_LABEL
     awaited = sorted(span.node for span in problems if span.state is State.AWAITING_LOCK)
     if label or not (is_master and awaited):
         return label

@@ -79,7 +79,7 @@ def _highlight(node: NodeScene, span: Span, label: Label) -> NodeScene:
         label = label.add_prefix(place.noun)
         shown = place.get(node)
         if shown.kind == label.kind:  # It is worded for its box, and can cover several guests.
-            label = label._replace(wordings=shown.wordings)
+            label = label._replace(wordings=shown.wordings, share=shown.share)
             standalone = label if span.status.part in (Part.GUEST, Part.WATCHDOG) else standalone
         node = place.put(node, label)
     other_guests = tuple(guest for guest in node.guests if guest.kind != span.status.name)
@@ -115,17 +115,10 @@ def _choose_label(scene: ClusterScene, span: Span) -> Label:
         return create_label("action", Tone.DATA, " ".join(lines), lines[-1])
     label = label_span(scene.state, span, scene.now_ns)
     if span.has_recovered:
-        label = create_label("recovered", Tone.SUCCESS, *_list_recovery_wordings(scene, span))
+        wording = span.row.end_tile[1] if span.row.end_tile else span.row.end_label
+        subject = "" if span.status.part in (*NAMED_PARTS, Part.GUEST) else load_table().parts[span.status.part].title
+        text = fill_wording(wording, [span], name_nodes, scene.now_ns) or f"{subject} recovers".lstrip()
+        label = create_label("recovered", Tone.SUCCESS, text)
     elif span.row.has_separate_timer:
         label = create_label(span.state, label.tone, *list_labels(span, name_nodes, scene.now_ns))
     return label.add_prefix(f"{format_guest(span.status.name)} ") if span.status.part is Part.GUEST else label
-
-
-def _list_recovery_wordings(scene: ClusterScene, span: Span) -> list[str]:
-    """Return what a part does when it recovers, followed by its healthy state if that is shorter."""
-    wording = span.row.end_tile[1] if span.row.end_tile else span.row.end_label
-    event = fill_wording(wording, [span], partial(format_nodes, scene.state), scene.now_ns)
-    part = load_table().parts[span.status.part]
-    if not event:
-        return [f"{part.title} OK" if span.status.part not in NAMED_PARTS else "OK again"]
-    return [event, *(healthy for healthy in part.healthy_labels[-1:] if len(healthy) < len(event))]

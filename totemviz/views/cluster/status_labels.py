@@ -35,6 +35,7 @@ _NOTICED_STATES = (
     State.TOKEN_TIMEOUT,
     State.FORMING,
     State.SERVICES_SYNCING,
+    State.KNET_DOWN,
     State.SEPARATED,
     State.AWAITING_LOCK,
     State.HA_MISSING,

@@ -48,5 +48,6 @@ def draw_trail(canvas: Canvas, scene: ClusterScene, region: Region) -> None:
     *earlier, last = _fit(scene.trail, region.right - x - 1)
     for text in earlier:
         x = canvas.put_line(x, region.y, [(text, Tone.TEXT), (_ARROW, Tone.DIM)])
-    tone = _TONES.get(scene.trail[-1].severity, Tone.DATA)
+    is_progress = any(node.highlight.tone is Tone.SUCCESS for node in scene.nodes.values())
+    tone = Tone.SUCCESS if is_progress else _TONES.get(scene.trail[-1].severity, Tone.DATA)
     canvas.put(x - 1, region.y, f" {last} ", tone, Blend(Tone.PAGE, tone, TINT), bold=True)

@@ -169,6 +169,8 @@ class Lettering:
         texts = texts or break_lines(label.wordings, width - label.is_highlight, line_counts)
         regions = []
         for text, line in zip(texts, lines, strict=False):
+            if label.solid and texts[1:]:  # The lines form one chip.
+                self.canvas.fill(line, label.tone)
             regions.append(self.put(label, text, line, alignment))
             if label.is_highlight:  # Only the first line has the marker.
                 label = label._replace(is_highlight=False)

@@ -29,7 +29,7 @@ from totemviz.views.cluster.scene import ClusterScene, Label, NodeScene, TokenMo
 from totemviz.views.drawing.canvas import Hotspot
 from totemviz.views.drawing.geometry import Region
 from totemviz.views.drawing.palette import Tone
-from totemviz.views.drawing.text import choose_fitting_wording, choose_label
+from totemviz.views.drawing.text import choose_fitting_wording
 
 _TOKEN = create_label("token", Tone.TOKEN, "token", solid=True, term="token")
 
@@ -212,10 +212,8 @@ class ServerPainter:
         node = self._node
         line = self._server.name
         width = line.width - 1
-        name = choose_label([node.short_name], width)
-        if not name:
-            names = shorten_names([each.short_name for each in self._scene.nodes.values()], width)
-            name = choose_fitting_wording(width, names.get(node.short_name, node.short_name), str(node.nodeid))
+        names = shorten_names([each.short_name for each in self._scene.nodes.values()], width)
+        name = choose_fitting_wording(width, names.get(node.short_name, node.short_name), str(node.nodeid))
         tone = Tone.FAINT if node.is_offline else self._scene.get_sender_tone(node.nodeid)
         end = self._lettering.put(Label("node", tone, solid=is_selected), name, line).right
         host_name = self._scene.shorten_host_name(node, line.right - end - is_selected)
@@ -230,7 +228,7 @@ class ServerPainter:
         area = self._server.notes
         unboxed = self._read_unboxed()
         if Urgency.HIGHLIGHT not in map(rank_label, chain(*unboxed.values())):
-            self._draw_highlight(node.highlight.shorten() if unboxed else node.highlight)
+            self._draw_highlight(node.highlight.shorten() if unboxed and area.height == 1 else node.highlight)
         for box in sorted(unboxed, key=lambda box: Urgency.HIGHLIGHT not in map(rank_label, unboxed[box])):
             self._draw_unboxed(box, unboxed[box])
             self._draw_highlight(node.highlight)
@@ -265,5 +263,7 @@ class ServerPainter:
     def _draw_highlight(self, label: Label) -> None:
         """Draw the label of the current step as a note, unless the server already shows the step."""
         if label and self._lettering.highlighted_rows.isdisjoint(self._server.region.line_range):
-            gap = self._lettering.find_widest_gap(self._server.notes)
+            gap = self._lettering.find_widest_gap(self._server.notes._replace(height=1))
+            if measure_label(label) > gap.width:
+                gap = self._lettering.find_widest_gap(self._server.notes)
             self._lettering.write(label.narrow_to(gap.width - PADDING), [gap])
