@@ -107,15 +107,15 @@ class CorosyncLabels:
         left_ns = max(0, timer.deadline_ns - self._now_ns)
         if self._node.state == GATHER:
             term = "consensus timeout"
-            noun = "consensus"
+            short_names = ["consensus"]
             tone = Tone.MEMBERSHIP
         else:
             term = "token timeout"
-            noun = "timeout in"
+            short_names = ["timeout in", "timeout"]
             tone = Tone.TOKEN if self._has_token_stopped(statuses) else Tone.FAINT
         # Match the headline, which uses the reported deadline and so ignores very small changes.
         left = statuses.format_time_left(Part.TOKEN) or format_countdown(left_ns)
-        wordings = f"{term} in {left}", f"{noun} {left}", f"timeout {left}"
+        wordings = f"{term} in {left}", *(f"{name} {left}" for name in short_names)
         return Label("timeout", tone, wordings, term=term, share=1 - left_ns / timer.length_ns)
 
     def _has_token_stopped(self, statuses: StatusLabels) -> bool:

@@ -65,9 +65,12 @@ def _list_names(service_ids: Sequence[str]) -> list[str]:
 def label_ha(state: ClusterState, statuses: StatusLabels, problems: Sequence[Span], *, is_master: bool) -> Label:
     """Return when the lock of a missing node expires, whose lock the master waits for, or another state of HA."""
     label = statuses.label(Part.HA)
+    left = statuses.format_time_left(Part.HA)
     if label.kind in (State.AWAITING_LOCK, State.HA_MISSING):
-        left = statuses.format_time_left(Part.HA)
         return label._replace(wordings=(f"lock expires in {left}",), share=None) if left else NO_LABEL
+    if label.kind == State.MASTER_MISSING and left:
+        countdown = f"no HA master, its lock expires in {left}", "no HA master"
+        return label._replace(wordings=countdown, share=None)
     awaited = sorted(span.node for span in problems if span.state is State.AWAITING_LOCK)
     if label or not (is_master and awaited):
         return label
@@ -81,8 +84,8 @@ def label_watchdog(state: ClusterState, node: NodeSnapshot, statuses: StatusLabe
     if span := statuses.find(Part.WATCHDOG):
         label = statuses.label(Part.WATCHDOG).add_prefix("watchdog ")
         left = statuses.format_time_left(Part.WATCHDOG)
-        noun = "reset in" if span.row.severity is Severity.FAULT else "watchdog"
-        shortest = f"{noun} {'≈' * span.is_inferred}{left}"
+        brief = span.row.labels[-1] if span.row.severity is Severity.FAULT else left
+        shortest = f"watchdog {'≈' * span.is_inferred}{brief}"
         return label._replace(wordings=(*label.wordings, shortest)) if left else label
     status = state.spans.get_state(node.info.nodeid, Part.WATCHDOG)
     if node.is_powered_off:

@@ -8,7 +8,7 @@ from itertools import pairwise
 from totemviz.events.events import NORMAL_DELAY_NS
 from totemviz.events.message_contents import Purpose, has_purpose
 from totemviz.events.status import Part, State
-from totemviz.model.narration.formatting import shorten_seq
+from totemviz.model.narration.formatting import format_node, shorten_seq
 from totemviz.model.narration.message_text import label_message, select_main_content
 from totemviz.model.narration.watched_value_text import format_value
 from totemviz.model.state.cluster import ClusterState
@@ -104,6 +104,9 @@ def _choose_tone(state: ClusterState, message: Message | None, layers: Collectio
 def _name_chip(state: ClusterState, message: Message, contents: tuple[str, ...]) -> tuple[str, ...]:
     """Return the wordings of a message in the rack, where a value has the same text as in the boxes."""
     content = select_main_content(message.contents)
+    if content.version >= 0:  # Beside the recipient, a plain version would seem to be its own.
+        sender = format_node(state, message.sender)
+        return f"{sender} has version {content.version}", f"{sender} has v{content.version}", "index"
     watched = state.files.watched
     line = ""
     if carries_watched_file(state, message):

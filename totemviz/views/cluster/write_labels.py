@@ -170,7 +170,7 @@ class WriteLabels:
         if not self._is_recent(write.finished_ns):  # A green OK would suggest that another write would succeed too.
             return create_label("client_ok", Tone.DIM, "got its OK", "got OK", "OK")
         took = format_duration(write.finished_ns - write.started_ns)
-        return create_label("client_ok", Tone.SUCCESS, f"✓ OK after {took}", "✓ OK")
+        return create_label("client_ok", Tone.SUCCESS, f"✓ OK after {took}", f"✓ OK in {took}", "✓ OK")
 
     def label_fuse(self) -> WireScene:
         """Return the wire from the client to pmxcfs."""
@@ -241,7 +241,7 @@ class WriteLabels:
     def _label_corosync_wait(self) -> Label:
         if not (self._state.is_article_model and self._statuses.label_wait([Part.COROSYNC], [Part.PMXCFS])):
             return NO_LABEL
-        wordings = "waits for pmxcfs (article model)", "article model: waits", "article model"
+        wordings = "waits for pmxcfs (article model)", "waits (article model)"
         return create_label("waits", Tone.PROBLEM, *wordings, term="article model")
 
     def label_cpg(self) -> WireScene:

@@ -46,7 +46,7 @@ def draw_box(box: Box, state: BoxState, width: int, height: int) -> tuple[Letter
     lines = [Region(state.indent, y, width - has_border - state.indent, 1) for y in range(height)]
     _draw_frame(lettering, box, state, lines.pop(0) if has_border else Region())
     if state.is_crossed:
-        lettering.canvas.put(0, lines.pop(0).y, "━" * width, Tone.PROBLEM)
+        lettering.canvas.put(0, lines.pop(0).y, ("━" * (width - 2 * has_border)).center(width, "┿"), Tone.PROBLEM)
     return lettering, _fill(lettering, state.labels, lines, box.alignment)
 
 

@@ -7,6 +7,7 @@ from dataclasses import dataclass, replace
 from functools import partial
 from typing import TypeAlias
 
+from totemviz.events.status import State
 from totemviz.model.steps.layers import HA_LAYERS, Layer
 from totemviz.views.cluster import mechanism_labels
 from totemviz.views.cluster.rack.lettering import CENTER, LEFT
@@ -64,7 +65,7 @@ def _read_corosync(scene: ClusterScene, node: NodeScene) -> Iterable[Label]:
     if node.is_offline:
         return [create_label("off", Tone.DIM, "node is off", "off").add_prefix("≈ " * scene.state.is_recorded)]
     state, activity, queue = node.corosync
-    timeout = NO_LABEL if node.timeout.tone is Tone.FAINT else node.timeout
+    timeout = NO_LABEL if node.timeout.tone is Tone.FAINT or activity.kind == State.TOKEN_TIMEOUT else node.timeout
     if node.queued_change:
         return node.stage or state, queue, node.queued_change, timeout
     return node.stage or state, activity, queue, timeout

@@ -29,7 +29,7 @@ RIGHT = 1.0
 PADDING = 2
 """The blank cells around a text, one on each side."""
 
-_UNBREAKABLE_SPACE = re.compile(r"(?<=\d) (?=(?:m?s|min)\b)|(?<=VM|CT) |(?<=[✕✓●■≈]) ")
+_UNBREAKABLE_SPACE = re.compile(r"(?<=\d) (?=(?:m?s|min)\b)| (?=left)|(?<=VM|CT) |(?<=[✕✓●■≈]) ")
 _NO_BREAK_SPACE = "\N{NO-BREAK SPACE}"
 
 

@@ -158,20 +158,22 @@ class Loop:
         """Draw the token's labels to its left. Inside corosync, the token already has a name."""
         is_inside = token.motion is TokenMotion.VISITING
         tags = [tag for tag in token.tags if not (is_inside and tag.kind == "token")]
-        for row in (y, y - 1, y + 1, y - 2) if is_inside else (y, y - 1):
+        for row in (y, y - 1, y + 1, y - 2) if is_inside else (y, y - 1, y + 1):
             line = self._get_line(row).grow((0, row == y and not is_inside, 0, 0))
             for gap in self._lettering.iter_gaps(line):
                 if tags and gap.right == line.right and row in self._layout.network.line_range:
                     tags = self._lettering.write_row(tags, gap, RIGHT)
 
     def _locate(self, token: TokenScene) -> Offset:
-        """Return the cell of a token. Between two nodes, it is just above the corosync that it is going to."""
+        """Return the cell of a token. Between two nodes, it is just outside the nearer corosync."""
         layout = self._layout
         if token.motion is TokenMotion.CIRCLING:
             cells = [cell for cell in self.wire if self._lettering.is_free(Region(*cell, 1, 1))] or self.wire
             return cells[int(token.progress * len(cells))]
         server = layout.servers[token.node]
         node = self._scene.nodes[token.node]
+        if token.motion is TokenMotion.IN_FLIGHT and token.progress < 0.5 and layout.shape.gap:
+            return Offset(layout.ring_x, server.row.bottom)
         if token.motion is TokenMotion.IN_FLIGHT or token.progress:
             server = layout.servers[self.members[(self.members.index(token.node) + 1) % len(self.members)]]
         elif token.motion is not TokenMotion.UNREAD:
