@@ -41,7 +41,8 @@ def label_guest_problem(state: ClusterState, nodeid: int, problems: Sequence[Spa
 
 def label_guests(state: ClusterState, nodeid: int, problems: Sequence[Span]) -> tuple[Label, ...]:
     """Return labels for the guests that run on a node and have no problem. A label's kind is its service IDs."""
-    troubled = {span.status.name for span in problems if nodeid in span.status.peers}
+    statuses = (span.status for span in problems if span.status.part is Part.GUEST)
+    troubled = {status.name for status in statuses if nodeid in status.peers}
     hosted = (guest.name for guest in state.guests.values() if nodeid in _list_hosts(state, guest))
     running = [name for name in hosted if name not in troubled]
     groups = [running] if len(running) > _MAX_LISTED_GUESTS else [[name] for name in running]
