@@ -183,6 +183,7 @@ class NodeScene:
         values: The watched line's value in each storage location. `value_notice` shows whether the value differs
             between nodes or was lost.
         version: The node's version of /etc/pve, and its role in a resync.
+        updates: What the node has sent as the leader of a resync.
         link: A problem with the packets that this node sends or receives.
         qdevice: The node's connection to the QDevice.
         highlight: A self-contained label that describes how the current cascade step affects the node.
@@ -222,6 +223,7 @@ class NodeScene:
     values: PlaceLabels
     value_notice: Label
     version: Label
+    updates: Label
     link: Label
     qdevice: Label
     highlight: Label = NO_LABEL

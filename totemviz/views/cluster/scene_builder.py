@@ -220,6 +220,7 @@ class _SceneBuilder:
             values=values,
             value_notice=self._values.label_notice(nodeid),
             version=self._label_version(node),
+            updates=self._reveal(Layer.SYNC, version_labels.label_updates(state, nodeid, self._now_ns)),
             link=network_labels.label_link(state, node, statuses),
             qdevice=network_labels.label_qdevice_vote(node, statuses),
         )

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from totemviz.formatting import pluralize
 from totemviz.model.state.cluster import ClusterState
 from totemviz.model.state.file_sync import SyncRole
 from totemviz.model.state.node import NodeSnapshot
@@ -36,6 +37,15 @@ def label_sync_role(state: ClusterState, node: NodeSnapshot, now_ns: int) -> Lab
     return create_label(
         "tree_version", tone, f"version {text}", f"v{text}", solid=role is SyncRole.LEADER, term="leader"
     )
+
+
+def label_updates(state: ClusterState, nodeid: int, now_ns: int) -> Label:
+    """Return how many entries a node has sent as the leader of a resync, or `NO_LABEL`."""
+    sync = state.find_file_sync(nodeid, now_ns)
+    if sync is None or sync.leader != nodeid or not sync.update_count:
+        return NO_LABEL
+    entries = pluralize(sync.updates, "entry", "entries")
+    return create_label("sync_updates", Tone.TEXT, f"sent {sync.update_count} {entries}", term="state transfer")
 
 
 def label_version(node: NodeSnapshot) -> Label:

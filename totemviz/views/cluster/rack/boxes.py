@@ -73,7 +73,7 @@ def _read_corosync(scene: ClusterScene, node: NodeScene) -> Iterable[Label]:
 
 def _read_pmxcfs(scene: ClusterScene, node: NodeScene) -> Iterable[Label]:
     value = node.values.memory
-    return value, *node.pmxcfs, node.version, node.value_notice, _name_database(scene, value, "memdb")
+    return value, *node.pmxcfs, node.version, node.updates, node.value_notice, _name_database(scene, value, "memdb")
 
 
 def _read_cache(scene: ClusterScene, node: NodeScene) -> Iterable[Label]:

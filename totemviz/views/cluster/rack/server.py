@@ -31,6 +31,7 @@ from totemviz.views.drawing.geometry import Region
 from totemviz.views.drawing.palette import Tone
 from totemviz.views.drawing.text import choose_fitting_wording
 
+_ESSENTIAL_KINDS = frozenset({"send_queue", "version", "sync_updates"})
 _TOKEN = create_label("token", Tone.TOKEN, "token", solid=True, term="token")
 
 
@@ -98,7 +99,7 @@ class ServerPainter:
     def _add_notes(self, labels: Iterable[Label], noun: str = "") -> None:
         """Keep those labels as notes that are too important to omit."""
         for label in labels:
-            if rank_label(label) in (Urgency.PROBLEM, Urgency.ACTING):
+            if rank_label(label) in (Urgency.PROBLEM, Urgency.ACTING) or label.kind in _ESSENTIAL_KINDS:
                 needs_noun = isinstance(label.kind, State) or label in self._node.values
                 self.notes.append(label.add_prefix(noun * needs_noun))
 
