@@ -37,8 +37,8 @@ FINALE_LAYERS = resolve_layers(["client", "disk", "messages", "seq", "sync"])
 """The layers of the finale's Cluster view. The stages are omitted, because their labels describe the built-in code."""
 
 
-class CardsPosition(NamedTuple):
-    """A position in the finale to draw as node cards. `step` is the simulator's step at that position, or None."""
+class RackPosition(NamedTuple):
+    """A position in the finale to draw as the rack. `step` is the simulator's step at that position, or None."""
 
     session: Session
     moment: Moment
@@ -52,7 +52,7 @@ class Slide:
     Attributes:
         code: The learner's code, or None.
         ring: The run and its frame to draw, or None.
-        cards: The moment of the finale to draw, or None.
+        rack: The moment of the finale to draw, or None.
         other_code: The code to show instead of a picture, or None.
         text: The explanation below the picture, or "" to use the exercise's text.
     """
@@ -61,7 +61,7 @@ class Slide:
     tone: Tone = Tone.HEAD
     code: Listing | None = None
     ring: tuple[Run, Frame] | None = None
-    cards: CardsPosition | None = None
+    rack: RackPosition | None = None
     other_code: Listing | None = None
     text: str = ""
 
@@ -152,7 +152,7 @@ def _quote_call(file: SourceFile, frame: Frame, faulty_line: int = 0) -> Listing
 def list_finale_slides(file: SourceFile, finale: Finale) -> list[Slide]:
     """Return the slides of the finale.
 
-    They show the write, the failure, and the recovery on node cards, and then compare each of the learner's stages with
+    They show the write, the failure, and the recovery in the rack, and then compare each of the learner's stages with
     the built-in code.
     """
     texts = FINALE_TEXTS
@@ -160,21 +160,21 @@ def list_finale_slides(file: SourceFile, finale: Finale) -> list[Slide]:
     for event in map(msgspec.json.Decoder(Event).decode, finale.events):
         timeline.append(event.time_ns, event.node, event.cause, event.body)
     session = Session(timeline)
-    slides = [Slide(texts.opening, cards=_locate(session, finale.act_ids[0] - 1), text=texts.introduction)]
+    slides = [Slide(texts.opening, rack=_locate(session, finale.act_ids[0] - 1), text=texts.introduction)]
     acts = pairwise((*finale.act_ids, len(timeline)))
     for (start, stop), text in zip(acts, (texts.write, texts.failure, texts.recovery), strict=True):
         slides += _list_act_slides(file, finale, session, range(start, stop), text)
     end = _locate(session, len(timeline) - 1)
     return [
         *slides,
-        Slide(texts.success, Tone.SUCCESS, cards=end, text=texts.recovery),
+        Slide(texts.success, Tone.SUCCESS, rack=end, text=texts.recovery),
         *_iter_comparisons(file),
-        Slide(texts.ending, Tone.SUCCESS, cards=end, text=texts.outlook),
+        Slide(texts.ending, Tone.SUCCESS, rack=end, text=texts.outlook),
     ]
 
 
-def _locate(session: Session, event_id: int) -> CardsPosition:
-    return CardsPosition(session, Moment(session.timeline[event_id].time_ns, event_id))
+def _locate(session: Session, event_id: int) -> RackPosition:
+    return RackPosition(session, Moment(session.timeline[event_id].time_ns, event_id))
 
 
 def _list_act_slides(file: SourceFile, finale: Finale, session: Session, event_ids: range, text: str) -> list[Slide]:
@@ -189,12 +189,12 @@ def _list_act_slides(file: SourceFile, finale: Finale, session: Session, event_i
     for step in stepper.iter_steps(session.timeline[event_ids[-1]].time_ns):
         if any(span.state is State.MESSAGE_RESENT for span in step.spans):
             continue
-        slides[step.moment] = Slide(stepper.headline[0], cards=CardsPosition(session, step.moment, step), text=text)
+        slides[step.moment] = Slide(stepper.headline[0], rack=RackPosition(session, step.moment, step), text=text)
     for event_id, frame in finale.calls:
         if event_id in event_ids:
-            cards = _locate(session, event_id)
+            position = _locate(session, event_id)
             headline = f"Your code on {frame.headline}"
-            slides[cards.moment] = Slide(headline, Tone.TOKEN, _quote_call(file, frame), cards=cards, text=text)
+            slides[position.moment] = Slide(headline, Tone.TOKEN, _quote_call(file, frame), rack=position, text=text)
     return [slides[moment] for moment in sorted(slides)]
 
 

@@ -18,7 +18,7 @@ from totemviz.build.files import build_editor_command, read_source
 from totemviz.build.picture import RingPicture
 from totemviz.build.process import check_in_child
 from totemviz.build.reports import Frame, Progress, Report, Request, Run
-from totemviz.build.slides import FINALE_LAYERS, CardsPosition
+from totemviz.build.slides import FINALE_LAYERS, RackPosition
 from totemviz.errors import UserError
 from totemviz.tui.build.text import draw_headline, draw_progress, draw_task, list_key_hints
 from totemviz.tui.commands.table import Command, Keymap
@@ -77,17 +77,17 @@ class BuildScreen(Screen[str]):
         RingView, ClusterView, #other-code { display: none; }
         RingView { width: 1fr; height: 1fr; margin-right: 1; }
         CodePanel { width: 1fr; }
-        &.-ring RingView, &.-cards ClusterView, &.-comparing #other-code { display: block; }
+        &.-ring RingView, &.-rack ClusterView, &.-comparing #other-code { display: block; }
         &.-ring.-narrow #code { width: 54%; }
         &.-ring.-wide #code { max-width: 92; }
         &.-tall #headline { margin-top: 1; padding: 0 3; }
         &.-tall #task { min-height: 5; margin-top: 1; padding: 1 3; }
         &.-phone #task, &.-phone #headline { margin: 0; padding: 0 1; }
         &.-phone.-tall RingView { height: 1.8fr; }
-        &.-cards #stage, &.-phone.-tall #stage, &.-stacked #stage { layout: vertical; }
-        &.-cards #task, &.-comparing #task { min-height: 2; }
-        &.-cards #code { height: 36%; margin: 0 3; }
-        &.-cards.-short #code { display: none; }
+        &.-rack #stage, &.-phone.-tall #stage, &.-stacked #stage { layout: vertical; }
+        &.-rack #task, &.-comparing #task { min-height: 2; }
+        &.-rack #code { height: 36%; margin: 0 3; }
+        &.-rack.-short #code { display: none; }
         #other-code { min-width: 58%; min-height: 58%; }
     }
     """
@@ -112,7 +112,7 @@ class BuildScreen(Screen[str]):
         self._progress = Static(id="progress")
         self._headline = Static(id="headline")
         self._ring = RingView()
-        self._cards = ClusterView()
+        self._rack = ClusterView()
         self._code = CodePanel(id="code")
         self._other_code = CodePanel(id="other-code")
         self._task_panel = Static(id="task")
@@ -138,12 +138,12 @@ class BuildScreen(Screen[str]):
     def compose(self) -> ComposeResult:
         yield self._progress
         yield self._headline
-        yield Container(self._ring, self._cards, self._code, self._other_code, id="stage")
+        yield Container(self._ring, self._rack, self._code, self._other_code, id="stage")
         yield self._task_panel
         yield self._footer
 
     def on_mount(self) -> None:
-        self._cards.revealed = FINALE_LAYERS
+        self._rack.revealed = FINALE_LAYERS
         self._playback = self.set_interval(SLIDE_S, self._play_next_slide)
         self.set_interval(POLL_INTERVAL_S, self._poll_file)
         self._poll_file()
@@ -205,14 +205,14 @@ class BuildScreen(Screen[str]):
         self._redraw_status()
         self._headline.update(draw_headline(self.course))
         self._footer.hints = list_key_hints(self.course, is_playing=self._is_playing)
-        for widget in self._ring, self._cards, self._code, self._other_code:
+        for widget in self._ring, self._rack, self._code, self._other_code:
             widget.palette = self.palette
         self._ring.shown = slide.ring
         self._code.listing = slide.code
         self._other_code.listing = slide.other_code
-        self._cards.render_context = slide.cards and _seek(slide.cards)
+        self._rack.render_context = slide.rack and _seek(slide.rack)
         self.set_class(slide.ring is not None, "-ring")
-        self.set_class(slide.cards is not None, "-cards")
+        self.set_class(slide.rack is not None, "-rack")
         self.set_class(slide.other_code is not None, "-comparing")
         self.set_class(slide.other_code is not None and self.size.width < MIN_WIDTH_FOR_TWO_LISTINGS, "-stacked")
 
@@ -290,7 +290,7 @@ def _run_editor(command: list[str]) -> str:
     return ""
 
 
-def _seek(position: CardsPosition) -> RenderContext:
+def _seek(position: RackPosition) -> RenderContext:
     session, moment, step = position
     if step is None:
         session.seek(moment.event_id, moment.time_ns)
