@@ -10,6 +10,7 @@ from totemviz.lessons.task_solver import choose_answers
 from totemviz.tui.app import TotemvizApp
 from totemviz.tui.dial.screen import DialScreen
 from totemviz.tui.pages.cluster import ClusterView
+from totemviz.views.cluster.rack.layout import lay_out_rack
 
 
 def locate_nodes(view: ClusterView, size: tuple[int, int]) -> dict[int, tuple[int, int]]:
@@ -18,6 +19,15 @@ def locate_nodes(view: ClusterView, size: tuple[int, int]) -> dict[int, tuple[in
     corners = {each.nodeid: (each.region.x, each.region.y) for each in hotspots if each.nodeid and each.event_id < 0}
     assert corners.keys() == view.scene.nodes.keys()
     return corners
+
+
+def read_boxes(user: User, term: str) -> list[str]:
+    """Return the text on the screen in one box of each server, from top to bottom. `term` is the box's `Box.term`."""
+    view = user.app.screen.query_one(ClusterView)
+    lines = user.lines
+    servers = lay_out_rack(view.scene, *view.size).servers.values()
+    boxes = (server.find_box(term).translate(view.content_region.offset) for server in servers)
+    return [" ".join(lines[y][box.x : box.right] for y in box.line_range) for box in boxes]
 
 
 def open_lesson(name: str) -> TotemvizApp:

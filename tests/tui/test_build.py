@@ -13,6 +13,7 @@ from syrupy.assertion import SnapshotAssertion
 
 from tests.exercises.samples import WRONG, check_quickly_in_child
 from tests.tui.harness import TIMEOUT_S, User, drive
+from tests.tui.lesson_player import read_boxes
 from tests.tui.snapshots import matches
 from totemviz.build.course import Course, Phase
 from totemviz.build.exercises import EXERCISES, FINALE_TEXTS, STARTER, assemble_solution
@@ -115,7 +116,7 @@ async def test_finale_shows_the_write_the_failure_and_our_code() -> None:
             index = next(index for index, slide in enumerate(course.slides) if headline in slide.headline)
             await user.press(*["right"] * (index - course.index))
             assert headline in user.text
-            assert next(line for line in user.lines if "pmxcfs  " in line).count(f"memory: {value}") == count
+            assert sum(f"memory: {value}" in box for box in read_boxes(user, "pmxcfs")) == count
         await user.press("right")
         assert "del node.copies[seq]" in user.text and "free_messages" in user.text
 

@@ -7,7 +7,7 @@ import re
 import pytest
 
 from tests.tui.harness import drive
-from tests.tui.lesson_player import finish_phase, open_lesson
+from tests.tui.lesson_player import finish_phase, open_lesson, read_boxes
 from totemviz.lessons.paper_scenarios import PAPER_LESSON, load_quirk_scenarios
 from totemviz.tui.app import TotemvizApp
 
@@ -41,12 +41,12 @@ async def test_palette_finds_the_differences() -> None:
 
 
 @pytest.mark.slow
-async def test_rows_of_sent_messages_add_up_to_the_used_window() -> None:
+async def test_sent_messages_add_up_to_the_used_window() -> None:
     totals = []
     async with drive(open_lesson("flow-control"), (80, 24)) as user:
         while not user.workspace.lesson.finished:
-            row = next(line for line in user.lines if line.lstrip().startswith("sent "))
-            totals.append(sum(map(int, re.findall(r"\d+", row))))
+            sent = " ".join(read_boxes(user, "fcc"))
+            totals.append(sum(map(int, re.findall(r"\d+", sent))))
             assert f" {totals[-1]} of 12" in user.text
             await finish_phase(user)
     assert {0, 6, 12} <= set(totals)

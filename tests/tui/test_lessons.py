@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from itertools import pairwise
 from pathlib import Path
 
 import pytest
@@ -11,7 +12,7 @@ from textual.widgets import OptionList
 from tests.lessons.course_terms import find_terms, list_defined_terms
 from tests.paths import TESTS
 from tests.tui.harness import User, drive
-from tests.tui.lesson_player import finish_phase, locate_nodes, open_lesson
+from tests.tui.lesson_player import finish_phase, locate_nodes, open_lesson, read_boxes
 from totemviz.lessons.catalog import find_lesson
 from totemviz.lessons.challenges import CHALLENGE_LESSON
 from totemviz.lessons.progress import ProgressStore
@@ -25,6 +26,7 @@ from totemviz.tui.lesson.panel import wrap_paragraph
 from totemviz.tui.lesson.text import Paragraph, build_lesson_text
 from totemviz.tui.workspace.playback import Motion
 from totemviz.units import SECOND
+from totemviz.views.drawing.geometry import Region
 from totemviz.views.drawing.palette import Tone, create_palette
 from totemviz.views.drawing.theme import LIGHT
 from totemviz.views.names import Page
@@ -301,12 +303,29 @@ async def test_learner_can_look_back_during_a_question_and_answer_keys_do_nothin
 
 
 def count_values(user: User, value: str) -> dict[str, int]:
-    """Return how many cards show a value in each of their places."""
-    lines = user.lines[: user.simulator.lesson_panel.region.y]
-    return {
-        place: sum(len(re.findall(rf"{place} +{value}", line)) for line in lines)
-        for place in ("pmxcfs", "cache", "disk")
-    }
+    """Return how many nodes show a value in each of the boxes that can hold it."""
+    return {term: sum(value in box for box in read_boxes(user, term)) for term in ("pmxcfs", "page cache", "disk")}
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("size", [(45, 36), (80, 24), (120, 40)], ids="{0[0]}x{0[1]}".format)
+async def test_boxes_stay_in_place_as_they_are_revealed(size: tuple[int, int]) -> None:
+    async with drive(open_lesson("parts-of-a-node"), size) as user:
+        pictures = []
+        while not user.workspace.lesson.finished:
+            pictures.append(locate_boxes(user))
+            await finish_phase(user)
+    assert all(earlier <= later for earlier, later in pairwise(pictures))
+    assert {term for term, _ in pictures[0]} == {"corosync"}
+    assert {term for term, _ in pictures[-1]} >= {"corosync", "pmxcfs", "disk"}
+
+
+def locate_boxes(user: User) -> set[tuple[str, Region]]:
+    """Return the glossary term and the region on the screen of each box that is drawn."""
+    view = user.simulator.views.visible_content
+    hotspots = view.draw(view.render_context, *view.size).hotspots
+    boxes = (each for each in hotspots if each.term and each.region.height > 1)  # Labels have only one row.
+    return {(box.term, box.region.translate(view.region.offset)) for box in boxes}
 
 
 @pytest.mark.slow
@@ -316,17 +335,19 @@ async def test_picture_predicts_a_power_failure_that_the_learner_causes() -> Non
         while (run.index, run.phase) != (1, Phase.TASK):
             await finish_phase(user)
         await user.press("right", "space")  # No time passes, because a flush would save the change.
-        assert count_values(user, "cores: 4") == {"pmxcfs": 3, "cache": 3, "disk": 0}
+        assert count_values(user, "cores: 4") == {"pmxcfs": 3, "page cache": 3, "disk": 0}
         assert "test your prediction" in user.text
         assert "lost" not in user.text
         await user.press("x")
-        assert count_values(user, "erased") == {"pmxcfs": 3, "cache": 3, "disk": 0}
+        assert count_values(user, "erased") == {"pmxcfs": 3, "page cache": 3, "disk": 0}
         assert "test your prediction" not in user.text
         await user.press("x")
-        assert count_values(user, "cores: 2") == {"pmxcfs": 3, "cache": 3, "disk": 3}
+        assert count_values(user, "cores: 2") == {"pmxcfs": 3, "page cache": 3, "disk": 3}
         while not run.finished:
             await finish_phase(user)
-        assert re.search("main file +▼", user.text), "the lesson ends while a checkpoint copies the log"
+        assert re.search("log █+ ", read_boxes(user, "disk")[0]), "the gauge is full"
+        await user.resize(120, 40)
+        assert "checkpoint" in read_view(user), "the lesson ends while a checkpoint copies the log"
 
 
 @pytest.mark.slow
@@ -347,11 +368,15 @@ async def test_values_that_diverged_end_up_equal_with_the_token() -> None:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("index", [1, 5])
-async def test_hung_disk_has_its_trail_on_a_small_screen(index: int) -> None:
+async def test_hung_disk_is_shown_as_the_cause(index: int) -> None:
     async with drive(open_lesson("domino"), (80, 24)) as user:
         run = user.workspace.lesson
         while (run.index, run.phase) != (index, Phase.EXPLAIN):
             await finish_phase(user)
+        assert "blocked" in read_boxes(user, "pmxcfs")[-1]
+        assert re.search("━{14,}▶", read_view(user)), "one line leads through the page cache"
+        assert "hangs" in read_boxes(user, "disk")[-1]
+        await user.resize(120, 40)
         assert re.search("disk hangs → .*pmxcfs blocked", read_view(user)), user.text
 
 
@@ -465,7 +490,7 @@ async def test_nodes_disagree_before_the_token_appears() -> None:
             await finish_phase(user)
         assert "memory: 4096" in user.text
         assert "memory: 8192" in user.text
-        assert "≠" in user.text
+        assert ["differs" in box for box in read_boxes(user, "pmxcfs")] == [False, True, False]
 
 
 def test_each_level_is_linked_from_a_lesson() -> None:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from random import Random
 
 import msgspec
@@ -12,12 +13,13 @@ from syrupy.assertion import SnapshotAssertion
 
 from tests.lessons.solutions import LEVELS, SOLUTIONS
 from tests.tui.harness import User, drive
-from tests.tui.lesson_player import locate_nodes
+from tests.tui.lesson_player import locate_nodes, read_boxes
 from tests.tui.sessions import started
 from tests.tui.snapshots import matches
 from totemviz.lessons.puzzles.game import Game, Phase
 from totemviz.lessons.puzzles.goals import Goal
 from totemviz.lessons.puzzles.level import MAX_MOVES, PUZZLE_RULE_NAMES, AllowedMoves, Level
+from totemviz.lessons.puzzles.moves import CueKind
 from totemviz.lessons.puzzles.sharing import decode_solution, split_solution
 from totemviz.tui.app import TotemvizApp
 from totemviz.tui.commands.table import Keymap
@@ -95,7 +97,15 @@ async def test_pictures(size: tuple[int, int], snapshot: SnapshotAssertion) -> N
 @pytest.mark.slow
 async def test_a_level_can_be_won_and_shared_with_the_mouse() -> None:
     async with drive(open_level("break-order"), (80, 24)) as user:
-        for text in ("enter start", "8192 ▸ B", "d delay", "enter deliver", "enter deliver", "enter see", "s share"):
+        for text in (
+            "enter start",
+            "2  memory: 8192",
+            "d delay",
+            "enter deliver",
+            "enter deliver",
+            "enter see",
+            "s share",
+        ):
             await user.click_text(text)
         name, code = split_solution(user.app.clipboard.removeprefix("totemviz lesson "))
         assert code is not None and decode_solution(LEVELS[name], code) == SOLUTIONS["break-order"]
@@ -156,10 +166,10 @@ async def test_the_run_continues_in_the_sandbox() -> None:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("name", ["break-order", "break-freeze"])
-async def test_a_phone_shows_the_three_nodes_side_by_side(name: str) -> None:
+async def test_a_phone_shows_the_three_nodes_in_one_column(name: str) -> None:
     async with drive(open_level(name), (44, 36)) as user:
         await user.press("enter", "2")
-        assert len({user.find(host)[1] for host in ("pve1", "pve2", "pve3")}) == 1
+        assert len({user.find(host)[0] for host in ("pve1", "pve2", "pve3")}) == 1
 
 
 async def test_the_web_page_gets_a_button_for_every_choice() -> None:
@@ -175,10 +185,11 @@ async def test_the_web_page_gets_a_button_for_every_choice() -> None:
 
 
 @pytest.mark.slow
-async def test_cards_show_the_whole_value_on_a_phone() -> None:
+async def test_pmxcfs_shows_the_whole_value_on_a_phone() -> None:
     async with drive(open_level("break-order"), (45, 30)) as user:
         await solve(user, "break-order")
-        assert user.lines[user.find("≠")[1]].split() == ["4096", "≠", "8192", "≠", "4096"]
+        for box, value in zip(read_boxes(user, "pmxcfs"), (4096, 8192, 4096), strict=True):
+            assert f"memory: {value}" in box
 
 
 @pytest.mark.slow
@@ -247,13 +258,19 @@ def test_any_level_can_be_played_to_its_end(level: Level, random: Random) -> Non
 
 
 @pytest.mark.slow
-async def test_the_shorter_lane_is_next_to_the_cards_and_its_label_fits_on_a_phone() -> None:
-    async with drive(open_level("break-order"), (80, 24)) as user:
+@pytest.mark.parametrize("size", [(45, 30), (60, 36), (80, 24)], ids="{0[0]}x{0[1]}".format)
+@pytest.mark.parametrize("name", [name for name, level in LEVELS.items() if level.moves.message])
+async def test_every_packet_can_be_read_and_clicked(name: str, size: tuple[int, int]) -> None:
+    async with drive(open_level(name), size) as user:
         await user.press("enter")
-        assert user.find("8192 ▸ B")[1] > user.find("8192 ▸ A")[1]
-        for width in range(44, 80, 5):
-            await user.resize(width, 36)
-            line = user.lines[user.find("8192 ▸ A")[1]]
-            assert "╮" in line or "┓" in line, user.text
-            line = user.lines[user.find("▸ B")[1]]
-            assert "╮" in line or "┓" in line, user.text
+        game = user.app.screen.game
+        assert game.targets[0].cue.is_packet
+        while game.attack.turn is not None:
+            for number, target in reversed(list(enumerate(game.targets, 1))):
+                if target.cue.is_packet:
+                    content = "token" if target.cue.kind is CueKind.TOKEN else f"mem(ory: |…){target.cue.value}"
+                    chip = re.search(rf"\b{number}  {content}", user.text)
+                    assert chip, user.text
+                    await user.click_text(chip[0])
+                    assert game.chosen == target, user.text
+            await user.press("enter")
