@@ -58,10 +58,10 @@ async def test_the_whole_track_can_be_played_from_the_start_screen() -> None:
         await user.click_text("Break the protocol")
         await user.press("enter")
         view = user.app.screen.query_one(ClusterView)
-        picture = view.region, locate_nodes(view, view.size)
+        region = view.region
         for name, level in LEVELS.items():
             assert level.task in user.text
-            assert (view.region, locate_nodes(view, view.size)) == picture, user.text
+            picture = region, locate_nodes(view, view.size)  # The columns depend on the boxes that the level needs.
             await solve(user, name)
             await user.press("enter")
             assert (view.region, locate_nodes(view, view.size)) == picture, user.text
@@ -166,10 +166,11 @@ async def test_the_run_continues_in_the_sandbox() -> None:
 
 @pytest.mark.slow
 @pytest.mark.parametrize("name", ["break-order", "break-freeze"])
-async def test_a_phone_shows_the_three_nodes_in_one_column(name: str) -> None:
+async def test_a_phone_shows_the_three_nodes_with_their_values(name: str) -> None:
     async with drive(open_level(name), (44, 36)) as user:
         await user.press("enter", "2")
-        assert len({user.find(host)[0] for host in ("pve1", "pve2", "pve3")}) == 1
+        assert len({user.find(host)[1] for host in ("pve1", "pve2", "pve3")}) == 3
+        assert all("2048" in box for box in read_boxes(user, "pmxcfs"))
 
 
 async def test_the_web_page_gets_a_button_for_every_choice() -> None:
@@ -258,7 +259,7 @@ def test_any_level_can_be_played_to_its_end(level: Level, random: Random) -> Non
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("size", [(45, 30), (60, 36), (80, 24)], ids="{0[0]}x{0[1]}".format)
+@pytest.mark.parametrize("size", [(45, 30), (45, 44), (80, 24)], ids="{0[0]}x{0[1]}".format)
 @pytest.mark.parametrize("name", [name for name, level in LEVELS.items() if level.moves.message])
 async def test_every_packet_can_be_read_and_clicked(name: str, size: tuple[int, int]) -> None:
     async with drive(open_level(name), size) as user:
@@ -269,7 +270,7 @@ async def test_every_packet_can_be_read_and_clicked(name: str, size: tuple[int, 
             for number, target in reversed(list(enumerate(game.targets, 1))):
                 if target.cue.is_packet:
                     content = "token" if target.cue.kind is CueKind.TOKEN else f"mem(ory: |…){target.cue.value}"
-                    chip = re.search(rf"\b{number}  {content}", user.text)
+                    chip = re.search(rf"\b{number} +{content}", user.text)
                     assert chip, user.text
                     await user.click_text(chip[0])
                     assert game.chosen == target, user.text
