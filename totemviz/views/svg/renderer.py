@@ -170,9 +170,9 @@ def _draw_runs(runs: list[_Run], page: str) -> Iterator[_Shape]:
 
 
 def _draw_outline(region: Region) -> _Shape:
-    left = region.x * CELL_WIDTH_PX - 2
+    left = region.x * CELL_WIDTH_PX
     top = region.y * CELL_HEIGHT_PX
-    width = region.width * CELL_WIDTH_PX + 4
+    width = region.width * CELL_WIDTH_PX
     height = region.height * CELL_HEIGHT_PX
     paint = 'stroke="currentColor" stroke-width="2" stroke-linejoin="round"'
     return _Shape(_Layer.OUTLINES, paint, f"M{left} {top}h{width}v{height}h-{width}z")
