@@ -156,7 +156,7 @@ async def show_disks(recorder: ScreenRecorder) -> None:
 
 
 def is_highlighted(recorder: ScreenRecorder, state: State, _event: Event) -> bool:
-    """Return whether a card marks a state as the change of the current step."""
+    """Return whether the rack marks a state as the change of the current step."""
     scene = recorder.app.simulator.query_one(ClusterView).scene
     assert scene is not None
     return any(node.highlight.kind == state for node in scene.nodes.values())

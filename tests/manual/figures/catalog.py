@@ -7,8 +7,8 @@ from collections.abc import Callable
 from pathlib import Path
 
 from tests.manual.figures.chapters import disks, fencing, guarantees, index, pmxcfs, quorum, totem
-from tests.manual.figures.drawing import WIDE
-from tests.manual.figures.files import choose_narrow_width, format_captions, render_image
+from tests.manual.figures.drawing import NARROW, WIDE
+from tests.manual.figures.files import format_captions, render_image
 from tests.manual.figures.story import Step, Story
 from tests.manual.reference import DOCS
 
@@ -40,6 +40,6 @@ def render_figure_files(name: str, steps: list[Step]) -> dict[Path, str]:
     start = place.start(2) if place[2] else place.end()
     return {
         IMAGES / f"{name}.svg": render_image(steps, place[1], WIDE),
-        IMAGES / f"{name}-narrow.svg": render_image(steps, place[1], choose_narrow_width(steps)),
+        IMAGES / f"{name}-narrow.svg": render_image(steps, place[1], NARROW),
         page: f"{text[:start]}\n{format_captions(steps)}{text[place.end() :]}",
     }

@@ -7,7 +7,7 @@ import textwrap
 from collections.abc import Iterator, Sequence
 from html import escape
 
-from tests.manual.figures.drawing import NARROW_WIDTHS, WIDE
+from tests.manual.figures.drawing import WIDE
 from tests.manual.figures.story import Step
 from totemviz.sim.scenario import dump_scenario
 from totemviz.views.drawing.canvas import Canvas
@@ -19,12 +19,6 @@ from totemviz.web.figures import measure_reading_time_s
 MARKDOWN_WIDTH = 140
 _DARK = create_palette(DARK)
 _LIGHT = create_palette(LIGHT)
-
-
-def choose_narrow_width(steps: Sequence[Step]) -> int:
-    """Return the smallest width for a phone at which no label is cut off, or else the largest one."""
-    fitting = (width for width in NARROW_WIDTHS if not any(step.drawings[width].has_truncated_text for step in steps))
-    return next(fitting, NARROW_WIDTHS[-1])
 
 
 def render_image(steps: Sequence[Step], title: str, width: int) -> str:
@@ -47,12 +41,12 @@ def render_image(steps: Sequence[Step], title: str, width: int) -> str:
 
 def _render_frames(steps: Sequence[Step], width: int, palette: Palette) -> Iterator[Frame]:
     """Yield frames of equal height, whose last line has the number of the caption that belongs to them."""
-    height = max(len(step.drawings[width].lines) for step in steps) + 2
+    height = max(step.drawings[width].canvas.height for step in steps) + 2
     for number, step in enumerate(steps, 1):
-        canvas, lines, outlines = step.drawings[width]
-        footer = Canvas(width, height - len(lines))
+        canvas, outlines = step.drawings[width]
+        footer = Canvas(width, height - canvas.height)
         footer.put_centered(width // 2, footer.height - 1, f"Step {number} of {len(steps)}", Tone.DIM)
-        rows = [canvas.render_row(y, palette) for y in lines]
+        rows = [canvas.render_row(y, palette) for y in range(canvas.height)]
         rows += [footer.render_row(y, palette) for y in range(footer.height)]
         yield Frame(rows, measure_reading_time_s(step.caption), outlines)
 

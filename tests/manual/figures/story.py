@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from typing import NamedTuple
 
-from tests.manual.figures.drawing import NARROW_WIDTHS, WIDE, Drawing, Focus, Part, draw_moment
+from tests.manual.figures.drawing import NARROW, WIDE, Drawing, Focus, draw_moment
 from totemviz.events.events import Event
 from totemviz.events.status import State
 from totemviz.lessons.dials.experiment import Experiment
@@ -77,7 +77,6 @@ class Story:
     def __init__(self) -> None:
         self.steps: list[Step] = []
         self._layers = resolve_layers(())
-        self._hidden: tuple[Part, ...] = ()
         self._intervened_ns = 0
 
     def start(self, settings: str = "", *, at_s: float = 2.003) -> None:
@@ -91,10 +90,9 @@ class Story:
         self.wait(at_s)
         self.run_until("happened(token_received, A)")
 
-    def show(self, *names: str, hide: Iterable[Part] = ()) -> None:
-        """Show the layers that a lesson's `show` list would name, without the lines of the parts in `hide`."""
+    def show(self, *names: str) -> None:
+        """Show the layers that a lesson's `show` list would name."""
         self._layers = resolve_layers(names)
-        self._hidden = tuple(hide)
 
     def do(self, *interventions: AnyIntervention) -> None:
         """Apply interventions, and restart `elapsed_s`. The cursor stays where it is, so that no effect is skipped."""
@@ -116,7 +114,7 @@ class Story:
             assert run_job(job), f"{condition} didn't become true"
             self._go_to_event()
 
-    def step(self, caption: str, claim: str | bool, *claims: str | bool, focus: Iterable[Focus] = ()) -> None:
+    def step(self, caption: str, claim: str | bool, *claims: str | bool, focus: Sequence[Focus] = ()) -> None:
         """Add the current moment as a step.
 
         Args:
@@ -128,7 +126,7 @@ class Story:
         self.check(caption, (claim, *claims))
         self.session.panel = Picture.RING.value if self._layers <= ROUND_RING_LAYERS else ""
         scene = build_scene(RenderContext(self.session, self.session.cursor_time_ns), self._layers)
-        drawings = {width: draw_moment(scene, width, self._hidden, tuple(focus)) for width in (WIDE, *NARROW_WIDTHS)}
+        drawings = {width: draw_moment(scene, width, focus) for width in (WIDE, NARROW)}
         event = self.session.timeline[self.session.cursor.position]
         self.steps.append(Step(caption, drawings, event, serialize_session(self.session)))
 
@@ -139,10 +137,9 @@ class Story:
             while not chain.is_complete:
                 chain.advance()
             assert chain.worst_run.fallen[-1].state is state, caption
-        heights = {WIDE: 32} | dict.fromkeys(NARROW_WIDTHS, 20)
+        heights = {WIDE: 32, NARROW: 20}
         drawings = {
-            width: Drawing(draw_dial(experiment, width, height).canvas, list(range(height)), [])
-            for width, height in heights.items()
+            width: Drawing(draw_dial(experiment, width, height).canvas, []) for width, height in heights.items()
         }
         run = experiment.chain.worst_run
         self.session = Simulation(*resolve_scenario(experiment.chain.create_scenario(run), "figure"))

@@ -7,9 +7,6 @@ from totemviz.events.status import Part, State
 from totemviz.lessons.dials.dial import find_dial
 from totemviz.lessons.dials.experiment import Experiment
 from totemviz.sim import interventions as do
-from totemviz.views.cluster.layout import LayoutRow
-from totemviz.views.cluster.rows import corosync, gather_sets, pmxcfs, storage
-from totemviz.views.cluster.rows.high_availability import LOCK, WATCHDOG
 
 HANG_DISK = do.InjectDiskFault(node=C, fault="stuck")
 
@@ -21,17 +18,17 @@ def tell_article_model(story: Story) -> None:
     story.run_until("happened(fsync_started, C)")
     story.step(
         "In the **article model**, each write needs an `fsync` on each node. The disk on node C hangs, so the new "
-        "value can't cross the fsync line there.",
+        "value stays in C's page cache.",
         story.cached_values[-1] == 4 and story.disk_values[-1] == 2,
         story.session.scenario.host_model == "article",
         "node(C).fsync >= 0s",
-        focus=[(storage.LINE, C), (storage.DISK, C)],
+        focus=[("disk", C)],
     )
     story.wait(2)
     story.step(
         "pmxcfs blocks, and in this model, corosync waits for it. The token stops at C.",
         "node(C).blocked > 1s and token.how == waiting and token.node == C",
-        focus=[(corosync.HEADER, C)],
+        focus=[("corosync", C)],
     )
     story.run_until("node(A).members == 2", "happened(sync_completed, B)")
     story.step(
@@ -43,7 +40,7 @@ def tell_article_model(story: Story) -> None:
 
 def tell_hung_disk(story: Story) -> None:
     story.start(f"seed = 7\n{HA_GUESTS}", at_s=18.5)  # This run is close to the median of the measured ones.
-    story.show("disk", "watchdog", "lock", hide=[corosync.ACTIVITY, corosync.QUEUE])
+    story.show("disk", "watchdog", "lock")
     story.do(HANG_DISK)
     story.run_until("node(C).blocked > 500ms")
     story.step(
@@ -51,7 +48,7 @@ def tell_hung_disk(story: Story) -> None:
         "hangs is a write to the log of config.db, not an `fsync`.",
         story.state.nodes[C].last_wrote_wal and story.state.nodes[C].fsync_since_ns < 0,
         story.elapsed_s < 10,
-        focus=[(pmxcfs.NOTE, C), (storage.LINE, C)],
+        focus=[("pmxcfs", C), ("disk", C)],
     )
     story.wait(15)
     story.run_until("happened(token_received, C)")
@@ -60,13 +57,13 @@ def tell_hung_disk(story: Story) -> None:
         "A and B.",
         story.state.files.count_backlog(C) > 0,
         "every(members == 3) and token.node == C and node(C).blocked > 15s",
-        focus=[(pmxcfs.CPG, C), (corosync.HEADER, C)],
+        focus=[("corosync", C)],
     )
     story.wait(20)
     story.step(
         "However, the blocked pmxcfs can't renew C's HA lock, so the watchdog counts down.",
         "every(members == 3) and node(C).reset_in < 40s",
-        focus=[(WATCHDOG, C), (LOCK, C)],
+        focus=[C],
     )
     story.run_until("happened(node_fenced, C)")
     fenced_s = story.elapsed_s
@@ -127,7 +124,7 @@ def tell_dial(story: Story) -> None:
 
 def tell_slow_node(story: Story) -> None:
     story.start(VM_100, at_s=3)
-    story.show("client", "disk", hide=[corosync.ACTIVITY, corosync.QUEUE])
+    story.show("client", "disk")
     story.do(HANG_DISK)
     story.wait(8)
     story.do(set_cores(C, 4))
@@ -138,7 +135,7 @@ def tell_slow_node(story: Story) -> None:
         story.values == (4, 4, 4) and story.cached_values == (4, 4, 2),
         "not write(2).done and node(C).blocked > 4s",
         round(story.elapsed_s) == 5,
-        focus=[(pmxcfs.CLIENT, C)],
+        focus=[("client", C)],
     )
     story.do(set_cores(A, 8))
     story.run_until("write(3).applied == 2", "happened(change_committed, B)")
@@ -147,7 +144,7 @@ def tell_slow_node(story: Story) -> None:
         "change waits in a queue.",
         story.values == (8, 8, 4),
         "write(3).done and not write(3).failed and write(3).age < 1ms",
-        focus=[(pmxcfs.CLIENT, A), (pmxcfs.CPG, C)],
+        focus=[("client", A), ("corosync", C)],
     )
     story.wait(1)
     story.do(do.RepairDisk(node=C))
@@ -157,13 +154,13 @@ def tell_slow_node(story: Story) -> None:
         "The disk responds again. C's pmxcfs applies the queued messages in order, and its client gets an OK.",
         story.values == (8, 8, 8),
         "write(2).done",
-        focus=[(pmxcfs.HEADER, C)],
+        focus=[("pmxcfs", C)],
     )
 
 
 def tell_ring_id(story: Story) -> None:
     story.start(UNCHANGED_VM_100, at_s=20)
-    story.show("disk", hide=[pmxcfs.FUSE, pmxcfs.NOTE, gather_sets.SETS, corosync.QUEUE, LayoutRow.TRAIL])
+    story.show("disk")
     story.do(do.StopClusterServices(node=A))
     story.wait(5)
     story.do(HANG_DISK)
@@ -171,7 +168,7 @@ def tell_ring_id(story: Story) -> None:
     story.step(
         "The disk on node C hangs while A's cluster services are stopped. B and C still pass the token.",
         "not node(A).corosync and node(B).members == 2 and node(C).members == 2 and token.age < 1s",
-        focus=[(storage.LINE, C), (storage.DISK, C)],
+        focus=[("disk", C)],
     )
     story.do(do.StartNode(node=A))
     story.run_until("node(C).blocked > 500ms")
@@ -180,7 +177,7 @@ def tell_ring_id(story: Story) -> None:
         "blocks.",
         "node(A).corosync",
         story.state.spans.get_state(C, Part.COROSYNC) is State.COROSYNC_BLOCKED,
-        focus=[(corosync.HEADER, C)],
+        focus=[("corosync", C)],
     )
     story.run_until("node(A).members == 2", "happened(sync_completed, B)")
     story.step(

@@ -4,24 +4,18 @@ from __future__ import annotations
 
 from tests.manual.figures.story import HA_GUESTS, A, C, Story
 from totemviz.sim import interventions as do
-from totemviz.views.cluster.layout import LayoutRow
-from totemviz.views.cluster.rows.corosync import ACTIVITY, QUEUE
-from totemviz.views.cluster.rows.high_availability import GUESTS, LOCK, WATCHDOG
-from totemviz.views.cluster.rows.pmxcfs import FUSE
-
-_DETAILS = (FUSE, ACTIVITY, QUEUE, LayoutRow.TAGS)
 
 
 def tell_fencing(story: Story) -> None:
     story.start(HA_GUESTS, at_s=20)
-    story.show("quorum", "ha", hide=_DETAILS)
+    story.show("quorum", "ha")
     story.run_until("happened(watchdog_fed, C)")
     story.do()
     story.step(
         "Node C runs VM 130. C has just renewed its **HA lock**, so it also updates its **watchdog**.",
         story.find_guest_nodes(130) == {C},
         story.state.nodes[C].lrm_state == "active",
-        focus=[(WATCHDOG, C), (LOCK, C)],
+        focus=[("HA", C)],
     )
     story.do(do.CutLinks(nodes=(C,)))
     story.wait(25)
@@ -30,20 +24,20 @@ def tell_fencing(story: Story) -> None:
         "more updates, and it counts down to a reset.",
         "not node(C).quorate and node(C).reset_in > 0s",
         story.state.nodes[C].lrm_state == "lost_agent_lock",
-        focus=[(WATCHDOG, C), (LOCK, C)],
+        focus=[("HA", C)],
     )
     story.wait(25)
     story.step(
         "VM 130 is still running on C. A and B can't see that, so it isn't safe for them to start the VM.",
         story.find_guest_nodes(130) == {C},
-        focus=[(GUESTS, C)],
+        focus=[("guests", C)],
     )
     story.run_until("happened(watchdog_expired, C)")
     story.wait(0.1)
     story.step(
         "About 60 seconds after the last renewal, the watchdog expires. The reset is now certain.",
         60 <= story.elapsed_s <= 62,
-        focus=[(WATCHDOG, C)],
+        focus=[("HA", C)],
     )
     story.run_until("happened(guest_stopped, C)")
     story.wait(0.1)
@@ -53,14 +47,14 @@ def tell_fencing(story: Story) -> None:
         70 <= story.elapsed_s <= 73,
         story.state.nodes[C].is_powered_off,
         not story.find_guest_nodes(130),
-        focus=[(GUESTS, C)],
+        focus=[("guests", C)],
     )
 
 
 def tell_failover(story: Story) -> None:
     # The times depend on when in their rounds the HA services notice the failure. This run is like the measured ones.
     story.start('ha = { nodes = [3], boot_time = "2min" }', at_s=23.5)
-    story.show("quorum", "guests", "lock", hide=[*_DETAILS, LayoutRow.TRAIL])
+    story.show("quorum", "guests", "lock")
     story.do(do.CutLinks(nodes=(C,)))
     story.run_until("node(A).members == 2", "happened(sync_completed, B)")
     story.step(
@@ -68,7 +62,7 @@ def tell_failover(story: Story) -> None:
         "on C.",
         round(story.elapsed_s) == 7,
         story.find_guest_nodes(130) == {C},
-        focus=[(GUESTS, C)],
+        focus=[("guests", C)],
     )
     story.wait(55)
     story.run_until("happened(guest_stopped, C)")
@@ -76,7 +70,7 @@ def tell_failover(story: Story) -> None:
         "After about **67 seconds**, the watchdog resets C, and VM 130 is down.",
         abs(story.elapsed_s - 67) < 1,
         not story.find_guest_nodes(130),
-        focus=[(GUESTS, C)],
+        focus=[("guests", C)],
     )
     story.wait(100 - story.elapsed_s)
     story.step(
@@ -85,13 +79,13 @@ def tell_failover(story: Story) -> None:
         round(story.elapsed_s) == 100,
         story.state.nodes[A].crm_state == "master",
         not story.find_guest_nodes(130),
-        focus=["HA master", (LOCK, C)],
+        focus=[("HA", A), ("HA", C)],
     )
     story.run_until("happened(guest_placed, A)")
     story.step(
         "After **127 seconds**, the lock has expired. The HA master takes it and assigns VM 130 to A.",
         round(story.elapsed_s) == 127,
-        focus=["HA master"],
+        focus=[("HA", A)],
     )
     story.run_until("happened(guest_started, A)")
     story.step(
@@ -99,5 +93,5 @@ def tell_failover(story: Story) -> None:
         "boot.",
         round(story.elapsed_s) == 134,
         story.find_guest_nodes(130) == {A},
-        focus=[(GUESTS, A)],
+        focus=[("guests", A)],
     )

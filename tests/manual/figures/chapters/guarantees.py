@@ -2,13 +2,10 @@
 
 from __future__ import annotations
 
-from tests.manual.figures.drawing import COROSYNC
 from tests.manual.figures.story import VM_100, A, B, C, Story, set_cores
 from totemviz.sim import interventions as do
 from totemviz.units import SECOND, Duration
-from totemviz.views.cluster.layout import LayoutRow
 from totemviz.views.cluster.panels.order_log import ORDER_LOG
-from totemviz.views.cluster.rows import corosync, pmxcfs
 
 
 def tell_paused_node(story: Story) -> None:
@@ -33,7 +30,7 @@ def tell_paused_node(story: Story) -> None:
 
 def tell_virtual_synchrony(story: Story) -> None:
     story.start(VM_100)
-    story.show("pmxcfs", "order", "configurations", hide=[pmxcfs.NOTE, pmxcfs.FUSE, *COROSYNC, LayoutRow.TRAIL])
+    story.show("order", "slots", "configurations")
     story.do(do.DropMessage(target=C), set_cores(A, 4))
     story.run_until("write(2).applied == 2")
     story.step(
@@ -48,7 +45,7 @@ def tell_virtual_synchrony(story: Story) -> None:
         "A loses power, and the token stops before C can request the message. B and C now have different histories.",
         story.values[1:] == (4, 2),
         "token.lost",
-        focus=[(pmxcfs.HEADER, B), (pmxcfs.HEADER, C)],
+        focus=[B, C],
     )
     story.run_until("write(2).applied == 3")
     story.step(
@@ -62,8 +59,7 @@ def tell_virtual_synchrony(story: Story) -> None:
 
 def tell_lost_write(story: Story) -> None:
     story.start(VM_100, at_s=45)
-    details = [pmxcfs.FUSE, pmxcfs.CPG, corosync.ACTIVITY, corosync.QUEUE]
-    story.show("client", "messages", hide=details)
+    story.show("client", "messages")
     story.do(do.DropMessage(), set_cores(A, 4))
     story.run_until("write(2).done")
     story.step(
@@ -71,7 +67,7 @@ def tell_lost_write(story: Story) -> None:
         "**OK**.",
         "not write(2).failed",
         story.values == (4, 2, 2),
-        focus=[(pmxcfs.CLIENT, A)],
+        focus=[("client", A)],
     )
     story.do(do.CutPower(node=A))
     story.wait(2)
@@ -81,11 +77,11 @@ def tell_lost_write(story: Story) -> None:
         story.values[1:] == (2, 2),
     )
     story.wait(8)
-    story.show("client", "quorum", hide=details)
+    story.show("client", "quorum")
     story.step(
         "B and C keep quorum and continue with the old value. The write was acknowledged, but it is lost.",
         "node(B).quorate and node(B).members == 2",
         story.values[1:] == (2, 2),
         bool(story.state.files.lost_writes),
-        focus=[(pmxcfs.HEADER, B), (pmxcfs.NOTE, B), (pmxcfs.HEADER, C), (pmxcfs.NOTE, C)],
+        focus=[("pmxcfs", B), ("pmxcfs", C)],
     )

@@ -2,12 +2,9 @@
 
 from __future__ import annotations
 
-from tests.manual.figures.drawing import COROSYNC
 from tests.manual.figures.story import VM_100, A, B, C, Story, set_cores
 from totemviz.model.steps.resync import ResyncStage, find_resync_stage
 from totemviz.sim import interventions as do
-from totemviz.views.cluster.layout import LayoutRow
-from totemviz.views.cluster.rows import corosync, pmxcfs, storage
 
 
 def tell_write(story: Story) -> None:
@@ -21,7 +18,7 @@ def tell_write(story: Story) -> None:
         "A **client** on node A writes to a file in `/etc/pve`. **FUSE** passes the call to "
         "pmxcfs, and the client waits.",
         "not write(2).done",
-        focus=[(pmxcfs.CLIENT, A), (pmxcfs.FUSE, A)],
+        focus=[("client", A)],
     )
     story.run_until("node(A).queue > 0")
     story.step(
@@ -29,13 +26,13 @@ def tell_write(story: Story) -> None:
         "message and passes that message to **CPG**.",
         "node(A).quorate",
         story.values == unchanged,
-        focus=[(pmxcfs.CPG, A)],
+        focus=[("corosync", A)],
     )
     story.run_until("happened(token_received, C)")
     story.step(
         "The message waits in corosync's **send queue**, because another node has the token.",
         "node(A).queue == 1 and token.node == C",
-        focus=[(corosync.QUEUE, A)],
+        focus=[("corosync", A)],
     )
     story.run_until("happened(messages_multicast, A)")
     story.step(
@@ -47,7 +44,7 @@ def tell_write(story: Story) -> None:
     story.step(
         "A has all earlier messages, so corosync **delivers** the message back to A's own pmxcfs.",
         "write(2).delivered == 1 and write(2).applied == 0",
-        focus=[(pmxcfs.CPG, A)],
+        focus=[("corosync", A)],
     )
     story.run_until("happened(change_committed, A)")
     story.step(
@@ -56,13 +53,13 @@ def tell_write(story: Story) -> None:
         story.values == story.cached_values == (4, 2, 2),
         story.disk_values == unchanged,
         "not write(2).done",
-        focus=[(pmxcfs.HEADER, A), (storage.CACHE, A)],
+        focus=[("pmxcfs", A), ("page cache", A)],
     )
     story.run_until("write(2).done")
     story.step(
         "pmxcfs returns **OK** to the client. It doesn't wait for B and C, which haven't received the message yet.",
         "not write(2).failed and node(B).seq == 42 and node(C).seq == 42",
-        focus=[(pmxcfs.CLIENT, A)],
+        focus=[("client", A)],
     )
     story.run_until("write(2).applied == 3", "happened(change_committed, C)")
     story.step(
@@ -70,20 +67,19 @@ def tell_write(story: Story) -> None:
         "millisecond.",
         story.values == (4, 4, 4),
         story.elapsed_s < 0.001,
-        focus=[(pmxcfs.HEADER, B), (pmxcfs.HEADER, C)],
+        focus=[("pmxcfs", B), ("pmxcfs", C)],
     )
 
 
 def tell_write_safety(story: Story) -> None:
     story.start(VM_100, at_s=45)
-    details = [row for row in COROSYNC if row not in (pmxcfs.CPG, corosync.HEADER)]
-    story.show("client", "disk", hide=details)
+    story.show("client", "disk")
     story.do(set_cores(A, 4))
     story.run_until("write(2).delivered == 1")
     story.step(
         "Corosync on node A has **delivered** a change to 4 cores, but pmxcfs hasn't applied it yet.",
         story.values == (2, 2, 2),
-        focus=[(pmxcfs.CPG, A)],
+        focus=[("corosync", A)],
     )
     story.run_until("write(2).applied == 3", "happened(token_received, A)")
     story.step(
@@ -92,36 +88,36 @@ def tell_write_safety(story: Story) -> None:
         "write(2).done",
         story.values == story.cached_values == (4, 4, 4),
         story.elapsed_s < 0.001,
-        focus=[(storage.CACHE, nodeid) for nodeid in (A, B, C)],
+        focus=["page cache"],
     )
     story.wait(20)
     story.step(
-        "After 20 seconds, the change still hasn't crossed the **fsync line**. Each disk has the old value.",
+        "After 20 seconds, each disk still has the old value, because nothing has called **fsync**.",
         story.disk_values == (2, 2, 2),
         round(story.elapsed_s) == 20,
-        focus=[(row, nodeid) for nodeid in (A, B, C) for row in (storage.LINE, storage.DISK)],
+        focus=["disk"],
     )
     story.run_until("write(2).durable == 3")
     story.step(
         "After 30 to 35 seconds, each kernel has written the change to its disk. Now it is **durable**.",
         30 <= story.elapsed_s <= 35,
         story.disk_values == (4, 4, 4),
-        focus=[(storage.DISK, nodeid) for nodeid in (A, B, C)],
+        focus=["disk"],
     )
     story.do(set_cores(A, 8))
     story.run_until("write(3).applied == 3", "happened(token_received, A)")
     story.step(
-        "The client changes the value to 8 and gets another OK. Again, the change is only above the line.",
+        "The client changes the value to 8 and gets another OK. Again, the change is only in RAM.",
         "write(3).done and not write(3).failed",
         story.cached_values == (8, 8, 8),
         story.disk_values == (4, 4, 4),
-        focus=[(storage.CACHE, nodeid) for nodeid in (A, B, C)],
+        focus=["page cache"],
     )
-    story.show("client", "disk", hide=[*details, LayoutRow.TRAIL])
+    story.show("client", "disk")
     story.do(*(do.CutPower(node=nodeid) for nodeid in (A, B, C)))
     story.run_until("happened(node_powered_off, C)", "happened(status, C)")
     story.step(
-        "All nodes lose power, which erases the values above the line.",
+        "All nodes lose power, which erases the values in RAM.",
         story.values == story.cached_values == (0, 0, 0),
         story.disk_values == (4, 4, 4),
     )
@@ -131,7 +127,7 @@ def tell_write_safety(story: Story) -> None:
         "The nodes boot with the value on their disks. The change to 8 is lost, although the client got its OK.",
         story.values == (4, 4, 4),
         bool(story.state.files.lost_writes),
-        focus=[(row, nodeid) for nodeid in (A, B, C) for row in (pmxcfs.HEADER, pmxcfs.NOTE)],
+        focus=["pmxcfs"],
     )
 
 
@@ -142,13 +138,13 @@ def tell_catching_up(story: Story) -> None:
     story.do(set_cores(A, 4))
     story.run_until("write(2).applied == 2")
     story.wait(0.1)
-    story.show("sync", "disk", "messages", hide=[pmxcfs.FUSE, corosync.ACTIVITY, corosync.QUEUE, LayoutRow.TAGS])
+    story.show("sync", "messages")
     story.step(
         "While node C is isolated, an admin on A sets the cores of VM 100 to 4. Totem won't resend this message to C, "
         "because C isn't a member.",
         story.values == (4, 4, 2),
         "node(A).members == 2 and node(C).members == 1",
-        focus=[(pmxcfs.HEADER, C)],
+        focus=[("pmxcfs", C)],
     )
     story.do(do.RestoreLinks())
     story.run_until("every(mode == START_SYNC) and every(quorate)")
@@ -156,7 +152,7 @@ def tell_catching_up(story: Story) -> None:
         "C rejoins, which starts a resync. Each pmxcfs stops accepting writes and sends an **index** with its version "
         "number and a checksum of each file.",
         "every(members == 3) and every(mode == START_SYNC)",
-        focus=[(pmxcfs.NOTE, nodeid) for nodeid in (A, B, C)],
+        focus=["pmxcfs"],
     )
     story.run_until("node(C).mode == UPDATE")
     sync = story.state.find_file_sync(C, story.state.time_ns)
@@ -165,7 +161,7 @@ def tell_catching_up(story: Story) -> None:
         "it has the lower node ID.",
         "node(A).version == 30 and node(B).version == 30 and node(C).version == 29",
         sync is not None and sync.leader == A,
-        focus=[(pmxcfs.NOTE, A)],
+        focus=[("pmxcfs", A)],
     )
     story.run_until("happened(messages_multicast, A)")
     story.step(
@@ -177,5 +173,5 @@ def tell_catching_up(story: Story) -> None:
     story.step(
         "C adopts the entry. The copies match again, and writes can continue.",
         story.values == (4, 4, 4),
-        focus=[(pmxcfs.HEADER, C), (pmxcfs.NOTE, C)],
+        focus=[("pmxcfs", C)],
     )

@@ -4,9 +4,6 @@ from __future__ import annotations
 
 from tests.manual.figures.story import UNCHANGED_VM_100, VM_100, A, B, C, Story, set_cores
 from totemviz.sim import interventions as do
-from totemviz.views.cluster.layout import LayoutRow
-from totemviz.views.cluster.rows import pmxcfs
-from totemviz.views.cluster.rows.corosync import ACTIVITY, QUEUE
 
 
 def tell_membership(story: Story) -> None:
@@ -68,7 +65,7 @@ def tell_membership(story: Story) -> None:
 
 def tell_partition(story: Story) -> None:
     story.start(UNCHANGED_VM_100)
-    story.show("quorum", "client", hide=[ACTIVITY, QUEUE, LayoutRow.TRAIL])
+    story.show("quorum", "client")
     story.wait(11)
     story.step(
         "Each node has one **vote**. While all nodes are connected, their membership has all three votes.",
@@ -89,7 +86,7 @@ def tell_partition(story: Story) -> None:
         "An admin on C tries to change VM 100. The write fails, because `/etc/pve` is read-only without quorum.",
         "write(1).failed",
         story.values == (2, 2, 2),
-        focus=[(pmxcfs.CLIENT, C)],
+        focus=[("client", C)],
     )
     story.do(set_cores(A, 4))
     story.run_until("write(2).done and write(2).applied == 2")
@@ -97,7 +94,7 @@ def tell_partition(story: Story) -> None:
         "A write on A succeeds. C's copy is now outdated, but it has no conflicting change.",
         "write(2).done and not write(2).failed",
         story.values == (4, 4, 2),
-        focus=[(pmxcfs.HEADER, A), (pmxcfs.HEADER, B)],
+        focus=[("pmxcfs", A), ("pmxcfs", B)],
     )
     story.do(do.RestoreLinks())
     story.wait(5)
@@ -105,14 +102,13 @@ def tell_partition(story: Story) -> None:
         "The network is repaired, and the rings merge. C regains quorum and catches up.",
         "rings == 1 and every(quorate)",
         story.values == (4, 4, 4),
-        focus=[(pmxcfs.HEADER, C)],
+        focus=[("pmxcfs", C)],
     )
 
 
 def tell_qdevice(story: Story) -> None:
-    rows = [ACTIVITY, QUEUE, LayoutRow.TRAIL]
-    story.start("cluster = { nodes = 2 }", at_s=3)
-    story.show("quorum", hide=rows)
+    story.start(UNCHANGED_VM_100 + "cluster = { nodes = 2 }", at_s=3)
+    story.show("quorum", "pmxcfs")
     story.do(do.CutPower(node=B))
     story.wait(9)
     story.step(
@@ -121,7 +117,7 @@ def tell_qdevice(story: Story) -> None:
         "node(A).votes == 1 and node(A).expected_votes == 2 and not node(A).quorate",
         focus=["quorum"],
     )
-    story.start("cluster = { nodes = 2, qdevice = true }", at_s=20)
+    story.start(UNCHANGED_VM_100 + "cluster = { nodes = 2, qdevice = true }", at_s=20)
     story.step(
         "With a **QDevice**, the same cluster has three votes. The QNetd host isn't part of the ring.",
         "every(votes == 3) and every(members == 2)",
@@ -134,7 +130,7 @@ def tell_qdevice(story: Story) -> None:
         "node(A).members == 1 and node(A).votes == 2 and node(A).quorate",
         focus=["quorum"],
     )
-    story.start("cluster = { nodes = 2, qdevice = true }", at_s=20)
+    story.start(UNCHANGED_VM_100 + "cluster = { nodes = 2, qdevice = true }", at_s=20)
     story.do(do.CutLinks(nodes=(B,), keep_qnetd=True))
     story.wait(20)
     story.step(

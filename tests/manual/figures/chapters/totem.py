@@ -5,10 +5,8 @@ from __future__ import annotations
 from tests.manual.figures.story import VM_100, A, B, C, Story
 from totemviz.sim import interventions as do
 from totemviz.units import US, Duration
-from totemviz.views.cluster.layout import LayoutRow
 from totemviz.views.cluster.panels.kept_copies import COPIES
 from totemviz.views.cluster.panels.order_log import ORDER_LOG
-from totemviz.views.cluster.rows import pmxcfs
 
 _MEMORY = VM_100 + 'watch = { file = "100.conf", line = "memory" }\n'
 """Scenario settings that show the memory of VM 100, as the lessons and puzzles about Totem do."""
@@ -33,7 +31,7 @@ def _lose_message_to_c(story: Story) -> None:
 
 def tell_disagreement(story: Story) -> None:
     story.start(_MEMORY + "cluster = { nodes = 2 }\nrules = { total_order = false }", at_s=3)
-    story.show("value", hide=[pmxcfs.FUSE, LayoutRow.RING, LayoutRow.TAGS, LayoutRow.RETURN])
+    story.show("value")
     story.step(
         "Nodes A and B each have a copy of the configuration of VM 100. In this cluster, a node applies each change as "
         "soon as it arrives.",
@@ -46,26 +44,26 @@ def tell_disagreement(story: Story) -> None:
     story.step(
         "An admin on A sets the memory to 4096. A applies the change and sends it to B, but it hasn't arrived yet.",
         story.values == (4096, 2048),
-        focus=[(pmxcfs.HEADER, A)],
+        focus=[("pmxcfs", A)],
     )
     _delay_message(story, B, A)
     story.run_until("happened(change_committed, B)")
     story.step(
         "Meanwhile, an admin on B sets the memory to 8192. B applies that change and sends it to A.",
         story.values == (4096, 8192),
-        focus=[(pmxcfs.HEADER, B)],
+        focus=[("pmxcfs", B)],
     )
     story.run_until("happened(change_committed, B)")
     story.step(
         "A's change reaches B. It is the last one to arrive there, so it overwrites 8192.",
         story.values == (4096, 4096),
-        focus=[(pmxcfs.HEADER, B)],
+        focus=[("pmxcfs", B)],
     )
     story.run_until("happened(change_committed, A)")
     story.step(
         "B's change reaches A. It is the last one to arrive there, so it overwrites 4096.",
         story.values == (8192, 4096),
-        focus=[(pmxcfs.HEADER, A)],
+        focus=[("pmxcfs", A)],
     )
     story.wait(0.002)
     story.step(
