@@ -138,7 +138,7 @@ class ServerPainter:
         is_chip_placed = bool(self._lettering.write(wire.chip, [shaft], RIGHT))
         lines = [line._replace(y=row) for row in right.line_range if row != y]
         if not self._lettering.write(wire.caption, lines or [shaft] * (not is_chip_placed), CENTER):
-            self._add_notes([wire.caption])
+            self.notes += [wire.caption] if wire.flow else []
         return [wire.chip] if wire.chip.solid and not is_chip_placed else []
 
     def _draw_bypass(self, wire: WireScene) -> None:
