@@ -261,7 +261,7 @@ PICTURES = {
         (120, 32),
     ),
     "lesson": Picture(
-        "A question about copies that disagree", lambda: find_lesson("the-problem"), show_lesson, (92, 24)
+        "A question about copies that disagree", lambda: find_lesson("the-problem"), show_lesson, (92, 28)
     ),
     "dominoes": Picture("A disk stall becomes a token timeout", lambda: None, show_dominoes, (92, 28)),
     "build": Picture("A lost packet breaks a learner's code", lambda: None, show_build, (100, 26)),
