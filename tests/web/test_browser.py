@@ -294,7 +294,7 @@ def check_puzzle_on_a_phone(user: BrowserUser) -> None:
     tap("start")
     user.wait_for_text("Your move.")
     page.wait_for_selector("#toolbar [data-key=right]", state="hidden")
-    user.tap_terminal_text("▸ B")
+    user.tap_terminal_text("2  memory: 8192")
     page.wait_for_selector("#lesson .selected >> text=8192 to B")
     user.check_accessibility()
     for caption in ("delay", "deliver", "deliver all", "see the result", "share"):
