@@ -337,7 +337,7 @@ def check_sharing_and_resuming(user: BrowserUser) -> None:
     page.click("#dialog [data-option]")
     user.wait_for_text("you: write", "You: write")
     user.press("1")
-    user.wait_for_text("logical ring")
+    user.wait_for_text("page cache")
     page.goto("#lesson=lost-packet")
     page.reload()  # The progress must come from the browser's storage.
     page.wait_for_selector(".running")

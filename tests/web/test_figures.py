@@ -21,7 +21,7 @@ LIST_PLAY_STATES_JS = "svg => svg.getAnimations({ subtree: true }).map(animation
 def expect_step(figure: Any, number: int, caption: str, memory: list[int]) -> None:
     """Wait until the first figure shows a step, with a part of its caption.
 
-    `memory` has the values on the packets, then those on the nodes, and then their orders of arrival.
+    `memory` has the values in each node's row: on the incoming packet, in pmxcfs, and in the order of arrival.
     """
     from playwright.sync_api import expect
 
@@ -52,13 +52,13 @@ def test_reader_controls_a_figure(site: Path) -> None:
         assert page.evaluate("document.documentElement.scrollWidth") <= 390
 
         forward.tap()
-        expect_step(figure, 2, "An admin on A", [4096, 4096, 2048, 2048, 4096, 2048])
+        expect_step(figure, 2, "An admin on A", [4096, 2048, 4096, 4096, 2048, 2048])
         user.press("ArrowRight")
-        expect_step(figure, 3, "an admin on B", [4096, 8192, 4096, 8192, 2048, 4096, 2048, 8192])
+        expect_step(figure, 3, "an admin on B", [8192, 4096, 2048, 4096, 4096, 8192, 2048, 8192])
         back.tap()
-        expect_step(figure, 2, "An admin on A", [4096, 4096, 2048, 2048, 4096, 2048])
+        expect_step(figure, 2, "An admin on A", [4096, 2048, 4096, 4096, 2048, 2048])
         figure.get_by_role("slider").fill("5")
-        diverged = [8192, 4096, 2048, 4096, 8192, 2048, 8192, 4096]
+        diverged = [8192, 2048, 4096, 8192, 4096, 2048, 8192, 4096]
         expect_step(figure, 5, "B's change reaches A", diverged)
         scenario, _ = load_scenario_from_share_string(figure.get_by_role("link").get_attribute("href"))
         assert scenario == record_steps("disagreement")[4].saved_run
