@@ -198,6 +198,7 @@ class ServerPainter:
         stub = Region(x - (box is CLIENT), gap.y, 2, 1)
         left, right, alignment = (stub.right, gap.right, LEFT) if box is HA else (gap.x, stub.x, RIGHT)
         heading = create_label("heading", Tone.TEXT, self._name(box).wordings[0], *box.names, term=box.term)
+        labels = [label._replace(term=label.term or box.term) for label in labels]
         essential = sorted(labels, key=rank_label)[:1]
         if not gap or sum(map(measure_label, (heading, *essential))) > right - left:
             self._lettering.scatter((label.add_prefix(box.noun) for label in essential), self._server.notes)
