@@ -73,11 +73,13 @@ def test_reader_controls_a_figure(site: Path) -> None:
         page.set_viewport_size({"width": 1280, "height": 800})
         expect(figure.locator("svg")).not_to_have_attribute("width", narrow_width)
         expect_step(figure, 6, "different order", diverged)
+        # An image is filled with its most common color, which is the color of the page in a figure of the ring.
+        background = page.locator(".figure").nth(1).locator("svg > rect")
         for scheme, color in ("dark", "rgb(14, 18, 24)"), ("light", "rgb(251, 250, 246)"):
             page.emulate_media(color_scheme=scheme)
-            expect(figure.locator("svg > rect")).to_have_css("fill", color)
+            expect(background).to_have_css("fill", color)
         page.get_by_role("button", name="Switch between light and dark mode").tap()
-        expect(figure.locator("svg > rect")).to_have_css("fill", "rgb(14, 18, 24)")
+        expect(background).to_have_css("fill", "rgb(14, 18, 24)")
         expect(page.locator("body")).to_have_attribute("data-md-color-scheme", "slate")
         page.goto("analyze.html")  # The choice applies to the whole site.
         expect(page.locator("body")).to_have_css("background-color", "rgb(14, 18, 24)")
