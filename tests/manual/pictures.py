@@ -156,7 +156,7 @@ async def show_disks(recorder: ScreenRecorder) -> None:
 
 
 def is_highlighted(recorder: ScreenRecorder, state: State, _event: Event) -> bool:
-    """Return whether a card marks a state as the change of the current step."""
+    """Return whether the rack marks a state as the change of the current step."""
     scene = recorder.app.simulator.query_one(ClusterView).scene
     assert scene is not None
     return any(node.highlight.kind == state for node in scene.nodes.values())
@@ -261,7 +261,7 @@ PICTURES = {
         (120, 32),
     ),
     "lesson": Picture(
-        "A question about copies that disagree", lambda: find_lesson("the-problem"), show_lesson, (92, 24)
+        "A question about copies that disagree", lambda: find_lesson("the-problem"), show_lesson, (92, 28)
     ),
     "dominoes": Picture("A disk stall becomes a token timeout", lambda: None, show_dominoes, (92, 28)),
     "build": Picture("A lost packet breaks a learner's code", lambda: None, show_build, (100, 26)),

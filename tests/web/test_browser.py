@@ -294,7 +294,7 @@ def check_puzzle_on_a_phone(user: BrowserUser) -> None:
     tap("start")
     user.wait_for_text("Your move.")
     page.wait_for_selector("#toolbar [data-key=right]", state="hidden")
-    user.tap_terminal_text("▸ B")
+    user.tap_terminal_text("2  memory: 8192")
     page.wait_for_selector("#lesson .selected >> text=8192 to B")
     user.check_accessibility()
     for caption in ("delay", "deliver", "deliver all", "see the result", "share"):
@@ -337,7 +337,7 @@ def check_sharing_and_resuming(user: BrowserUser) -> None:
     page.click("#dialog [data-option]")
     user.wait_for_text("you: write", "You: write")
     user.press("1")
-    user.wait_for_text("logical ring")
+    user.wait_for_text("page cache")
     page.goto("#lesson=lost-packet")
     page.reload()  # The progress must come from the browser's storage.
     page.wait_for_selector(".running")

@@ -139,7 +139,7 @@ class ServerPainter:
         is_chip_placed = bool(self._lettering.write(wire.chip, [shaft], RIGHT))
         lines = [line._replace(y=row) for row in right.line_range if row != y]
         if not self._lettering.write(wire.caption, lines or [shaft] * (not is_chip_placed), CENTER):
-            self._add_notes([wire.caption])
+            self.notes += [wire.caption] if wire.flow else []
         return [wire.chip] if wire.chip.solid and not is_chip_placed else []
 
     def _draw_bypass(self, wire: WireScene) -> None:
@@ -199,6 +199,7 @@ class ServerPainter:
         stub = Region(x - (box is CLIENT), gap.y, 2, 1)
         left, right, alignment = (stub.right, gap.right, LEFT) if box is HA else (gap.x, stub.x, RIGHT)
         heading = create_label("heading", Tone.TEXT, self._name(box).wordings[0], *box.names, term=box.term)
+        labels = [label._replace(term=label.term or box.term) for label in labels]
         essential = sorted(labels, key=rank_label)[:1]
         if not gap or sum(map(measure_label, (heading, *essential))) > right - left:
             self._lettering.scatter((label.add_prefix(box.noun) for label in essential), self._server.notes)
