@@ -42,7 +42,7 @@ _SQLITE_CALLS = {
     (False, True): ("log write", "write"),
     (False, False): ("checkpoint", "write"),
     (True, True): ("fsync",),
-    (True, False): ("checkpoint fsync", "checkpoint", "fsync"),
+    (True, False): ("checkpoint fsync", "fsync"),
 }
 """The wordings for SQLite's current I/O call, keyed by (is an fsync, targets the write-ahead log)."""
 
@@ -221,8 +221,9 @@ class WriteLabels:
         elif stall := self._statuses.label(Part.FSYNC):
             caption = stall._replace(wordings=(stall.wordings[0], "fsync waits"))
         elif is_syncing:
-            calls = ("log header fsync", "fsync") if node.only_wal_header_written else calls
-            caption = create_label("fsync", self._tone, *calls, solid=self._stage is WriteStage.SYNCING)
+            calls = ("log header fsync", "fsync") if node.only_wal_header_written else calls[:1]
+            is_acting = self._stage is WriteStage.SYNCING or not node.last_wrote_wal
+            caption = create_label("fsync", self._tone, *calls, solid=is_acting)
         elif self._stage is WriteStage.DURABLE:
             is_flush = self._state.last_event is not None and isinstance(self._state.last_event.body, DiskWrittenBack)
             caption = create_label("durable", self._tone, *(("flushed", "flush") if is_flush else ("fsync done",)))
