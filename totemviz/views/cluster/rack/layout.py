@@ -30,6 +30,7 @@ MAX_BOX_HEIGHT = 5
 """The height of the tallest boxes. Only corosync can be taller, to list its four stages."""
 
 _MIN_WIDTH_FOR_UPPER_BOXES = 100
+_MIN_WIDTH_FOR_HOST_NAMES = 120
 _MIN_WIDTH_FOR_SIDE_PANEL = 80
 _FRAME_HEIGHT = 3  # The header, the footer, and the trail.
 _MAX_NAME_WIDTH = 10
@@ -164,12 +165,17 @@ def lay_out_rack(scene: ClusterScene, width: int, height: int, selected: int = 0
     needs = _Needs(
         nodeids=tuple(sorted(node.nodeid for node in nodes)),
         layers=scene.planned_layers,
-        name_width=min(_MAX_NAME_WIDTH, max(cell_len(node.short_name) for node in scene.nodes.values())),
+        name_width=min(_MAX_NAME_WIDTH, max(_measure_name(node, width) for node in scene.nodes.values())),
         has_qdevice=bool(scene.qdevice),
         is_lesson=scene.is_lesson,
         is_puzzle=scene.marked_packets is not None,
     )
     return _lay_out(needs, width, height)
+
+
+def _measure_name(node: NodeScene, width: int) -> int:
+    has_host_name = width >= _MIN_WIDTH_FOR_HOST_NAMES and node.host_name != node.short_name
+    return cell_len(f"{node.short_name} {node.host_name}" if has_host_name else node.short_name)
 
 
 def measure_rack(scene: ClusterScene, width: int) -> int:
