@@ -36,7 +36,7 @@ from totemviz.units import SECOND, Duration
 
 MAX_PRESSES = {Picture.RACK: 25, Picture.RING: 40}
 MAX_RANDOM_PRESSES = 50
-CARDS_AND_RING = pytest.mark.parametrize("picture", [Picture.RACK, Picture.RING])
+RACK_AND_RING = pytest.mark.parametrize("picture", [Picture.RACK, Picture.RING])
 
 DAMAGE = {
     do.StartNode: do.CutPower(node=3),
@@ -77,7 +77,7 @@ def step_to_stage(tour: Tour, stage: int) -> int:
 
 
 @pytest.mark.slow
-@CARDS_AND_RING
+@RACK_AND_RING
 @pytest.mark.parametrize("entry", [*ALL_FAULTS, *list_link_faults(3, 1, "the link")], ids=lambda entry: entry.label)
 def test_entry_of_the_fault_menu(entry: FaultMenuEntry, picture: Picture) -> None:
     has_qdevice = entry in FAULT_GROUPS[QDEVICE_GROUP]

@@ -13,8 +13,8 @@ from typing import NamedTuple
 
 import pytest
 
-from tests.session.test_cards import read_scene
 from tests.session.test_endings import start
+from tests.session.test_rack import read_scene
 from tests.session.tour import Tour
 from tests.tui.snapshots import TextSnapshot
 from tests.views.cluster.test_pictures import get_context

@@ -1,6 +1,6 @@
-"""The rows of a card predict what a node has after a power cut, and after a restart of pmxcfs.
+"""The boxes of the rack predict what a node has after a power cut, and after a restart of pmxcfs.
 
-Each run is interrupted at a storage event of node C. The rows are then compared with the tree that SQLite loads.
+Each run is interrupted at a storage event of node C. Their values are then compared with the tree that SQLite loads.
 """
 
 from __future__ import annotations
@@ -73,7 +73,7 @@ def iter_moments(story: str, model: HostModel) -> Iterator[Simulation]:
         yield session
 
 
-def read_card(session: Simulation) -> PlaceLabels:
+def read_places(session: Simulation) -> PlaceLabels:
     context = RenderContext(session, session.cursor_time_ns)
     return build_scene(context, PICTURE_LAYERS[Picture.RACK]).nodes[NODE].values
 
@@ -103,24 +103,24 @@ EVERY_STORY = pytest.mark.parametrize(
 
 @EVERY_STORY
 @pytest.mark.parametrize("model", HostModel)
-def test_node_boots_with_the_value_of_its_disk_row(story: str, model: HostModel) -> None:
+def test_node_boots_with_the_value_of_its_disk_box(story: str, model: HostModel) -> None:
     for session in iter_moments(story, model):
-        shown = read_card(session).disk.wordings[0]
+        shown = read_places(session).disk.wordings[0]
         assert shown == restart(session, do.CutPower(node=NODE), do.RepairDisk(node=NODE), do.StartNode(node=NODE))
 
 
 @pytest.mark.slow
 @EVERY_STORY
 @pytest.mark.parametrize("model", HostModel)
-def test_restarted_pmxcfs_loads_the_value_of_its_page_cache_row(story: str, model: HostModel) -> None:
+def test_restarted_pmxcfs_loads_the_value_of_its_page_cache_box(story: str, model: HostModel) -> None:
     for session in iter_moments(story, model):
-        shown = read_card(session).cache
+        shown = read_places(session).cache
         loaded = restart(session, do.KillProcess(node=NODE, process="pmxcfs"), do.RepairDisk(node=NODE))
         assert shown.wordings[0] == loaded or (shown.kind, story, model) == ("unknown", "resync", HostModel.ARTICLE)
 
 
-def test_power_cut_erases_the_rows_above_the_line() -> None:
+def test_power_cut_erases_the_boxes_in_ram() -> None:
     session = start("write", HostModel.MEASURED, 4)
-    assert [value.wordings[0] for value in read_card(session)] == ["cores: 4", "cores: 4", "cores: 2"]
+    assert [value.wordings[0] for value in read_places(session)] == ["cores: 4", "cores: 4", "cores: 2"]
     session.intervene(do.CutPower(node=NODE))
-    assert [value.kind for value in read_card(session)] == ["erased", "erased", "value"]
+    assert [value.kind for value in read_places(session)] == ["erased", "erased", "value"]

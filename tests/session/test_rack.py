@@ -1,4 +1,4 @@
-"""What the cards and the trail show while the user steps through a write, a stall, and a resync."""
+"""What the rack and the trail show while the user steps through a write, a stall, and a resync."""
 
 from __future__ import annotations
 
@@ -8,7 +8,8 @@ from itertools import pairwise
 import pytest
 
 from tests.session.test_endings import start
-from tests.session.tour import Frame, Tour
+from tests.session.tour import VIEW_SIZES, Frame, Tour
+from tests.views.cluster.rack_reader import DrawnRack
 from totemviz.events.events import NO_CAUSE
 from totemviz.events.state_table import Severity
 from totemviz.events.status import Part, State, Status
@@ -24,7 +25,6 @@ from totemviz.tui.faults.suggested_write import suggest_write
 from totemviz.units import SECOND, US, Duration
 from totemviz.views.cluster.scene import ClusterScene
 from totemviz.views.cluster.scene_builder import build_scene
-from totemviz.views.cluster.scene_renderer import draw_scene
 from totemviz.views.drawing.context import RenderContext
 
 OLD = "cores: 2"
@@ -35,6 +35,10 @@ STALL = do.StallDisk(node=3, duration=Duration(30 * SECOND))
 def read_scene(tour: Tour) -> ClusterScene:
     context = RenderContext(tour.session, tour.session.cursor_time_ns, step=tour.stepper.step)
     return build_scene(context, tour.stepper.layers)
+
+
+def draw_racks(tour: Tour) -> list[DrawnRack]:
+    return [DrawnRack(read_scene(tour), size) for size in VIEW_SIZES]
 
 
 def read_values(tour: Tour, nodeid: int) -> tuple[str, ...]:
@@ -72,7 +76,7 @@ def step_to_ok(tour: Tour) -> None:
     ("model", "at_ok"),
     [("measured", (NEW, NEW, OLD)), pytest.param("article", (NEW, NEW, NEW), marks=pytest.mark.slow)],
 )
-def test_new_value_moves_down_one_place_at_a_time(model: str, at_ok: tuple[str, ...]) -> None:
+def test_new_value_moves_one_box_at_a_time(model: str, at_ok: tuple[str, ...]) -> None:
     tour = start(Picture.RACK, host_model=model)
     write(tour, 2)
     seen = {}
@@ -113,12 +117,13 @@ def test_stall_blocks_a_write_to_the_log_while_the_token_moves_and_messages_queu
     tour.act(STALL)
     blocked = step_to(tour, State.PMXCFS_BLOCKED)
     assert "config.db-wal" in blocked.headline[0]
-    assert all(re.search("━ .*writ.* ━", picture) and "fsync" not in picture for picture in blocked.pictures)
+    assert all("write" in rack.read_label(3, "call_waits") for rack in draw_racks(tour))
+    assert not any("fsync" in picture for picture in blocked.pictures)
     step_to(tour, StepKind.UNAFFECTED_TOKEN)
     assert read_scene(tour).nodes[3].has_turn
     step_to(tour, State.WATCHDOG_OVERDUE)
     write(tour, 1)
-    while NEW not in read_scene(tour).nodes[3].cpg.wordings[0]:
+    while NEW not in read_scene(tour).nodes[3].cpg.chip.wordings[0]:
         tour.forward()
     assert [read_values(tour, nodeid)[0] for nodeid in (1, 3)] == [NEW, OLD]
     assert not read_scene(tour).nodes[3].lock, "the HA lock doesn't explain a step of the write"
@@ -161,7 +166,7 @@ def test_trail_is_drawn_at_every_step_of_a_fault_and_starts_at_its_root(picture:
 def test_trail_calls_a_node_isolated_only_if_it_loses_the_qnetd_host_too(
     node: int, keep_qnetd: bool, root: str, loser: str
 ) -> None:
-    tour = start(Picture.CARDS, nodes=2, qdevice=True)
+    tour = start(Picture.RACK, nodes=2, qdevice=True)
     tour.act(do.CutLinks(nodes=(node,), keep_qnetd=keep_qnetd))
     step_to(tour, State.NO_QUORUM)
     trail = read_scene(tour).trail
@@ -224,13 +229,15 @@ def test_trail_follows_the_write_that_the_step_is_about() -> None:
     assert writers == {"A", "B"}
 
 
-def test_trail_and_card_show_a_dropped_copy_of_a_write() -> None:
+def test_trail_and_rack_show_a_dropped_copy_of_a_write() -> None:
     tour = start(Picture.RACK)
     tour.act(do.DropMessage(target=2))
     write(tour, 1)
     step_to_ok(tour)
     assert any("lost" in crumb.text and "B" in crumb.text for crumb in read_scene(tour).trail)
-    assert all("lost" in picture and "A→C" in picture for picture in tour.frames[-1].pictures)
+    for rack in draw_racks(tour):
+        assert "lost" in rack.read_network(2)
+        assert NEW in rack.read_network(3)
 
 
 @pytest.mark.slow
@@ -241,13 +248,14 @@ def test_later_fsyncs_of_a_lying_disk_are_not_steps_of_the_write() -> None:
     tour.finish(25)
 
 
-def test_network_fault_without_a_write_hides_the_values_and_moves_no_node() -> None:
+def test_network_fault_without_a_write_replaces_the_storage_with_ha_and_then_moves_no_box() -> None:
     tour = start(Picture.RACK)
     tour.act(do.CutLinks(nodes=(3,)))
+    layouts = [rack.layout for rack in draw_racks(tour)]
     picture = step_to(tour, State.WATCHDOG_OVERDUE).pictures[0]
     assert OLD in tour.frames[0].pictures[0] and OLD not in picture
-    for word in "pve1", "corosync":
-        assert picture.index(word) == tour.frames[0].pictures[0].index(word)
+    assert all("watchdog" in rack.read_box(3, "HA") for rack in draw_racks(tour))
+    assert [rack.layout for rack in draw_racks(tour)] == layouts
 
 
 @pytest.mark.slow
@@ -300,7 +308,8 @@ def test_different_versions_do_not_hide_a_stalled_synchronization() -> None:
     tour.act(do.KillProcess(node=2, process="pmxcfs"))
     step_to(tour, State.PMXCFS_SYNCING)
     tour.forward()
-    assert all(picture.count("pmxcfs on C") == 2 for picture in tour.frames[-1].pictures)
+    for rack in draw_racks(tour):
+        assert all("C" in rack.read_label(nodeid, State.PMXCFS_SYNCING) for nodeid in (1, 2))
     tour.session.advance(SECOND)
     assert "disk" in read_scene(tour).trail[0].text
 
@@ -343,11 +352,11 @@ def test_late_fsync_is_shown_only_on_its_own_node() -> None:
     tour.act(STALL)
     write(tour, 1)
     step_to_stage(tour, WriteStage.DURABLE, 3)
-    assert [node.disk.detail.kind == "durable" for node in read_scene(tour).nodes.values()] == [False, False, True]
+    assert [node.fsync.caption.kind == "durable" for node in read_scene(tour).nodes.values()] == [False, False, True]
 
 
 @pytest.mark.slow
-def test_write_counts_as_durable_as_soon_as_the_disk_row_has_it() -> None:
+def test_write_counts_as_durable_as_soon_as_the_disk_box_has_it() -> None:
     tour = start(Picture.RACK, ha=False, fault=("restart_service node=3 at=17s",))
     write(tour, 1)
     step_to_ok(tour)
@@ -375,8 +384,9 @@ def test_phone_shows_the_values_while_they_differ() -> None:
     step_to(tour, State.WATCHDOG_OVERDUE)
     write(tour, 1)
     step_to_ok(tour)
-    lines = map("".join, draw_scene(read_scene(tour), 45, 25)._characters)
-    assert any(" C " in line and OLD in line for line in lines)
+    rack = DrawnRack(read_scene(tour), (45, 25))
+    assert NEW in rack.read_box(1, "pmxcfs")
+    assert OLD in rack.read_box(3, "pmxcfs")
 
 
 def test_delayed_copy_is_marked() -> None:

@@ -50,7 +50,7 @@ def look(stepper: Stepper) -> Frame:
     frame = Frame(session.moment, step, stepper.headline, highlighted, pictures)
     assert frame.headline and not any(map(PLACEHOLDER.search, frame.headline)), frame.headline
     assert ") (" not in frame.headline[0], frame.headline
-    assert all((MARKER in picture) == bool(step and step.spans) for picture in pictures), frame.headline
+    assert all((MARKER.strip() in picture) == bool(step and step.spans) for picture in pictures), frame.headline
     if step is not None and step.spans and step.kind is not StepKind.ACTION:
         _check_change(stepper, frame, step)
     return frame

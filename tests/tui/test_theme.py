@@ -113,7 +113,7 @@ def test_each_hue_has_its_ansi_color():
         assert {hue: palette.color(hue).downgrade(ColorSystem.STANDARD).number for hue in HUES} == expected
 
 
-def test_256_colors_keep_one_page_color_and_red_cards():
+def test_256_colors_keep_one_page_color_and_red_boxes():
     for palette in list_palettes(ColorDepth.EIGHT_BIT).values():
         style = palette.style(Blend(Tone.BOX, Tone.PROBLEM, 0.26))
         shown = display(style, ColorDepth.EIGHT_BIT)

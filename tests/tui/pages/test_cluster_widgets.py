@@ -57,7 +57,8 @@ async def test_mouse_selects_nodes_and_packets_and_explains_terms():
     async with app.run_test(size=(120, 30)) as pilot:
         await pilot.click(offset=app.find("pve2"))
         await pilot.click(offset=app.find("pve3"), button=3)
-        await pilot.click(offset=app.find("A→B"))
+        arrow_x, arrow_y = app.find("▶")
+        await pilot.click(offset=(app.lines[arrow_y].index("2048", 0, arrow_x), arrow_y))
         left, right, packet = (message.selection for message in app.received)
         assert (left, right, packet.nodeid) == (Selection(2), Selection(3), 2)
         assert app.session.timeline[packet.event_id].body.kind == "mcast"

@@ -100,13 +100,13 @@ async def test_the_code_follows_the_stages_and_keeps_its_place():
 
 
 @pytest.mark.slow
-async def test_the_panel_gives_way_to_cards_that_need_its_room():
-    async with drive(TotemvizApp(started(Scenario(cluster=ClusterSpec(nodes=5)))), size=(200, 30)) as user:
-        assert read_source_panel(user)
-        await user.press("v")
+async def test_the_panel_gives_way_to_a_picture_that_needs_its_room():
+    async with drive(TotemvizApp(started(Scenario(cluster=ClusterSpec(nodes=6)))), size=(170, 30)) as user:
         assert not read_source_panel(user)
-        await user.resize(220, 30)
-        assert read_source_panel(user)
+        await user.press("v")
+        assert read_source_panel(user), "unlike the ring, the rack needs no more columns for more nodes"
+        await user.resize(169, 30)
+        assert not read_source_panel(user)
 
 
 @pytest.mark.slow

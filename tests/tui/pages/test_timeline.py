@@ -207,7 +207,7 @@ async def test_why_explains_the_current_step_even_if_others_share_its_instant():
     async with drive(TotemvizApp(session)) as user:
         for _ in range(5):
             await user.press("1", "left")
-            while not user.workspace.playback.step.spans:  # The cards also have steps that aren't part of the cascade.
+            while not user.workspace.playback.step.spans:  # The rack also has steps that aren't part of the cascade.
                 await user.press("left")
             span_id = user.workspace.playback.step.spans[0].id
             await user.press("y")

@@ -12,16 +12,19 @@ import pytest
 from tests.tui.snapshots import TextSnapshot
 from tests.views import mechanism_runs
 from tests.views.cluster.mechanism_situations import SITUATIONS, go_to
+from tests.views.cluster.rack_reader import DrawnRack
 from tests.views.cluster.situations import render
 from totemviz.model.state.kept_copies import CopyStatus, get_copy_status
 from totemviz.model.steps.layers import resolve_layers
 from totemviz.views.cluster.panels import order_log
+from totemviz.views.cluster.scene_builder import build_scene
 from totemviz.views.drawing.context import RenderContext
 
 SITUATION_NAMES = [
     pytest.param(name, marks=pytest.mark.slow) if "12" in name or "recorded" in name else name for name in SITUATIONS
 ]
-MECHANISM_WORDS = "latest aru", "proc set", "old ring", "A leads"
+MECHANISM_WORDS = "latest aru", "A B C D", "old ring", "A leads"
+"""Some text from each mechanism. The second is a proc set, whose box keeps its title while it is empty."""
 
 
 @cache
@@ -63,9 +66,13 @@ def test_an_aru_that_covers_a_missing_message_is_labeled_as_a_reading():
 
 
 def test_the_sets_show_why_the_nodes_cannot_leave_gather():
-    lines = draw("sets-converge", (120, 30)).splitlines()
-    assert re.findall("[=≠]", next(line for line in lines if "fail set" in line)) == ["=", "≠"]
-    assert "".join(re.findall("[✓?]", next(line for line in lines if "agreed" in line))) == "✓??" + "?✓?" + "✓✓✓?"
+    rack = DrawnRack(build_scene(get_context("sets-converge"), resolve_layers(["membership"])), (120, 30))
+
+    def read_column(term: str, pattern: str) -> list[str]:
+        return ["".join(re.findall(pattern, rack.read_box(nodeid, term))) for nodeid in (1, 2, 3)]
+
+    assert read_column("fail set", "[A-D]") == ["D", "D", ""]
+    assert read_column("consensus", "[✓?]") == ["✓??", "?✓?", "✓✓✓?"]
 
 
 @pytest.mark.slow

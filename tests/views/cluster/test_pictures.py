@@ -12,10 +12,10 @@ from itertools import product
 
 import pytest
 from rich.cells import cell_len
-from totemviz.views.cluster.rows.storage import CHECKPOINT_BYTES
 
 from tests.headlines import read_headline
 from tests.tui.snapshots import TextSnapshot
+from tests.views.cluster.rack_reader import DrawnRack
 from tests.views.cluster.situations import (
     CUT,
     SITUATIONS,
@@ -37,10 +37,11 @@ from totemviz.model.steps.layers import ALL_LAYERS, PICTURE_LAYERS, SHOW_NAMES, 
 from totemviz.protocols.totem import effects as totem
 from totemviz.session.session import Session
 from totemviz.sim import interventions as do
-from totemviz.views.cluster.layout import lay_out_cards
-from totemviz.views.cluster.scene import ClusterScene, MarkedPacket, PacketScene, TokenMotion, create_label
+from totemviz.views.cluster.rack.layout import lay_out_rack
+from totemviz.views.cluster.scene import ClusterScene, Flow, MarkedPacket, PacketScene, TokenMotion, create_label
 from totemviz.views.cluster.scene_builder import build_scene
 from totemviz.views.cluster.scene_renderer import draw_scene
+from totemviz.views.cluster.write_labels import CHECKPOINT_BYTES
 from totemviz.views.drawing.context import RenderContext
 from totemviz.views.drawing.palette import Tone
 
@@ -146,7 +147,7 @@ def test_only_the_latest_ha_master_is_labeled():
     guest = ev.HaStateChanged("service", "vm:100", "stopped", "started")
     promotion = ev.HaStateChanged("crm", "", "slave", "master")
     scene = build_final_scene(record((1, promotion), (1, guest), (2, promotion)))
-    assert [node.nodeid for node in scene.nodes.values() if node.status.kind == "ha_master"] == [2]
+    assert [node.nodeid for node in scene.nodes.values() if node.ha_role] == [2]
 
 
 def test_part_with_two_problems_shows_the_worse_one():
@@ -179,7 +180,9 @@ def test_any_state_of_any_part_gets_its_label_from_the_table(part):
 def test_red_chain_leads_from_the_watchdog_to_the_hung_disk_and_the_other_nodes_are_calm():
     *healthy, node = build_scene(get_context("hung-disk")).nodes.values()
     assert 0 < node.watchdog.share < 1
-    assert {node.feed.kind, node.fuse.kind, node.pmxcfs.detail.kind} == {"waits"}
+    wires = node.renewal, node.sqlite, node.fsync
+    assert {wire.tone for wire in wires} == {Tone.PROBLEM}
+    assert [wire.flow for wire in wires] == [Flow.BACKWARD, Flow.FORWARD, Flow.FORWARD]
     assert [label.kind for label in node.labels if label.solid] == [State.DISK_HUNG]
     assert not any(each.has_problem for each in healthy)
 
@@ -209,14 +212,23 @@ def test_broken_guarantee_is_shown_in_every_picture_and_the_others_are_hidden(pi
 
 @pytest.mark.parametrize("size", [(200, 56), (120, 34), LARGE, (80, 19), PHONE], ids=str)
 def test_lost_write_and_differing_node_are_spelled_out_at_every_size(size):
-    assert re.search(r"✕ .*2048 is lost", render(get_context("lost-write"), size, resolve_layers(["write"])))
-    assert re.search(r"✕ (differs|memory: 8192|8192)", render(get_context("order-differs"), size))
+    lost = DrawnRack(build_scene(get_context("lost-write"), resolve_layers(["write"])), size)
+    assert all("lost" in lost.read_box(nodeid, "pmxcfs") for nodeid in (1, 2, 3))
+    assert "2048" in lost.read_server(1)
+    diverged = DrawnRack(build_scene(get_context("order-differs")), size)
+    assert [nodeid for nodeid in (1, 2, 3) if diverged.find(nodeid, "value_differs")] == [2]
+    assert "8192" in diverged.read_box(2, "pmxcfs")
 
 
 @pytest.mark.parametrize("size", [(200, 56), LARGE, (80, 19)], ids=str)
-def test_card_has_the_places_of_a_value_in_order_with_the_fsync_line_between_the_last_two(size):
-    picture = render(get_context("write-returned"), size)
-    assert re.search(r"corosync.*pmxcfs.*┃ ?(page )?cache.*┃─+ no fsync yet ─.*┃ ?disk.*web UI", picture, re.DOTALL)
+def test_rack_has_the_places_of_a_value_in_order_with_the_fsync_between_the_last_two(size):
+    rack = DrawnRack(build_scene(get_context("write-returned")), size)
+    corosync, pmxcfs, cache, disk = map(rack.layout.servers[1].find_box, ("corosync", "pmxcfs", "page cache", "disk"))
+    assert 0 < corosync.x < pmxcfs.x < cache.x < disk.x
+    assert "no fsync" in rack.read_label(1, "cached")
+    assert all(cache.right <= each.region.x < disk.x for each in rack.find(1, "cached"))
+    (client,) = (each for each in rack.placed if each.text == "web UI")
+    assert client.region.y < pmxcfs.y
 
 
 def test_file_contents_cannot_control_the_terminal_or_shift_the_picture():
@@ -258,7 +270,7 @@ def test_token_of_an_idle_ring_keeps_turning_during_playback():
     canvases = [draw_scene(scene, *LARGE) for scene in scenes]
     positions = {spot.region for canvas in canvases for spot in canvas.hotspots if spot.token_node}
     assert len(positions) == 3
-    assert not any(node.stop for node in scenes[0].nodes.values()), "no card claims a token that is only symbolic"
+    assert not any(node.stop for node in scenes[0].nodes.values()), "no node claims a token that is only symbolic"
 
 
 @pytest.mark.parametrize(("situation", "size"), [("hung-disk", LARGE), ("partition", SMALL)])
@@ -316,7 +328,7 @@ def test_failed_write_shows_the_linux_error_message_on_any_host(monkeypatch):
     session = simulate(15, CUT, do.WriteFile(at=at(14), node=3))
     monkeypatch.setattr("os.strerror", lambda number: f"Unknown error: {number}")
     scene = build_scene(RenderContext(session, session.cursor_time_ns), PICTURE_LAYERS[Picture.RACK])
-    assert scene.nodes[3].fuse.wordings[0] == "▼ Permission denied"
+    assert "Permission denied" in DrawnRack(scene, SMALL).read_server(3)
 
 
 @pytest.mark.slow
@@ -329,13 +341,14 @@ def test_warning_about_a_lost_write_ends_with_the_next_write() -> None:
     assert "lost" not in render(RenderContext(session, session.cursor_time_ns), SMALL, resolve_layers(["write"]))
 
 
-def test_a_card_and_the_headline_agree_on_a_timer_and_nothing_is_unknown():
+def test_the_rack_and_the_headline_agree_on_a_timer_and_nothing_is_unknown():
     session = simulate(7, do.CutLinks(at=at(3), nodes=(3,)))
     for _ in range(5):
         session.advance(at(0.03))
         node = build_scene(RenderContext(session, session.cursor_time_ns)).nodes[1]
         labels = {label.kind: label.wordings[-1] for label in node.labels}
-        assert f" {labels['timeout']}" in read_headline(session)
+        (time_left,) = re.findall(r" [\d.]+ s", labels["timeout"])
+        assert time_left in read_headline(session)
         assert "unknown" not in labels
 
 
@@ -343,31 +356,33 @@ def test_a_guest_with_a_problem_does_not_hide_a_running_one():
     session = simulate(15, ha=True)
     twice = Status(Part.GUEST, State.GUEST_TWICE, "vm:120", peers=(1, 2))
     session.cursor.move_to(session.timeline.append(session.now_ns, ev.WORLD, ev.NO_CAUSE, twice))
-    node = build_scene(RenderContext(session, session.now_ns)).nodes[1]
-    assert re.findall(r"\d+", node.guests.wordings[0]) == ["120", "110"]
+    rack = DrawnRack(build_scene(RenderContext(session, session.now_ns), PICTURE_LAYERS[Picture.RACK]), LARGE)
+    assert re.findall(r"VM (\d+)", rack.read_server(1)) == ["120", "110"]
 
 
 @pytest.mark.parametrize("size", [(80, 13), (120, 22), (200, 42)], ids=str)
-def test_third_packet_of_a_puzzle_moves_no_card(size):
+def test_third_packet_of_a_puzzle_moves_no_box(size):
     scene = build_scene(get_context("write"), resolve_layers(["client", "order"]))
     packets = [MarkedPacket(1, target, number, "4096", number) for number, target in enumerate((2, 3, 3), 1)]
-    layouts = [lay_out_cards(replace(scene, marked_packets=tuple(packets[:count])), *size) for count in range(4)]
+    layouts = [lay_out_rack(replace(scene, marked_packets=tuple(packets[:count])), *size) for count in range(4)]
     assert all(layout == layouts[0] for layout in layouts)
 
 
 def test_returning_token_of_a_puzzle_does_not_cover_the_third_packet():
     scene = build_scene(get_context("write"), resolve_layers(["client", "order"]))
     packets = [MarkedPacket(1, target, number, "4096", number) for number, target in enumerate((2, 3, 3), 1)]
-    canvas = draw_scene(replace(scene, marked_packets=(*packets, MarkedPacket(3, 1, 4, "", 4))), 80, 13)
-    picture = "\n".join(map(canvas.get_text, range(canvas.height)))
-    assert re.findall(r"(?:4096|token) ▸ (\w)", picture) == ["C", "C", "B", "A"], picture
+    rack = DrawnRack(replace(scene, marked_packets=(*packets, MarkedPacket(3, 1, 4, "", 4))), (80, 13))
+    assert [rack.read_label(nodeid, "marked_packet") for nodeid in (1, 2, 3)] == ["token", "4096", "4096 4096"]
+    picture = "\n".join(map(rack.canvas.get_text, range(rack.canvas.height)))
+    assert re.findall(r"(\d) +(?:4096|token)", picture) == ["4", "1", "2", "3"], picture
 
 
-def test_card_names_the_ha_lock_once():
+def test_rack_names_the_ha_lock_once():
+    scene = build_scene(get_context("partition"))
     for size in SMALL, LARGE:
-        lines = render(get_context("partition"), size).splitlines()
-        cells = [cell for line in lines for cell in line.split("│") if "HA lock" in cell]
-        assert {cell.count("lock") for cell in cells} == {1}
+        rack = DrawnRack(scene, size)
+        for nodeid, node in scene.nodes.items():
+            assert rack.read_label(nodeid, node.lock.kind).count("lock") == 1
 
 
 def test_label_of_a_link_does_not_cover_the_ring_in_a_small_picture():
