@@ -126,7 +126,8 @@ def test_stall_blocks_a_write_to_the_log_while_the_token_moves_and_messages_queu
     while NEW not in read_scene(tour).nodes[3].cpg.chip.wordings[0]:
         tour.forward()
     assert [read_values(tour, nodeid)[0] for nodeid in (1, 3)] == [NEW, OLD]
-    assert not read_scene(tour).nodes[3].lock, "the HA lock doesn't explain a step of the write"
+    assert not read_scene(tour).nodes[3].lock.solid, "the HA lock doesn't explain a step of the write"
+    assert all(rack.read_label(3, "change") == NEW for rack in draw_racks(tour))
     assert [step.kind for step in tour.steps].count(StepKind.UNAFFECTED_TOKEN) == 1
 
 
