@@ -391,3 +391,8 @@ def test_label_of_a_link_does_not_cover_the_ring_in_a_small_picture():
     packet = PacketScene(1, (3,), create_label("packet", Tone.DATA, "4096"), 0, -1)
     canvas = draw_scene(replace(scene, packets=(packet,)), 80, 12)
     assert any("○ no quorum" in canvas.get_text(y) for y in range(canvas.height))
+
+
+@pytest.mark.parametrize("size", [SMALL, PHONE], ids=str)
+def test_client_of_a_lost_write_keeps_its_ok(size):
+    assert re.search(r"client.*OK", render(get_context("lost-write"), size, resolve_layers(["write"])))

@@ -155,7 +155,7 @@ class WriteLabels:
             return ClientLabels(state=self._statuses.label(Part.CLIENT))
         if self._stage is WriteStage.CALLED:
             return ClientLabels(self._label_change())
-        content = create_label("client_file", Tone.TEXT, *self._list_written(write))
+        content = create_label("client_file", Tone.FAINT, *self._list_written(write))
         return ClientLabels(content, self._label_result(write)._replace(solid=self._stage is WriteStage.FINISHED))
 
     def _label_result(self, write: WriteProgress) -> Label:

@@ -42,6 +42,7 @@ class Urgency(IntEnum):
     ACTING = auto()
     COLORED = auto()
     PLAIN = auto()
+    FAINT = auto()
 
 
 class PlacedLabel(NamedTuple):
@@ -62,6 +63,8 @@ def rank_label(label: Label) -> Urgency:
         return Urgency.PROBLEM
     if label.solid or label.share is not None:
         return Urgency.ACTING
+    if label.tone is Tone.FAINT:
+        return Urgency.FAINT
     return Urgency.COLORED if label.tone in HUES else Urgency.PLAIN
 
 
