@@ -374,7 +374,7 @@ async def test_hung_disk_is_shown_as_the_cause(index: int) -> None:
         while (run.index, run.phase) != (index, Phase.EXPLAIN):
             await finish_phase(user)
         assert "blocked" in read_boxes(user, "pmxcfs")[-1]
-        assert re.search("━{14,}▶", read_view(user)), "one line leads through the page cache"
+        assert re.search("━┿━+┿━+▶", read_view(user)), "one line leads through the page cache"
         assert "hangs" in read_boxes(user, "disk")[-1]
         await user.resize(120, 40)
         assert re.search("disk hangs → .*pmxcfs blocked", read_view(user)), user.text

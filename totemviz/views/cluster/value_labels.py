@@ -19,9 +19,11 @@ from totemviz.model.state.watched_line import Presence, WatchedLine, WatchedValu
 from totemviz.model.state.watched_values import read_content
 from totemviz.views.cluster.scene import NO_LABEL, Label, PlaceLabels, create_label
 from totemviz.views.drawing.palette import SENDER_TONES, Tone
+from totemviz.views.drawing.text import truncate
 
 _MIN_KEY_LENGTH = 3
 """How many characters of a key remain if it has to be shortened."""
+_MAX_LOST_LINE_WIDTH = 12
 
 _ERASED = create_label("erased", Tone.DIM, "erased")
 _UNKNOWN = create_label("unknown", Tone.FAINT, "unknown")
@@ -134,11 +136,13 @@ class ValueLabels:
         written = self._watched.select(self._lost.content)
         line = written.text if is_edit and written.presence is Presence.PRESENT else ""
         content = read_content(self._state, nodeid, self._watched)
+        writer = format_node(self._state, self._lost.node)
+        brief = f"✕ {writer}'s write lost", "✕ write lost"
         if line and content == self._lost.content:  # Another write had the same content.
-            wordings = [f"✕ the write on {format_node(self._state, self._lost.node)} is lost"]
+            wordings = [f"✕ the write on {writer} is lost", *brief]
         elif line and not has_line(content, line):
-            wordings = [f"✕ {line} is lost"]
+            shortest = truncate(list_line_wordings(line)[-1], _MAX_LOST_LINE_WIDTH)
+            wordings = [f"✕ {line} is lost", f"✕ {shortest} is lost"]
         else:  # The file itself can still exist.
-            wordings = [f"✕ the change to {name} is lost", f"✕ change to {name} lost"]
-        wordings += [f"✕ {format_node(self._state, self._lost.node)}'s write lost", "✕ write lost"]
+            wordings = [f"✕ the change to {name} is lost", f"✕ change to {name} lost", *brief]
         return create_label("write_lost_here", Tone.PROBLEM, *wordings, solid=True)
