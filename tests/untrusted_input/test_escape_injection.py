@@ -31,7 +31,7 @@ PAGE_TEXTS = {
     "\x10show the log\r": "Unknown source",
     "2": "owned",
     "y": "owned",
-    "1": "logical ring",
+    "1": "token ring",
 }
 """The keys that open each page (`\\x10` is Ctrl+P), and a text that shows that the page has been drawn."""
 

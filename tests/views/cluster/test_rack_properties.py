@@ -29,7 +29,7 @@ from totemviz.views.drawing.canvas import Canvas
 from totemviz.views.drawing.context import RenderContext
 
 MAX_PRESSES = 22
-USUAL_SIZES = [(45, 26), (80, 12), (80, 19), (120, 33), (200, 53)]
+USUAL_SIZES = [(44, 26), (80, 12), (80, 19), (120, 33), (200, 53)]
 FAULTS = {
     "stall": lambda node: do.StallDisk(node=node, duration=at(20)),
     "hung disk": lambda node: do.InjectDiskFault(node=node, fault="stuck"),
@@ -109,9 +109,10 @@ def check_steps(steps: Iterator[ClusterScene], sizes: list[tuple[int, int]]) -> 
                 *find_bare_numbers(placed),
                 *find_missing_steps(scene, canvas, placed),
             ]
-            places = [(spot.term, spot.region) for spot in canvas.hotspots if spot.term in terms]
-            if first_places.setdefault(size, places) != places:
-                problems.append("a box has moved")
+            for term in terms:  # A box can be hidden, but it always has the same place.
+                places = [spot.region for spot in canvas.hotspots if spot.term == term]
+                if places and first_places.setdefault((size, term), places) != places:
+                    problems.append(f"{term} has moved")
             assert not problems, "\n".join([str(size), *problems, *map(canvas.get_text, range(canvas.height))])
 
 

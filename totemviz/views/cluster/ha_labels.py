@@ -76,8 +76,9 @@ def label_ha(state: ClusterState, statuses: StatusLabels, problems: Sequence[Spa
     if label or not (is_master and awaited):
         return label
     names = format_nodes(state, awaited)
-    wordings = f"waits for the {pluralize(awaited, 'lock', 'locks')} of {names}", f"waits for lock of {names}"
-    return create_label("master_waits", Tone.MEMBERSHIP, *wordings, "waits for lock", term="HA lock")
+    locks = pluralize(awaited, "lock", "locks")
+    wordings = f"waits for the {locks} of {names}", f"awaits {names}'s {locks}"
+    return create_label("master_waits", Tone.MEMBERSHIP, *wordings, term="HA lock")
 
 
 def label_watchdog(state: ClusterState, node: NodeSnapshot, statuses: StatusLabels) -> Label:

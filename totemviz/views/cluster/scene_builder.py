@@ -135,6 +135,7 @@ class _SceneBuilder:
         qdevice = network_labels.label_qdevice(state, self._problems, self._now_ns)
         is_fast = self._context.is_time_lapse
         ring_scenes = tuple(map(self._build_ring, self._rings))
+        is_write_latest = self._write is not None and self._write.started_ns >= state.last_intervention_ns
         return ClusterScene(
             state=state,
             now_ns=self._now_ns,
@@ -149,7 +150,7 @@ class _SceneBuilder:
             splits=network_labels.find_splits(self._problems, order),
             qdevice=qdevice if Layer.QUORUM in self._layers else NO_LABEL,
             write=self._write,
-            is_following_write=self._write is not None and not (self._problems or self._is_lesson),
+            is_following_write=is_write_latest and not (self._problems or self._is_lesson),
             watched=self._watched,
             guarantees=self._guarantees,
             trail=self._list_trail(),

@@ -73,6 +73,7 @@ def _draw_frame(lettering: Lettering, box: Box, state: BoxState, title_line: Reg
 def _fill(lettering: Lettering, labels: tuple[Label, ...], lines: list[Region], alignment: float) -> list[Label]:
     """Draw the most urgent labels and a bar for a timer, and return the other labels. The bottom border is a line."""
     ranked = sorted(labels, key=rank_label)
+    ranked[1:] = sorted(ranked[1:], key=_is_value, reverse=True)  # Values are compared down their column.
     chosen = sorted(ranked[: len(lines)], key=labels.index)
     unplaced = ranked[len(lines) :]
     timer = NO_LABEL
@@ -89,8 +90,12 @@ def _fill(lettering: Lettering, labels: tuple[Label, ...], lines: list[Region], 
     return unplaced
 
 
+def _is_value(label: Label) -> bool:
+    return label.term == "watched line"
+
+
 def _write(lettering: Lettering, label: Label, lines: list[Region], alignment: float) -> list[Region]:
-    is_value = label.term == "watched line"  # The line of a file can have any length.
+    is_value = _is_value(label)  # The line of a file can have any length.
     leaves_bar = label.share is not None and len(lines) == 2
     regions = lettering.write(label, lines[:1] if is_value or leaves_bar else lines, alignment)
     return regions or lettering.write(

@@ -56,8 +56,8 @@ class Box:
 
 
 def _name_database(scene: ClusterScene, value: Label, name: str) -> Label:
-    """Return the name of the database that holds a value, if the value is new or a lesson introduces the names."""
-    is_named = (value.solid and Layer.DISK in scene.layers) or Layer.NAMES in scene.layers
+    """Return the name of the database that holds a value, if a write has arrived or a lesson introduces the names."""
+    is_named = (value.solid and scene.is_following_write) or Layer.NAMES in scene.layers
     return create_label("name", Tone.FAINT, name, term=name) if is_named else NO_LABEL
 
 
@@ -73,7 +73,8 @@ def _read_corosync(scene: ClusterScene, node: NodeScene) -> Iterable[Label]:
 
 def _read_pmxcfs(scene: ClusterScene, node: NodeScene) -> Iterable[Label]:
     value = node.values.memory
-    return value, *node.pmxcfs, node.version, node.updates, node.value_notice, _name_database(scene, value, "memdb")
+    details = *node.pmxcfs, node.version, node.updates, node.value_notice
+    return (value, *details) if any(details) else (value, _name_database(scene, value, "memdb"))
 
 
 def _read_cache(scene: ClusterScene, node: NodeScene) -> Iterable[Label]:
@@ -82,13 +83,14 @@ def _read_cache(scene: ClusterScene, node: NodeScene) -> Iterable[Label]:
 
 def _read_disk(scene: ClusterScene, node: NodeScene) -> Iterable[Label]:
     state, log, disk_type = node.disk
-    return (
-        node.values.disk,
-        state._replace(share=None),
-        log,
-        disk_type,
-        _name_database(scene, node.values.disk, "config.db"),
-    )
+    value = node.values.disk
+    return value, state._replace(share=None), log, disk_type or _name_database(scene, value, "config.db")
+
+
+def _read_ha(scene: ClusterScene, node: NodeScene) -> Iterable[Label]:
+    labels = node.ha, node.ha_daemon, node.lock, node.watchdog
+    # The node's own healthy lock would seem to contradict a wait for another lock.
+    return (label for label in labels if not (node.ha and label.tone is Tone.FAINT))
 
 
 COROSYNC = Box(
@@ -127,7 +129,7 @@ DISK = Box(
     term="disk",
     layers={Layer.DISK},
     read=_read_disk,
-    widths=(12, 12, 13, 16, 20),
+    widths=(11, 12, 13, 16, 20),
     gaps=(2, 5, 9, 12, 18),
     read_wire=lambda node: node.fsync,
     rank=2,
@@ -138,8 +140,8 @@ HA = Box(
     names=("HA",),
     term="HA",
     layers=HA_LAYERS,
-    read=lambda _, node: (node.ha, node.ha_daemon, node.lock, node.watchdog),
-    widths=(15, 18, 24, 30, 36),
+    read=_read_ha,
+    widths=(14, 18, 24, 30, 36),
     gaps=(1, 2, 3, 4, 7),
     read_wire=lambda node: node.renewal,
     alignment=LEFT,
@@ -170,7 +172,7 @@ BOXES = (
     _create_list(("sent",), "fcc", {Layer.WINDOW}, mechanism_labels.label_window_share),
     # pmxcfs has three sizes: beside the storage, with only a value, and without a value.
     PMXCFS,
-    replace(PMXCFS, layers={Layer.FILE}, unless={Layer.DISK}, widths=(16, 16, 18, 20, 28), gaps=(1, 1, 5, 13, 18)),
+    replace(PMXCFS, layers={Layer.FILE}, unless={Layer.DISK}, widths=(16, 16, 22, 28, 34), gaps=(1, 1, 5, 7, 18)),
     replace(_PLAIN_PMXCFS, layers={Layer.PMXCFS}, unless={Layer.DISK, Layer.FILE}),
     _create_list(("order of arrival", "arrival"), "total order", {Layer.ARRIVALS}, mechanism_labels.label_arrivals),
     CACHE,

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections import defaultdict
+from collections import Counter, defaultdict
 from collections.abc import Iterator
 from itertools import cycle
 from typing import NamedTuple
@@ -64,9 +64,10 @@ def _mark(packet: MarkedPacket, tone: Tone) -> _Copy:
     return _Copy(packet.source, packet.target, label, event_id, is_lost=packet.fate == "dropped", number=packet.number)
 
 
-def _cycle_ports(server: Server) -> Iterator[int]:
-    """Iterate over the rows in which wires can reach a server, so that each copy gets its own row if possible."""
-    return cycle(sorted(server.region.line_range, key=lambda y: (y < server.wire_y, abs(y - server.wire_y))))
+def _cycle_ports(server: Server, count: int) -> Iterator[int]:
+    """Iterate over the rows in which wires reach a server. The first `count` rows are in order from top to bottom."""
+    rows = sorted(server.region.line_range, key=lambda y: (y < server.wire_y, abs(y - server.wire_y)))
+    return cycle(sorted(rows[:count]) + rows[count:])
 
 
 def draw_packets(lettering: Lettering, scene: ClusterScene, layout: RackLayout) -> dict[int, Label]:
@@ -78,7 +79,8 @@ def draw_packets(lettering: Lettering, scene: ClusterScene, layout: RackLayout) 
     copies = [copy for copy in _iter_copies(scene) if {copy.source, copy.target} <= layout.servers.keys()]
     if not copies:
         return {}
-    ports = {nodeid: _cycle_ports(server) for nodeid, server in layout.servers.items()}
+    counts = Counter(copy.target for copy in copies)
+    ports = {nodeid: _cycle_ports(server, counts[nodeid]) for nodeid, server in layout.servers.items()}
     buses: dict[int, dict[_Copy, int]] = defaultdict(dict)
     for copy in copies:
         buses[copy.source][copy] = next(ports[copy.target])

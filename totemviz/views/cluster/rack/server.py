@@ -9,6 +9,7 @@ from rich.cells import cell_len
 
 from totemviz.events.status import State
 from totemviz.model.steps.layers import Layer
+from totemviz.sanitize import escape_controls
 from totemviz.short_names import shorten_names
 from totemviz.views.cluster.corosync_labels import STAGES
 from totemviz.views.cluster.rack.box_picture import BoxState, draw_box
@@ -29,9 +30,9 @@ from totemviz.views.cluster.scene import ClusterScene, Label, NodeScene, TokenMo
 from totemviz.views.drawing.canvas import Hotspot
 from totemviz.views.drawing.geometry import Region
 from totemviz.views.drawing.palette import Tone
-from totemviz.views.drawing.text import choose_fitting_wording
+from totemviz.views.drawing.text import truncate
 
-_ESSENTIAL_KINDS = frozenset({"send_queue", "version", "sync_updates"})
+_ESSENTIAL_KINDS = frozenset({"send_queue", "version", "tree_version", "sync_updates"})
 _TOKEN = create_label("token", Tone.TOKEN, "token", solid=True, term="token")
 
 
@@ -69,12 +70,15 @@ class ServerPainter:
         if self._node.ring_id_write.flow:
             self._draw_bypass(self._node.ring_id_write)
         for box in filter(self._is_revealed, self._layout.omitted):
-            self._add_notes(self._read(box), box.noun)
+            if box not in (HA, GUESTS):
+                self._add_notes(self._read(box), box.noun)
         if self._has_upper_boxes:
             self._draw_upper_boxes()
         self._draw_name(is_selected)
 
     def _is_revealed(self, box: Box) -> bool:
+        if box in (HA, GUESTS) and self._scene.is_following_write:  # They would distract from the write.
+            return box in self._server.boxes
         layers = {Layer.PMXCFS} if box.term == "pmxcfs" else box.layers
         return box is COROSYNC or not self._scene.layers.isdisjoint(layers)
 
@@ -206,7 +210,8 @@ class ServerPainter:
             return
         self._join(box, left if box is HA else right - 1, gap.y)
         self._lettering.reserve(stub)
-        self._add_notes(self._lettering.write_row([heading, *labels], Region(left, gap.y, right - left, 1), alignment))
+        unplaced = self._lettering.write_row([heading, *labels], Region(left, gap.y, right - left, 1), alignment)
+        self._add_notes(label.add_prefix(f"{box.names[0]} ") for label in unplaced)
 
     # The name and the notes
 
@@ -214,8 +219,8 @@ class ServerPainter:
         node = self._node
         line = self._server.name
         width = line.width - 1
-        names = shorten_names([each.short_name for each in self._scene.nodes.values()], width)
-        name = choose_fitting_wording(width, names.get(node.short_name, node.short_name), str(node.nodeid))
+        names = shorten_names([escape_controls(each.short_name) for each in self._scene.nodes.values()], width)
+        name = truncate(names.get(escape_controls(node.short_name), f"{node.nodeid} {node.short_name}"), width)
         tone = Tone.FAINT if node.is_offline else self._scene.get_sender_tone(node.nodeid)
         end = self._lettering.put(Label("node", tone, solid=is_selected), name, line).right
         host_name = self._scene.shorten_host_name(node, line.right - end - is_selected)
@@ -239,12 +244,10 @@ class ServerPainter:
         shares_wall = self._scene.splits and not self._layout.shape.gap
         notes = node.status.shorten() if shares_wall else node.status, *self.notes
         self._lettering.scatter((note for note in notes if note.kind != node.highlight.kind), area)
-        self._lettering.scatter(
-            self._list_corner_labels(), area._replace(height=1).shrink((0, 0, 0, area.width // 2)), RIGHT
-        )
+        self._lettering.scatter(self._list_corner_labels(), area.shrink((0, 0, 0, area.width // 2)), RIGHT)
 
     def _is_unboxed(self, box: Box) -> bool:
-        has_box = self._has_upper_boxes or box in (*self._server.boxes, *self._layout.omitted)
+        has_box = self._has_upper_boxes or box in self._server.boxes
         return not has_box and self._is_revealed(box)
 
     def _read_unboxed(self) -> dict[Box, list[Label]]:
@@ -258,7 +261,7 @@ class ServerPainter:
 
     def _list_corner_labels(self) -> list[Label]:
         """Return the facts that a box or its title would show, if there were room for it."""
-        if self._is_unboxed(GUESTS) and not self._scene.is_following_write:
+        if self._is_unboxed(GUESTS):
             return [label for label in self._read(GUESTS) if not label.is_highlight]
         return [self._node.ha_role] if HA in self._server.boxes and not self._has_borders else []
 
@@ -268,4 +271,6 @@ class ServerPainter:
             gap = self._lettering.find_widest_gap(self._server.notes._replace(height=1))
             if measure_label(label) > gap.width:
                 gap = self._lettering.find_widest_gap(self._server.notes)
-            self._lettering.write(label.narrow_to(gap.width - PADDING), [gap])
+            rightmost = self._node.fsync.caption, self._node.disk.state, self._node.guest_problem
+            alignment = RIGHT if any(each.is_highlight for each in rightmost) else LEFT
+            self._lettering.write(label.narrow_to(gap.width - PADDING), [gap], alignment)
