@@ -32,6 +32,7 @@ class ActionTopic(StrEnum):
         PACKET: It tampers with single packets.
         WRITE: It changes /etc/pve.
         DISK_FAULT: It can make a disk block the daemons.
+        DISK: It replaces or repairs a disk.
         OTHER: It is any other fault, repair, or command.
     """
 
@@ -39,6 +40,7 @@ class ActionTopic(StrEnum):
     PACKET = auto()
     WRITE = auto()
     DISK_FAULT = auto()
+    DISK = auto()
     OTHER = auto()
 
 

@@ -61,7 +61,8 @@ def is_about_storage(session: Session) -> bool:
     if isinstance(session, Simulation):
         planned = (each for each in session.scenario.interventions if each.after_event < 0)
         topics.update(load_actions()[str(each.__struct_config__.tag)].topic for each in planned)
-    return ActionTopic.OTHER not in topics or not topics.isdisjoint((ActionTopic.WRITE, ActionTopic.DISK_FAULT))
+    storage_topics = topics & {ActionTopic.WRITE, ActionTopic.DISK_FAULT, ActionTopic.DISK}
+    return bool(storage_topics) or ActionTopic.OTHER not in topics
 
 
 def _choose_for_actions(actions: Iterable[Intervened]) -> Picture:

@@ -27,6 +27,7 @@ from totemviz.views.cluster.scene import ClusterScene
 from totemviz.views.cluster.scene_builder import build_scene
 from totemviz.views.drawing.canvas import Canvas
 from totemviz.views.drawing.context import RenderContext
+from totemviz.views.drawing.palette import Tone
 
 MAX_PRESSES = 22
 USUAL_SIZES = [(44, 26), (80, 12), (80, 19), (120, 33), (200, 53)]
@@ -41,6 +42,7 @@ FAULTS = {
     "lost message": lambda node: do.DropMessage(target=node),
     "lost token": lambda _: do.DropToken(),
 }
+CRITICAL_KINDS = {"watchdog_overdue", "watchdog_expired", "guest_down", "article_wait"}
 NOUN = re.compile(r"[^\W\d]{3,}|\b(?:VM|CT|OK)\b|\bv\d")
 """A word, as opposed to a unit of time."""
 
@@ -97,6 +99,25 @@ def find_missing_steps(scene: ClusterScene, canvas: Canvas, placed: list[PlacedL
                 yield f"{box.term} on node {nodeid} has no heavy border"
 
 
+def find_missing_facts(scene: ClusterScene, canvas: Canvas, placed: list[PlacedLabel]) -> Iterator[str]:
+    """Find the facts that must never give way to other labels in a terminal of the usual width."""
+    layout = lay_out_rack(scene, canvas.width, canvas.height)
+    if canvas.width < 80 or not layout.shape.upper:
+        return
+    for nodeid, server in layout.servers.items():
+        node = scene.nodes[nodeid]
+        drawn = {each.label.kind for each in placed if server.region.overlaps(each.region)}
+        for label in node.watchdog, node.guest_problem, node.cpg.caption:
+            if label.kind in CRITICAL_KINDS - drawn:
+                yield f"node {nodeid} doesn't show {label.kind}"
+        if node.sqlite.tone is Tone.PROBLEM and server.find_box("page cache"):
+            if not re.search("━┿?━+┿?━*.*▶", canvas.get_text(server.wire_y)):
+                yield f"node {nodeid} has no line to its disk"
+    for token in (ring.token for ring in scene.rings if ring.token):
+        if not any(each.text == token.symbol for each in placed):
+            yield "a token is missing"
+
+
 def check_steps(steps: Iterator[ClusterScene], sizes: list[tuple[int, int]]) -> None:
     terms = {box.term for box in BOXES} - {"HA", "total order"}  # Labels also use these terms.
     first_places = {}
@@ -108,6 +129,7 @@ def check_steps(steps: Iterator[ClusterScene], sizes: list[tuple[int, int]]) -> 
                 *find_overlaps(canvas, placed),
                 *find_bare_numbers(placed),
                 *find_missing_steps(scene, canvas, placed),
+                *find_missing_facts(scene, canvas, placed),
             ]
             for term in terms:  # A box can be hidden, but it always has the same place.
                 places = [spot.region for spot in canvas.hotspots if spot.term == term]

@@ -8,7 +8,7 @@ from __future__ import annotations
 from msgspec.structs import replace
 
 from totemviz.events import events as ev
-from totemviz.events.actions import get_action_row, measure_action_ns
+from totemviz.events.actions import ActionTopic, get_action_row, measure_action_ns
 from totemviz.events.state_table import Severity, get_row
 from totemviz.events.status import Part, Status
 from totemviz.model.state.cluster_data import ClusterData
@@ -59,8 +59,10 @@ def on_status(state: ClusterData, event: ev.Event, body: Status) -> None:
 
 def _begin(state: ClusterData, event: ev.Event, *, is_brief: bool) -> Experiment:
     experiment = Experiment(event.id, event.time_ns, event.time_ns, is_brief, usual_write_ns=state.latest_write_ns)
-    is_sequel = state.ended_experiments and state.spans.list_problems(event.time_ns)
-    return replace(experiment, topics=state.ended_experiments[-1].topics) if is_sequel else experiment
+    topics = state.ended_experiments[-1].topics if state.ended_experiments else frozenset()
+    # The action after a write probably tests whether the write survives.
+    is_sequel = topics == {ActionTopic.WRITE} or state.spans.list_problems(event.time_ns)
+    return replace(experiment, topics=topics) if is_sequel else experiment
 
 
 def _schedule_check(state: ClusterData, experiment: Experiment) -> None:

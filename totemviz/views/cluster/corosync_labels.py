@@ -264,14 +264,10 @@ def label_vote_counts(node: NodeSnapshot) -> Iterator[Label]:
     if node.votes >= 0:
         total = format_count(expected, "vote")
         yield create_label("vote_count", Tone.TEXT, f"{node.votes} of {total}", f"{node.votes}/{total}", term="votes")
-    if node.votes >= 0 and node.quorum > 0:
-        yield create_label(
-            "votes_needed",
-            Tone.DIM,
-            f"{format_count(node.quorum, 'vote')} needed",
-            f"{node.quorum} needed",
-            term="quorum",
-        )
+    # A tie breaker, wait_for_all, or a disabled rule can override the count.
+    if node.votes >= 0 and node.quorum > 0 and node.quorate == (node.votes >= node.quorum):
+        wordings = f"{format_count(node.quorum, 'vote')} needed", f"{node.quorum} needed"
+        yield create_label("votes_needed", Tone.DIM, *wordings, term="quorum")
 
 
 def _label_votes(state: ClusterState, ring: RingGroup) -> Label:

@@ -26,7 +26,7 @@ def label_master(state: ClusterState, node: NodeSnapshot) -> Label:
     masters = (peer for peer in state.nodes.values() if peer.crm_state == "master")
     if node is not max(masters, key=lambda peer: peer.crm_since_ns, default=None):
         return NO_LABEL
-    return create_label("ha_master", Tone.FAINT, "HA master", "master", term="HA master")
+    return create_label("ha_master", Tone.FAINT, "HA master", term="HA master")
 
 
 def label_guest_problem(state: ClusterState, nodeid: int, problems: Sequence[Span], now_ns: int) -> Label:
@@ -68,7 +68,8 @@ def label_ha(state: ClusterState, statuses: StatusLabels, problems: Sequence[Spa
     label = statuses.label(Part.HA)
     left = statuses.format_time_left(Part.HA)
     if label.kind in (State.AWAITING_LOCK, State.HA_MISSING):
-        return label._replace(wordings=(f"lock expires in {left}",), share=None) if left else NO_LABEL
+        countdown = f"lock expires in {left}", f"lock: {left} left"
+        return label._replace(wordings=countdown, share=None) if left else NO_LABEL
     if label.kind == State.MASTER_MISSING and left:
         countdown = f"no HA master, its lock expires in {left}", "no HA master"
         return label._replace(wordings=countdown, share=None)
@@ -77,8 +78,8 @@ def label_ha(state: ClusterState, statuses: StatusLabels, problems: Sequence[Spa
         return label
     names = format_nodes(state, awaited)
     locks = pluralize(awaited, "lock", "locks")
-    wordings = f"waits for the {locks} of {names}", f"awaits {names}'s {locks}"
-    return create_label("master_waits", Tone.MEMBERSHIP, *wordings, term="HA lock")
+    wordings = f"waits for the {locks} of {names}", f"needs {names}'s {locks}", f"waits for {locks}"
+    return create_label(State.AWAITING_LOCK, Tone.MEMBERSHIP, *wordings, term="HA lock")
 
 
 def label_watchdog(state: ClusterState, node: NodeSnapshot, statuses: StatusLabels) -> Label:
@@ -93,7 +94,7 @@ def label_watchdog(state: ClusterState, node: NodeSnapshot, statuses: StatusLabe
     if node.is_powered_off:
         return NO_LABEL
     if status is State.UNKNOWN:
-        return statuses.label_if_unknown(Part.WATCHDOG)
+        return statuses.label_if_unknown(Part.WATCHDOG).add_prefix("watchdog ")
     wordings = ("watchdog not armed", "watchdog idle") if status is State.INACTIVE else ("watchdog armed",)
     return create_label("watchdog", Tone.FAINT, *wordings, term="watchdog")
 
@@ -103,9 +104,9 @@ def label_lock(state: ClusterState, node: NodeSnapshot, statuses: StatusLabels, 
     if problem := statuses.label(Part.LOCK):
         return problem.add_prefix("lock ")
     is_held = node.ha_lock_renewed_ns >= 0 and state.spans.get_state(node.info.nodeid, Part.LOCK) is State.OK
-    if statuses.label_wait([Part.WATCHDOG], WRITE_PATH):
+    if statuses.is_waiting([Part.WATCHDOG], WRITE_PATH):
         wordings = "can't renew its lock", "can't renew lock", "lock overdue"
-        return create_label("lock_waits", Tone.PROBLEM, *wordings, term="HA lock")
+        return create_label("lock_waits", Tone.PROBLEM, *wordings, term="HA lock").add_prefix("≈ " * state.is_recorded)
     if not is_held or statuses.find(Part.HA):
         return NO_LABEL
     age = format_seconds(now_ns - node.ha_lock_renewed_ns)

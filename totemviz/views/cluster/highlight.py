@@ -9,7 +9,7 @@ from typing import Any, NamedTuple
 
 from totemviz.events.actions import describe_action_tile
 from totemviz.events.state_table import load_table
-from totemviz.events.status import Part
+from totemviz.events.status import Part, State
 from totemviz.model.narration.formatting import format_guest, format_nodes
 from totemviz.model.narration.status_text import fill_wording, list_labels
 from totemviz.model.state.spans import Span
@@ -80,7 +80,7 @@ def _highlight(node: NodeScene, span: Span, label: Label) -> NodeScene:
         shown = place.get(node)
         if shown.kind == label.kind:  # It is worded for its box, and can cover several guests.
             label = label._replace(wordings=shown.wordings, share=shown.share)
-            standalone = label if span.status.part in (Part.GUEST, Part.WATCHDOG) else standalone
+            standalone = label if span.status.part in (Part.GUEST, Part.WATCHDOG, Part.HA) else standalone
         node = place.put(node, label)
     other_guests = tuple(guest for guest in node.guests if guest.kind != span.status.name)
     return replace(node, highlight=standalone, guests=other_guests)
@@ -98,6 +98,8 @@ def _list_nodes(scene: ClusterScene, span: Span) -> Iterable[int]:
 
     A guest appears on its current node, and a cluster-wide state appears on all nodes.
     """
+    if span.state is State.AWAITING_LOCK and not span.has_recovered:  # The master waits, and not the dead node.
+        return [nodeid for nodeid, node in scene.nodes.items() if node.ha_role] or [span.node]
     latest = span if span.end_id is None else scene.state.spans[span.end_id]
     nodeids = [span.node] if span.node else latest.status.peers
     if span.intervention is not None and not nodeids:

@@ -133,13 +133,19 @@ def _list_latest_join(state: ClusterState, now_ns: int) -> Iterator[PacketScene]
 
 
 def find_splits(problems: Sequence[Span], node_order: Sequence[int]) -> tuple[tuple[int, int], ...]:
-    """Return the pairs of adjacent nodes in `node_order` that a network partition separates."""
+    """Return the pairs of adjacent nodes in `node_order` that a network partition separates.
+
+    Interleaved partitions are omitted, because each wall between them would suggest one more partition.
+    """
     cuts = (span for span in problems if span.state in (State.ISOLATED, State.CUT))
     pairs = {frozenset((span.node, peer)) for span in cuts for peer in span.status.peers}
 
+    def list_reachable_rows(nodeid: int) -> list[int]:
+        return [row for row, other in enumerate(node_order) if {nodeid, other} not in pairs]
+
     def is_split(neighbors: tuple[int, int]) -> bool:
-        upper, lower = neighbors
-        return all({upper, other} in pairs or {lower, other} in pairs for other in node_order)
+        upper, lower = map(list_reachable_rows, neighbors)
+        return set(upper).isdisjoint(lower) and any(rows[-1] - rows[0] < len(rows) for rows in (upper, lower))
 
     return tuple(filter(is_split, pairwise(node_order)))
 
@@ -169,7 +175,8 @@ def label_qdevice(state: ClusterState, problems: Sequence[Span], now_ns: int) ->
     for span in problems:
         if span.status.part is Part.QDEVICE and span.node not in state.nodes:
             return label_span(state, span, now_ns).add_prefix("QDevice: ")
-    return create_label("qdevice", Tone.HEAD, "QDevice", term="QDevice")
+    votes = max(node.qdevice_votes for node in state.nodes.values())
+    return create_label("qdevice", Tone.HEAD, f"QDevice with {votes} votes" if votes > 1 else "QDevice", term="QDevice")
 
 
 def label_qdevice_vote(node: NodeSnapshot, statuses: StatusLabels) -> Label:

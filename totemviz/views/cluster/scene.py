@@ -77,6 +77,7 @@ class Label(NamedTuple):
 
 
 NO_LABEL = Label()
+UNKNOWN = Label("unknown", Tone.FAINT, ("unknown",))
 
 
 def create_label(kind: str, tone: Tone, *wordings: str, solid: bool = False, term: str = "") -> Label:
@@ -122,7 +123,7 @@ class Flow(IntEnum):
 
 
 class WireScene(NamedTuple):
-    """The state of the connection between two parts of a node. A red arrow points at what is being waited for.
+    """The state of the connection between two parts of a node. A red arrow points at the cause of a problem.
 
     Attributes:
         flow: The direction of the arrow.
@@ -380,7 +381,7 @@ class ClusterScene:
         guarantees: The verdict on each guarantee.
         trail: The causes that have led to the current step.
         sender_tones: The color of the data that each node has written, by node ID.
-        marked_packets: In a puzzle, the packets that are drawn in place of the network. Otherwise None.
+        marked_packets: In a puzzle, the packets that are drawn in place of `packets`. Otherwise None.
     """
 
     state: ClusterState = field(compare=False, repr=False)

@@ -12,7 +12,7 @@ from totemviz.model.narration.status_text import format_time_left, list_labels
 from totemviz.model.state.causes import trace_wait
 from totemviz.model.state.cluster import ClusterState
 from totemviz.model.state.spans import Span
-from totemviz.views.cluster.scene import NO_LABEL, Label, create_label
+from totemviz.views.cluster.scene import NO_LABEL, UNKNOWN, Label
 from totemviz.views.drawing.palette import Tone
 
 TITLE_PARTS = (Part.HOST, Part.QUORUM, Part.MEMBERSHIP, Part.CLOCK)
@@ -71,7 +71,8 @@ def _measure_share(span: Span, now_ns: int) -> float:
 
 def name_part(label: Label, span: Span) -> Label:
     """Return a span's label in a form that can stand alone, such as "pmxcfs blocked" instead of "blocked"."""
-    return label.add_prefix(f"{_get_title(span)} ") if span.status.part in NAMED_PARTS else label
+    part = span.status.part
+    return label.add_prefix(f"{load_table().parts[part].title} ") if part in NAMED_PARTS else label
 
 
 def _add_countdown(span: Span, wordings: list[str], left: str) -> list[str]:
@@ -120,7 +121,7 @@ class StatusLabels:
     def label_if_unknown(self, part: Part) -> Label:
         """Return a label if nothing is known about a part, so that it doesn't look healthy."""
         is_unknown = self._state.spans.get_state(self._nodeid, part) is State.UNKNOWN
-        return create_label("unknown", Tone.FAINT, "unknown") if is_unknown else NO_LABEL
+        return UNKNOWN if is_unknown else NO_LABEL
 
     def summarize(self) -> Label:
         """Return one label for the whole node, which describes the part where its problems originate."""
@@ -129,16 +130,8 @@ class StatusLabels:
             return NO_LABEL
         return name_part(label_span(self._state, span, self._now_ns), span)
 
-    def label_wait(self, waiting: Sequence[Part], awaited: Sequence[Part]) -> Label:
-        """Return a "waits for" label if a part in `waiting` is waiting for a part in `awaited`, or else `NO_LABEL`."""
-        for span in filter(None, map(self._problems.get, waiting)):
-            for cause in trace_wait(self._state.spans, span, self._now_ns):
-                if cause.node == self._nodeid and cause.status.part in awaited:
-                    title = "pmxcfs" if cause.status.part in PMXCFS_PARTS else _get_title(cause)
-                    label = create_label("waits", Tone.PROBLEM, f"waits for {title}", "waits")
-                    return label.add_prefix("≈ ") if span.is_inferred or cause.is_inferred else label
-        return NO_LABEL
-
-
-def _get_title(span: Span) -> str:
-    return load_table().parts[span.status.part].title
+    def is_waiting(self, waiting: Sequence[Part], awaited: Sequence[Part]) -> bool:
+        """Return whether a part in `waiting` is waiting for a part of the same node in `awaited`."""
+        spans = filter(None, map(self._problems.get, waiting))
+        causes = (cause for span in spans for cause in trace_wait(self._state.spans, span, self._now_ns))
+        return any(cause.node == self._nodeid and cause.status.part in awaited for cause in causes)

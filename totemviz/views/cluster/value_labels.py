@@ -17,7 +17,7 @@ from totemviz.model.state.guarantees import Status, Verdict
 from totemviz.model.state.places import read_places
 from totemviz.model.state.watched_line import Presence, WatchedLine, WatchedValue, has_line
 from totemviz.model.state.watched_values import read_content
-from totemviz.views.cluster.scene import NO_LABEL, Label, PlaceLabels, create_label
+from totemviz.views.cluster.scene import NO_LABEL, UNKNOWN, Label, PlaceLabels, create_label
 from totemviz.views.drawing.palette import SENDER_TONES, Tone
 from totemviz.views.drawing.text import truncate
 
@@ -26,7 +26,6 @@ _MIN_KEY_LENGTH = 3
 _MAX_LOST_LINE_WIDTH = 12
 
 _ERASED = create_label("erased", Tone.DIM, "erased")
-_UNKNOWN = create_label("unknown", Tone.FAINT, "unknown")
 
 
 def choose_sender_tones(state: ClusterState) -> dict[int, Tone]:
@@ -80,10 +79,10 @@ class ValueLabels:
             memory = memory._replace(tone=Tone.PROBLEM, solid=True)
         if not self._state.is_simulated:
             return PlaceLabels(memory)
-        disk = disk or _UNKNOWN
+        disk = disk or UNKNOWN
         if self._state.nodes[nodeid].is_powered_off:
             return PlaceLabels(_ERASED, _ERASED, disk)
-        return PlaceLabels(memory, cache or _UNKNOWN, disk)
+        return PlaceLabels(memory, cache or UNKNOWN, disk)
 
     def is_unflushed(self, nodeid: int) -> bool:
         """Return whether a node's page cache holds a value that hasn't been flushed to disk."""

@@ -100,7 +100,7 @@ class WriteLabels:
         self._own_write = self._find_own_write()
         self._statuses = statuses
         self._tone = choose_sender_tones(state).get(write.node, Tone.DATA) if write else Tone.DATA
-        self._client_wait = statuses.label_wait([Part.CLIENT], WRITE_PATH)
+        self._is_client_waiting = statuses.is_waiting([Part.CLIENT], WRITE_PATH)
         self.acting_part = _ACTING_PARTS.get(self._stage, "")
 
     def _find_stage(self) -> WriteStage | None:
@@ -162,7 +162,8 @@ class WriteLabels:
         if write.finished_ns < 0 or write.awaited_lock:
             waited_ns = self._now_ns - write.started_ns
             wordings = [f"waits {format_countdown(waited_ns)}"] if waited_ns > MS else []
-            return create_label("client_waits", Tone.PROBLEM if self._client_wait else Tone.DATA, *wordings, "waits")
+            tone = Tone.PROBLEM if self._is_client_waiting else Tone.DATA
+            return create_label("client_waits", tone, *wordings, "waits")
         if write.failed:
             return create_label(
                 "client_failed", Tone.PROBLEM, f"✕ {strerror(write.result)}" if write.result else "✕ failed"
@@ -178,7 +179,7 @@ class WriteLabels:
             return _create_arrow(FUSE._replace(tone=self.label_client().state.tone), flow=Flow.BACKWARD)
         if self._stage is WriteStage.CALLED:
             return _create_arrow(FUSE._replace(tone=self._tone))
-        return WireScene(Flow.FORWARD, Tone.PROBLEM) if self._client_wait else IDLE_WIRE
+        return WireScene(Flow.FORWARD, Tone.PROBLEM) if self._is_client_waiting else IDLE_WIRE
 
     def label_queued_change(self) -> Label:
         """Return the chip of the followed write while it waits in this node's send queue, or else `NO_LABEL`."""
@@ -202,7 +203,7 @@ class WriteLabels:
 
     def label_sqlite(self) -> WireScene:
         """Return the wire from pmxcfs to the page cache."""
-        if self._statuses.is_blocked_by_disk(Part.PMXCFS) or self._statuses.label_wait([Part.PMXCFS], [Part.DISK]):
+        if self._statuses.is_blocked_by_disk(Part.PMXCFS) or self._statuses.is_waiting([Part.PMXCFS], [Part.DISK]):
             return WireScene(Flow.FORWARD, Tone.PROBLEM)
         return WireScene(Flow.FORWARD, self._tone) if self._stage is WriteStage.CACHED else IDLE_WIRE
 
@@ -215,8 +216,8 @@ class WriteLabels:
         is_syncing = node.fsync_since_ns >= 0
         calls = _SQLITE_CALLS[is_syncing, node.last_wrote_wal]
         if self._statuses.is_blocked_by_disk(Part.PMXCFS):
-            caption = create_label("call_waits", Tone.PROBLEM, f"{calls[-1]} waits")
-        elif self._statuses.label_wait([Part.PMXCFS], [Part.DISK]):
+            caption = create_label("call_waits", Tone.PROBLEM, *(f"{call} waits" for call in calls))
+        elif self._statuses.is_waiting([Part.PMXCFS], [Part.DISK]):
             caption = create_label("call_failed", Tone.PROBLEM, "write fails")
         elif stall := self._statuses.label(Part.FSYNC):
             caption = stall._replace(wordings=(stall.wordings[0], "fsync waits"))
@@ -240,10 +241,10 @@ class WriteLabels:
         return _create_arrow(create_label("ring_id_waits", Tone.PROBLEM, *wordings, term="ring ID file"))
 
     def _label_corosync_wait(self) -> Label:
-        if not (self._state.is_article_model and self._statuses.label_wait([Part.COROSYNC], [Part.PMXCFS])):
+        if not (self._state.is_article_model and self._statuses.is_waiting([Part.COROSYNC], [Part.PMXCFS])):
             return NO_LABEL
-        wordings = "waits for pmxcfs (article model)", "waits (article model)"
-        return create_label("waits", Tone.PROBLEM, *wordings, term="article model")
+        wordings = "waits for pmxcfs (article model)", "waits (article model)", "article model"
+        return create_label("article_wait", Tone.PROBLEM, *wordings, term="article model")
 
     def label_cpg(self) -> WireScene:
         """Return the wire from corosync to pmxcfs."""
@@ -255,8 +256,8 @@ class WriteLabels:
             return _create_arrow(CPG._replace(tone=self._tone), self._label_change())
         if self._stage is WriteStage.QUEUED:
             return _create_arrow(CPG._replace(tone=self._tone), flow=Flow.BACKWARD)
-        wait = self._statuses.label_wait([Part.CLIENT, Part.LOCK, Part.WATCHDOG], [Part.COROSYNC])
-        return WireScene(Flow.BACKWARD, Tone.PROBLEM) if wait else IDLE_WIRE
+        is_waiting = self._statuses.is_waiting([Part.CLIENT, Part.LOCK, Part.WATCHDOG], [Part.COROSYNC])
+        return WireScene(Flow.BACKWARD, Tone.PROBLEM) if is_waiting else IDLE_WIRE
 
     def _label_backlog(self) -> WireScene:
         """Return the wire with the messages that are queued for a stalled pmxcfs."""

@@ -8,7 +8,7 @@ from typing import NamedTuple
 from totemviz.views.cluster.corosync_labels import STAGES
 from totemviz.views.cluster.rack.boxes import Box
 from totemviz.views.cluster.rack.layout import BORDERED_HEIGHT
-from totemviz.views.cluster.rack.lettering import PADDING, Lettering, rank_label
+from totemviz.views.cluster.rack.lettering import PADDING, Lettering, rank_label, wrap_label
 from totemviz.views.cluster.rack.wires import IDLE_COLOR, draw_border
 from totemviz.views.cluster.ring_style import draw_timeout_bar
 from totemviz.views.cluster.scene import NO_LABEL, Label
@@ -72,10 +72,11 @@ def _draw_frame(lettering: Lettering, box: Box, state: BoxState, title_line: Reg
 
 def _fill(lettering: Lettering, labels: tuple[Label, ...], lines: list[Region], alignment: float) -> list[Label]:
     """Draw the most urgent labels and a bar for a timer, and return the other labels. The bottom border is a line."""
-    ranked = sorted(labels, key=rank_label)
+    fitting = (label for label in labels if _is_value(label) or wrap_label(label, lines))
+    ranked = sorted(fitting, key=rank_label)
     ranked[1:] = sorted(ranked[1:], key=_is_value, reverse=True)  # Values are compared down their column.
     chosen = sorted(ranked[: len(lines)], key=labels.index)
-    unplaced = ranked[len(lines) :]
+    unplaced = [label for label in labels if label not in chosen]
     timer = NO_LABEL
     while chosen:
         label = chosen.pop(0)
@@ -95,9 +96,13 @@ def _is_value(label: Label) -> bool:
 
 
 def _write(lettering: Lettering, label: Label, lines: list[Region], alignment: float) -> list[Region]:
-    is_value = _is_value(label)  # The line of a file can have any length.
-    leaves_bar = label.share is not None and len(lines) == 2
-    regions = lettering.write(label, lines[:1] if is_value or leaves_bar else lines, alignment)
-    return regions or lettering.write(
-        label.narrow_to(lines[0].width - PADDING) if is_value else label, lines, alignment
+    if not _is_value(label):
+        leaves_bar = label.share is not None and len(lines) == 2 and wrap_label(label, lines[:1])
+        return lettering.write(label, lines[:1] if leaves_bar else lines, alignment)
+    # The line of a file can have any length. A long key gets a line of its own if there is room.
+    is_wrapped = len(label.wordings) > 1 and lettering.canvas.height > BORDERED_HEIGHT
+    return (
+        lettering.write(label._replace(wordings=label.wordings[:1]), lines[: 1 + is_wrapped], alignment)
+        or lettering.write(label, lines[:1], alignment)
+        or lettering.write(label.narrow_to(lines[0].width - PADDING), lines, alignment)
     )

@@ -11,7 +11,7 @@ from totemviz.events.status import State
 from totemviz.model.steps.layers import HA_LAYERS, Layer
 from totemviz.views.cluster import mechanism_labels
 from totemviz.views.cluster.rack.lettering import CENTER, LEFT
-from totemviz.views.cluster.scene import NO_LABEL, ClusterScene, Label, NodeScene, WireScene, create_label
+from totemviz.views.cluster.scene import NO_LABEL, UNKNOWN, ClusterScene, Label, NodeScene, WireScene, create_label
 from totemviz.views.drawing.palette import Tone
 
 Widths: TypeAlias = tuple[int, int, int, int, int]
@@ -93,6 +93,11 @@ def _read_ha(scene: ClusterScene, node: NodeScene) -> Iterable[Label]:
     return (label for label in labels if not (node.ha and label.tone is Tone.FAINT))
 
 
+def _read_guests(scene: ClusterScene, node: NodeScene) -> Iterable[Label]:
+    labels = node.guest_problem, *node.guests
+    return labels if any(labels) or scene.state.is_simulated else [UNKNOWN]
+
+
 COROSYNC = Box(
     names=("corosync",),
     term="corosync",
@@ -151,7 +156,7 @@ GUESTS = Box(
     names=("guests",),
     term="guests",
     layers={Layer.GUESTS},
-    read=lambda _, node: (node.guest_problem, *node.guests),
+    read=_read_guests,
     widths=(11, 12, 16, 19, 26),
     gaps=(0, 1, 1, 2, 3),
     unless={Layer.DISK},

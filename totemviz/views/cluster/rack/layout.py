@@ -18,6 +18,7 @@ from totemviz.model.steps.layers import Layer
 from totemviz.views.cluster.panels.catalog import list_panels
 from totemviz.views.cluster.panels.panel import Panel
 from totemviz.views.cluster.rack.boxes import ATTACHED, BOXES, Box, Widths
+from totemviz.views.cluster.rack.lettering import PADDING
 from totemviz.views.cluster.scene import ClusterScene, NodeScene
 from totemviz.views.drawing.geometry import Region
 
@@ -285,7 +286,7 @@ def _list_widths(needs: _Needs, shape: Shape, boxes: Sequence[Box]) -> list[Sequ
     first, *others = boxes
     missing_borders = 0 if shape.has_borders else 2
     widths: list[Sequence[int]] = [
-        _widen(first.widths, (0 if shape.upper else needs.name_width + 1) - missing_borders // 2)
+        _widen(first.widths, (0 if shape.upper else needs.name_width + PADDING) - missing_borders // 2)
     ]
     for box in others:
         widths.append(_widen(box.gaps, missing_borders * (box.gaps is ATTACHED)))
@@ -322,5 +323,5 @@ def _place_server(needs: _Needs, shape: Shape, columns: _Columns, top: int) -> S
         name = Region(name_x, top, min(notes.width // 3, 2 * _MAX_NAME_WIDTH), 1)
     else:
         notes = Region(row.right, top, len(columns.end), 1)
-        name = Region(name_x, top, needs.name_width + 1, 1)
+        name = Region(name_x, top, needs.name_width + PADDING, 1)
     return Server(row.union(notes), name, notes, row, boxes, row.y + shape.has_borders)

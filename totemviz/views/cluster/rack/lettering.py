@@ -13,6 +13,7 @@ from typing import NamedTuple
 
 from rich.cells import cell_len
 
+from totemviz.events.status import State
 from totemviz.sanitize import escape_controls
 from totemviz.views.cluster.highlight import MARKER
 from totemviz.views.cluster.scene import Label
@@ -29,7 +30,7 @@ RIGHT = 1.0
 PADDING = 2
 """The blank cells around a text, one on each side."""
 
-_UNBREAKABLE_SPACE = re.compile(r"(?<=\d) (?=(?:m?s|min)\b)| (?=left)|(?<=VM|CT) |(?<=[✕✓●■≈]) ")
+_UNBREAKABLE_SPACE = re.compile(r"(?<=\d) (?=(?:m?s|min)\b)| (?=left)|(?<=VM|CT) |(?<=version) |(?<=[✕✓●■≈]) ")
 _NO_BREAK_SPACE = "\N{NO-BREAK SPACE}"
 
 
@@ -38,11 +39,24 @@ class Urgency(IntEnum):
 
     HEADING = auto()
     HIGHLIGHT = auto()
+    CRITICAL = auto()
     PROBLEM = auto()
     ACTING = auto()
     COLORED = auto()
     PLAIN = auto()
     FAINT = auto()
+
+
+_URGENCIES = {
+    "heading": Urgency.HEADING,
+    "article_wait": Urgency.CRITICAL,
+    State.WATCHDOG_OVERDUE: Urgency.CRITICAL,
+    State.WATCHDOG_EXPIRED: Urgency.CRITICAL,
+    State.GUEST_DOWN: Urgency.CRITICAL,
+    State.GUEST_TWICE: Urgency.CRITICAL,
+    "packet": Urgency.ACTING,
+}
+"""The kinds of label that matter more than their color suggests."""
 
 
 class PlacedLabel(NamedTuple):
@@ -55,10 +69,10 @@ class PlacedLabel(NamedTuple):
 
 def rank_label(label: Label) -> Urgency:
     """Return how much a label matters for the current step."""
-    if label.kind == "heading":
-        return Urgency.HEADING
     if label.is_highlight:
         return Urgency.HIGHLIGHT
+    if label.kind in _URGENCIES:
+        return _URGENCIES[label.kind]
     if label.tone is Tone.PROBLEM:
         return Urgency.PROBLEM
     if label.solid or label.share is not None:
@@ -82,6 +96,17 @@ def break_lines(wordings: tuple[str, ...], width: int, line_counts: range) -> li
         if len(lines) <= line_count and all(cell_len(line) <= width for line in lines):
             return [line.replace(_NO_BREAK_SPACE, " ") for line in lines]
     return []
+
+
+def wrap_label(label: Label, lines: Sequence[Region]) -> list[str]:
+    """Return a label's text for each of the equally wide `lines` that it needs, or nothing if it doesn't fit."""
+    if not (label and lines):
+        return []
+    width = lines[0].width
+    deserves_two_lines = len(lines) > 2 and (rank_label(label) <= Urgency.PROBLEM or label.share is not None)
+    line_counts = range(1 + deserves_two_lines, len(lines) + 1)
+    texts = break_lines(label.wordings, width - PADDING, line_counts)
+    return texts or break_lines(label.wordings, width - label.is_highlight, line_counts)
 
 
 def measure_label(label: Label) -> int:
@@ -163,13 +188,7 @@ class Lettering:
 
         Return the cells that it covers in each line. If the label doesn't fit, draw nothing.
         """
-        if not (label and lines):
-            return []
-        width = lines[0].width
-        deserves_two_lines = len(lines) > 2 and (label.is_highlight or label.share is not None)
-        line_counts = range(1 + deserves_two_lines, len(lines) + 1)
-        texts = break_lines(label.wordings, width - PADDING, line_counts)
-        texts = texts or break_lines(label.wordings, width - label.is_highlight, line_counts)
+        texts = wrap_label(label, lines)
         regions = []
         for text, line in zip(texts, lines, strict=False):
             if label.solid and texts[1:]:  # The lines form one chip.

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from itertools import groupby, pairwise
 
+from totemviz.model.narration.formatting import format_nodes
 from totemviz.model.state.rings import RingStatus
 from totemviz.protocols.totem.states import GATHER
 from totemviz.views.cluster.rack.layout import MAX_BOX_HEIGHT, RackLayout
@@ -29,11 +30,11 @@ def list_loops(lettering: Lettering, scene: ClusterScene, layout: RackLayout) ->
 
 
 def _break_caption(label: Label, width: int) -> list[str]:
-    """Return the lines of a caption. Each label about the votes has one line, because there are three of them."""
+    """Return the lines of a caption. A label about the votes is brief, because there are three of them."""
     if label.kind == "window":  # It changes while messages fill the loop, so it is always a note.
         return []
-    line_count = 1 if label.term in ("quorum", "votes") else 3
-    return break_lines(label.wordings, width - PADDING, range(line_count, line_count + 1))
+    line_counts = range(1 if label.term in ("quorum", "votes") else 3, 4)
+    return break_lines(label.wordings, width - PADDING, line_counts) or break_lines(label.wordings, width, line_counts)
 
 
 class Loop:
@@ -110,12 +111,14 @@ class Loop:
         important = [caption for caption in captions if not (is_whole and caption.tone is Tone.SUCCESS)]
         is_busy = self._scene.packets or self._scene.marked_packets or self._scene.is_following_write
         labels = important if is_busy and important != captions else [*captions[:1], *ring.vote_counts, *captions[1:]]
+        # If two loops cross, the names show which lobes belong together.
+        names = [create_label("members", Tone.TEXT, format_nodes(self._scene.state, ring.nodeids))]
         largest, *others = sorted(self._lobes, key=len, reverse=True)
-        for lobe in others:  # This shows which lobes belong together.
-            self._write_inside(lobe, labels[:1] * self._passes_a_loop)
+        for lobe in others:
+            self._write_inside(lobe, names * self._passes_a_loop)
         placed = self._write_inside(largest, labels)
-        needed = ring.vote_counts[1:] if not is_whole else ()
-        return [label for label in (*important, *needed) if label not in placed]
+        counts = () if is_whole else ring.vote_counts[:1]
+        return [label for label in (*important, *counts) if label not in placed]
 
     def _write_inside(self, lobe: range, labels: list[Label]) -> list[Label]:
         """Write labels below each other near the middle of a lobe, and return those that fit."""

@@ -107,7 +107,7 @@ def _draw_bracket(lettering: Lettering, label: Label, span: Region) -> None:
     line = Region(span.x, span.y, span.width, 1)
     if label and line and lettering.is_free(line):
         lettering.canvas.put(line.x, line.y, f"└{'─' * (line.width - 2)}┘", Tone.FAINT)
-        lettering.write(label.narrow_to(line.width - 2), [line], CENTER)
+        lettering.write(label.narrow_to(line.width - 2), [line.shrink((0, 1, 0, 1))], CENTER)
 
 
 def _draw_panels(canvas: Canvas, scene: ClusterScene, layout: RackLayout) -> None:

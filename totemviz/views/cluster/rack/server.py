@@ -103,7 +103,8 @@ class ServerPainter:
     def _add_notes(self, labels: Iterable[Label], noun: str = "") -> None:
         """Keep those labels as notes that are too important to omit."""
         for label in labels:
-            if rank_label(label) in (Urgency.PROBLEM, Urgency.ACTING) or label.kind in _ESSENTIAL_KINDS:
+            is_essential = label.kind in _ESSENTIAL_KINDS or label in self._node.guests
+            if is_essential or Urgency.HIGHLIGHT < rank_label(label) <= Urgency.ACTING:
                 needs_noun = isinstance(label.kind, State) or label in self._node.values
                 self.notes.append(label.add_prefix(noun * needs_noun))
 
@@ -133,7 +134,7 @@ class ServerPainter:
     # Wires
 
     def _draw_wire(self, wire: WireScene, left: Region, right: Region) -> list[Label]:
-        """Draw the wire between two boxes. If its chip doesn't fit, return it, so that the left box can show it."""
+        """Draw the wire between two boxes. Return the labels that don't fit, and that the left box should show."""
         y = self._server.wire_y
         line = Region(left.right, y, right.x - left.right, 1)
         draw_connection(self._canvas, trace_wire((line.x - 1, y), (line.right, y)), wire, self._idle_color)
@@ -143,6 +144,8 @@ class ServerPainter:
         is_chip_placed = bool(self._lettering.write(wire.chip, [shaft], RIGHT))
         lines = [line._replace(y=row) for row in right.line_range if row != y]
         if not self._lettering.write(wire.caption, lines or [shaft] * (not is_chip_placed), CENTER):
+            if rank_label(wire.caption) is Urgency.CRITICAL and any(self._node.client):  # It fills the notes' row.
+                return [wire.caption]
             self.notes += [wire.caption] if wire.flow else []
         return [wire.chip] if wire.chip.solid and not is_chip_placed else []
 
@@ -197,7 +200,7 @@ class ServerPainter:
         return next((gap for gap in gaps if gap.contains(x, self._pmxcfs.y - 1)), Region())
 
     def _draw_unboxed(self, box: Box, labels: list[Label]) -> None:
-        """Draw the client to the left of its wire, or HA to the right of its wire. Without room, draw a note."""
+        """Draw the client to the left of its wire, or HA to the right of its wire. Without room, keep a note."""
         x = self._find_port(box)
         gap = self._find_gap_at(x)
         stub = Region(x - (box is CLIENT), gap.y, 2, 1)
@@ -205,13 +208,15 @@ class ServerPainter:
         heading = create_label("heading", Tone.TEXT, self._name(box).wordings[0], *box.names, term=box.term)
         labels = [label._replace(term=label.term or box.term) for label in labels]
         essential = sorted(labels, key=rank_label)[:1]
-        if not gap or sum(map(measure_label, (heading, *essential))) > right - left:
+        if gap and sum(map(measure_label, (heading, *essential))) <= right - left:
+            self._join(box, left if box is HA else right - 1, gap.y)
+            self._lettering.reserve(stub)
+            unplaced = self._lettering.write_row([heading, *labels], Region(left, gap.y, right - left, 1), alignment)
+            self._add_notes(label.add_prefix(f"{box.names[0]} ") for label in unplaced)
+        elif box.term == self._node.acting_part:
             self._lettering.scatter((label.add_prefix(box.noun) for label in essential), self._server.notes)
-            return
-        self._join(box, left if box is HA else right - 1, gap.y)
-        self._lettering.reserve(stub)
-        unplaced = self._lettering.write_row([heading, *labels], Region(left, gap.y, right - left, 1), alignment)
-        self._add_notes(label.add_prefix(f"{box.names[0]} ") for label in unplaced)
+        else:
+            self.notes += (label.add_prefix(box.noun) for label in essential if not label.is_highlight)
 
     # The name and the notes
 
@@ -234,36 +239,40 @@ class ServerPainter:
         node = self._node
         area = self._server.notes
         unboxed = self._read_unboxed()
+        if self._is_unboxed(GUESTS):
+            self._add_notes([node.guest_problem])
+        is_crowded = area.height == 1 and any((*unboxed, *self.notes))
+        highlight = node.highlight.shorten() if is_crowded else node.highlight
         if Urgency.HIGHLIGHT not in map(rank_label, chain(*unboxed.values())):
-            self._draw_highlight(node.highlight.shorten() if unboxed and area.height == 1 else node.highlight)
+            self._draw_highlight(highlight)
         for box in sorted(unboxed, key=lambda box: Urgency.HIGHLIGHT not in map(rank_label, unboxed[box])):
             self._draw_unboxed(box, unboxed[box])
-            self._draw_highlight(node.highlight)
+            self._draw_highlight(highlight)
         if CLIENT in unboxed:
             self._lettering.write(node.fuse.caption, [self._find_gap_at(self._find_port(CLIENT) + 1)])
-        shares_wall = self._scene.splits and not self._layout.shape.gap
-        notes = node.status.shorten() if shares_wall else node.status, *self.notes
+        notes = node.status.shorten() if node.link else node.status, *self.notes
         self._lettering.scatter((note for note in notes if note.kind != node.highlight.kind), area)
-        self._lettering.scatter(self._list_corner_labels(), area.shrink((0, 0, 0, area.width // 2)), RIGHT)
+        # These are the facts that a box or its title would show, if there were room for it.
+        has_title = HA in unboxed or (self._has_borders and not self._is_unboxed(HA))
+        role = [node.ha_role] * (self._is_revealed(HA) and not has_title)
+        corner = area.shrink((0, 0, 0, area.width // 3))
+        self._lettering.scatter([*role, *node.guests * self._is_unboxed(GUESTS)], corner, RIGHT)
 
     def _is_unboxed(self, box: Box) -> bool:
         has_box = self._has_upper_boxes or box in self._server.boxes
         return not has_box and self._is_revealed(box)
 
     def _read_unboxed(self) -> dict[Box, list[Label]]:
-        """Return the labels of the clients of pmxcfs that have no box, but have something to show."""
+        """Return the labels of the clients of pmxcfs that have no box, but need a wire."""
         unboxed = {}
         if self._is_unboxed(CLIENT) and (any(self._node.client) or Layer.NAMES in self._scene.layers):
             unboxed[CLIENT] = self._read(CLIENT)
-        if self._is_unboxed(HA) and (labels := [each for each in self._read(HA) if each.tone is not Tone.FAINT]):
+        labels = [each for each in self._read(HA) if each.tone is not Tone.FAINT] * self._is_unboxed(HA)
+        if labels and self._node.is_offline:  # A dead node has no use for a wire.
+            self.notes += (label for label in labels if not label.is_highlight)
+        elif labels:
             unboxed[HA] = labels
         return unboxed
-
-    def _list_corner_labels(self) -> list[Label]:
-        """Return the facts that a box or its title would show, if there were room for it."""
-        if self._is_unboxed(GUESTS):
-            return [label for label in self._read(GUESTS) if not label.is_highlight]
-        return [self._node.ha_role] if HA in self._server.boxes and not self._has_borders else []
 
     def _draw_highlight(self, label: Label) -> None:
         """Draw the label of the current step as a note, unless the server already shows the step."""
