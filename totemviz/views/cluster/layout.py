@@ -5,11 +5,10 @@ A panel keeps its space while it has nothing to show, so the picture holds still
 
 from __future__ import annotations
 
-from collections.abc import Iterator
-from typing import Literal, NamedTuple, TypeAlias
+from typing import NamedTuple
 
 from totemviz.model.steps.layers import ROUND_RING_LAYERS, Layer
-from totemviz.views.cluster.panels.catalog import PANELS, list_panels
+from totemviz.views.cluster.panels.catalog import list_panels
 from totemviz.views.cluster.panels.panel import Panel
 from totemviz.views.cluster.rack.layout import measure_rack
 from totemviz.views.cluster.round_ring_layout import measure_panel_below
@@ -22,65 +21,14 @@ MAX_ROUND_RING_HEIGHT = 29
 GOOD_ROUND_RING_HEIGHT = 13
 MAX_PANEL_WIDTH = 116
 MARGIN = 2
-_PANEL_GAP_PRIORITY = 7
-
-
-class _Gap(NamedTuple):
-    """The blank line above a panel."""
-
-    panel: Panel
-
-
-_Part: TypeAlias = Literal["ring", "trail"] | Panel | _Gap
-
-_PANELS_WITH_GAPS: list[_Part] = [part for panel in PANELS for part in (_Gap(panel), panel)]
-_TOP_DOWN: tuple[_Part, ...] = ("ring", *_PANELS_WITH_GAPS, "trail")
-
-
-class _Candidate(NamedTuple):
-    """Lines that can be shown. The highest priority numbers are dropped first."""
-
-    row: _Part
-    priority: int
-    height: int = 1
 
 
 class RoundLayout(NamedTuple):
-    """The regions of the round ring, of the panels under it, and of the trail if it fits."""
+    """The regions of the round ring, of the panels under it, and of the trail, which is empty if it doesn't fit."""
 
     ring: Region
     panels: dict[Panel, Region]
-    trail: Region | None
-
-
-def _list_panels(scene: ClusterScene) -> Iterator[_Candidate]:
-    for panel in list_panels(scene.layers):
-        yield from (_Candidate(panel, *space) for space in panel.measure(len(scene.nodes)))
-        yield _Candidate(_Gap(panel), _PANEL_GAP_PRIORITY)
-
-
-def _select_rows(candidates: list[_Candidate], height: int) -> dict[_Part, int]:
-    """Return the height of each of the most important parts that fit."""
-    selected: dict[_Part, int] = {}
-    refused = set()
-    for part, _, part_height in sorted(candidates, key=lambda candidate: candidate.priority):
-        if part in refused or (isinstance(part, _Gap) and part.panel not in selected):
-            continue
-        if part_height <= height:
-            selected[part] = selected.get(part, 0) + part_height
-            height -= part_height
-        else:
-            refused.add(part)
-    return selected
-
-
-def _stack(selected: dict[_Part, int], y: int) -> dict[_Part, range]:
-    """Return the screen rows of the selected parts, the first of which starts in row `y`."""
-    stacked = {}
-    for part in filter(selected.__contains__, _TOP_DOWN):
-        stacked[part] = range(y, y + selected[part])
-        y += selected[part]
-    return stacked
+    trail: Region
 
 
 def _has_round_ring(scene: ClusterScene, width: int) -> bool:
@@ -93,28 +41,43 @@ def lay_out_round_ring(scene: ClusterScene, width: int, height: int) -> RoundLay
     min_height = max(6, len(scene.nodes) + 2) + measure_panel_below(scene.layers, width)
     if not _has_round_ring(scene, width) or height < min_height:
         return None
+    spare = height - min_height
+    panel_heights = {}
+    for panel in list_panels(scene.layers):
+        panel_height = panel.measure(len(scene.nodes))[0].height
+        if panel_height <= spare:
+            panel_heights[panel] = panel_height
+            spare -= panel_height
+
+    # The spare rows go to the ring, the trail, the rest of each panel, the gaps, and then the ring again.
+    ring_growth = max(0, GOOD_ROUND_RING_HEIGHT + 2 - min_height)
     is_about_timeouts = scene.layers & {Layer.TIMERS, Layer.SLOTS} == {Layer.TIMERS}
-    trail = _Candidate("trail", 1 if is_about_timeouts else 3)
-    candidates = [_Candidate("ring", 0, min_height), *_list_panels(scene), trail]
-    for row in range(min_height, MAX_ROUND_RING_HEIGHT):
-        is_spare = row >= GOOD_ROUND_RING_HEIGHT + 2
-        candidates.append(_Candidate("ring", 9 if is_spare else 2))
-    selected = _select_rows(candidates, height)
-    stacked = _stack(selected, (height - sum(selected.values())) // 2)
+    has_trail = spare > (0 if is_about_timeouts else ring_growth)
+    spare = max(0, spare - ring_growth - has_trail)
+    for panel, panel_height in panel_heights.items():
+        growth = panel.measure(len(scene.nodes))[-1].height - panel_height
+        if growth <= spare:
+            panel_heights[panel] += growth
+            spare -= growth
+    gap_count = min(spare, len(panel_heights))
+    room = height - sum(panel_heights.values()) - gap_count - has_trail
+    ring_height = min(MAX_ROUND_RING_HEIGHT, room)
+
+    ring = Region(0, (room - ring_height) // 2, width, ring_height)
     panel_width = min(MAX_PANEL_WIDTH, width - 2 * MARGIN)
     left = (width - panel_width) // 2
-    regions = {part: Region(left, lines.start, panel_width, len(lines)) for part, lines in stacked.items()}
-    ring = regions["ring"]
-    return RoundLayout(
-        Region(0, ring.y, width, ring.height),
-        {part: region for part, region in regions.items() if isinstance(part, Panel)},
-        regions.get("trail"),
-    )
+    y = ring.bottom
+    panels = {}
+    for index, (panel, panel_height) in enumerate(panel_heights.items()):
+        has_gap = index < gap_count
+        panels[panel] = Region(left, y + has_gap, panel_width, panel_height)
+        y = panels[panel].bottom
+    return RoundLayout(ring, panels, Region(left, y, panel_width, int(has_trail)))
 
 
 def measure_ideal_height(scene: ClusterScene, width: int) -> int:
     """Return the number of rows that the Cluster view needs to show all of a scene at `width` columns."""
-    panels_height = sum(row.height for row in _list_panels(scene))
+    panels_height = sum(1 + panel.measure(len(scene.nodes))[-1].height for panel in list_panels(scene.layers))
     if _has_round_ring(scene, width):
         return GOOD_ROUND_RING_HEIGHT + measure_panel_below(scene.layers, width) + panels_height
     return measure_rack(scene, width)

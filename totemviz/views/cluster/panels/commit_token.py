@@ -91,4 +91,4 @@ def _draw_entry(canvas: Canvas, scene: ClusterScene, table: CommitTable, row: Co
         canvas.put_line(x, top + 2, [aru], x + _CELL_WIDTH)
 
 
-MEMBERSHIP_CHANGE = Panel({Layer.MEMBERSHIP}, lambda _: [Space(1, len(_NAMES))], _draw)
+MEMBERSHIP_CHANGE = Panel({Layer.MEMBERSHIP}, lambda _: [Space(len(_NAMES))], _draw)

@@ -134,4 +134,4 @@ def _draw_copy(canvas: Canvas, line: Region, seq: int, status: CopyStatus | None
         canvas.put(x, y, choose_label((f" {seq} ", str(seq)), width).center(width, "┄"), Tone.FAINT)
 
 
-COPIES = Panel({Layer.COPIES}, lambda _: [Space(1, _HEIGHT)], _draw, _draw_beside)
+COPIES = Panel({Layer.COPIES}, lambda _: [Space(_HEIGHT)], _draw, _draw_beside)

@@ -26,7 +26,7 @@ class NodeLine(NamedTuple):
 
 def measure_table(node_count: int) -> list[Space]:
     """Return the space requirements of a table with a heading and one line per node."""
-    return [Space(1, 1 + min(node_count, _MIN_LINES)), Space(5, max(0, node_count - _MIN_LINES))]
+    return [Space(1 + min(node_count, _MIN_LINES)), Space(1 + node_count)]
 
 
 def group_nodes(contents: Mapping[int, Hashable], line_count: int) -> list[NodeLine]:

@@ -13,13 +13,9 @@ from totemviz.views.drawing.geometry import Region
 
 
 class Space(NamedTuple):
-    """A request for `height` lines, which are granted together or not at all.
+    """A height, in lines, at which a panel can be drawn."""
 
-    If the screen is too small, the requests with the highest `priority` numbers are dropped first.
-    """
-
-    priority: int
-    height: int = 1
+    height: int
 
 
 @dataclass(frozen=True, eq=False)
@@ -28,7 +24,7 @@ class Panel:
 
     Attributes:
         layers: If any of these layers is visible, space is reserved for the panel, even while it is empty.
-        measure: Returns the panel's height requirements for a given number of nodes, starting with the minimum.
+        measure: Returns the panel's possible heights for a given number of nodes, from the minimum to the full height.
         draw: Draws the panel in a region below the nodes.
         draw_beside: Draws the panel in a region beside the rack, given the row of each node's wire by node ID. It is
             None if the panel has no such form.
