@@ -46,11 +46,9 @@ def _name_old_ring(table: CommitTable, ring_id: RingId) -> str:
 
 
 def _draw(canvas: Canvas, scene: ClusterScene, region: Region) -> None:
-    if table := _find_table(scene):
-        _draw_table(canvas, scene, table, region)
-
-
-def _draw_table(canvas: Canvas, scene: ClusterScene, table: CommitTable, region: Region) -> None:
+    table = _find_table(scene)
+    if table is None:
+        return
     canvas.fill(region, Blend(Tone.PAGE, Tone.MEMBERSHIP, TINT))
     for y, name in enumerate(_NAMES, region.y):
         canvas.put(region.x + 1, y, name, Tone.MEMBERSHIP if y == region.y else Tone.DIM, bold=y == region.y)

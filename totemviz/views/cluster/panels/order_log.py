@@ -76,12 +76,13 @@ def _draw(canvas: Canvas, scene: ClusterScene, region: Region, rows: Mapping[int
     inputs = (
         (block, region.size, own_rows, canvas.flat, scene.layers),
         summarize_order_inputs(scene.state),
-        (scene.watched, bool(scene.write), find_displayed_loss(scene.state), scene.sender_tones),
+        (scene.watched, find_displayed_loss(scene.state), scene.sender_tones),
         [(node.short_name, node.is_offline) for node in scene.nodes.values()],
     )
     picture = next((picture for known, picture in _recent_pictures if known == inputs), None)
     if picture is None:
         picture = Canvas(*region.size, flat=canvas.flat)
+        picture.shade(0, 0, *region.size, Tone.BOX)
         painter = _BlockPainter(picture, scene, block, Region(0, 0, *region.size))
         if own_rows:
             painter.continue_rows(own_rows)
@@ -120,20 +121,15 @@ class _BlockPainter:
     def continue_rows(self, rows: Mapping[int, int]) -> None:
         region = self._region
         heading_y = min(rows.values()) - 1
-        self._canvas.shade(*region, Tone.BOX)
         self._canvas.put(region.x + 1, heading_y - 1, f"{_TITLE} of delivery", Tone.DIM)
         self._canvas.hotspots.append(Hotspot(region, "total order"))
         self._max_content_width = min(_MAX_CONTENT_WIDTH, region.width // 2 - len(" A   ") - 1)  # Two columns must fit.
-        for column in self._place_columns(region.x):
-            self._draw_heading(column, heading_y)
-            for nodeid, y in rows.items():
-                self._draw_cell(self._table.get_outcome(nodeid, column.item), column, y, nodeid)
+        self._draw_columns(self._place_columns(region.x), heading_y, rows)
 
     def draw_table(self) -> None:
         canvas = self._canvas
         region = self._region
         nodeids = self._block.nodeids
-        canvas.shade(*region, Tone.BOX)
         canvas.put(region.x + 1, region.y, _TITLE, Tone.DIM)
         canvas.explain(region.x, region.y, region.width, "total order")
         longest_name = max(cell_len(self._scene.nodes[nodeid].short_name) for nodeid in nodeids)
@@ -143,16 +139,16 @@ class _BlockPainter:
         contents = {nodeid: (cells[nodeid], self._scene.nodes[nodeid].is_offline) for nodeid in nodeids}
         lines = group_nodes(contents, self._line_count)
         draw_node_names(canvas, self._scene, lines, Region(region.x + 1, region.y + 1, name_width, len(lines)))
-        for index, column in enumerate(columns):
-            self._draw_heading(column, region.y)
-            for y, line in enumerate(lines, region.y + 1):
-                if line.are_alike:
-                    self._draw_cell(cells[line.nodeids[0]][index], column, y, line.nodeids[0])
+        rows = {line.nodeids[0]: y for y, line in enumerate(lines, region.y + 1) if line.are_alike}
+        self._draw_columns(columns, region.y, rows)
+
+    def _draw_columns(self, columns: list[_Column], heading_y: int, rows: Mapping[int, int]) -> None:
+        for column in columns:
+            self._draw_heading(column, heading_y)
+            for nodeid, y in rows.items():
+                self._draw_cell(column, y, nodeid)
 
     # Choosing the columns
-
-    def _is_lost(self, item: Item) -> bool:
-        return isinstance(item, Message) and (item.membership, item.seq) == self._lost_place
 
     def _rank_columns(self) -> Iterator[Item]:
         """Yield the columns from the most telling to the least. A column can appear several times."""
@@ -160,7 +156,7 @@ class _BlockPainter:
         messages = [item for item in newest_first if isinstance(item, Message)]
         changes = [message for message in messages if message.file_changes]
         yield from list(filter(self._is_missed, messages))[-1:]
-        yield from filter(self._is_lost, changes)
+        yield from (change for change in changes if (change.membership, change.seq) == self._lost_place)
         if conflict := self._state.deliveries.conflict:
             yield from (item for item in (conflict.message, conflict.other) if item in messages)
         yield from changes[:1]
@@ -208,7 +204,6 @@ class _BlockPainter:
         positions = {item: index for index, item in enumerate(self._table.columns)}
         widths: dict[Item, int] = {}
         placed: list[_Column] = []
-        skips: dict[tuple[Item, Item], str] = {}
         for item in self._rank_columns():
             if item in widths:
                 continue
@@ -218,11 +213,9 @@ class _BlockPainter:
             columns: list[_Column] = []
             x = left
             for each in sorted(widths, key=positions.__getitem__):
-                pair = (columns[-1].item if columns else each), each
-                if pair not in skips:
-                    skips[pair] = self._label_skip(*pair) if columns else ""
-                x += len(skips[pair])
-                columns.append(_Column(each, x, widths[each], skips[pair]))
+                skip = self._label_skip(columns[-1].item, each) if columns else ""
+                x += len(skip)
+                columns.append(_Column(each, x, widths[each], skip))
                 x += widths[each] + 1
             if x > self._region.right or widths[item] < _MIN_CELL_WIDTH // 2:
                 break
@@ -264,26 +257,24 @@ class _BlockPainter:
         term = "transitional configuration" if column.item.is_transitional else "membership"
         canvas.explain(column.x, y, column.width, term)
 
-    def _draw_cell(self, cell: Item | Absence, column: _Column, y: int, nodeid: int) -> None:
+    def _draw_cell(self, column: _Column, y: int, nodeid: int) -> None:
+        cell = self._table.get_outcome(nodeid, column.item)
         canvas = self._canvas
         x = column.x
         width = column.width
+        is_change = isinstance(column.item, Message) and column.item.file_changes
         if isinstance(cell, Message):
             self._draw_message(cell, column, y)
         elif isinstance(cell, Configuration):
             text = f"{'┇' if cell.is_transitional else '┃'} {self._label_configuration(cell, width - 2)}"
             canvas.put(x, y, fit_text(text, width), Tone.MEMBERSHIP, Blend(Tone.BOX, Tone.MEMBERSHIP, TINT))
-        elif cell is Absence.NEVER and (self._scene.nodes[nodeid].is_offline or not self._is_change(column.item)):
+        elif cell is Absence.NEVER and (self._scene.nodes[nodeid].is_offline or not is_change):
             canvas.put(x + 1, y, "–", Tone.FAINT)  # Nothing depends on this message, or the node is off.
         else:
             tone, wordings = _ABSENCES[cell]
             background = Blend(Tone.BOX, tone, TINT) if tone is Tone.PROBLEM else None
             text = fit_text(f" {choose_fitting_wording(width - 1, *wordings)}", width)
             canvas.put(x, y, text, tone, background, bold=tone is Tone.PROBLEM)
-
-    @staticmethod
-    def _is_change(item: Item) -> bool:
-        return isinstance(item, Message) and bool(item.file_changes)
 
     def _is_highlighted(self, message: Message) -> bool:
         """Return whether a message writes to the file shown in the rack, which also colors values by writer."""
@@ -301,6 +292,7 @@ class _BlockPainter:
         if message is not column.item:  # The node delivered another message in this place.
             canvas.put(column.x, y, sender, Tone.INK, tone, bold=True)
             canvas.put(column.x + sender_width, y, f"✕{text[1:]}", Tone.PROBLEM, Blend(Tone.BOX, Tone.PROBLEM, TINT))
+            self._explain_message(message, Region(column.x, y, column.width, 1))
         elif self._is_highlighted(message):
             canvas.put(column.x, y, sender, Tone.INK, tone, bold=True)
             canvas.put(column.x + sender_width, y, text, Tone.HEAD, Blend(Tone.BOX, tone, 0.28))
@@ -308,8 +300,6 @@ class _BlockPainter:
             background = Blend(Tone.BOX, tone, 0.1) if message.file_changes else Tone.BLOCK
             canvas.put(column.x, y, sender, tone, background)
             canvas.put(column.x + sender_width, y, text, Tone.FAINT, background)
-        if message is not column.item:
-            self._explain_message(message, Region(column.x, y, column.width, 1))
 
     def _explain_message(self, message: Message, region: Region) -> None:
         sender = escape_controls(format_node(self._state, message.sender))
