@@ -48,6 +48,12 @@ def draw_moment(scene: ClusterScene, width: int, focus: Iterable[Focus]) -> Draw
     return Drawing(canvas, outlines)
 
 
+def _intersect(first: Region, second: Region) -> Region:
+    left = max(first.x, second.x)
+    top = max(first.y, second.y)
+    return Region.from_corners(left, top, min(first.right, second.right), min(first.bottom, second.bottom))
+
+
 def _find_regions(canvas: Canvas, panels: dict[Panel, Region], focus: Focus) -> list[Region]:
     if isinstance(focus, Panel):
         regions = [panels[focus]] if focus in panels else []
@@ -57,6 +63,6 @@ def _find_regions(canvas: Canvas, panels: dict[Panel, Region], focus: Focus) -> 
         regions = [spot.region for spot in canvas.hotspots if spot.nodeid == focus and spot.event_id < 0]
     else:
         parts, areas = (_find_regions(canvas, panels, each) for each in focus)
-        regions = [part.intersection(area) for part in parts for area in areas if part.overlaps(area)]
+        regions = [_intersect(part, area) for part in parts for area in areas if part.overlaps(area)]
     assert regions, f"the picture doesn't show {focus} at {canvas.width} columns"
     return regions

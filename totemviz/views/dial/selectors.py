@@ -126,4 +126,6 @@ def _draw_result(canvas: Canvas, cell: Region, chain: Chain) -> None:
     if write_ns is None or cell.width <= _FIGURE_WIDTH + 2:
         return
     share = log(write_ns / _SHORTEST_BAR_NS) / log(CLIENT_TIMEOUT_S * SECOND / _SHORTEST_BAR_NS)
-    canvas.put_bar(bar_x, cell.y, cell.right - bar_x - 2, share, tone, thin=True)
+    width = cell.right - bar_x - 2
+    canvas.put(bar_x, cell.y, ("┄" if canvas.flat else "─") * width, Tone.LINE)
+    canvas.put(bar_x, cell.y, "━" * round(width * min(1, share)), tone)

@@ -11,7 +11,7 @@ from rich.segment import Segment
 
 from totemviz.sanitize import escape_controls
 from totemviz.views.drawing.geometry import Region
-from totemviz.views.drawing.palette import Blend, Paint, Palette, Tone
+from totemviz.views.drawing.palette import Paint, Palette, Tone
 from totemviz.views.drawing.text import Line, truncate
 
 _Cell = TypeVar("_Cell")
@@ -110,37 +110,10 @@ class Canvas:
         """
         return self.put(x, y, f" {text} ", Tone.INK, tone, bold=True)
 
-    def put_bar(self, x: int, y: int, width: int, share: float, tone: Tone, *, thin: bool = False) -> None:
-        """Draw a progress bar that starts at (`x`, `y`), is `width` cells long, and is filled to `share` (0 to 1).
-
-        With `thin`, the bar is a line instead of full blocks.
-        """
-        filled = round(width * min(1.0, max(0.0, share)))
-        end = self.put(x, y, ("━" if thin else "█") * filled, tone)
-        if thin:
-            self.put(end, y, ("┄" if self.flat else "─") * (width - filled), Tone.LINE)
-        else:
-            self.put(end, y, "░" * (width - filled), Blend(Tone.BLOCK, tone, 0.55))
-
     def fill(self, region: Region, background: Paint) -> None:
         """Erase the text in a region, and give its cells a background color."""
-        x, top, width, height = region
-        start = max(0, x)
-        stop = min(self.width, x + width)
-        count = stop - start
-        if count <= 0:
-            return
-        columns = slice(start, stop)
-        rows = slice(max(0, top), max(0, top + height))
-        blanks = [" "] * count
-        colors = [Tone.TEXT] * count
-        backgrounds = [background] * count
-        bold = [False] * count
-        for y in range(self.height)[rows]:
-            self._characters[y][columns] = blanks
-            self._foregrounds[y][columns] = colors
-            self._backgrounds[y][columns] = backgrounds
-            self._bold[y][columns] = bold
+        for y in region.line_range:
+            self.put(region.x, y, " " * region.width, Tone.TEXT, background)
 
     def paste(self, picture: Canvas, x: int, y: int) -> None:
         """Copy another canvas and its hotspots to this one, with its top left corner at (`x`, `y`)."""

@@ -81,12 +81,6 @@ class Region(NamedTuple):
         top = min(self.y, other.y)
         return Region.from_corners(left, top, max(self.right, other.right), max(self.bottom, other.bottom))
 
-    def intersection(self, other: Region) -> Region:
-        """Return the part that two overlapping regions have in common."""
-        left = max(self.x, other.x)
-        top = max(self.y, other.y)
-        return Region.from_corners(left, top, min(self.right, other.right), min(self.bottom, other.bottom))
-
     def translate(self, offset: tuple[int, int]) -> Region:
         """Return the region moved by (columns, rows)."""
         columns, rows = offset
