@@ -16,6 +16,7 @@ from totemviz.lessons.dials.text import (
     format_time_left,
     name_domino,
 )
+from totemviz.views.cluster.rack.wires import draw_border
 from totemviz.views.dial.selectors import OWN_DISK_KEY
 from totemviz.views.dial.token_plot import TokenWaitPlot
 from totemviz.views.drawing.canvas import Canvas, Hotspot
@@ -144,12 +145,9 @@ class ChainPanel:
             return
         is_limit = domino is self._limit
         border = self._limit_tone if is_limit else Tone.LINE
-        horizontal, vertical = "┄┊" if self._run is None else "─│"
-        canvas.put(box.x, box.y, f"╭{horizontal * inside}╮", border)
+        draw_border(canvas, box, "╭┄╮┊╰╯" if self._run is None else "╭─╮│╰╯", border)
         for y, line in enumerate(lines, box.y + 1):
-            canvas.put(box.x, y, f"{vertical}{' ' * inside}{vertical}", border)
             canvas.put(box.x + 1, y, f"{line:^{inside}}", Tone.TEXT if is_limit else Tone.FAINT)
-        canvas.put(box.x, box.bottom - 1, f"╰{horizontal * inside}╯", border)
 
     def _draw_caption(self, box: Region, domino: Domino, area: Region) -> None:
         """Write when a domino fell, or its margin. A margin can be wider than its box, but stays within `area`."""

@@ -2,11 +2,10 @@
 
 from __future__ import annotations
 
-from collections import defaultdict
-from enum import IntFlag
 from itertools import pairwise
 from typing import NamedTuple
 
+from totemviz.views.cluster.rack.wires import Wire, draw_wires, trace_wire
 from totemviz.views.drawing.palette import Tone
 from totemviz.views.timeline.run_canvas import RunCanvas, tint
 
@@ -27,20 +26,6 @@ class Connector(NamedTuple):
     tone: Tone
 
 
-class _Side(IntFlag):
-    UP = 1
-    DOWN = 2
-    LEFT = 4
-    RIGHT = 8
-
-
-_BOX_CHARACTERS = " │││─╯╮┤─╰╭├─┴┬┼"
-"""The character that connects each combination of `_Side` flags."""
-
-_SIDES = {(0, 1): (_Side.DOWN, _Side.UP), (1, 0): (_Side.RIGHT, _Side.LEFT), (-1, 0): (_Side.LEFT, _Side.RIGHT)}
-"""For each step of a path, the side on which it leaves a cell and the side on which it enters the next."""
-
-
 def draw_connectors(surface: RunCanvas, top: int, height: int, connectors: list[Connector]) -> None:
     """Draw the lines that connect each tile to its number in the lanes below.
 
@@ -54,53 +39,40 @@ def draw_connectors(surface: RunCanvas, top: int, height: int, connectors: list[
         connectors: The lines, from left to right.
     """
     canvas = surface.canvas
-    sides: defaultdict[tuple[int, int], int] = defaultdict(int)
+    wires = []
     tones: dict[tuple[int, int], Tone] = {}
     levels = _assign_levels(connectors, height)
     destinations: dict[tuple[int, int], int] = {}
     for connector in connectors:
         end = connector.time_x
-        paths = (_make_path(connector, top, height, level) for level in (levels.get(connector, 0), *range(height)))
+        paths = (_make_path(connector, top, height, level) for level in (levels[connector], *range(height)))
         path = next((path for path in paths if all(destinations.get(cell, end) == end for cell in path)), None)
         if path is None:
             continue
         destinations |= dict.fromkeys(path, end)
-        for here, there in pairwise(path):
-            leaving, entering = _SIDES[there[0] - here[0], there[1] - here[1]]
-            sides[here] |= leaving
-            sides[there] |= entering
-            tones[there] = connector.tone
+        tones |= dict.fromkeys(path[1:-1], connector.tone)
+        wires.append(path)
         for row in range(top + height, connector.badge_y):
             if canvas.get_cell(end, row) == (" ", Tone.BOX) and surface.is_clear(end, row):
                 canvas.put(end, row, "┊", tint(connector.tone, 0.3))
-    for (x, y), connected in sides.items():
-        if top <= y < top + height:
-            canvas.put(x, y, _BOX_CHARACTERS[connected], tint(tones[x, y], 0.55))
+    draw_wires(canvas, tuple(wires), Tone.LINE)  # The lines are drawn together, so that they get junctions.
+    for cell, tone in tones.items():
+        canvas.put(*cell, canvas.get_cell(*cell)[0], tint(tone, 0.55))
 
 
-def _make_path(connector: Connector, top: int, height: int, level: int) -> list[tuple[int, int]]:
+def _make_path(connector: Connector, top: int, height: int, level: int) -> Wire:
     """Return the cells of a line that runs sideways `level` rows below `top`."""
-    start = connector.tile_x
-    end = connector.time_x
-    y = top + level
-    return [
-        *((start, row) for row in range(top - 1, y)),
-        *((x, y) for x in range(start, end, 1 if end > start else -1)),
-        *((end, row) for row in range(y, top + height + 1)),
-    ]
+    return trace_wire((connector.tile_x, top - 1), (connector.tile_x, top + level), (connector.time_x, top + height))
 
 
 def _assign_levels(connectors: list[Connector], height: int) -> dict[Connector, int]:
     """Choose the row in which each line runs sideways, so that lines don't cross if there are enough rows."""
-    levels: dict[Connector, int] = {}
+    levels = dict.fromkeys(connectors, 0)
     for direction in (1, -1):
         bent = [
             connector for connector in connectors[::-direction] if (connector.time_x - connector.tile_x) * direction > 0
         ]
-        for previous, connector in pairwise([None, *bent]):
-            assert connector is not None
-            if previous is None or (connector.time_x - previous.tile_x) * direction < 0:
-                levels[connector] = 0
-            else:
+        for previous, connector in pairwise(bent):
+            if (connector.time_x - previous.tile_x) * direction >= 0:
                 levels[connector] = min(height - 1, levels[previous] + (connector.time_x != previous.time_x))
     return levels
