@@ -15,19 +15,18 @@ from totemviz.views.cluster.circle import (
     choose_arrow,
     clip,
     find_point,
-    plot,
     trace_hop,
     trace_route,
 )
+from totemviz.views.cluster.ring_style import RING_COLOR, draw_curve
 from totemviz.views.drawing.canvas import Canvas
 from totemviz.views.drawing.geometry import Region
-from totemviz.views.drawing.palette import Blend, Paint, Tone
+from totemviz.views.drawing.palette import Blend, Tone
 from totemviz.views.drawing.text import Line, choose_fitting_wording, measure_line, truncate
 
 _MAX_NODE_WIDTH = 26
 _MAX_HEIGHT = 30
 _MAX_WIDTH = 84
-_RING_COLOR = Blend(Tone.PAGE, Tone.TOKEN, 0.6)
 
 _FATES = {
     None: ("", Tone.DATA),
@@ -73,9 +72,9 @@ class RingPicture:
         bundles = self._bundle_packets()
         for name in self._places:
             hop = self._trace_hop(name)
-            self._draw_curve(hop, _RING_COLOR)
+            draw_curve(self._canvas, hop, RING_COLOR)
             arrow = choose_arrow(find_point(hop, 0.45), find_point(hop, 0.55))
-            self._canvas.put(*find_point(hop, 0.5).cell, arrow, _RING_COLOR)
+            self._canvas.put(*find_point(hop, 0.5).cell, arrow, RING_COLOR)
         for packets in bundles:
             self._draw_route(packets[0])
         for node in self._frame.nodes:
@@ -89,10 +88,6 @@ class RingPicture:
     def _trace_hop(self, name: str) -> Curve:
         place = self._places[name]
         return clip(trace_hop(self._circle, place, (place + 1) % len(self._places)), *self._boxes.values())
-
-    def _draw_curve(self, curve: Curve, color: Paint) -> None:
-        for cell, character in plot(curve).items():
-            self._canvas.put(*cell, character, color)
 
     def _draw_token(self) -> None:
         """Draw the token at its current position. Its fields are drawn at a fixed position above the ring."""
@@ -190,7 +185,7 @@ class RingPicture:
         route = self._trace_route(packet)
         _, tone = _FATES[packet.fault]
         is_lost = packet.fault is FaultKind.LOSS
-        self._draw_curve(route[: len(route) * 6 // 10] if is_lost else route, Blend(Tone.PAGE, tone, 0.7))
+        draw_curve(self._canvas, route[: len(route) * 6 // 10] if is_lost else route, Blend(Tone.PAGE, tone, 0.7))
 
     def _draw_packets(self, packets: Sequence[Packet]) -> None:
         """Draw one label for a group of packets. The label names the target, because two routes can overlap."""

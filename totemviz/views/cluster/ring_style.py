@@ -1,10 +1,11 @@
-"""The color of a ring, the labels of its token, and the bar of a timer, which several drawings share."""
+"""The line of a ring, the labels of its token, and the bar of a timer, which several drawings share."""
 
 from __future__ import annotations
 
 from collections.abc import Sequence
 
 from totemviz.model.state.rings import RingStatus
+from totemviz.views.cluster.circle import Curve, plot
 from totemviz.views.cluster.scene import Label, RingScene
 from totemviz.views.drawing.canvas import Canvas
 from totemviz.views.drawing.geometry import Region
@@ -19,6 +20,12 @@ def choose_ring_color(ring: RingScene) -> Paint:
     if ring.status is RingStatus.FORMING:
         return Blend(Tone.PAGE, Tone.MEMBERSHIP, 0.7)
     return Tone.FAINT if ring.is_stalled else RING_COLOR
+
+
+def draw_curve(canvas: Canvas, curve: Curve, color: Paint) -> None:
+    """Draw a curve with Braille dots."""
+    for cell, character in plot(curve).items():
+        canvas.put(*cell, character, color)
 
 
 def draw_token_labels(canvas: Canvas, tags: Sequence[Label], middle: int, area: Region) -> int:

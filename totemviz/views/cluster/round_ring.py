@@ -14,7 +14,7 @@ from totemviz.model.steps.layers import Layer
 from totemviz.protocols.totem.states import GATHER
 from totemviz.views.cluster.circle import Curve, Point, choose_arrow, clip, find_point, plot, trace_hop, trace_route
 from totemviz.views.cluster.highlight import MARKER
-from totemviz.views.cluster.ring_style import choose_ring_color, draw_token_labels
+from totemviz.views.cluster.ring_style import choose_ring_color, draw_curve, draw_token_labels
 from totemviz.views.cluster.round_ring_layout import lay_out_ring
 from totemviz.views.cluster.round_ring_node import draw_ring_node, find_title
 from totemviz.views.cluster.scene import (
@@ -29,7 +29,7 @@ from totemviz.views.cluster.scene import (
 from totemviz.views.cluster.stage_panel import draw_stage_panel
 from totemviz.views.drawing.canvas import Canvas, Hotspot
 from totemviz.views.drawing.geometry import Offset, Region
-from totemviz.views.drawing.palette import Blend, Paint, Tone
+from totemviz.views.drawing.palette import Blend, Tone
 
 _MAX_TAG_WIDTH = 15
 
@@ -121,18 +121,14 @@ class RoundRing:
 
     # The ring and the nodes
 
-    def _draw_curve(self, curve: Curve, color: Paint) -> None:
-        for cell, character in plot(curve).items():
-            self._canvas.put(*cell, character, color)
-
     def _draw_loop(self, ring: RingScene) -> None:
         is_gathering = self._scene.state.nodes[ring.witness].state == GATHER
         color = choose_ring_color(ring)
         for hop in self._trace_hops(ring).values():
             if is_gathering:  # No ring exists yet, so draw only a dotted outline.
-                self._draw_curve(hop[:: 2 * len(hop) // len(plot(hop))], Tone.FAINT)
+                draw_curve(self._canvas, hop[:: 2 * len(hop) // len(plot(hop))], Tone.FAINT)
             else:
-                self._draw_curve(hop, color)
+                draw_curve(self._canvas, hop, color)
                 arrow = choose_arrow(find_point(hop, 0.45), find_point(hop, 0.55))
                 self._canvas.put(*find_point(hop, 0.5).cell, "?" if ring.might_have_more_nodes else arrow, color)
 
@@ -254,9 +250,9 @@ class RoundRing:
         route = self._trace_route(packet.source, target)
         color = Blend(Tone.PAGE, packet.label.tone, 0.7)
         if packet in self._scene.lost_packets:
-            self._draw_curve(route[: round(len(route) * self._choose_share(packet))], color)
+            draw_curve(self._canvas, route[: round(len(route) * self._choose_share(packet))], color)
             return
-        self._draw_curve(route, color)
+        draw_curve(self._canvas, route, color)
         tip = route[-1]
         self._canvas.put(*tip.cell, choose_arrow(find_point(route, 0.8), tip), packet.label.tone, bold=True)
         self._taken.append(Region(*tip.cell, 1, 1))
