@@ -112,11 +112,8 @@ def _label_pass(
 def label_phases(state: ClusterState, witness: NodeSnapshot) -> list[list[Label]]:
     """Return the labels of gather, commit, recovery, and operational for the membership that `witness` is forming."""
     # A node enters commit in the commit token's first lap, and recovery in its second.
-    committed = [
-        nodeid for nodeid, node in sorted(state.nodes.items()) if node.ring_members and node.ring_id == witness.ring_id
-    ]
-    if not witness.ring_members:
-        committed = []
+    nodes = sorted(state.nodes.items()) if witness.ring_members else ()
+    committed = [nodeid for nodeid, node in nodes if node.ring_members and node.ring_id == witness.ring_id]
     recovering = [nodeid for nodeid in committed if state.nodes[nodeid].state != COMMIT]
     operational = [nodeid for nodeid in committed if state.nodes[nodeid].state == OPERATIONAL]
     return [

@@ -80,7 +80,7 @@ def _add_countdown(span: Span, wordings: list[str], left: str) -> list[str]:
     if span.status.part is not Part.WATCHDOG:
         return [*(f"{wording}, {left} left" for wording in wordings), *wordings]
     countdown = f"reset in {left}" if span.row.severity is Severity.FAULT else f"expires in {left}"
-    return [*(f"{wording}, {countdown}" for wording in wordings[:1]), countdown]
+    return [f"{wordings[0]}, {countdown}", countdown]
 
 
 class StatusLabels:

@@ -93,7 +93,5 @@ class TokenWaitPlot:
         name_y = area.bottom - 2 if self._has_name_column else area.y
         end = self._canvas.put(area.x, name_y, "token wait", Tone.DIM)
         self._canvas.explain(area.x, name_y, end - area.x, "token timeout")
-        if self._has_name_column:
-            self._canvas.put(area.x, name_y + 1, figure, tone, bold=True)
-        else:
-            self._canvas.put(end + 1, name_y, figure, tone, bold=True)
+        place = (area.x, name_y + 1) if self._has_name_column else (end + 1, name_y)
+        self._canvas.put(*place, figure, tone, bold=True)

@@ -135,13 +135,14 @@ class SequencePainter:
 
     def _draw_event(self, row: Row, y: int) -> None:
         """Mark each node on which the event happened, and label the rightmost one."""
-        columns = [self._columns[nodeid] for nodeid in row.outcomes if nodeid in self._columns]
+        columns = set()
         for nodeid in row.outcomes.keys() & self._columns.keys():
+            columns.add(self._columns[nodeid])
             self._put_marker(self._columns[nodeid], y, "●", row.tone, row.outcomes[nodeid].id)
         start = min(self._columns.values()) - 1
         label = f" {row.text} " if columns or row.event.node <= WORLD else f" new node: {row.text} "
         x = self._place_beside(min(columns, default=start), max(columns, default=start), cell_len(label))
-        room = self._avoid_marks(x, cell_len(label), set(columns))
+        room = self._avoid_marks(x, cell_len(label), columns)
         if len(room) < min(MIN_EVENT_LABEL_WIDTH, cell_len(label)):  # The marks mean nothing without their label.
             room = range(x, self._canvas.width)
         self._canvas.put(room.start, y, _shorten(label, len(room)), self._fade(row.event.id, row.tone))
@@ -183,7 +184,7 @@ class SequencePainter:
         width = cell_len(row.text) + 2
         x = self._place_packet_label(source, [*targets.values()], width)
         # A covered tip would hide whether a packet arrived, so only the label of a delivered token can cover one.
-        can_cover = is_token and all(map(has_arrived, row.outcomes.values()))
+        can_cover = is_token and not row.is_lost
         labels = self._avoid_marks(x, width, set() if can_cover else marks)
         self._draw_labels(row, labels, y)
         if row.note is not None:

@@ -16,7 +16,7 @@ from totemviz.events.events import Event
 from totemviz.events.labels import PACKET_LABELS
 from totemviz.events.message_contents import Purpose, has_purpose
 from totemviz.events.status import Part, State
-from totemviz.formatting import format_duration
+from totemviz.formatting import format_duration, pluralize
 from totemviz.model.narration.event_text import describe_intervention
 from totemviz.model.narration.formatting import format_node, format_nodes, format_seqs
 from totemviz.model.narration.message_text import label_message
@@ -403,7 +403,7 @@ class RowBuilder:
         missed = message.lost & {*self._state.multicasts.list_lacking_nodes()} & row.outcomes.keys()
         lacking = [nodeid for nodeid in sorted(missed) if not has_arrived(row.outcomes[nodeid])]
         if lacking:
-            verb = "lacks" if len(lacking) == 1 else "lack"
+            verb = pluralize(lacking, "lacks", "lack")
             row.note = f"{format_nodes(self._state, lacking)} {verb} {row.seq}.", Tone.PROBLEM
             row.is_background = row.is_routine = False
 
@@ -475,11 +475,10 @@ def _label_wait(state: ClusterState, event: ev.Event) -> Span | None:
     """
     body: Any = event.body
     node = state.nodes[event.node]
-    waited_ns = body.took_ns if isinstance(body, ev.FsyncFinished) else 0
     is_disk_hung = state.spans.get_state(event.node, Part.DISK) in (State.DISK_HUNG, State.DISK_STALLED)
     tone = Tone.PROBLEM if is_disk_hung or _is_stalled(state, event.node) else Tone.TEXT
     if isinstance(body, ev.FsyncFinished):
-        return (f"fsync took {format_duration(waited_ns)}", tone) if waited_ns > SLOW_FSYNC_NS else None
+        return (f"fsync took {format_duration(body.took_ns)}", tone) if body.took_ns > SLOW_FSYNC_NS else None
     if isinstance(body, ev.FsyncStarted):
         is_shared = state.is_article_model
         waiting = "corosync and pmxcfs wait" if is_shared else f"{body.process} waits"
@@ -528,15 +527,8 @@ def _label_with_state(state: ClusterState, event: ev.Event) -> Span | None:
                 return text, tone
         case corosync.QuorumChanged(quorate=quorate):
             text, tone = ("quorate", Tone.SUCCESS) if quorate else ("no quorum", Tone.PROBLEM)
-        case ev.NodeFenced():
-            text = "fenced"
-            tone = Tone.PROBLEM
-        case ev.NodePoweredOff():
-            text = "offline"
-            tone = Tone.PROBLEM
-        case ev.NodeBooted():
-            text = "boots"
-            tone = Tone.TEXT
+        case body if type(body) in _HOST_LABELS:
+            text, tone = _HOST_LABELS[type(body)]
         case ev.HostLinkChanged(host=host, link=link, change="up" | "down" as change) if state.is_from_logs:
             text = f"link {link} to {format_node(state, host)} {change}"
             tone = Tone.TEXT if change == "up" else Tone.PROBLEM
@@ -553,7 +545,12 @@ def _label_action(state: ClusterState, event: Event) -> Span | None:
 
 
 _OUTCOME_TYPES = frozenset({ev.DatagramReceived, ev.DatagramDropped, ev.DatagramQueued})
-_FAULT_TYPES = ev.NodeFenced, ev.NodePoweredOff, ev.NodeBooted, ev.HostLinkChanged
+_HOST_LABELS: dict[type, Span] = {
+    ev.NodeFenced: ("fenced", Tone.PROBLEM),
+    ev.NodePoweredOff: ("offline", Tone.PROBLEM),
+    ev.NodeBooted: ("boots", Tone.TEXT),
+}
+_FAULT_TYPES = *_HOST_LABELS, ev.HostLinkChanged
 _STATEFUL_LABELS: dict[type, Callable[[ClusterState, Event], Span | None]] = {
     **dict.fromkeys((totem.MembershipInstalled, corosync.QuorumChanged, *_FAULT_TYPES), _label_with_state),
     **dict.fromkeys((ev.FsyncStarted, ev.FsyncFinished, ev.ProcessBlocked), _label_wait),

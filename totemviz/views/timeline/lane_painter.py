@@ -56,9 +56,10 @@ def _split_at_cursor(surface: RunCanvas, columns: range) -> tuple[range, range]:
 
 def _draw_bar(surface: RunCanvas, y: int, segment: Segment) -> None:
     span, columns = segment
-    tone = Tone.DIM if span.is_neutral else choose_tone(span)
+    tone = Tone.DIM
     share, character = _BAR_STYLES.get(span.row.severity, _GRAY_STYLE)
     if not span.is_neutral:
+        tone = choose_tone(span)
         share -= 0.05 * (y % 2)  # This tells adjacent bars apart.
     if not surface.canvas.flat:
         character = " "

@@ -128,15 +128,12 @@ def _rank_keys(surface: RunCanvas, spans: dict[LaneKey, list[Span]]) -> list[Lan
     keys = []
     for tile in scene.rank_tiles(surface.run):
         for key in dict.fromkeys(map(get_lane_key, list_marked_spans(tile))):
-            keys += [key, *_list_context(key)]
+            keys.append(key)
+            keys += (LaneKey(key.node, part) for part in _CONTEXT.get(key.part, ()))
     if scene.explanation is None:
         troubled = [key for key in sorted(spans) if not all(span.is_neutral for span in spans[key])]
         keys += [key for key in troubled if scene.lists_all_steps or key.part not in _ECHOES]
     return [key for key in dict.fromkeys(keys) if key in spans]
-
-
-def _list_context(key: LaneKey) -> list[LaneKey]:
-    return [LaneKey(key.node, part) for part in _CONTEXT.get(key.part, ())]
 
 
 def _divide(surface: RunCanvas, spans: list[Span]) -> list[Segment]:

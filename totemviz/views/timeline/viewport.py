@@ -81,16 +81,12 @@ class Viewport:
             self.reset()
             return "the incident"
         self._zoom_step += 1
-        axis = self._axis
-        if self._zoom_step > ZOOM_STEPS:
-            axis = fit_axis_to_whole_run(scene, axis.width)
-        else:
-            axis = axis.zoom(ZOOM_FACTOR, scene.cursor_ns)
-            axis = axis.scroll(axis.to_column(scene.cursor_ns) - axis.width // 2)
-        self._axis = axis
         self._is_manual = True
         if self._zoom_step > ZOOM_STEPS:
+            self._axis = fit_axis_to_whole_run(scene, self._axis.width)
             return "the whole run"
+        axis = self._axis.zoom(ZOOM_FACTOR, scene.cursor_ns)
+        self._axis = axis.scroll(axis.to_column(scene.cursor_ns) - axis.width // 2)
         return f"the time around the cursor, magnified {ZOOM_FACTOR**self._zoom_step}×"
 
 
