@@ -87,14 +87,12 @@ class ReceiveState(msgspec.Struct):
     Attributes:
         ring_id: The node's ring. While a new ring is forming, this is still the old ring.
         aru: The node is known to have every message up to this sequence number.
-        first_seq: The sequence number of the ring's first new message. Lower numbers were used by recovery.
         previous: The ring ID and final aru of the node's previous ring, if there was one.
         token_aru: The aru that was on the token when the node last received it.
     """
 
     ring_id: RingId
     aru: int
-    first_seq: int
     previous: MessageKey | None = None
     token_aru: int = 0
 
@@ -226,7 +224,7 @@ class MulticastTracker:
         previous = (old.ring_id, old.aru) if old is not None else None
         for message in self.messages.values():
             message.provisional -= {nodeid}
-        self.receive_states[nodeid] = ReceiveState(ring_id, aru, max(aru, 0) + 1, previous)
+        self.receive_states[nodeid] = ReceiveState(ring_id, aru, previous)
         self._forget_old_rings()
 
     def remove_node(self, nodeid: int) -> None:

@@ -33,7 +33,6 @@ class FileOperationProgress(msgspec.Struct):
     virtual time at which the node reached the stage.
 
     Attributes:
-        call_id: The ID of the system call on the client's node.
         operation: The name of the operation, such as `write` or `rename`.
         path: The path that the operation applies to, which can be a lock or a temporary file.
         submitted_ns: When the message entered Totem's send queue.
@@ -51,7 +50,6 @@ class FileOperationProgress(msgspec.Struct):
         versions: The version of /etc/pve (not a time) after the operation, on each node that has applied it.
     """
 
-    call_id: int
     operation: str
     path: str = ""
     submitted_ns: int = -1
@@ -266,7 +264,7 @@ class WriteTracker:
         if body.write > 0:
             changes = self._get_mutable_write(body.write).changes
             self._refs["call", event.node, body.call_id] = ((body.write, len(changes)),)
-            changes.append(FileOperationProgress(body.call_id, body.operation, body.path))
+            changes.append(FileOperationProgress(body.operation, body.path))
         elif body.path.startswith(_STORAGE_LOCK_PREFIX) and body.operation != "delete":
             latest = self._find_reservation(event.node)
             if latest is not None:  # A waiting command sets the mtime to test for expiry.
