@@ -13,7 +13,7 @@ from totemviz.build.attacks import FaultKind
 from totemviz.build.exercises import STAGES
 from totemviz.build.member import Call, Snapshot
 from totemviz.build.reports import Frame, NodeState, Packet, TokenState
-from totemviz.formatting import format_count, join_with_and
+from totemviz.formatting import format_count, join_with_and, pluralize
 from totemviz.sanitize import escape_controls
 
 _MAX_LISTED = 4
@@ -174,7 +174,7 @@ class Story:
 def _name_messages(seqs: Sequence[int]) -> str:
     if len(seqs) > _MAX_LISTED:
         return f"{len(seqs)} messages"
-    return f"{'message' if len(seqs) == 1 else 'messages'} {join_with_and(map(str, seqs))}"
+    return f"{pluralize(seqs, 'message', 'messages')} {join_with_and(map(str, seqs))}"
 
 
 def _describe_messages(call: Call, before: Snapshot, after: Snapshot) -> Iterator[str]:

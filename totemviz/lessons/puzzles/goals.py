@@ -6,7 +6,7 @@ from collections.abc import Callable, Sequence
 from enum import StrEnum
 from typing import NamedTuple
 
-from totemviz.formatting import join_with_and
+from totemviz.formatting import join_with_and, pluralize
 from totemviz.lessons.puzzles.cluster import VMID, PuzzleCluster
 from totemviz.lessons.puzzles.moves import Node
 from totemviz.lessons.puzzles.story import Moment, MomentKind
@@ -55,7 +55,7 @@ class Verdict(NamedTuple):
 
 
 def _format_holders(nodes: Sequence[Node], value: int | str) -> str:
-    return f"{join_with_and(nodes)} {'has' if len(nodes) == 1 else 'have'} {value}"
+    return f"{join_with_and(nodes)} {pluralize(nodes, 'has', 'have')} {value}"
 
 
 def _describe_values(values: dict[Node, int]) -> str:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from totemviz.formatting import join_with_and
+from totemviz.formatting import join_with_and, pluralize
 from totemviz.model.narration.formatting import format_nodes
 from totemviz.model.state.cluster import ClusterState
 from totemviz.model.state.watched_line import Presence, WatchedLine, WatchedValue
@@ -38,7 +38,7 @@ def describe_watched_values(state: ClusterState) -> list[str]:
         if text := format_value(read_watched_value(state, nodeid)):
             holders.setdefault(text, []).append(nodeid)
     clauses = [
-        f"{format_nodes(state, nodeids)} {'have' if len(nodeids) > 1 else 'has'} {text}"
+        f"{format_nodes(state, nodeids)} {pluralize(nodeids, 'has', 'have')} {text}"
         for text, nodeids in holders.items()
     ]
     text = ", but ".join(clauses) if len(clauses) <= 2 else join_with_and(clauses)
