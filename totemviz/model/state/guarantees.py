@@ -58,13 +58,10 @@ class Verdict(NamedTuple):
     Attributes:
         nodes: Unless the guarantee holds, the IDs of the nodes that stand out: those that disagree, whose files differ
             from the majority's, whose clients made the writes, or that ran the guest.
-        guests: If `ONE_OWNER` is broken, the service IDs of the guests that were started twice. If it is pending
-            because two partitions have quorum, the service IDs of all guests.
     """
 
     status: Status
     nodes: tuple[int, ...] = ()
-    guests: tuple[str, ...] = ()
 
 
 _HOLDING = Verdict(Status.HOLDING)
@@ -190,12 +187,11 @@ def _might_reach_quorum(state: ClusterData, votes: int) -> bool:
 def _check_guests(state: ClusterData) -> Verdict:
     guests = state.guests.values()
     if owners := {nodeid for guest in guests for nodeid in guest.ran_twice_on}:
-        started_twice = (service_id for service_id, guest in state.guests.items() if guest.ran_twice_on)
-        return Verdict(Status.BROKEN, tuple(sorted(owners)), tuple(sorted(started_twice)))
+        return Verdict(Status.BROKEN, tuple(sorted(owners)))
     if not state.is_simulated:
         return _UNKNOWN
     if guests and (rivals := _list_quorate_pairs(state)):
-        return Verdict(Status.PENDING, tuple(sorted(rivals[0])), tuple(sorted(state.guests)))
+        return Verdict(Status.PENDING, tuple(sorted(rivals[0])))
     failed = {guest.home for guest in guests if guest.state in ("fence", "recovery")}
     return Verdict(Status.PENDING, tuple(sorted(failed))) if failed else _HOLDING
 

@@ -87,7 +87,6 @@ class WriteProgress(msgspec.Struct):
         write: The number of the write, which counts from 1.
         node: The ID of the node on which the client runs.
         path: The path of the file, relative to /etc/pve.
-        size: The number of bytes to write.
         started_ns: The virtual time at which the write began.
         finished_ns: The virtual time at which the write ended, or -1 if it hasn't ended.
         result: The result, which is negative for an error number, or None if the call hasn't returned.
@@ -99,7 +98,6 @@ class WriteProgress(msgspec.Struct):
     write: int
     node: int
     path: str
-    size: int
     started_ns: int
     finished_ns: int = -1
     result: int | None = None
@@ -250,7 +248,7 @@ class WriteTracker:
     def on_write_started(self, event: ev.Event, body: ev.WriteStarted) -> None:
         """Start tracking a write. Writes by HA, which have negative numbers, are ignored."""
         if body.write > 0:
-            write = WriteProgress(body.write, event.node, body.path, body.size, event.time_ns, content=body.content)
+            write = WriteProgress(body.write, event.node, body.path, event.time_ns, content=body.content)
             self.writes[body.write] = write
             self._unshared_writes.add(body.write)
 
