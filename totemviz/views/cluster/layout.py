@@ -9,7 +9,7 @@ from typing import NamedTuple
 
 from totemviz.model.steps.layers import ROUND_RING_LAYERS, Layer
 from totemviz.views.cluster.panels.catalog import list_panels
-from totemviz.views.cluster.panels.panel import Panel
+from totemviz.views.cluster.panels.panel import LOW_PANEL_HEIGHT, Panel
 from totemviz.views.cluster.rack.layout import measure_rack
 from totemviz.views.cluster.round_ring_layout import measure_panel_below
 from totemviz.views.cluster.scene import ClusterScene
@@ -44,7 +44,7 @@ def lay_out_round_ring(scene: ClusterScene, width: int, height: int) -> RoundLay
     spare = height - min_height
     panel_heights = {}
     for panel in list_panels(scene.layers):
-        panel_height = panel.measure(len(scene.nodes))[0].height
+        panel_height = min(LOW_PANEL_HEIGHT, panel.measure(len(scene.nodes)))
         if panel_height <= spare:
             panel_heights[panel] = panel_height
             spare -= panel_height
@@ -55,7 +55,7 @@ def lay_out_round_ring(scene: ClusterScene, width: int, height: int) -> RoundLay
     has_trail = spare > (0 if is_about_timeouts else ring_growth)
     spare = max(0, spare - ring_growth - has_trail)
     for panel, panel_height in panel_heights.items():
-        growth = panel.measure(len(scene.nodes))[-1].height - panel_height
+        growth = panel.measure(len(scene.nodes)) - panel_height
         if growth <= spare:
             panel_heights[panel] += growth
             spare -= growth
@@ -77,7 +77,7 @@ def lay_out_round_ring(scene: ClusterScene, width: int, height: int) -> RoundLay
 
 def measure_ideal_height(scene: ClusterScene, width: int) -> int:
     """Return the number of rows that the Cluster view needs to show all of a scene at `width` columns."""
-    panels_height = sum(1 + panel.measure(len(scene.nodes))[-1].height for panel in list_panels(scene.layers))
+    panels_height = sum(1 + panel.measure(len(scene.nodes)) for panel in list_panels(scene.layers))
     if _has_round_ring(scene, width):
         return GOOD_ROUND_RING_HEIGHT + measure_panel_below(scene.layers, width) + panels_height
     return measure_rack(scene, width)

@@ -11,7 +11,6 @@ from totemviz.model.state.cluster import ClusterState
 from totemviz.model.state.guarantees import Guarantee, Verdict
 from totemviz.model.state.rings import RingStatus
 from totemviz.model.state.watched_line import WatchedLine
-from totemviz.model.state.writes import WriteProgress
 from totemviz.model.steps.layers import VALUE_ONLY, Layer
 from totemviz.model.steps.trail import Crumb
 from totemviz.short_names import shorten_names
@@ -375,8 +374,7 @@ class ClusterScene:
         lost_packets: The copies of messages that have just been lost.
         splits: The pairs of neighboring nodes that are in different partitions.
         qdevice: The state of the QDevice, or `NO_LABEL` if none is shown.
-        write: The write whose progress is shown, or None.
-        is_following_write: Whether the picture is about that write, because nothing has gone wrong.
+        is_following_write: Whether the picture is about a write, because nothing has gone wrong.
         watched: The line of a file in /etc/pve whose value the rack shows, or None.
         guarantees: The verdict on each guarantee.
         trail: The causes that have led to the current step.
@@ -396,7 +394,6 @@ class ClusterScene:
     lost_packets: tuple[PacketScene, ...] = ()
     splits: tuple[tuple[int, int], ...] = ()
     qdevice: Label = NO_LABEL
-    write: WriteProgress | None = None
     is_following_write: bool = False
     watched: WatchedLine | None = None
     guarantees: dict[Guarantee, Verdict] = field(default_factory=dict)

@@ -149,7 +149,6 @@ class _SceneBuilder:
             lost_packets=() if is_fast else tuple(network_labels.iter_lost_packets(state, self._layers)),
             splits=network_labels.find_splits(self._problems, order),
             qdevice=qdevice if Layer.QUORUM in self._layers else NO_LABEL,
-            write=self._write,
             is_following_write=is_write_latest and not (self._problems or self._is_lesson),
             watched=self._watched,
             guarantees=self._guarantees,

@@ -8,7 +8,7 @@ from totemviz.model.narration.formatting import format_node, format_nodes
 from totemviz.model.state.commit_table import CommitRow, CommitTable, read_commit_table
 from totemviz.model.steps.layers import Layer
 from totemviz.protocols.totem.effects import RingId
-from totemviz.views.cluster.panels.panel import Panel, Space
+from totemviz.views.cluster.panels.panel import Panel
 from totemviz.views.cluster.scene import ClusterScene
 from totemviz.views.drawing.canvas import Canvas
 from totemviz.views.drawing.geometry import Region
@@ -89,4 +89,4 @@ def _draw_entry(canvas: Canvas, scene: ClusterScene, table: CommitTable, row: Co
         canvas.put_line(x, top + 2, [aru], x + _CELL_WIDTH)
 
 
-MEMBERSHIP_CHANGE = Panel({Layer.MEMBERSHIP}, lambda _: [Space(len(_NAMES))], _draw)
+MEMBERSHIP_CHANGE = Panel({Layer.MEMBERSHIP}, lambda _: len(_NAMES), _draw)

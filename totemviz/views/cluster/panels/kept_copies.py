@@ -12,7 +12,7 @@ from totemviz.model.state.multicasts import MulticastProgress
 from totemviz.model.steps.layers import Layer
 from totemviz.protocols.totem.config import ProtocolRule
 from totemviz.protocols.totem.states import OPERATIONAL
-from totemviz.views.cluster.panels.panel import Panel, Space
+from totemviz.views.cluster.panels.panel import Panel
 from totemviz.views.cluster.scene import ClusterScene, NodeScene
 from totemviz.views.drawing.canvas import Canvas, Hotspot
 from totemviz.views.drawing.geometry import Region
@@ -134,4 +134,4 @@ def _draw_copy(canvas: Canvas, line: Region, seq: int, status: CopyStatus | None
         canvas.put(x, y, choose_label((f" {seq} ", str(seq)), width).center(width, "┄"), Tone.FAINT)
 
 
-COPIES = Panel({Layer.COPIES}, lambda _: [Space(_HEIGHT)], _draw, _draw_beside)
+COPIES = Panel({Layer.COPIES}, lambda _: _HEIGHT, _draw, _draw_beside)

@@ -7,14 +7,11 @@ from typing import NamedTuple
 
 from totemviz.formatting import format_count
 from totemviz.model.narration.formatting import format_nodes
-from totemviz.views.cluster.panels.panel import Space
 from totemviz.views.cluster.scene import ClusterScene
 from totemviz.views.drawing.canvas import Canvas
 from totemviz.views.drawing.geometry import Region
 from totemviz.views.drawing.palette import Tone
 from totemviz.views.drawing.text import choose_fitting_wording
-
-_MIN_LINES = 3
 
 
 class NodeLine(NamedTuple):
@@ -22,11 +19,6 @@ class NodeLine(NamedTuple):
 
     nodeids: tuple[int, ...]
     are_alike: bool = True
-
-
-def measure_table(node_count: int) -> list[Space]:
-    """Return the space requirements of a table with a heading and one line per node."""
-    return [Space(1 + min(node_count, _MIN_LINES)), Space(1 + node_count)]
 
 
 def group_nodes(contents: Mapping[int, Hashable], line_count: int) -> list[NodeLine]:

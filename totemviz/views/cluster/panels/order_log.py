@@ -25,7 +25,7 @@ from totemviz.model.state.order_table import (
 )
 from totemviz.model.steps.layers import Layer
 from totemviz.sanitize import escape_controls
-from totemviz.views.cluster.panels.node_lines import draw_node_names, group_nodes, measure_table
+from totemviz.views.cluster.panels.node_lines import draw_node_names, group_nodes
 from totemviz.views.cluster.panels.panel import Panel
 from totemviz.views.cluster.scene import ClusterScene
 from totemviz.views.cluster.value_labels import find_displayed_loss, list_line_wordings
@@ -307,4 +307,4 @@ class _BlockPainter:
         self._canvas.hotspots.append(Hotspot(region, tooltip=f"Message {message.seq}\n{sentence}"))
 
 
-ORDER_LOG = Panel({Layer.ORDER}, measure_table, _draw, _draw)
+ORDER_LOG = Panel({Layer.ORDER}, lambda node_count: 1 + node_count, _draw, _draw)

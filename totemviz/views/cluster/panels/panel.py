@@ -2,20 +2,16 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass
-from typing import NamedTuple
 
 from totemviz.model.steps.layers import Layer
 from totemviz.views.cluster.scene import ClusterScene
 from totemviz.views.drawing.canvas import Canvas
 from totemviz.views.drawing.geometry import Region
 
-
-class Space(NamedTuple):
-    """A height, in lines, at which a panel can be drawn."""
-
-    height: int
+LOW_PANEL_HEIGHT = 4
+"""If space is short, a taller panel gets only this many lines."""
 
 
 @dataclass(frozen=True, eq=False)
@@ -24,13 +20,13 @@ class Panel:
 
     Attributes:
         layers: If any of these layers is visible, space is reserved for the panel, even while it is empty.
-        measure: Returns the panel's possible heights for a given number of nodes, from the minimum to the full height.
+        measure: Returns the panel's full height for a given number of nodes.
         draw: Draws the panel in a region below the nodes.
         draw_beside: Draws the panel in a region beside the rack, given the row of each node's wire by node ID. It is
             None if the panel has no such form.
     """
 
     layers: set[Layer]
-    measure: Callable[[int], Sequence[Space]]
+    measure: Callable[[int], int]
     draw: Callable[[Canvas, ClusterScene, Region], None]
     draw_beside: Callable[[Canvas, ClusterScene, Region, Mapping[int, int]], None] | None = None

@@ -16,7 +16,7 @@ from rich.cells import cell_len
 
 from totemviz.model.steps.layers import Layer
 from totemviz.views.cluster.panels.catalog import list_panels
-from totemviz.views.cluster.panels.panel import Panel
+from totemviz.views.cluster.panels.panel import LOW_PANEL_HEIGHT, Panel
 from totemviz.views.cluster.rack.boxes import ATTACHED, BOXES, Box, Widths
 from totemviz.views.cluster.rack.lettering import PADDING
 from totemviz.views.cluster.scene import ClusterScene, NodeScene
@@ -183,7 +183,8 @@ def measure_rack(scene: ClusterScene, width: int) -> int:
     """Return the number of rows in which the rack shows all of a scene at `width` columns."""
     count = len(scene.nodes)
     beside = _choose_side_panels(scene.layers, width)
-    panels = sum(panel.measure(count)[0].height for panel in list_panels(scene.layers) if panel not in beside)
+    below = (panel for panel in list_panels(scene.layers) if panel not in beside)
+    panels = sum(min(LOW_PANEL_HEIGHT, panel.measure(count)) for panel in below)
     return _GOOD_SHAPE.measure(count) + panels + BORDERED_HEIGHT * bool(scene.qdevice) + _FRAME_HEIGHT
 
 
@@ -203,7 +204,7 @@ def _lay_out(needs: _Needs, width: int, height: int) -> RackLayout:
     beside = _choose_side_panels(needs.layers, width) if spare >= qdevice_height else []
     panel_heights = {}
     for panel in list_panels(needs.layers):
-        panel_height = panel.measure(count)[0].height
+        panel_height = min(LOW_PANEL_HEIGHT, panel.measure(count))
         if panel not in beside and room - panel_height > count:
             panel_heights[panel] = panel_height
             room -= panel_height
