@@ -48,6 +48,7 @@ def test_unusable_path_gets_one_line(name: str, tmp_path: Path) -> None:
         "",
         "open('ran', 'w')",
         "open('ran', 'w')\ndef start(): pass\ndef on_message(): pass",
+        "open('ran', 'w')\ndef receive(socket): pass",
         "open('ran', 'w')\nclass Client:\n    def receive(self): pass",
         r"open('ran', 'w').write('an invalid escape: \d')",
     ],
@@ -58,7 +59,7 @@ def test_file_without_stages_is_refused(source: str, options: tuple[str, ...], f
         result = run_totemviz("build", file, *options, cwd=file.parent)
     assert not (file.parent / "ran").exists()
     assert (result.returncode, len(result.stderr.splitlines())) == (2, 1)
-    assert f"{file} defines no stage function" in result.stderr
+    assert f"{file} doesn't define update_and_pass" in result.stderr
     assert file.read_text() == source
 
 

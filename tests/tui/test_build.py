@@ -98,7 +98,7 @@ async def test_unrelated_file_that_replaces_the_watched_file_is_not_run() -> Non
         await user.wait_until(lambda: bool(user.app._notifications) or Path("ran").exists())
         await user.settle()
         assert not Path("ran").exists()
-        assert any("defines no stage function" in each.message for each in user.app._notifications)
+        assert any("doesn't define update_and_pass" in each.message for each in user.app._notifications)
 
         await save(user, assemble_solution(1))
         assert course.phase is Phase.PASSED

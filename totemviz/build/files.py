@@ -11,7 +11,7 @@ from contextlib import suppress
 from functools import lru_cache
 from pathlib import Path
 
-from totemviz.build.exercises import STAGES, STARTER
+from totemviz.build.exercises import STARTER
 from totemviz.errors import UserError
 from totemviz.fileio.input_streams import read_small_text
 
@@ -49,7 +49,7 @@ def read_source(path: Path) -> str:
     """Return the learner's code without running it.
 
     Raises:
-        UserError: The file can't be read, or it defines no stage function and so might be an unrelated script.
+        UserError: The file can't be read, or it doesn't define `update_and_pass` and so might be an unrelated script.
     """
     source = _read_text(path)
     try:
@@ -58,9 +58,9 @@ def read_source(path: Path) -> str:
         return source  # This code can't run, and the checker reports the error.
     except (RecursionError, MemoryError):
         raise UserError(f"{path} is too complex for Python to parse. Check that it contains your code.") from None
-    if functions.isdisjoint(STAGES):
-        problem = f"{path} defines no stage function, such as update_and_pass, so it wasn't run."
-        raise UserError(f"{problem} Add a stage function, or use a new file name to start from the template.")
+    if "update_and_pass" not in functions:  # The names of the other stages are common in network scripts.
+        problem = f"{path} doesn't define update_and_pass, so it wasn't run."
+        raise UserError(f"{problem} Add that function, or use a new file name to start from the template.")
     return source
 
 
