@@ -126,7 +126,7 @@ def test_stall_blocks_a_write_to_the_log_while_the_token_moves_and_messages_queu
     while NEW not in read_scene(tour).nodes[3].cpg.chip.wordings[0]:
         tour.forward()
     assert [read_values(tour, nodeid)[0] for nodeid in (1, 3)] == [NEW, OLD]
-    assert not read_scene(tour).nodes[3].lock.solid, "the HA lock doesn't explain a step of the write"
+    assert all(rack.find(3, State.WATCHDOG_OVERDUE) for rack in draw_racks(tour)), "a write doesn't hide the countdown"
     assert all(rack.read_label(3, "change") == NEW for rack in draw_racks(tour))
     assert [step.kind for step in tour.steps].count(StepKind.UNAFFECTED_TOKEN) == 1
 
@@ -453,3 +453,77 @@ def test_resync_mentions_a_name_once_even_if_two_directories_have_it() -> None:
     tour.act(do.StartNode(node=3))
     *_, sent = (step_to(tour, StepKind.SYNC) for _ in range(3))
     assert re.findall("notes|plans", " ".join(sent.headline)) == ["notes", "plans"]
+
+
+def test_ha_is_hidden_during_a_write_and_returns_with_the_next_action() -> None:
+    tour = start(Picture.RACK)
+    write(tour, 1)
+    assert not any("HA" in rack.read_server(1) for rack in draw_racks(tour))
+    step_to_ok(tour)
+    tour.act(do.StallDisk(node=3, duration=Duration(SECOND)))
+    assert all("HA master" in rack.read_server(1) for rack in draw_racks(tour))
+
+
+@pytest.mark.slow
+def test_boxes_stay_in_place_for_a_power_cut_after_a_flushed_write() -> None:
+    tour = start(Picture.RACK)
+    layouts = [rack.layout for rack in draw_racks(tour)]
+    write(tour, 1)
+    tour.finish(20)
+    tour.act(do.CutPower(node=1))
+    assert [rack.layout for rack in draw_racks(tour)] == layouts
+    assert read_values(tour, 1) == ("erased", "erased", NEW)
+
+
+def test_new_disk_is_named_in_its_box() -> None:
+    tour = start(Picture.RACK)
+    tour.act(do.SetDiskProfile(node=3, profile="usb-stick"))
+    tour.forward()
+    assert all("USB" in rack.read_box(3, "disk") for rack in draw_racks(tour))
+
+
+def test_long_key_is_wrapped_instead_of_shortened() -> None:
+    tour = start(Picture.RACK)
+    tour.act(do.WriteFile(node=1, path="datacenter.cfg", content="keyboard: en-us\n"))
+    step_to_ok(tour)
+    assert "keyboard: en-us" in DrawnRack(read_scene(tour), (80, 19)).read_box(1, "pmxcfs")
+
+
+def test_phone_shows_the_disk() -> None:
+    tour = start(Picture.RACK)
+    tour.act(STALL)
+    assert "stalls" in DrawnRack(read_scene(tour), (44, 26)).read_box(3, "disk")
+
+
+@pytest.mark.slow
+def test_master_lights_up_when_it_waits_for_a_lock() -> None:
+    tour = start(Picture.RACK)
+    tour.act(do.CutPower(node=3))
+    frame = step_to(tour, State.AWAITING_LOCK)
+    nodes = tour.session.cursor.state.nodes
+    assert [nodes[nodeid].crm_state for nodeid in frame.highlighted] == ["master"]
+    assert not any(rack.find(1, "lock_age") for rack in draw_racks(tour)), "its own lock would be confusing"
+
+
+@pytest.mark.parametrize(("nodeids", "walls"), [((3, 4), ((2, 3),)), ((2,), ((1, 2), (2, 3))), ((1, 3), ())])
+def test_walls_enclose_whole_partitions(nodeids: tuple[int, ...], walls: tuple[tuple[int, int], ...]) -> None:
+    tour = start(Picture.RACK, nodes=4, ha=False)
+    tour.act(do.CutLinks(nodes=nodeids))
+    assert read_scene(tour).splits == walls
+
+
+@pytest.mark.slow
+def test_narrow_loop_of_a_large_cluster_shows_its_votes() -> None:
+    tour = start(Picture.RACK, nodes=16, ha=False)
+    tour.act(do.CutLinks(nodes=tuple(range(9, 17))))
+    step_to(tour, State.NO_QUORUM)
+    rack = DrawnRack(read_scene(tour), (80, 19))
+    assert re.search(r"8\D+16 +votes", " ".join(map(rack.read_network, range(1, 9))))
+
+
+@pytest.mark.slow
+def test_needed_votes_are_omitted_if_they_do_not_decide() -> None:
+    tour = start(Picture.RACK, ha=False, without=("quorum",))
+    tour.act(do.CutLinks(nodes=(1,)))
+    step_to(tour, State.SPLIT_BRAIN)
+    assert [label.kind for label in read_scene(tour).find_ring(1).vote_counts] == ["vote_count"]

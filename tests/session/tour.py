@@ -65,7 +65,11 @@ def _check_change(stepper: Stepper, frame: Frame, step: Step) -> None:
         if is_end or span.end_ns is None:
             assert (state.spans.get_state(*span.key) is span.state) != is_end, sentence
     if nodeids := sorted({span.node for span in step.spans} - {0}):
-        assert frame.highlighted == nodeids, sentence
+        masters = [nodeid for nodeid, node in state.nodes.items() if node.crm_state == "master"]
+        if step.spans[0].state is State.AWAITING_LOCK and masters and not is_end:
+            assert frame.highlighted == [max(masters, key=lambda nodeid: state.nodes[nodeid].crm_since_ns)], sentence
+        else:
+            assert frame.highlighted == nodeids, sentence
         if "{who}" in (step.spans[0].row.end_text if is_end else step.spans[0].row.text):
             who = Phraser.with_labels(state, step.moment.time_ns).name_nodes(nodeids)
             assert re.search(rf"\b{re.escape(who)}\b", sentence, re.IGNORECASE), sentence

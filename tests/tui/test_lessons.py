@@ -346,7 +346,6 @@ async def test_picture_predicts_a_power_failure_that_the_learner_causes() -> Non
         while not run.finished:
             await finish_phase(user)
         assert re.search("log █+ ", read_boxes(user, "disk")[0]), "the gauge is full"
-        await user.resize(120, 40)
         assert "checkpoint" in read_view(user), "the lesson ends while a checkpoint copies the log"
 
 

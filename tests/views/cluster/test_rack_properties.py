@@ -110,9 +110,9 @@ def find_missing_facts(scene: ClusterScene, canvas: Canvas, placed: list[PlacedL
         for label in node.watchdog, node.guest_problem, node.cpg.caption:
             if label.kind in CRITICAL_KINDS - drawn:
                 yield f"node {nodeid} doesn't show {label.kind}"
-        if node.sqlite.tone is Tone.PROBLEM and server.find_box("page cache"):
-            if not re.search("━┿?━+┿?━*.*▶", canvas.get_text(server.wire_y)):
-                yield f"node {nodeid} has no line to its disk"
+        waits_for_disk = node.sqlite.tone is Tone.PROBLEM and server.find_box("page cache")
+        if waits_for_disk and not re.search("━{8}┿?━*.*▶", canvas.get_text(server.wire_y)):
+            yield f"node {nodeid} has no line to its disk"
     for token in (ring.token for ring in scene.rings if ring.token):
         if not any(each.text == token.symbol for each in placed):
             yield "a token is missing"
@@ -153,6 +153,11 @@ def test_stall_during_a_write_is_legible_at_the_usual_sizes() -> None:
     sizes=st.lists(st.tuples(st.integers(40, 200), st.integers(12, 56)), min_size=4, max_size=4),
 )
 @example(3, HostModel.MEASURED, [("hung disk", 3), ("corosync crash", 2)], 0, False, [])
+@example(2, HostModel.ARTICLE, [("hung disk", 2)], 2, False, [])
+@example(3, HostModel.MEASURED, [("hung disk", 3)], 0, False, [])
+@example(7, HostModel.MEASURED, [("isolation", 7)], 0, False, [])
+@example(2, HostModel.ARTICLE, [("stall", 2)], 1, False, [])
+@example(2, HostModel.ARTICLE, [("isolation", 2)], 2, True, [])
 @example(2, HostModel.MEASURED, [("isolation", 2)], 0, True, [])
 def test_any_experiment_is_legible_at_any_size(count, model, faults, writer, has_qdevice, sizes) -> None:
     check_steps(iter_steps(count, model, faults, writer, has_qdevice and count % 2 == 0), USUAL_SIZES + sizes)

@@ -35,7 +35,7 @@ class Layer(StrEnum):
         DISK: The page cache and the disk. With `FILE`, they show the watched line.
         WAL: The gauge of the write-ahead log.
         CLIENT: The process that writes to /etc/pve.
-        NAMES: The names of FUSE, memdb, and CPG on every node, even while they are idle.
+        NAMES: The names of FUSE, CPG, memdb, and config.db on every node, even while they are idle.
         LOCK: The HA lock.
         GUARANTEES: The guarantees that hold. A broken guarantee is always shown.
     """

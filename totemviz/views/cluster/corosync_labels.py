@@ -192,7 +192,7 @@ class CorosyncLabels:
         count = self._node.queue
         if count <= 0 or not self._node.corosync_alive or Layer.MESSAGES not in self._layers:
             return NO_LABEL
-        wordings = f"send queue {'■' * min(count, 6)} {count}", f"■ {count} queued"
+        wordings = f"send queue {'■' * min(count, 6)} {count}", f"■ {count} queued", f"{count} queued"
         return create_label("send_queue", Tone.DATA, *wordings, term="send queue")
 
 

@@ -97,8 +97,8 @@ def _is_value(label: Label) -> bool:
 
 def _write(lettering: Lettering, label: Label, lines: list[Region], alignment: float) -> list[Region]:
     if not _is_value(label):
-        leaves_bar = label.share is not None and len(lines) == 2 and wrap_label(label, lines[:1])
-        return lettering.write(label, lines[:1] if leaves_bar else lines, alignment)
+        spares_border = len(lines) == 2 and wrap_label(label, lines[:1])
+        return lettering.write(label, lines[:1] if spares_border else lines, alignment)
     # The line of a file can have any length. A long key gets a line of its own if there is room.
     is_wrapped = len(label.wordings) > 1 and lettering.canvas.height > BORDERED_HEIGHT
     return (

@@ -55,9 +55,10 @@ class Box:
     noun: str = ""
 
 
-def _name_database(scene: ClusterScene, value: Label, name: str) -> Label:
+def _name_database(scene: ClusterScene, node: NodeScene, value: Label, name: str) -> Label:
     """Return the name of the database that holds a value, if a write has arrived or a lesson introduces the names."""
-    is_named = (value.solid and scene.is_following_write) or Layer.NAMES in scene.layers
+    has_arrived = value.solid and (scene.is_following_write or node.acting_part in ("pmxcfs", "page cache", "disk"))
+    is_named = (has_arrived and Layer.DISK in scene.layers) or Layer.NAMES in scene.layers
     return create_label("name", Tone.FAINT, name, term=name) if is_named else NO_LABEL
 
 
@@ -74,17 +75,17 @@ def _read_corosync(scene: ClusterScene, node: NodeScene) -> Iterable[Label]:
 def _read_pmxcfs(scene: ClusterScene, node: NodeScene) -> Iterable[Label]:
     value = node.values.memory
     details = *node.pmxcfs, node.version, node.updates, node.value_notice
-    return (value, *details) if any(details) else (value, _name_database(scene, value, "memdb"))
+    return (value, *details) if any(details) else (value, _name_database(scene, node, value, "memdb"))
 
 
 def _read_cache(scene: ClusterScene, node: NodeScene) -> Iterable[Label]:
-    return node.values.cache, _name_database(scene, node.values.cache, "config.db")
+    return node.values.cache, _name_database(scene, node, node.values.cache, "config.db")
 
 
 def _read_disk(scene: ClusterScene, node: NodeScene) -> Iterable[Label]:
     state, log, disk_type = node.disk
     value = node.values.disk
-    return value, state._replace(share=None), log, disk_type or _name_database(scene, value, "config.db")
+    return value, state._replace(share=None), log, disk_type or _name_database(scene, node, value, "config.db")
 
 
 def _read_ha(scene: ClusterScene, node: NodeScene) -> Iterable[Label]:

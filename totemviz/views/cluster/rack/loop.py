@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from itertools import groupby, pairwise
+from itertools import groupby, pairwise, product
 
 from totemviz.model.narration.formatting import format_nodes
 from totemviz.model.state.rings import RingStatus
@@ -33,8 +33,8 @@ def _break_caption(label: Label, width: int) -> list[str]:
     """Return the lines of a caption. A label about the votes is brief, because there are three of them."""
     if label.kind == "window":  # It changes while messages fill the loop, so it is always a note.
         return []
-    line_counts = range(1 if label.term in ("quorum", "votes") else 3, 4)
-    return break_lines(label.wordings, width - PADDING, line_counts) or break_lines(label.wordings, width, line_counts)
+    attempts = product(range(1 if label.term in ("quorum", "votes") else 3, 4), (width - PADDING, width))
+    return next(filter(None, (break_lines(label.wordings, room, range(n, n + 1)) for n, room in attempts)), [])
 
 
 class Loop:
@@ -55,6 +55,7 @@ class Loop:
         self._scene = scene
         self._layout = layout
         self._ring = ring
+        self._is_formed = scene.state.nodes[ring.witness].state != GATHER  # The nodes must first agree on a ring.
         self.members = [nodeid for nodeid in layout.servers if nodeid in ring.nodeids]
         groups = groupby(layout.servers, ring.nodeids.__contains__)
         self._lobes = [self._find_rows(list(nodeids)) for is_member, nodeids in groups if is_member]
@@ -86,7 +87,7 @@ class Loop:
         """Draw the loop. It is dashed if the ring is forming, stalled, or only partly known."""
         ring = self._ring
         layout = self._layout
-        if self._scene.state.nodes[ring.witness].state == GATHER:  # There is no ring until the nodes agree on one.
+        if not self._is_formed:
             return
         color = choose_ring_color(ring)
         is_dashed = ring.status is RingStatus.FORMING or ring.is_stalled or ring.might_have_more_nodes
@@ -97,8 +98,12 @@ class Loop:
         for nodeid in self.members:
             if not self._scene.nodes[nodeid].is_offline and layout.servers[nodeid].row.y in rows:
                 self._canvas.put(layout.ring_x, layout.servers[nodeid].row.y, "▼", color)
-        if rows.start == layout.header.bottom:
-            self._lettering.write(_TITLE, [self._get_line(layout.header.y)], CENTER)
+
+    def draw_title(self) -> None:
+        """Name the loop on its top edge, if that is the top of the rack and no other label is there."""
+        line = self._get_line(self._lobes[0].start)
+        if self._is_formed and line.y == self._layout.network.y and self._lettering.is_free(line):
+            self._lettering.write(_TITLE, [line], CENTER)
 
     def _get_line(self, y: int) -> Region:
         return Region.from_corners(self._left + 1, y, self._layout.network.right, y + 1)

@@ -69,6 +69,7 @@ def _draw_network(
     for loop in loops:
         servers[loop.members[0]].notes += loop.draw_captions()
         loop.draw_token()
+        loop.draw_title()
 
 
 def _draw_headings(lettering: Lettering, layout: RackLayout) -> None:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
-from itertools import chain, pairwise
+from itertools import filterfalse, pairwise
 
 from rich.cells import cell_len
 
@@ -26,7 +26,7 @@ from totemviz.views.cluster.rack.lettering import (
     rank_label,
 )
 from totemviz.views.cluster.rack.wires import IDLE_COLOR, draw_connection, trace_wire
-from totemviz.views.cluster.scene import ClusterScene, Label, NodeScene, TokenMotion, WireScene, create_label
+from totemviz.views.cluster.scene import NO_LABEL, ClusterScene, Label, NodeScene, TokenMotion, WireScene, create_label
 from totemviz.views.drawing.canvas import Hotspot
 from totemviz.views.drawing.geometry import Region
 from totemviz.views.drawing.palette import Tone
@@ -207,16 +207,19 @@ class ServerPainter:
         left, right, alignment = (stub.right, gap.right, LEFT) if box is HA else (gap.x, stub.x, RIGHT)
         heading = create_label("heading", Tone.TEXT, self._name(box).wordings[0], *box.names, term=box.term)
         labels = [label._replace(term=label.term or box.term) for label in labels]
-        essential = sorted(labels, key=rank_label)[:1]
-        if gap and sum(map(measure_label, (heading, *essential))) <= right - left:
+        essential = min(labels, key=rank_label, default=NO_LABEL)
+        if gap and measure_label(heading) + measure_label(essential) <= right - left:
             self._join(box, left if box is HA else right - 1, gap.y)
             self._lettering.reserve(stub)
             unplaced = self._lettering.write_row([heading, *labels], Region(left, gap.y, right - left, 1), alignment)
-            self._add_notes(label.add_prefix(f"{box.names[0]} ") for label in unplaced)
+            critical = [label for label in unplaced if rank_label(label) is Urgency.CRITICAL]
+            self._lettering.scatter(critical, self._server.notes)
+            self._add_notes(label.add_prefix(f"{box.names[0]} ") for label in unplaced if label not in critical)
         elif box.term == self._node.acting_part:
-            self._lettering.scatter((label.add_prefix(box.noun) for label in essential), self._server.notes)
+            line = self._lettering.find_widest_gap(self._server.notes)
+            self._lettering.write(essential.add_prefix(box.noun).narrow_to(line.width - PADDING), [line])
         else:
-            self.notes += (label.add_prefix(box.noun) for label in essential if not label.is_highlight)
+            self.notes += (label.add_prefix(box.noun) for label in labels if label.tone is not Tone.FAINT)
 
     # The name and the notes
 
@@ -235,28 +238,32 @@ class ServerPainter:
             self._lettering.reserve(host_line.grow((0, 1, 0, 1)))
 
     def draw_notes(self) -> None:
-        """Draw the node's status, the notes, and any clients of pmxcfs that have no boxes."""
+        """Draw the labels that have no box, starting with the current step and ending with the calm ones."""
         node = self._node
         area = self._server.notes
-        unboxed = self._read_unboxed()
-        if self._is_unboxed(GUESTS):
-            self._add_notes([node.guest_problem])
-        is_crowded = area.height == 1 and any((*unboxed, *self.notes))
-        highlight = node.highlight.shorten() if is_crowded else node.highlight
-        if Urgency.HIGHLIGHT not in map(rank_label, chain(*unboxed.values())):
-            self._draw_highlight(highlight)
-        for box in sorted(unboxed, key=lambda box: Urgency.HIGHLIGHT not in map(rank_label, unboxed[box])):
-            self._draw_unboxed(box, unboxed[box])
-            self._draw_highlight(highlight)
-        if CLIENT in unboxed:
-            self._lettering.write(node.fuse.caption, [self._find_gap_at(self._find_port(CLIENT) + 1)])
+        corner = area.shrink((0, 0, 0, area.width // 3))
+        clients = self._read_unboxed()
+        guests = self._read(GUESTS) if self._is_unboxed(GUESTS) else []
+        troubled = [label for label in guests if label is node.guest_problem and not label.is_highlight]
+        is_crowded = area.height == 1 and any((*clients, *self.notes, *troubled))
+        self._draw_clients_and_highlight(clients, node.highlight.shorten() if is_crowded else node.highlight)
+        self.notes += self._lettering.scatter(troubled, corner, RIGHT)
         notes = node.status.shorten() if node.link else node.status, *self.notes
         self._lettering.scatter((note for note in notes if note.kind != node.highlight.kind), area)
-        # These are the facts that a box or its title would show, if there were room for it.
-        has_title = HA in unboxed or (self._has_borders and not self._is_unboxed(HA))
-        role = [node.ha_role] * (self._is_revealed(HA) and not has_title)
-        corner = area.shrink((0, 0, 0, area.width // 3))
-        self._lettering.scatter([*role, *node.guests * self._is_unboxed(GUESTS)], corner, RIGHT)
+        has_title = HA in clients or (self._has_borders and not self._is_unboxed(HA))
+        role = NO_LABEL if has_title or not self._is_revealed(HA) else node.ha_role
+        self._lettering.scatter([role, *filter(node.guests.__contains__, guests)], corner, RIGHT)
+
+    def _draw_clients_and_highlight(self, clients: dict[Box, list[Label]], highlight: Label) -> None:
+        """Draw the unboxed clients of pmxcfs and the label of the current step, which one of them might contain."""
+        current = [box for box, labels in clients.items() if Urgency.HIGHLIGHT in map(rank_label, labels)]
+        for box in current:
+            self._draw_unboxed(box, clients[box])
+        self._draw_highlight(highlight)
+        for box in filterfalse(current.__contains__, clients):
+            self._draw_unboxed(box, clients[box])
+        if CLIENT in clients:
+            self._lettering.write(self._node.fuse.caption, [self._find_gap_at(self._find_port(CLIENT) + 1)])
 
     def _is_unboxed(self, box: Box) -> bool:
         has_box = self._has_upper_boxes or box in self._server.boxes
@@ -269,7 +276,7 @@ class ServerPainter:
             unboxed[CLIENT] = self._read(CLIENT)
         labels = [each for each in self._read(HA) if each.tone is not Tone.FAINT] * self._is_unboxed(HA)
         if labels and self._node.is_offline:  # A dead node has no use for a wire.
-            self.notes += (label for label in labels if not label.is_highlight)
+            self.notes += labels
         elif labels:
             unboxed[HA] = labels
         return unboxed
