@@ -69,7 +69,7 @@ def _choose_layers(game: Game) -> frozenset[Layer]:
         names.append(_MECHANISMS[level.rule])
     elif level.opening or level.closing:
         names.append("order")
-    return resolve_layers(names)
+    return resolve_layers(names) - {Layer.FUSE}
 
 
 def _mark_packet(target: Target) -> MarkedPacket:

@@ -107,7 +107,7 @@ def label_lock(state: ClusterState, node: NodeSnapshot, statuses: StatusLabels, 
     if statuses.is_waiting([Part.WATCHDOG], WRITE_PATH):
         wordings = "can't renew its lock", "can't renew lock", "lock overdue"
         return create_label("lock_waits", Tone.PROBLEM, *wordings, term="HA lock").add_prefix("≈ " * state.is_recorded)
-    if not is_held or statuses.find(Part.HA):
+    if not is_held or node.is_powered_off or statuses.find(Part.HA):
         return NO_LABEL
     age = format_seconds(now_ns - node.ha_lock_renewed_ns)
     ages = (f"lock renewed {age} ago", f"lock {age} old") if has_age else ()

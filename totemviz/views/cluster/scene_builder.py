@@ -185,6 +185,7 @@ class _SceneBuilder:
         queued_change = write.label_queued_change()
         corosync_labels = corosync.label(statuses)
         stage = corosync.label_stage()
+        fuse = self._name_wire(write.label_fuse(), FUSE)
         return NodeScene(
             nodeid=nodeid,
             short_name=format_node(state, nodeid),
@@ -204,7 +205,7 @@ class _SceneBuilder:
             client_name=write.name_client(),
             pmxcfs=LayerLabels(self._label_pmxcfs(node, ring), write.label_temporary_file()),
             disk=LayerLabels(disk, label_log(node) if Layer.WAL in self._layers else NO_LABEL, label_disk_type(node)),
-            fuse=self._name_wire(write.label_fuse(), FUSE) if Layer.CLIENT in self._layers else IDLE_WIRE,
+            fuse=fuse._replace(caption=self._reveal(Layer.FUSE, fuse.caption)),
             cpg=self._name_wire(write.label_cpg(), CPG),
             sqlite=write.label_sqlite(),
             fsync=write.label_fsync(is_unflushed=self._values.is_unflushed(nodeid)),

@@ -91,7 +91,7 @@ def _read_disk(scene: ClusterScene, node: NodeScene) -> Iterable[Label]:
 def _read_ha(scene: ClusterScene, node: NodeScene) -> Iterable[Label]:
     labels = node.ha, node.ha_daemon, node.lock, node.watchdog
     # The node's own healthy lock would seem to contradict a wait for another lock.
-    return (label for label in labels if not (node.ha and label.tone is Tone.FAINT))
+    return (label for label in labels if not (node.ha.kind == State.AWAITING_LOCK and label.tone is Tone.FAINT))
 
 
 def _read_guests(scene: ClusterScene, node: NodeScene) -> Iterable[Label]:

@@ -151,6 +151,8 @@ class Loop:
         token = self._ring.token
         if token is None or token.node not in self.members:
             return
+        if token.motion is TokenMotion.CIRCLING:  # Otherwise, the title would blink on every lap.
+            self.draw_title()
         x, y = self._locate(token)
         # Beside a label or at the edge of the screen, the token does without its padding.
         is_padded = x == self._layout.ring_x
