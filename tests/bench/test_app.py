@@ -17,6 +17,7 @@ from totemviz.tui.workspace.notices import BOOTING_NOTICE
 
 SIZE = (120, 40)
 KEY_PRESSES = 100
+WRITE_PRESSES = 10
 IDLE_S = 5.0
 BOOT_QUIET_S = 0.6
 """A pause in the output that is longer than the gap between two frames during the boot."""
@@ -87,6 +88,27 @@ def test_startup_and_key_latency_against_minimal_app(
     benchmark.extra_info["start screen, CPU"] = (
         f"{min(first_run_cpu_s) / baseline[1]:.2f} × {baseline[1] * 1000:.1f} ms"
     )
+
+
+@pytest.mark.parametrize("nodes", [3, 7])
+def test_cpu_time_of_a_step_of_a_write(benchmark: Any, nodes: int, environment: dict[str, str]) -> None:
+    """Measure a step on the rack. Each step is drawn only once, because repeating it would measure the caches."""
+    times_s = []
+
+    def follow_write() -> None:
+        terminal = TimedPtyProcess(["run", "--nodes", str(nodes)], SIZE, environment)
+        wait_until_booted(terminal)
+        terminal.wait_until_quiet(BOOT_QUIET_S)
+        terminal.measure_key("w")
+        terminal.wait_until_quiet(BOOT_QUIET_S)
+        before = terminal.read_cpu_s()
+        for _ in range(WRITE_PRESSES):
+            terminal.measure_key(RIGHT_ARROW)
+        times_s.append((terminal.read_cpu_s() - before) / WRITE_PRESSES)
+        terminal.close()
+
+    benchmark.pedantic(follow_write, rounds=5, iterations=1)
+    benchmark.extra_info["cpu_ms"] = round(min(times_s) * 1000, 2)
 
 
 def test_idle_cpu_usage(benchmark: Any, environment: dict[str, str], tmp_path: Path) -> None:
