@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from itertools import pairwise
 
 from totemviz.lessons.dials.dominoes import DialRun
@@ -10,7 +11,7 @@ from totemviz.views.drawing.canvas import Canvas
 from totemviz.views.drawing.geometry import Region
 from totemviz.views.drawing.palette import Tone
 from totemviz.views.drawing.text import choose_label
-from totemviz.views.timeline.plots import TOKEN_SHARES, iter_bar_pieces, judge_token_wait
+from totemviz.views.timeline.plots import TOKEN_SHARES, draw_bars, judge_token_wait
 from totemviz.views.timeline.run_canvas import tint
 
 _NAME_WIDTH = 12
@@ -56,8 +57,7 @@ class TokenWaitPlot:
         self._canvas.put(bars.x, timeout_y, "╌" * bars.width, tint(line_tone, 0.55))
         heights = [wait_ns / row_ns for wait_ns in waits_ns]
         colors = [tint(tone, TOKEN_SHARES[tone]) for tone in tones]
-        for column, row, text, color, background in iter_bar_pieces(bars.height, heights, colors):
-            self._canvas.put(bars.x + column, bars.y + row, text, color, background)
+        draw_bars(self._canvas, bars.x, bars.line_range, heights, colors)
         self._label_timeout(timeout_y)
         self._label_longest_wait()
 
@@ -78,9 +78,8 @@ class TokenWaitPlot:
 
     def _label_timeout(self, y: int) -> None:
         """Label the timeout line at the right end of its longest visible segment."""
-        cells = (self._canvas.get_cell(x, y)[0] for x in self._bars.column_range)
-        line = "".join("╌" if cell == "╌" else " " for cell in cells)
-        room = max(line.split(), key=len, default="")
+        line = "".join(self._canvas.get_cell(x, y)[0] for x in self._bars.column_range)
+        room = max(re.findall("╌+", line), key=len, default="")
         timeout = f"timeout {self._run.timeouts.token_ns / SECOND:g} s"
         label = choose_label([f" token {timeout} ", f" {timeout} ", " timeout "], len(room) - 2)
         self._canvas.put_right(self._bars.x + line.rfind(room) + len(room) - 1, y, label, Tone.DIM)

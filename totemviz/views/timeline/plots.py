@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Sequence
 from itertools import pairwise
 from typing import NamedTuple
 
@@ -10,6 +10,7 @@ from totemviz.events.status import State
 from totemviz.formatting import format_duration
 from totemviz.model.analysis.time_series import CountSeries, PeakSeries
 from totemviz.units import MS, SECOND
+from totemviz.views.drawing.canvas import Canvas
 from totemviz.views.drawing.palette import Blend, Tone
 from totemviz.views.drawing.text import choose_label
 from totemviz.views.timeline.run_canvas import RunCanvas, group_columns, tint
@@ -67,7 +68,8 @@ def draw_plot(surface: RunCanvas, top: int, height: int, plot: Plot) -> None:
     values = [plot.series.get_peak(start_ns, end_ns) for start_ns, end_ns in pairwise(surface.edges_ns)]
     peak = max([1, *values])
     colors = [surface.shade(plot.tone, 0.5, column) for column in range(len(values))]
-    _draw_bars(surface, top, height, [value / peak * height for value in values], colors)
+    heights = [value / peak * height for value in values]
+    draw_bars(surface.canvas, surface.left, range(top, top + height), heights, colors)
     name_y = top + max(0, height - 2)
     surface.put_name(name_y, plot.name)
     surface.canvas.explain(0, name_y, surface.left, plot.term)
@@ -79,25 +81,18 @@ def draw_plot(surface: RunCanvas, top: int, height: int, plot: Plot) -> None:
         surface.put(min(room.start, surface.axis.width - len(label) - 1), top, f" {label} ", Tone.DIM, Tone.BOX)
 
 
-def _draw_bars(surface: RunCanvas, top: int, height: int, heights: list[float], colors: Sequence[Blend]) -> None:
-    for column, row, text, color, background in iter_bar_pieces(height, heights, colors):
-        surface.put(column, top + row, text, color, background)
-
-
-def iter_bar_pieces(
-    height: int, heights: list[float], colors: Sequence[Blend]
-) -> Iterator[tuple[int, int, str, Blend, Blend | None]]:
-    """Yield (column, row, text, color, background) to draw a chart of `height` rows, with a bar in each column.
+def draw_bars(canvas: Canvas, left: int, rows: range, heights: list[float], colors: Sequence[Blend]) -> None:
+    """Draw a chart in some canvas rows, with a bar in each column from `left`.
 
     `heights` is in rows, and any value above 0 is visible.
     """
     eighths = [max(round(rows * 8), rows > 0) for rows in heights]
-    for level in range(height):
+    for level, y in enumerate(reversed(rows)):
         fills = [min(8, max(0, count - 8 * level)) for count in eighths]
         for (fill, color), columns in group_columns(zip(fills, colors, strict=True)):
             if fill:
                 background = color if fill == 8 else None  # A full block leaves gaps in some fonts.
-                yield columns.start, height - 1 - level, _EIGHTHS[fill] * len(columns), color, background
+                canvas.put(left + columns.start, y, _EIGHTHS[fill] * len(columns), color, background)
 
 
 def judge_token_wait(wait_ns: int, timeout_ns: int, hold_ns: int) -> Tone:
@@ -152,7 +147,8 @@ class TokenPlot:
         for token_ns, columns in self._list_timeout_lines():
             surface.put(columns.start, self._to_y(token_ns), "╌" * (len(columns) - 1), line_color)
         colors = [surface.shade(tone, TOKEN_SHARES[tone], column) for column, tone in enumerate(self._tones)]
-        _draw_bars(surface, self._top, self._height, [wait_ns / self._row_ns for wait_ns in self._waits_ns], colors)
+        heights = [wait_ns / self._row_ns for wait_ns in self._waits_ns]
+        draw_bars(surface.canvas, surface.left, range(self._top, self._bottom + 1), heights, colors)
         surface.put_name(self._bottom, "token wait")
         surface.canvas.explain(0, self._bottom, surface.left, "token timeout")
 
