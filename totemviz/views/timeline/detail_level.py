@@ -57,19 +57,19 @@ _UPGRADES = (
 )
 """The increases in detail, from most to least useful. Each one is applied as far as space allows."""
 
+FULL_DETAIL = DetailLevel(**dict(_UPGRADES))
+
 _FILLERS = (("connector_height", 3), ("token_height", 12), ("plot_height", 6), ("token_height", 44))
 """The size increases that fill the remaining rows of a tall terminal."""
 
 
-def choose_detail(measure: Callable[[DetailLevel], int], height: int | None) -> DetailLevel:
+def choose_detail(measure: Callable[[DetailLevel], int], height: int) -> DetailLevel:
     """Return the richest level of detail that fits, or the smallest one if none does.
 
     Args:
         measure: A function that returns the rows that the picture needs at a level of detail.
-        height: The available rows, or None for a level that shows everything.
+        height: The available rows.
     """
-    if height is None:
-        return DetailLevel(**dict(_UPGRADES))
     detail = DetailLevel()
     for name, limit in (*_UPGRADES, *_FILLERS):
         for value in range(getattr(detail, name) + 1, limit + 1):

@@ -81,17 +81,17 @@ def list_marked_spans(tile: Tile) -> list[Span]:
     return tile.restated if tile.is_action else tile.spans
 
 
-def list_lanes(surface: RunCanvas, plotted: set[Part]) -> list[Lane]:
+def list_lanes(surface: RunCanvas, *, has_token_plot: bool) -> list[Lane]:
     """Return the lanes of the visible period, starting with the most important one.
 
-    The parts in `plotted` have a plot instead, unless the scene asks for all steps.
+    If the token has a plot, it gets no lanes, unless the scene asks for all steps.
     """
     spans = _collect_visible_spans(surface)
     keys = _rank_keys(surface, spans)
-    if not surface.scene.lists_all_steps:
+    if has_token_plot and not surface.scene.lists_all_steps:
         # The token keeps circulating during a synchronization, so its plot doesn't show that wait.
         syncing = {key for key in keys for span in spans[key] if span.state is State.SERVICES_SYNCING}
-        keys = [key for key in keys if key.part not in plotted or key in syncing]
+        keys = [key for key in keys if key.part is not Part.TOKEN or key in syncing]
     if not keys:
         keys = sorted(key for key in spans if key.part in _CALM_PARTS)
     lanes: list[Lane] = []

@@ -38,7 +38,7 @@ class _Rows(NamedTuple):
     body: int
     lanes: dict[Lane, int]
     token_plot: int | None
-    plots: list[int]
+    plots: range
     end: int
 
 
@@ -51,7 +51,7 @@ class Panel:
         is_visible = len(edges_ns) > 1
         self._has_token_plot = is_visible and surface.history.series.token_waits.get_peak(edges_ns[0], edges_ns[-1]) > 0
         self._plots = choose_plots(surface)
-        self._lanes = list_lanes(surface, {Part.TOKEN} if self._has_token_plot else set())
+        self._lanes = list_lanes(surface, has_token_plot=self._has_token_plot)
         self._get_tiles = cache(lambda height: TileRow(surface, height))
         self._get_groups = cache(self._group_lanes)
 
@@ -86,10 +86,9 @@ class Panel:
         if self._has_token_plot and detail.token_height:
             token_y = y
             y += detail.token_height + detail.section_gap
-        plot_rows = []
-        for _ in self._plots[: detail.plot_count]:
-            plot_rows.append(y)
-            y += detail.plot_height + detail.section_gap
+        pitch = detail.plot_height + detail.section_gap
+        plot_rows = range(y, y + pitch * min(detail.plot_count, len(self._plots)), pitch)
+        y = plot_rows.stop
         for lane in lower:
             lane_rows[lane] = y
             y += 1 + detail.lane_gap

@@ -7,7 +7,7 @@ from typing import NamedTuple
 from rich.cells import cell_len
 
 from totemviz.views.drawing.canvas import Canvas
-from totemviz.views.timeline.detail_level import DetailLevel, choose_detail
+from totemviz.views.timeline.detail_level import FULL_DETAIL, DetailLevel, choose_detail
 from totemviz.views.timeline.panel import NAME_WIDTH, Panel
 from totemviz.views.timeline.ruler import draw_ruler
 from totemviz.views.timeline.run_canvas import RunCanvas
@@ -77,7 +77,7 @@ def draw_timeline(
 
     if height is None:
         lines = list_step_lines(surface, None)
-        detail = choose_detail(measure, None)
+        detail = FULL_DETAIL
         height = measure(detail) + len(lines)
     else:
         max_text_rows = max(0, height - measure(_DETAIL_ABOVE_TEXT))

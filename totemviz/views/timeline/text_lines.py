@@ -86,7 +86,7 @@ def list_log_lines(surface: RunCanvas, count: int) -> list[TextLine]:
     reached = bisect_right(history.log_event_ids, history.timeline.position_at(surface.cursor_ns))
     start = max(0, reached - count)
     lines = []
-    for event_id in history.log_event_ids[start : start + max(0, count)]:
+    for event_id in history.log_event_ids[start : start + count]:
         event = history.timeline[event_id]
         text = f"{history.names.get(event.node, '')} {event.body.subsystem}: {event.body.text}".strip()
         lines.append(TextLine(text, "", event, surface.format_time(event.time_ns)))
@@ -96,8 +96,8 @@ def list_log_lines(surface: RunCanvas, count: int) -> list[TextLine]:
 def _find_current(surface: RunCanvas, lines: list[TextLine]) -> int:
     """Return the index of the last row of the latest event that the cursor has reached, or 0."""
     events = [(line.event.id, index) for index, line in enumerate(lines) if line.event is not None]
-    reached = [entry for entry in events if entry[0] <= surface.scene.cursor_event_id]
-    return max(reached)[1] if reached else 0
+    _, index = max((entry for entry in events if entry[0] <= surface.scene.cursor_event_id), default=(0, 0))
+    return index
 
 
 def draw_text_lines(surface: RunCanvas, rows: range, lines: list[TextLine]) -> range:

@@ -34,11 +34,10 @@ def draw_title(surface: RunCanvas, y: int, shown: list[Tile]) -> None:
         x = canvas.put_chip(0, y, _RECORDING_CHIPS[detect_recording_source(history.timeline)], Tone.HEAD) + 1
 
     room = canvas.width - x - 3
-    required = _list_required_notes(surface)
-    summary = choose_label(_list_summaries(surface), room - cell_len(" · ".join(required)))
+    notes = _list_required_notes(surface)
+    summary = choose_label(_list_summaries(surface), room - cell_len(" · ".join(notes)))
     canvas.put_right(canvas.width - 1, y, summary, Tone.HEAD, bold=True)
     room -= cell_len(summary)
-    notes = required
     for note in _list_optional_notes(surface, shown):
         if cell_len(" · ".join([*notes, note])) <= room:
             notes.append(note)
