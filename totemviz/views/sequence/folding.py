@@ -33,14 +33,14 @@ class Detail(IntEnum):
 
 
 def fold_rows(rows: Sequence[Row], detail: Detail, current: Row | None = None) -> list[Row]:
-    """Return the rows to draw at a level of detail. The row `current` is never hidden."""
+    """Return the rows to draw at a level of detail. The row `current` is never folded."""
     if detail is Detail.ALL_PACKETS:
         return list(rows)
 
     def can_fold(row: Row) -> bool:
         return row.is_routine and row is not current and (detail is Detail.ESSENTIAL or not row.is_background)
 
-    shown = (row for row in rows if row.kind is not RowKind.CONTROL or row is current)
+    shown = (row for row in rows if row.kind is not RowKind.CONTROL)
     return [row for folds, run in groupby(shown, can_fold) for row in (_fold_run([*run]) if folds else run)]
 
 

@@ -64,6 +64,7 @@ class SequencePainter:
             is_current = y - 1 == current
             if is_current:
                 self._canvas.shade(0, y, self._canvas.width, 1, CURSOR_BACKGROUND)
+                self._canvas.put(0, y, "▸", Tone.HEAD)
             self._canvas.hotspots.append(Hotspot(Region(0, y, self._canvas.width, 1), event_id=last_event_id))
             self._draw_lifelines(row, y)
             if row.kind is RowKind.FOLD:
@@ -104,7 +105,6 @@ class SequencePainter:
         else:
             text = f"+{format_duration(time_ns - previous_ns)}" if time_ns > previous_ns else ""
             tone = Tone.TEXT if time_ns - previous_ns >= SIMULTANEOUS_NS else Tone.FAINT
-        self._canvas.put(0, y, "▸" if is_current else "", Tone.HEAD)
         if state.has_times:
             self._canvas.put_right(TIME_WIDTH - 1, y, text, self._fade(row.event.id, tone), bold=is_current)
 
@@ -172,7 +172,7 @@ class SequencePainter:
         if source is None:
             return
         is_token = row.kind in (RowKind.TOKEN, RowKind.COMMIT_TOKEN)
-        is_quiet = row.note is None and all(emphasis is not Emphasis.SUBJECT for _, emphasis in row.labels)
+        is_quiet = row.note is None and not row.has_subject
         color = Blend(Tone.PAGE, row.tone, 0.55) if is_quiet else row.tone
         left = min((source, *targets.values()))
         right = max((source, *targets.values()))

@@ -128,21 +128,25 @@ class Row(msgspec.Struct, eq=False):
         return "  ".join(text for text, _ in self.labels)
 
     @property
+    def has_subject(self) -> bool:
+        """Whether a label has the strongest emphasis."""
+        return any(emphasis is Emphasis.SUBJECT for _, emphasis in self.labels)
+
+    @property
     def is_lost(self) -> bool:
         """Whether the row is a packet of which at least one copy was dropped."""
         return not all(map(has_arrived, self.outcomes.values()))
 
 
-def has_arrived(outcome: Event | None) -> bool:
-    """Return whether an entry of `Row.outcomes` says that the packet reached its node. None means unknown."""
-    return outcome is not None and type(outcome.body) is not ev.DatagramDropped
+def has_arrived(outcome: Event) -> bool:
+    """Return whether an entry of `Row.outcomes` says that the packet reached its node."""
+    return type(outcome.body) is not ev.DatagramDropped
 
 
 class _Arrival(NamedTuple):
-    """The event in which a node read the packet of a row, and whether it had read the same packet before."""
+    """The row of a packet that a node has read, and whether the node had read the same packet before."""
 
     row: Row
-    event_id: int
     is_repeated: bool
 
 
@@ -163,7 +167,7 @@ class RowBuilder:
         self._latest_shown_seqs: dict[totem.RingId, int] = {}
         self._visit_notes: dict[int, Span] = {}
         self._resend_event_id = -1
-        self._latest_arrival: _Arrival | None = None
+        self._latest_arrival: dict[ev.EventId, _Arrival] = {}
         self._has_shown_duplicate = False
         self._resent_token_seqs: dict[int, int] = {}
         self._nodes_with_lost_resend: set[int] = set()
@@ -250,11 +254,10 @@ class RowBuilder:
             return
         mark = "≈ " if self._state.is_from_logs and event.inferred else ""
         text = mark + label[0]
-        row = self.rows[-1] if self.rows else None
-        is_repeated = row is not None and row.text == text and event.node not in row.outcomes
-        if row is None or not is_repeated or event.time_ns - row.event.time_ns >= SIMULTANEOUS_NS:
-            row = self._add_row(RowKind.EVENT, event, label[1], (text, Emphasis.NONE))
-        row.outcomes.setdefault(event.node, event)
+        is_repeated = self.rows and self.rows[-1].text == text and event.node not in self.rows[-1].outcomes
+        if not is_repeated or event.time_ns - self.rows[-1].event.time_ns >= SIMULTANEOUS_NS:
+            self._add_row(RowKind.EVENT, event, label[1], (text, Emphasis.NONE))
+        self.rows[-1].outcomes[event.node] = event
 
     def _add_value(self, event: Event, old_value: str) -> None:
         """Add a row if the watched line has a new value on the event's node."""
@@ -319,8 +322,7 @@ class RowBuilder:
         if is_next_hop and row.labels[1][1] is Emphasis.SUBJECT and (row.note is None or row.note[1] is Tone.DIM):
             row.note = f"{name} {'raises' if token.aru > previous_token.aru else 'lowers'} aru.", Tone.HEAD
         has_shown_message = previous_token.seq < self._latest_shown_seqs.get(token.ring_id, 0)
-        is_subject = any(emphasis is Emphasis.SUBJECT for _, emphasis in row.labels)
-        row.is_routine = not (has_shown_message or is_subject or row.note)
+        row.is_routine = not (has_shown_message or row.has_subject or row.note)
         return row
 
     def _note_discard(self, nodeid: int) -> None:
@@ -410,26 +412,27 @@ class RowBuilder:
     def _add_arrival(self, row: Row, event: Event, body: ev.DatagramReceived) -> None:
         is_repeated = event.node in row.readers
         row.readers.add(event.node)
-        is_late = row.kind is not RowKind.CONTROL and event.time_ns - row.event.time_ns >= LATE_ARRIVAL_NS
-        self._latest_arrival = _Arrival(row, event.id, is_repeated)
-        if is_late and not is_repeated:
+        self._latest_arrival = {event.id: _Arrival(row, is_repeated)}
+        if row.kind is RowKind.CONTROL or event.time_ns - row.event.time_ns < LATE_ARRIVAL_NS:
+            return
+        if not is_repeated:
             self._add_event(event, (f"receives {PACKET_LABELS[body.kind]} late", Tone.TEXT))
-        elif is_late and row.kind is not RowKind.TOKEN:
+        elif row.kind is not RowKind.TOKEN:
             self._add_event(event, (f"receives a duplicate of {PACKET_LABELS[body.kind]}", Tone.DIM))
 
     def _show_accepted_resend(self, event: Event) -> None:
         """Keep a resent token out of the folds if its target accepts it, because it restores the ring."""
-        arrival = self._latest_arrival
-        if arrival is not None and arrival.event_id == event.cause and arrival.row.is_resent:
+        arrival = self._latest_arrival.get(event.cause)
+        if arrival is not None and arrival.row.is_resent:
             arrival.row.is_routine = False
 
     def _add_ignored_token(self, event: Event) -> None:
         """Show that a node ignores a token that was resent, duplicated, or delayed. Repetitions are folded."""
-        if self._latest_arrival is None or self._latest_arrival.event_id != event.cause:
+        if event.cause not in self._latest_arrival:
             return
         if self._state.spans.get_state(event.node, Part.COROSYNC) is State.SILENT:
             return  # A capture shows that the packet arrived, but a hung corosync can't read it.
-        row, _, is_repeated = self._latest_arrival
+        row, is_repeated = self._latest_arrival[event.cause]
         name = format_node(self._state, event.node)
         if event.time_ns - row.event.time_ns >= LATE_ARRIVAL_NS:
             self._add_event(event, ("ignores a duplicate token", Tone.DIM))
