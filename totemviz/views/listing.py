@@ -121,11 +121,9 @@ def _highlight_syntax(code: str) -> list[Line]:
     lines: list[Line] = [[]]
     for token, text in PythonLexer(stripnl=False, ensurenl=False, tabsize=4).get_tokens(code):
         tone = next((tone for kind, tone in tones.items() if token in kind), Tone.TEXT)
-        for index, part in enumerate(text.split("\n")):
-            if index:
-                lines.append([])
-            if part:
-                lines[-1].append((part, tone))
+        first, *others = text.split("\n")
+        lines[-1].append((first, tone))
+        lines += ([(part, tone)] for part in others)
     return lines
 
 

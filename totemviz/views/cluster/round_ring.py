@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import math
 from collections.abc import Iterable, Sequence
+from functools import partial
 from itertools import pairwise
 from statistics import fmean
 
@@ -116,7 +118,7 @@ class RoundRing:
 
     def _claim_along(self, curve: Curve, share: float, width: int) -> Region | None:
         """Reserve and return the free region nearest to the fraction `share` along `curve`, or None."""
-        cells = sorted(plot(curve), key=find_point(curve, share).cell.get_distance_to)
+        cells = sorted(plot(curve), key=partial(math.dist, find_point(curve, share).cell))
         return self._claim(width, (Offset(x, y + shift) for shift in (0, 1, -1) for x, y in cells))
 
     # The ring and the nodes

@@ -118,10 +118,10 @@ class Canvas:
     def paste(self, picture: Canvas, x: int, y: int) -> None:
         """Copy another canvas and its hotspots to this one, with its top left corner at (`x`, `y`)."""
         start = max(0, x)
-        stop = min(self.width, x + picture.width)
+        stop = max(start, min(self.width, x + picture.width))
         own = slice(start, stop)
         other = slice(start - x, stop - x)
-        for row in range(max(0, y), min(self.height, y + picture.height)) if start < stop else ():
+        for row in range(max(0, y), min(self.height, y + picture.height)):
             self._characters[row][own] = picture._characters[row - y][other]
             self._foregrounds[row][own] = picture._foregrounds[row - y][other]
             self._backgrounds[row][own] = picture._backgrounds[row - y][other]
@@ -131,9 +131,9 @@ class Canvas:
     def shade(self, x: int, y: int, width: int, height: int, background: Paint) -> None:
         """Give the `width` × `height` cells that start at (`x`, `y`) a background color, and keep their text."""
         start = max(0, x)
-        stop = min(self.width, x + width)
+        stop = max(start, min(self.width, x + width))
         backgrounds = [background] * (stop - start)
-        for row in self._backgrounds[max(0, y) : max(0, y + height)] if backgrounds else ():
+        for row in self._backgrounds[max(0, y) : max(0, y + height)]:
             row[start:stop] = backgrounds
 
     def explain(self, x: int, y: int, width: int, term: str) -> None:
@@ -156,19 +156,17 @@ class Canvas:
 
     def has_same_row(self, other: Canvas, y: int) -> bool:
         """Return whether a row looks the same on another canvas of the same size."""
-        return (
-            self._characters[y] == other._characters[y]
-            and self._foregrounds[y] == other._foregrounds[y]
-            and self._backgrounds[y] == other._backgrounds[y]
-            and self._bold[y] == other._bold[y]
-        )
+        return self._get_row(y) == other._get_row(y)
+
+    def _get_row(self, y: int) -> tuple[list[str], list[Paint], list[Paint], list[bool]]:
+        return self._characters[y], self._foregrounds[y], self._backgrounds[y], self._bold[y]
 
     def render_row(self, y: int, palette: Palette) -> list[Segment]:
         """Return row `y` as Rich segments, with the colors of `palette`."""
         segments = []
         start = 0
-        characters = self._characters[y]
-        for paints, run in groupby(zip(self._foregrounds[y], self._backgrounds[y], self._bold[y], strict=True)):
+        characters, foregrounds, backgrounds, bold = self._get_row(y)
+        for paints, run in groupby(zip(foregrounds, backgrounds, bold, strict=True)):
             end = start + len(list(run))
             segments.append(Segment("".join(characters[start:end]), palette.style(*paints)))
             start = end

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import math
 from typing import NamedTuple, TypeAlias
 
 Margin: TypeAlias = tuple[int, int, int, int]
@@ -14,10 +13,6 @@ class Offset(NamedTuple):
 
     x: int
     y: int
-
-    def get_distance_to(self, other: Offset) -> float:
-        """Return the straight-line distance to another cell."""
-        return math.sqrt((other.x - self.x) ** 2 + (other.y - self.y) ** 2)
 
 
 class Region(NamedTuple):

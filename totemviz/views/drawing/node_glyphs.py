@@ -21,10 +21,10 @@ def get_node_letter(node: NodeSnapshot) -> str:
 
 def format_node_set(state: ClusterState, nodeids: Collection[int]) -> str:
     """Format a set of nodes compactly, as in `ABC`, `1 2 4` for nodes without letters, `12 nodes`, or `none`."""
-    if not nodeids or len(nodeids) > MAX_LISTED_NODES:
-        return f"{len(nodeids)} nodes" if nodeids else "none"
+    if len(nodeids) > MAX_LISTED_NODES:
+        return f"{len(nodeids)} nodes"
     labels = [get_short_label(state, nodeid) for nodeid in sorted(nodeids)]
-    return ("" if all(label.isalpha() and len(label) == 1 for label in labels) else " ").join(labels)
+    return ("" if all(label.isalpha() and len(label) == 1 for label in labels) else " ").join(labels) or "none"
 
 
 def get_short_label(state: ClusterState, nodeid: int) -> str:
