@@ -28,20 +28,14 @@ def draw_curve(canvas: Canvas, curve: Curve, color: Paint) -> None:
         canvas.put(*cell, character, color)
 
 
-def draw_token_labels(canvas: Canvas, tags: Sequence[Label], middle: int, area: Region) -> int:
-    """Draw the labels of a token in the first line of `area`, near the column `middle`. Return the next column."""
-    fitted = []
-    width = 0
+def draw_token_labels(canvas: Canvas, tags: Sequence[Label], area: Region) -> None:
+    """Draw the labels of a token in the first line of `area`."""
+    x = area.x
     for index, label in enumerate(tags):
         reserved = sum(len(later.wordings[-1]) + 2 for later in tags[index + 1 :] if later.tone is Tone.PROBLEM)
-        if text := choose_label(label.wordings, area.width - width - reserved - 2):
-            fitted.append((label, text))
-            width += len(text) + 2
-    x = max(area.x, min(middle - width // 2, area.right - width))
-    for label, text in fitted:
-        canvas.explain(x, area.y, len(text) + 2, label.term or "token")
-        x = canvas.put_chip(x, area.y, text, label.tone)
-    return x
+        if text := choose_label(label.wordings, area.right - x - reserved - 2):
+            canvas.explain(x, area.y, len(text) + 2, label.term or "token")
+            x = canvas.put_chip(x, area.y, text, label.tone)
 
 
 def draw_timeout_bar(canvas: Canvas, timeout: Label, line: Region) -> None:

@@ -212,7 +212,7 @@ class RoundRing:
     def _draw_token_at_node(self, token: TokenScene, tags: Sequence[Label]) -> Region:
         box = self._boxes[token.node]
         if tags and (beside := self._claim_beside(box, _measure_tags(tags), prefers_above=True)):
-            draw_token_labels(self._canvas, tags, beside.x, beside)
+            draw_token_labels(self._canvas, tags, beside)
         region = find_title(self._scene, box).shrink((0, 0, 0, box.width - len(" ◆ ")))
         self._canvas.put_chip(region.x, region.y, token.symbol, token.tone)
         return region
@@ -234,7 +234,7 @@ class RoundRing:
         for width in _measure_tags(tags), 1:
             if region := self._claim_along(self._trace_hops(ring)[source], share, len(" ◆") + max(1, width)):
                 self._canvas.put_chip(region.x, region.y, token.symbol, token.tone)
-                draw_token_labels(self._canvas, tags, region.x, region.shrink((0, 0, 0, len(" ◆"))))
+                draw_token_labels(self._canvas, tags, region.shrink((0, 0, 0, len(" ◆"))))
                 return region
         return None
 

@@ -110,7 +110,7 @@ def _draw_header(canvas: Canvas, contents: _Contents, region: Region) -> None:
         canvas.put(region.x, y, " " * region.width, Tone.INK, title.tone)
     canvas.put_chip(region.x, region.y, title.fit(region.width - 2), title.tone)
     fields = [field._replace(tone=title.tone) if field.tone is Tone.TOKEN else field for field in contents.fields]
-    draw_token_labels(canvas, fields, region.x, region.translate((0, 1)))
+    draw_token_labels(canvas, fields, region.translate((0, 1)))
 
 
 def _draw_stage(canvas: Canvas, contents: _Contents, index: int, region: Region) -> None:
