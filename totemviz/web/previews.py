@@ -20,7 +20,7 @@ from totemviz.units import SECOND, Duration
 from totemviz.views.drawing.canvas import Canvas
 from totemviz.views.drawing.palette import create_palette
 from totemviz.views.drawing.theme import DARK, LIGHT
-from totemviz.views.svg.renderer import Frame, render_svg
+from totemviz.views.svg.renderer import render_canvas_svg
 from totemviz.web.dependencies import run_build_tool
 from totemviz.web.html_panels import render_page_state
 from totemviz.web.textual_driver import HTML_LESSON_CLASS
@@ -65,10 +65,7 @@ def _draw_view(view: CanvasWidget, columns: int, max_rows: int) -> Canvas:
 
 def _render_in_both_themes(canvas: Canvas) -> dict[str, str]:
     palettes = {"dark": create_palette(DARK), "light": create_palette(LIGHT)}
-    return {
-        name: render_svg([Frame([canvas.render_row(y, palette) for y in range(canvas.height)])], "The cluster")
-        for name, palette in palettes.items()
-    }
+    return {name: render_canvas_svg(canvas, palette, "The cluster") for name, palette in palettes.items()}
 
 
 async def write_link_preview(path: Path, dependencies: Path) -> None:

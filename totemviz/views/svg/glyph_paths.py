@@ -17,6 +17,8 @@ CELL_HEIGHT_PX = 18
 _BRAILLE_DOTS = ((0, 0), (0, 1), (0, 2), (1, 0), (1, 1), (1, 2), (0, 3), (1, 3))
 """The column and row of the dot for each bit of a Braille code point."""
 _SHADE_OPACITIES = {"░": 0.25, "▒": 0.5, "▓": 0.75}
+_UPPER_BLOCK_HEIGHTS = {"▀": 1 / 2, "▔": 1 / 8}
+_RIGHT_BLOCK_WIDTHS = {"▐": 1 / 2, "▕": 1 / 8}
 _QUADRANTS = {"UPPER LEFT": (0, 0), "UPPER RIGHT": (0.5, 0), "LOWER LEFT": (0, 0.5), "LOWER RIGHT": (0.5, 0.5)}
 _DIRECTIONS = {"LEFT": (-1, 0), "RIGHT": (1, 0), "UP": (0, -1), "DOWN": (0, 1)}
 _STROKE_WIDTHS_PX = {"LIGHT": 1, "HEAVY": 3}
@@ -74,12 +76,11 @@ def _trace_block(character: str, count: int) -> tuple[GlyphPath, ...]:
     if "▁" <= character <= "█":
         height = (ord(character) - ord("▀")) / 8
         return (build_rectangle_path(0, 1 - height, count, height),)
-    if character in "▀▔":
-        return (build_rectangle_path(0, 0, count, 1 / 2 if character == "▀" else 1 / 8),)
+    if character in _UPPER_BLOCK_HEIGHTS:
+        return (build_rectangle_path(0, 0, count, _UPPER_BLOCK_HEIGHTS[character]),)
     if "▉" <= character <= "▏":
         return _repeat([build_rectangle_path(0, 0, (ord("▐") - ord(character)) / 8, 1)], count)
-    if character in "▐▕":
-        width = 1 / 2 if character == "▐" else 1 / 8
+    if width := _RIGHT_BLOCK_WIDTHS.get(character):
         return _repeat([build_rectangle_path(1 - width, 0, width, 1)], count)
     name = unicodedata.name(character)  # For example, QUADRANT UPPER LEFT AND LOWER RIGHT.
     return _repeat([build_rectangle_path(x, y, 0.5, 0.5) for part, (x, y) in _QUADRANTS.items() if part in name], count)

@@ -25,7 +25,9 @@ from rich.style import Style
 from rich.terminal_theme import SVG_EXPORT_THEME, TerminalTheme
 
 from totemviz.sanitize import escape_controls
+from totemviz.views.drawing.canvas import Canvas
 from totemviz.views.drawing.geometry import Region
+from totemviz.views.drawing.palette import Palette
 from totemviz.views.svg.glyph_paths import (
     CELL_HEIGHT_PX,
     CELL_WIDTH_PX,
@@ -123,6 +125,11 @@ def render_svg(
         f"{_write_animations(names, [frame.duration_s for frame in frames])}</style>\n"
         f'<rect width="{width_px}" height="{height_px}" fill="{page}"/>\n{"".join(body)}</svg>\n'
     )
+
+
+def render_canvas_svg(canvas: Canvas, palette: Palette, title: str) -> str:
+    """Return a still SVG image of a canvas. `title` is the description for screen readers."""
+    return render_svg([Frame([canvas.render_row(y, palette) for y in range(canvas.height)])], title)
 
 
 def _escape_text(text: str) -> str:

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 from totemviz.events.timeline import Timeline
 from totemviz.model.analysis.history import History
 from totemviz.views.drawing.palette import Palette
-from totemviz.views.svg.renderer import Frame, render_svg
+from totemviz.views.svg.renderer import render_canvas_svg
 from totemviz.views.timeline.scene import DisplayedRun, TimelineScene
 from totemviz.views.timeline.scene_renderer import draw_timeline
 from totemviz.views.timeline.time_axis import TimeAxis, list_tile_times
@@ -40,5 +40,4 @@ def render_timeline_svg(scene: TimelineScene, width: int, palette: Palette, axis
     `axis` maps times to columns. By default, it is fitted to the incident.
     """
     canvas = draw_timeline(replace(scene, scroll=0), width, None, flat=palette.flat, axis=axis).canvas
-    rows = [canvas.render_row(y, palette) for y in range(canvas.height)]
-    return render_svg([Frame(rows)], f"Timeline: {scene.runs[0].history.start.display_title}")
+    return render_canvas_svg(canvas, palette, f"Timeline: {scene.runs[0].history.start.display_title}")
