@@ -42,6 +42,7 @@ class ClusterView(CanvasWidget):
     selected_packet: var[Selection | None] = var(None, init=False)
     marked_packets: tuple[MarkedPacket, ...] | None = None
     phase: var[float] = var(0.0, init=False)
+    _scene: ClusterScene | None = None
 
     @dataclass
     class Selected(Message):
@@ -55,10 +56,6 @@ class ClusterView(CanvasWidget):
 
         source: int
         target: int
-
-    def __init__(self, *, id: str | None = None, classes: str | None = None) -> None:
-        super().__init__(id=id, classes=classes)
-        self._scene: ClusterScene | None = None
 
     @property
     def scene(self) -> ClusterScene | None:
@@ -77,20 +74,14 @@ class ClusterView(CanvasWidget):
         self._scene = None
         self.request_redraw()
 
-    def watch_revealed(self) -> None:
-        self._scene = None
-        self.request_redraw()
+    watch_revealed = watch_render_context
 
     def watch_phase(self) -> None:
         if self.render_context is not None and self.render_context.is_time_lapse:
             self._scene = None
             self.request_redraw()
 
-    def watch_selected_node(self) -> None:
-        self.request_redraw()
-
-    def watch_selected_packet(self) -> None:
-        self.request_redraw()
+    watch_selected_node = watch_selected_packet = CanvasWidget.request_redraw
 
     def draw(self, context: RenderContext, width: int, height: int) -> Canvas:
         assert self.scene is not None

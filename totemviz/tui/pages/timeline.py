@@ -44,7 +44,6 @@ class TimelineView(CanvasWidget, Navigable):
 
     Args:
         explains: Whether to show only the causes of the event at the cursor, with their detailed steps.
-        id: The Textual ID of the widget.
 
     Attributes:
         comparison: A second run to show on the same time axis as the session, or None.
@@ -93,14 +92,7 @@ class TimelineView(CanvasWidget, Navigable):
         self._scrolled_rows = 0
         self.request_redraw()
 
-    def watch_comparison(self) -> None:
-        self.request_redraw()
-
-    def watch_lists_all_steps(self) -> None:
-        self.request_redraw()
-
-    def watch_fault(self) -> None:
-        self.request_redraw()
+    watch_comparison = watch_lists_all_steps = watch_fault = CanvasWidget.request_redraw
 
     def draw(self, context: RenderContext, width: int, height: int) -> Canvas:
         if not len(context.timeline):

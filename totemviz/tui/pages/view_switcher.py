@@ -8,7 +8,7 @@ from textual.reactive import var
 from textual.widget import Widget
 from textual.widgets import ContentSwitcher
 
-from totemviz.model.steps.layers import ALL_LAYERS, Layer, Picture
+from totemviz.model.steps.layers import Layer, Picture
 from totemviz.tui.pages.cluster import ClusterView
 from totemviz.tui.widgets.canvas_widget import CanvasWidget
 from totemviz.views.drawing.context import RenderContext
@@ -28,18 +28,14 @@ WIDTH_PER_NODE = {Picture.RING: 15, Picture.RACK: 0}
 """The minimum width per node, in columns, that the Cluster view needs when the source code panel is shown."""
 
 
-def _create_timeline(*, explains: bool = False) -> TimelineView:
-    from totemviz.tui.pages.timeline import TimelineView
-
-    return TimelineView(explains=explains)
-
-
 def _create_view(page: Page) -> Widget:
     """Create the widget of a page. The imports are local, because the first frame needs only the Cluster view."""
     if page is Page.CLUSTER:
         return ClusterView()
     if page.view == Page.TIMELINE:
-        return _create_timeline(explains=page is Page.WHY)
+        from totemviz.tui.pages.timeline import TimelineView
+
+        return TimelineView(explains=page is Page.WHY)
     from totemviz.tui.pages.details.events_page import EventsPage
     from totemviz.tui.pages.details.files_page import FilesPage
     from totemviz.tui.pages.details.log_page import LogPage
@@ -100,9 +96,7 @@ class ViewSwitcher(ContentSwitcher):
         if self.timeline is not None:
             self.timeline.fit()
 
-    def show(
-        self, context: RenderContext, palette: Palette, revealed: frozenset[Layer] = ALL_LAYERS, phase: float = 0.0
-    ) -> None:
+    def show(self, context: RenderContext, palette: Palette, revealed: frozenset[Layer], phase: float) -> None:
         """Redraw the current page.
 
         Args:

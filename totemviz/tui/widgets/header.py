@@ -122,10 +122,7 @@ class Header(CanvasWidget):
         super().__init__()
         self._keymap = keymap
 
-    def watch_page(self) -> None:
-        self.request_redraw()
-
-    watch_lesson_title = watch_page
+    watch_page = watch_lesson_title = CanvasWidget.request_redraw
 
     def draw(self, context: RenderContext, width: int, height: int) -> Canvas:
         canvas = Canvas(width, height)

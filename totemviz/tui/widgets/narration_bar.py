@@ -132,10 +132,7 @@ class NarrationBar(CanvasWidget):
         """The narration as plain text, for screen readers."""
         return " ".join(self.sentences)
 
-    def watch_revealed(self) -> None:
-        self.request_redraw()
-
-    watch_headline = watch_notice = watch_revealed
+    watch_revealed = watch_headline = watch_notice = CanvasWidget.request_redraw
 
     def draw(self, context: RenderContext, width: int, height: int) -> Canvas:
         room = _get_room(width)
