@@ -11,7 +11,7 @@ import msgspec
 from totemviz.errors import suggest_names
 from totemviz.events.events import BODY_BY_KIND
 from totemviz.fileio.input_streams import read_small_text
-from totemviz.lessons.placeholders import PLACEHOLDER_PATTERN, UI_PLACEHOLDERS
+from totemviz.lessons.placeholders import PLACEHOLDER_PATTERN
 from totemviz.lessons.schema import Lesson, LessonError
 from totemviz.model.steps.layers import SHOW_NAMES
 from totemviz.model.steps.sizes import OLD_SIZE_NAMES, StepSize
@@ -123,7 +123,7 @@ def _find_unknown_placeholders(text: str) -> Iterator[tuple[str, str]]:
     for match in PLACEHOLDER_PATTERN.finditer(text):
         kind, name = match.groups()
         name = name if kind == "fault" else _resolve_key(name)
-        if kind in UI_PLACEHOLDERS and kind in known and name not in known[kind]:
+        if kind in known and name not in known[kind]:
             yield f"unknown {kind}; {suggest_names(known[kind], name)}", match[0]
 
 

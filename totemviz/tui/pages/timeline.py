@@ -195,7 +195,7 @@ class TimelineView(CanvasWidget, Navigable):
         Only the sign of `rows` matters. While the view explains an event, the cursor moves along its chain of causes.
         After the last known step, the simulation runs to the next one.
         """
-        if self.picture is None or (scene := self._scene) is None or (context := self.render_context) is None:
+        if (scene := self.scene) is None or (context := self.render_context) is None:
             return
         # On a slow connection, keys arrive faster than frames are drawn, so the scene's cursor can be out of date.
         here = Stop(context.session.cursor_time_ns, context.session.cursor.position)
@@ -238,7 +238,7 @@ class TimelineView(CanvasWidget, Navigable):
 
         If all rows fit, scroll the time axis instead, by half its width per page. Positive values go to the future.
         """
-        if (picture := self.picture) is None or self._scene is None:
+        if (picture := self.picture) is None:
             return
         if len(picture.scroll_range) > 1:
             self._scroll_rows(pages * max(1, self.size.height // 4))
@@ -254,9 +254,9 @@ class TimelineView(CanvasWidget, Navigable):
 
         The levels are two magnifications, the whole run, and then the incident again.
         """
-        if self.picture is None or self._scene is None:
+        if (scene := self.scene) is None:
             return ""
-        period = self._viewport.cycle_zoom(self._scene)
+        period = self._viewport.cycle_zoom(scene)
         self.request_redraw()
         return f"Showing {period}."
 

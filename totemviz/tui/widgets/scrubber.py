@@ -128,7 +128,6 @@ class Scrubber(CanvasWidget):
         self._start = 1
         self._width = 1
         self._end_ns = 1
-        self._dragging = False
         self._cache_key = (0, 0, 0)
         self._marks: list[str] = []
 
@@ -181,21 +180,19 @@ class Scrubber(CanvasWidget):
         return column * self._end_ns // self._width
 
     def _time_to_column(self, time_ns: int) -> int:
-        return max(0, min(self._width - 1, time_ns * self._width // max(1, self._end_ns)))
+        return max(0, min(self._width - 1, time_ns * self._width // self._end_ns))
 
     def _seek_to_x(self, x: int) -> None:
         column = max(0, min(self._width, x - self._start))
         self.post_message(SeekToTime(self._column_to_time(column + 1) - 1))
 
     def on_mouse_down(self, event: events.MouseDown) -> None:
-        self._dragging = True
         self.capture_mouse()
         self._seek_to_x(event.x)
 
     def on_mouse_move(self, event: events.MouseMove) -> None:
-        if self._dragging:
+        if self.app.mouse_captured is self:
             self._seek_to_x(event.x)
 
     def on_mouse_up(self, _event: events.MouseUp) -> None:
-        self._dragging = False
         self.release_mouse()

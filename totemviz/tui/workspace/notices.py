@@ -7,6 +7,7 @@ from totemviz.model.state.cluster import ClusterState
 from totemviz.session.simulation import Simulation
 from totemviz.tui.workspace.workspace_api import WorkspaceApi
 from totemviz.views.drawing.host_model_labels import list_model_labels
+from totemviz.views.drawing.text import choose_label
 
 BOOTING_NOTICE = "The cluster is starting."
 
@@ -29,11 +30,10 @@ def describe_demo_start(workspace: WorkspaceApi) -> str:
 def describe_pause(workspace: WorkspaceApi) -> str:
     """Return a notice that explains why a lesson or a breakpoint paused the session, or "" if none is needed."""
     reason = workspace.session.pause_reason
-    if reason is None or (workspace.lesson is not None and workspace.lesson.is_paused):
+    lesson = workspace.lesson
+    if reason is None or (lesson is not None and (lesson.is_paused or lesson.awaited_intervention)):
         return ""
-    if workspace.lesson is not None and workspace.lesson.awaited_intervention:
-        return ""
-    if workspace.lesson is not None and workspace.lesson.has_failed:
+    if lesson is not None and lesson.has_failed:
         return "The task can't be completed from here. Follow the advice marked ✗."
     paused = f"Paused: {reason.text.removesuffix('.')}."
     return _offer_comparison(workspace, f"{paused} ") or paused
@@ -85,7 +85,7 @@ def _offer_comparison(workspace: WorkspaceApi, beginning: str, ending: str = "."
     long, short, name = list_model_labels(workspace.suggested_model)
     endings = long + ending, short + ending, f"{short}.", name + ending, f"{name}."
     notices = [f"{offer} {rest}" for rest in endings]
-    return next((text for text in notices if len(text) <= workspace.screen.size.width - NOTICE_MARGIN), notices[-1])
+    return choose_label(notices, workspace.screen.size.width - NOTICE_MARGIN) or notices[-1]
 
 
 def _name_demo(workspace: WorkspaceApi) -> str:

@@ -22,6 +22,7 @@ from totemviz.tui.widgets.scrolling_page import SCROLLBAR_WIDTH, ScrollingPage
 from totemviz.views.drawing.canvas import Canvas, Hotspot
 from totemviz.views.drawing.context import RenderContext
 from totemviz.views.drawing.geometry import Region
+from totemviz.views.drawing.node_glyphs import get_node_letter
 from totemviz.views.drawing.palette import CURSOR_BACKGROUND, Tone
 from totemviz.views.drawing.text import Line, fit_text, wrap_text
 
@@ -225,10 +226,10 @@ def compile_event_filter(query: str, session: Session) -> Callable[[Event], bool
     must be those of `session`.
     """
     state = session.cursor.state
-    letters = {(node.info.letter or node.info.name): nodeid for nodeid, node in state.nodes.items()}
+    letters = {get_node_letter(node): nodeid for nodeid, node in state.nodes.items()}
     nodes = {letters[word] for word in query.split() if word in letters}
     patterns = [_compile_search_term(word) for word in query.split() if word not in letters]
-    if not nodes and not patterns:
+    if not query.strip():
         return None
 
     def matches(event: Event) -> bool:

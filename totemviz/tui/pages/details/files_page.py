@@ -8,14 +8,14 @@ from itertools import zip_longest
 from textual import events
 
 from totemviz.events.timeline import detect_recording_source
-from totemviz.formatting import format_count
+from totemviz.formatting import format_count, pluralize
 from totemviz.model.narration.formatting import format_node
 from totemviz.model.state.file_trees import FileTree
 from totemviz.protocols.pmxcfs.tree_entry import TreeEntry
 from totemviz.tui.widgets.scrolling_page import SCROLLBAR_WIDTH, ScrollingPage
 from totemviz.views.drawing import node_glyphs
 from totemviz.views.drawing.canvas import Canvas
-from totemviz.views.drawing.context import RenderContext
+from totemviz.views.drawing.context import RenderContext, choose_displayed_node
 from totemviz.views.drawing.palette import CURSOR_BACKGROUND, Tone
 from totemviz.views.drawing.text import Line, wrap_text
 
@@ -69,7 +69,7 @@ class FilesPage(ScrollingPage):
     def draw(self, context: RenderContext, width: int, height: int) -> Canvas:
         canvas = Canvas(width, height)
         state = context.state
-        nodeid = context.selected_node or state.token.node or min(state.nodes, default=0)
+        nodeid = choose_displayed_node(context.selected_node, state)
         tree = state.files.get_tree(nodeid)
         if tree is None:
             self._rows = self.place_window(0, height, None, 0)
@@ -150,19 +150,16 @@ def _draw_heading(
     node = context.state.nodes[nodeid]
     line: Line = [(f" {node_glyphs.get_node_letter(node)} ", Tone.HEAD)]
     line.append((f" /etc/pve, version {node.version}, {len(tree)} entries", Tone.TEXT))
-    if peer_id and peer_tree is not None:
+    if peer_tree is not None:
         peer = context.state.nodes[peer_id]
-        different = sum(mark != SAME for mark in marks.values())
+        different = [mark for mark in marks.values() if mark != SAME]
         line += [
             ("   compared with ", Tone.DIM),
             (node_glyphs.get_node_letter(peer), Tone.HEAD),
             (f" (version {peer.version}): ", Tone.DIM),
         ]
-        line.append(
-            (f"{different} differ{'s' if different == 1 else ''}", Tone.PROBLEM)
-            if different
-            else ("identical", Tone.SUCCESS)
-        )
+        verdict = f"{len(different)} {pluralize(different, 'differs', 'differ')}"
+        line.append((verdict, Tone.PROBLEM) if different else ("identical", Tone.SUCCESS))
     return line
 
 
@@ -180,10 +177,7 @@ def _explain_unknown_files(context: RenderContext, nodeid: int) -> str:
 
 def _choose_path(marks: dict[str, str]) -> str:
     """Return the first path that differs between the nodes, or else the first path, or "" if there is none."""
-    for path, mark in marks.items():
-        if mark != SAME:
-            return path
-    return next(iter(marks), "")
+    return min(marks, key=lambda path: marks[path] == SAME, default="")
 
 
 def _decode_lines(entry: TreeEntry | None) -> list[str]:
