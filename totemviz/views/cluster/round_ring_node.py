@@ -117,7 +117,7 @@ def _draw_agreement(canvas: Canvas, scene: ClusterScene, node: NodeSnapshot, lin
 def _draw_slots(canvas: Canvas, scene: ClusterScene, nodeid: int, line: Region) -> None:
     widths = (len(f"({shorten_seq(slot.seq)})") for slot in list_slots(scene.state, nodeid, MAX_SLOTS))
     width = max((len("(10)"), *widths))
-    gap = 1 if _GOOD_SLOT_COUNT * (width + 1) <= line.width + 1 else 0
+    gap = int(_GOOD_SLOT_COUNT * (width + 1) <= line.width + 1)
     count = min(MAX_SLOTS, (line.width + gap) // (width + gap))
     for index, slot in enumerate(list_slots(scene.state, nodeid, count)):
         _draw_slot(canvas, scene, slot, Region(line.x + index * (width + gap), line.y, width, 1), is_tight=not gap)

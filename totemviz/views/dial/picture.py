@@ -34,7 +34,7 @@ def draw_dial(experiment: Experiment, width: int, height: int, *, note: str = ""
     """
     canvas = Canvas(width, height, flat=flat)
     side = max(0, width - MAX_WIDTH) // 2
-    space = 1 if height >= _MIN_SPACIOUS_HEIGHT else 0
+    space = int(height >= _MIN_SPACIOUS_HEIGHT)
     top = space + max(0, height - _MAX_HEIGHT) // 2
     area = Region(side, top, width - 2 * side, height - top)
     heading = truncate(experiment.chain.position.heading, area.width)
@@ -73,7 +73,7 @@ def _draw_panels(canvas: Canvas, area: Region, experiment: Experiment) -> list[R
 
 
 def _split_into_rows(area: Region, count: int) -> list[Region]:
-    gap = 1 if area.height // count > MIN_ROW_HEIGHT + 2 else 0
+    gap = int(area.height // count > MIN_ROW_HEIGHT + 2)
     height = min(_MAX_PANEL_HEIGHT, (area.height + gap) // count - gap)
     rows = [Region(area.x, area.y + index * (height + gap), area.width, height) for index in range(count)]
     if height == MIN_ROW_HEIGHT:  # A line that is left over is enough for one time axis, which both plots share.

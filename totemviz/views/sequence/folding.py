@@ -69,7 +69,7 @@ def _summarize(rows: list[Row]) -> Iterator[Row]:
     # A brief wait that ends within the fold must not seem to last for all of its laps.
     lifelines = {
         nodeid: line._replace(
-            is_blocked=line.is_blocked and all(row.lifelines[nodeid].is_blocked for row in rows),
+            is_blocked=all(row.lifelines[nodeid].is_blocked for row in rows),
             is_stalled=rows[-1].lifelines[nodeid].is_stalled,
         )
         for nodeid, line in rows[0].lifelines.items()

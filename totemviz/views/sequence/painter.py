@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Sequence
 from itertools import pairwise
+from typing import TypeVar
 
 from rich.cells import cell_len
 
@@ -34,6 +35,8 @@ LINE_GLYPHS = {RowKind.MESSAGE: "━", RowKind.COMMIT_TOKEN: "═", RowKind.JOIN
 FORMING_GLYPHS: dict[str, str] = {GATHER: "┊", COMMIT: "║", RECOVERY: "║"}
 MUTED_SHARE = 0.78
 """The share of its color that a token field keeps if it hasn't changed."""
+
+_Paint = TypeVar("_Paint", bound=Paint)
 
 
 class SequencePainter:
@@ -77,7 +80,7 @@ class SequencePainter:
             else:
                 self._draw_packet(row, y)
 
-    def _fade(self, event_id: int, color: Paint) -> Paint:
+    def _fade(self, event_id: int, color: _Paint) -> _Paint | Tone:
         return color if event_id <= self._context.position else Tone.FAINT
 
     def _draw_heading(self) -> None:
@@ -251,7 +254,7 @@ class SequencePainter:
         places.append(self._avoid_marks(labels.start, width, {*labels, *marks}).start)
         for x in places:
             if x + width <= self._canvas.width and {*labels, *marks}.isdisjoint(range(x, x + width)):
-                self._canvas.put_line(x, y, [(text, tone if row.event.id <= self._context.position else Tone.FAINT)])
+                self._canvas.put_line(x, y, [(text, self._fade(row.event.id, tone))])
                 return
 
 

@@ -89,9 +89,7 @@ def list_lanes(surface: RunCanvas, *, has_token_plot: bool) -> list[Lane]:
     spans = _collect_visible_spans(surface)
     keys = _rank_keys(surface, spans)
     if has_token_plot and not surface.scene.lists_all_steps:
-        # The token keeps circulating during a synchronization, so its plot doesn't show that wait.
-        syncing = {key for key in keys for span in spans[key] if span.state is State.SERVICES_SYNCING}
-        keys = [key for key in keys if key.part is not Part.TOKEN or key in syncing]
+        keys = [key for key in keys if not _is_shown_by_token_plot(key, spans[key])]
     if not keys:
         keys = sorted(key for key in spans if key.part in _CALM_PARTS)
     lanes: list[Lane] = []
@@ -105,6 +103,11 @@ def list_lanes(surface: RunCanvas, *, has_token_plot: bool) -> list[Lane]:
             twin.keys.append(key)
             twin.latest += lane.latest
     return lanes
+
+
+def _is_shown_by_token_plot(key: LaneKey, spans: list[Span]) -> bool:
+    # The token keeps circulating during a synchronization, so its plot doesn't show that wait.
+    return key.part is Part.TOKEN and all(span.state is not State.SERVICES_SYNCING for span in spans)
 
 
 def _collect_visible_spans(surface: RunCanvas) -> dict[LaneKey, list[Span]]:

@@ -65,7 +65,7 @@ def choose_plots(surface: RunCanvas) -> list[Plot]:
 
 def draw_plot(surface: RunCanvas, top: int, height: int, plot: Plot) -> None:
     """Draw a plot in the `height` canvas rows from `top`, scaled to the highest visible value."""
-    values = [plot.series.get_peak(start_ns, end_ns) for start_ns, end_ns in pairwise(surface.edges_ns)]
+    values = _list_peaks(surface, plot.series)
     peak = max([1, *values])
     colors = [surface.shade(plot.tone, 0.5, column) for column in range(len(values))]
     heights = [value / peak * height for value in values]
@@ -79,6 +79,10 @@ def draw_plot(surface: RunCanvas, top: int, height: int, plot: Plot) -> None:
     else:
         room = max(surface.list_rooms(top, range(surface.axis.width), " ▁"), key=len, default=range(0))
         surface.put(min(room.start, surface.axis.width - len(label) - 1), top, f" {label} ", Tone.DIM, Tone.BOX)
+
+
+def _list_peaks(surface: RunCanvas, series: PeakSeries | CountSeries) -> list[int]:
+    return [series.get_peak(start_ns, end_ns) for start_ns, end_ns in pairwise(surface.edges_ns)]
 
 
 def draw_bars(canvas: Canvas, left: int, rows: range, heights: list[float], colors: Sequence[Blend]) -> None:
@@ -115,7 +119,7 @@ class TokenPlot:
         self._height = height
         self._bottom = top + height - 1
         series = surface.history.series
-        self._waits_ns = [series.token_waits.get_peak(start, end) for start, end in pairwise(surface.edges_ns)]
+        self._waits_ns = _list_peaks(surface, series.token_waits)
         self._timeouts = [series.get_timeouts(edge + surface.run.origin_ns) for edge in surface.axis.edges_ns[:-1]]
         longest_timeout_ns = max(timeouts.token_ns for timeouts in self._timeouts)
         scale_ns = longest_timeout_ns or max([4 * SECOND, *self._waits_ns]) / 2

@@ -95,9 +95,9 @@ def list_log_lines(surface: RunCanvas, count: int) -> list[TextLine]:
 
 def _find_current(surface: RunCanvas, lines: list[TextLine]) -> int:
     """Return the index of the last row of the latest event that the cursor has reached, or 0."""
-    events = [(line.event.id, index) for index, line in enumerate(lines) if line.event is not None]
-    _, index = max((entry for entry in events if entry[0] <= surface.scene.cursor_event_id), default=(0, 0))
-    return index
+    cursor_id = surface.scene.cursor_event_id
+    reached = ((line.event.id, index) for index, line in enumerate(lines) if line.event and line.event.id <= cursor_id)
+    return max(reached, default=(0, 0))[1]
 
 
 def draw_text_lines(surface: RunCanvas, rows: range, lines: list[TextLine]) -> range:
