@@ -67,26 +67,10 @@ class ScreenRecorder:
             await self._pilot.press(key)
             await wait_until_settled(self.app)
 
-    async def run_command(self, command_id: str) -> None:
-        """Run a command from `commands.COMMANDS`, without adding a frame."""
-        await self.app.run_command(command_id)
-        await wait_until_settled(self.app)
-
     async def step(self, key: str = "right", count: int = 1, duration_s: float = STEP_DURATION_S) -> None:
         """Press a key `count` times, and after each press add a frame that is shown for `duration_s` seconds."""
         for _ in range(count):
             await self.press(key)
-            self.capture(duration_s)
-
-    async def play(self, duration_ns: int, frame_count: int = 1, duration_s: float = STEP_DURATION_S) -> None:
-        """Advance by `duration_ns` of virtual time in `frame_count` equal parts, and add a frame after each part.
-
-        The animation shows each frame for `duration_s` seconds.
-        """
-        for _ in range(frame_count):
-            self.app.workspace.session.advance(duration_ns // frame_count)
-            self.app.workspace.show_notice("")
-            await wait_until_settled(self.app)
             self.capture(duration_s)
 
     def replay(self, events: range, max_frames: int = MAX_FRAMES) -> None:
