@@ -55,30 +55,10 @@ class ComparisonRun:
         self.history.update(self.world.now_ns)
 
 
-def make_time_based_scenario(session: Simulation) -> Scenario:
-    """Return the scenario of the current branch, with its interventions scheduled by time instead of by event ID.
-
-    Event IDs are valid only for an identical run, so use this scenario as the basis of a modified run.
-    """
-    scenario = session.to_scenario()
-    interventions = tuple(intervention.without_position() for intervention in scenario.interventions)
-    return msgspec.structs.replace(scenario, interventions=interventions)
-
-
-def compare_host_models(session: Simulation) -> ComparisonRun:
-    """Return a comparison run that repeats the session's current branch in the other host model.
-
-    The host model decides how disk stalls affect corosync, and is either `MEASURED` or `ARTICLE`. The run hasn't
-    started yet.
-    """
-    return compare_with_other_model(session.to_scenario(), session.conf)
-
-
 def compare_with_other_model(scenario: Scenario, conf: CorosyncConf) -> ComparisonRun:
     """Return a comparison run of a scenario in the host model that the scenario doesn't use."""
     other = HostModel.MEASURED if scenario.host_model is HostModel.ARTICLE else HostModel.ARTICLE
-    interventions = tuple(intervention.without_position() for intervention in scenario.interventions)
-    return ComparisonRun(msgspec.structs.replace(scenario, host_model=other, interventions=interventions), conf)
+    return ComparisonRun(msgspec.structs.replace(scenario.without_positions(), host_model=other), conf)
 
 
 def find_root_cause(session: Simulation) -> Tile | None:
@@ -110,7 +90,7 @@ def compare_without_root_cause(session: Simulation) -> ComparisonRun | None:
         for index, applied in enumerate(session.world.applied)
         if applied.intervention.after_event + 1 in action_ids
     }
-    scenario = make_time_based_scenario(session)
+    scenario = session.to_scenario().without_positions()
     kept = tuple(intervention for index, intervention in enumerate(scenario.interventions) if index not in omitted)
     label = f"Without “{session.history.describe(root)}”"
     return ComparisonRun(msgspec.structs.replace(scenario, interventions=kept), session.conf, label)

@@ -421,7 +421,7 @@ class Simulation(Session):
         scenario = self._make_scenario_for_model(model)
 
         def matches(branch: Branch) -> bool:
-            interventions = tuple(action.without_position() for action in branch.to_scenario().interventions)
+            interventions = branch.to_scenario().without_positions().interventions
             return branch.scenario.host_model is model and interventions == scenario.interventions
 
         existing = next(filter(matches, self.branch_tree.branches), None)
@@ -432,5 +432,5 @@ class Simulation(Session):
         return branch
 
     def _make_scenario_for_model(self, model: HostModel) -> Scenario:
-        interventions = tuple(action.without_position() for action in self.to_scenario().interventions)
+        interventions = self.to_scenario().without_positions().interventions
         return msgspec.structs.replace(self.scenario, host_model=model, interventions=interventions)

@@ -5,7 +5,6 @@ from __future__ import annotations
 from msgspec.structs import replace
 
 from totemviz.model.narration.formatting import RULE_NAMES
-from totemviz.session.comparison_runs import make_time_based_scenario
 from totemviz.session.simulation import Simulation
 from totemviz.tui.widgets.dialogs import MenuChoice, MenuDialog, MenuItem
 from totemviz.tui.workspace.state import Workspace
@@ -18,7 +17,7 @@ def choose_rule(workspace: Workspace) -> None:
 
     def rerun(choice: MenuChoice[str]) -> None:
         changed = replace(rules, **{choice.value: choice.value in rules.missing})
-        scenario = replace(make_time_based_scenario(session), rules=changed)
+        scenario = replace(session.to_scenario().without_positions(), rules=changed)
         simulation = Simulation(scenario, replace(session.conf, totem=replace(session.conf.totem, rules=changed)))
         job = simulation.advance_job(session.cursor_time_ns)
         workspace.run_job(job, lambda _: workspace.open(simulation, boot=False))

@@ -98,7 +98,7 @@ class ComparisonRunController:
 
     def _get_scenario(self) -> Scenario | None:
         session = self.workspace.session
-        return compare.make_time_based_scenario(session) if isinstance(session, Simulation) else None
+        return session.to_scenario().without_positions() if isinstance(session, Simulation) else None
 
     def _list_options(self) -> list[_Option]:
         """Return the comparisons that need no further input, from the most to the least useful."""
@@ -106,7 +106,12 @@ class ComparisonRunController:
         if not isinstance(session, Simulation):
             return self._list_example_options(session)
         other = HostModel.MEASURED if session.scenario.host_model is HostModel.ARTICLE else HostModel.ARTICLE
-        options = [_Option(f"The same run in the {other} model", partial(compare.compare_host_models, session))]
+        options = [
+            _Option(
+                f"The same run in the {other} model",
+                lambda: compare.compare_with_other_model(session.to_scenario(), session.conf),
+            )
+        ]
         if (root := compare.find_root_cause(session)) is not None:
             action = session.history.describe(root)
             create = partial(compare.compare_without_root_cause, session)
