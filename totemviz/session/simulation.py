@@ -72,7 +72,7 @@ class Simulation(Session):
 
     def __init__(self, scenario: Scenario, conf: CorosyncConf, timeline: Timeline | None = None) -> None:
         self.conf = conf
-        self._redo_stack: list[tuple[Branch, int, int]] = []
+        self._redo_stack: list[tuple[Branch, Moment]] = []
         self.branch_tree = BranchTree(Branch("main", self.conf, scenario, timeline=timeline))
         super().__init__(self.branch_tree.current.timeline)
         self.cursor = self.branch_tree.current.cursor
@@ -188,9 +188,7 @@ class Simulation(Session):
         return self.pause_reason is not None
 
     def seek_to_simulated_end(self) -> None:
-        self.pause_reason = None
-        self.cursor.move_to(len(self.timeline) - 1)
-        self._cursor_clock = (self.cursor.position, self.world.now_ns)
+        self.seek(len(self.timeline) - 1, self.world.now_ns)
 
     # Branches
 
@@ -329,15 +327,14 @@ class Simulation(Session):
         last = done[count]
         more = ", and the rest of that action" if count else ""
         current = self.branch_tree.current
-        position = self.cursor.position
-        now_ns = self.cursor_time_ns
+        moment = self.moment
         if current.created_by_intervention and current.parent is not None and current.forked_at == last.after_event:
             self.switch_branch(current.parent)
         else:
             yield from self._fork_without_job(f"without: {self._describe(last)}", last.after_event)
             if self.world.now_ns < last.at:
                 self.world.run_until(int(last.at))
-        self._redo_stack.append((current, position, now_ns))
+        self._redo_stack.append((current, moment))
         self.seek(last.after_event, int(last.at))
         return self._describe(last) + more
 
@@ -345,9 +342,9 @@ class Simulation(Session):
         """Return to the position before the last undo or what-if run. Raise `ValueError` if there is none."""
         if not self._redo_stack:
             raise ValueError("There is nothing to redo.")
-        branch, position, time_ns = self._redo_stack.pop()
+        branch, moment = self._redo_stack.pop()
         self.switch_branch(branch)
-        self.seek(position, time_ns)
+        self.seek(moment.event_id, moment.time_ns)
 
     def what_if_job(self, event_id: int) -> Job[Branch]:
         """Return a job that reruns the simulation without one intervention, given the ID of its `Intervened` event.
@@ -359,18 +356,17 @@ class Simulation(Session):
             The progress, from 0 to 1. The work happens only while the job is iterated.
         """
         current = self.branch_tree.current
-        position = self.cursor.position
-        end_ns = self.cursor_time_ns
+        moment = self.moment
         applied = next(
             (candidate for candidate in self.world.applied if candidate.intervention.after_event == event_id - 1), None
         )
         if applied is None:
             raise ValueError(f"Event {event_id} isn't an intervention.")
         name = f"without: {self._describe(applied.intervention)}"
-        branch = yield from self._fork_without_job(name, event_id - 1, end_ns)
+        branch = yield from self._fork_without_job(name, event_id - 1, moment.time_ns)
         branch.is_what_if = True
-        self._redo_stack.append((current, position, end_ns))
-        self.seek(self.timeline.position_at(end_ns), end_ns)
+        self._redo_stack.append((current, moment))
+        self.seek(self.timeline.position_at(moment.time_ns), moment.time_ns)
         return branch
 
     def _fork_without_job(self, name: str, position: int, until_ns: int | None = None) -> Job[Branch]:
