@@ -46,8 +46,7 @@ class RingView(CanvasWidget):
 
     shown: var[tuple[Run, Frame] | None] = var(None, init=False)
 
-    def watch_shown(self) -> None:
-        self.request_redraw()
+    watch_shown = CanvasWidget.request_redraw
 
     def create_canvas(self, width: int, height: int) -> Canvas:
         canvas = Canvas(width, height, flat=self.palette.flat)

@@ -50,8 +50,8 @@ class SequenceDiagramView(CanvasWidget, Navigable):
         "blocked, and a violet one means that it is forming a new membership."
     )
 
-    def __init__(self, *, id: str | None = None) -> None:
-        super().__init__(id=id)
+    def __init__(self) -> None:
+        super().__init__()
         self.detail = Detail.ESSENTIAL
         self._builders: dict[bool, tuple[Hashable, RowBuilder]] = {}
         self._stops: list[int] = []

@@ -19,8 +19,7 @@ class CodePanel(ScrollingPage):
 
     listing: var[Listing | None] = var(None, init=False)
 
-    def watch_listing(self) -> None:
-        self.request_redraw()
+    watch_listing = ScrollingPage.request_redraw
 
     def create_canvas(self, width: int, height: int) -> Canvas:
         canvas = Canvas(width, height)

@@ -91,16 +91,6 @@ class TickIndex(IncrementalIndex):
         if mark:
             self.times[mark].append(event.time_ns)
 
-    def list_anomaly_times(self) -> list[int]:
-        """Return the virtual times in ns of the failures and membership changes, in ascending order.
-
-        A time that is less than 1 s after the previous one is left out.
-        """
-        times = sorted((*self.times["✖"], *self.times["╂"]))
-        return [
-            current for previous, current in pairwise([-ANOMALY_GAP_NS, *times]) if current - previous >= ANOMALY_GAP_NS
-        ]
-
     def find_mark(self, start_ns: int, end_ns: int) -> str:
         """Return the glyph of the most important event in `start_ns <= time < end_ns`, or "" if none is marked.
 
@@ -163,7 +153,10 @@ class Scrubber(CanvasWidget):
         A time that is less than 1 s after the previous one is left out.
         """
         self.ticks.sync(timeline, len(timeline))
-        return self.ticks.list_anomaly_times()
+        times = sorted((*self.ticks.times["✖"], *self.ticks.times["╂"]))
+        return [
+            current for previous, current in pairwise([-ANOMALY_GAP_NS, *times]) if current - previous >= ANOMALY_GAP_NS
+        ]
 
     def _get_column_marks(self) -> list[str]:
         """Return the mark of each column, cached until the ticks or the scale change."""

@@ -90,14 +90,13 @@ class EventListPage(ScrollingPage):
     The arrow keys highlight a row without moving the cursor, and Enter moves the cursor to that row's event.
 
     Args:
-        id: The Textual ID of the widget.
         predicate: Returns whether to list an event. None lists all events.
     """
 
     help_text = "Each line is one event. Select a line without moving in time, and then press Enter to go to its event."
 
-    def __init__(self, *, id: str | None = None, predicate: Callable[[Event], bool] | None = None) -> None:
-        super().__init__(id=id)
+    def __init__(self, *, predicate: Callable[[Event], bool] | None = None) -> None:
+        super().__init__()
         self.index = FilteredEventIndex(predicate)
         self.browsed_row: int | None = None
         self._position = -2

@@ -60,8 +60,8 @@ class FilesPage(ScrollingPage):
         "(+), or exist only on the other node (−). The right side shows its content or the differences."
     )
 
-    def __init__(self, *, id: str | None = None) -> None:
-        super().__init__(id=id)
+    def __init__(self) -> None:
+        super().__init__()
         self.selected_path = ""
         self._paths: list[str] = []
         self._rows = range(0)

@@ -28,8 +28,8 @@ class LogPage(EventListPage):
         "function that logged it."
     )
 
-    def __init__(self, *, id: str | None = None) -> None:
-        super().__init__(id=id, predicate=self._is_log)
+    def __init__(self) -> None:
+        super().__init__(predicate=self._is_log)
         self._node = self._since_ns = 0
         self._clock_changes = FilteredEventIndex(lambda event: isinstance(event.body, ev.ClockSet))
 

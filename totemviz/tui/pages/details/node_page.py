@@ -50,8 +50,8 @@ class NodePage(TextPage):
 
     help_text = "The state, timers, quorum, and disk of the selected node."
 
-    def __init__(self, *, id: str | None = None) -> None:
-        super().__init__(id=id)
+    def __init__(self) -> None:
+        super().__init__()
         self._fsyncs = FilteredEventIndex(lambda event: isinstance(event.body, ev.FsyncFinished))
 
     def list_lines(self, context: RenderContext, width: int) -> list[Line]:
