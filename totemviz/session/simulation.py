@@ -19,7 +19,7 @@ from totemviz.model.steps.stages import VISIT_STAGE_TYPES
 from totemviz.model.steps.step import Moment
 from totemviz.protocols.totem.effects import RetransmitChecked, TokenReceived
 from totemviz.session.branches import Branch, BranchTree
-from totemviz.session.jobs import Job, run_world_job
+from totemviz.session.jobs import Job, run_job, run_world_job
 from totemviz.session.session import Session
 from totemviz.units import MS, SECOND
 
@@ -236,6 +236,7 @@ class Simulation(Session):
         return intervention.describe(partial(format_nodes, self.cursor.state))
 
     def find_intervention_error(self, intervention: AnyIntervention) -> str:
+        """Return a message that says why the simulation would reject an intervention, or "" if it would accept it."""
         world = self.world
         problem = intervention.validate(world.conf)
         if problem is not None:
@@ -243,6 +244,16 @@ class Simulation(Session):
         if self._is_in_past(self._locate(intervention), intervention):
             return ""  # Only a replay can tell whether it would have an effect there.
         return intervention.explain_no_effect(world)
+
+    def intervene(self, intervention: AnyIntervention) -> None:
+        """Apply an intervention, such as a fault or a write, at the cursor.
+
+        If the simulation has already run past the cursor, this first creates a new branch there.
+
+        Raises:
+            ValueError: The intervention isn't possible in this cluster.
+        """
+        run_job(self.intervene_job(intervention))
 
     def intervene_job(self, intervention: AnyIntervention, *, lead_ns: int = 0) -> Job[None]:
         """Return a job that applies an intervention at the cursor, or `lead_ns` before it.

@@ -175,7 +175,7 @@ class InterventionController:
 
     def list_fault_groups(self) -> dict[str, tuple[FaultMenuEntry, ...]]:
         """Return the entries of the fault menu by group name. The QDevice group is left out if there is no QDevice."""
-        has_qdevice = not self.workspace.session.find_intervention_error(CutLinks(nodes=(QNETD,)))
+        has_qdevice = not self.workspace.simulation.find_intervention_error(CutLinks(nodes=(QNETD,)))
         return {name: group for name, group in FAULT_GROUPS.items() if has_qdevice or name != QDEVICE_GROUP}
 
     def show_fault_menu(self, nodeid: int, search: str = "") -> None:
@@ -222,7 +222,7 @@ class InterventionController:
             and intervention.command.removeprefix("ha-manager").strip() == "status"
         ):
             return self._render_ha_status(intervention.node)
-        return self.workspace.session.find_intervention_error(intervention)
+        return self.workspace.simulation.find_intervention_error(intervention)
 
     def _render_ha_status(self, nodeid: int) -> str:
         session = self.workspace.session
