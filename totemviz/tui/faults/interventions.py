@@ -160,14 +160,11 @@ class InterventionController:
         """
         nodes = self.workspace.state.sorted_nodes
         suggestion = suggest_write(self.workspace.state, nodeid)
-        nodeid = suggestion.node
-        path = suggestion.path
-        content = suggestion.content
-        default_node = next((get_node_letter(node) for node in nodes if nodeid == node.info.nodeid), "")
+        default_node = next((get_node_letter(node) for node in nodes if node.info.nodeid == suggestion.node), "")
         fields = (
             PromptField(f"Node ({', '.join(map(get_node_letter, nodes))})", default_node),
-            PromptField("Path in /etc/pve", path),
-            PromptField(r"Content (\n starts a new line)", content.replace("\n", r"\n")),
+            PromptField("Path in /etc/pve", suggestion.path),
+            PromptField(r"Content (\n starts a new line)", suggestion.content.replace("\n", r"\n")),
         )
         self.workspace.show_dialog(
             PromptDialog("Save a file in /etc/pve", fields, partial(parse_write_prompt, nodes), "save"), self.apply
@@ -192,7 +189,7 @@ class InterventionController:
             needed = tuple(fault for fault in ALL_FAULTS if not fault.has_form and any(map(fault.matches, actions)))
             others = {name: tuple(fault for fault in group if fault not in needed) for name, group in groups.items()}
             groups = {"In this lesson": needed, **others}
-        if self.workspace.guiding_lesson is None:
+        else:
             nodeid = nodeid or self._last_nodeid or choose_default_node(self.workspace.state)
         self._show_menu("Inject a fault", groups, nodeid or self._last_nodeid, search)
 

@@ -10,7 +10,6 @@ from contextlib import ExitStack, suppress
 from datetime import datetime, timedelta
 from functools import partial
 from glob import glob
-from pathlib import Path
 from typing import TYPE_CHECKING
 
 import msgspec
@@ -170,7 +169,7 @@ class SessionOpener:
         else:
             self.open_session(session, job)
 
-    def prompt_for_files(self, open_lesson: Callable[[Path], None], open_dial: Callable[[str], None]) -> None:
+    def prompt_for_files(self, open_lesson: Callable[[str], None], open_dial: Callable[[str], None]) -> None:
         """Ask the user for the paths of files from a real cluster, or for pasted text, and then open that input.
 
         If the user enters a lesson or a dial, `open_lesson` or `open_dial` is called with its path instead.
@@ -183,7 +182,7 @@ class SessionOpener:
         self.workspace.show_dialog(prompt, lambda show: show())
 
     def _read_files(
-        self, open_lesson: Callable[[Path], None], open_dial: Callable[[str], None], text: str
+        self, open_lesson: Callable[[str], None], open_dial: Callable[[str], None], text: str
     ) -> Callable[[], None]:
         """Read the files that `text` names, or `text` itself if it was pasted, and return a function that shows them.
 
@@ -199,7 +198,7 @@ class SessionOpener:
             with InputOpener() as opener:
                 inputs = opener.open_inputs(_parse_inputs(text))
                 if inputs.primary_type is FileType.LESSON:
-                    return partial(open_lesson, Path(inputs.sources[FileType.LESSON][0].path))
+                    return partial(open_lesson, str(inputs.sources[FileType.LESSON][0].path))
                 if inputs.primary_type is FileType.DIAL:
                     return partial(open_dial, str(inputs.sources[FileType.DIAL][0].path))
                 capture_bytes = sum(source.size for source in inputs.sources[FileType.CAPTURE])

@@ -64,7 +64,7 @@ class SaveAndShareController:
         if page := self.workspace.settings.page:
             text = f"{page}{SHARE_URL_FRAGMENT}{text}"
             instructions = "This link opens the run as you see it now:"
-        self.workspace.copy_to_clipboard(text)
+        self.workspace.screen.app.copy_to_clipboard(text)
         if len(text) <= MAX_SHOWN_CHARS:
             label = (
                 f"{instructions}\n\n{text}\n\n"

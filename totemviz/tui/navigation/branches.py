@@ -42,9 +42,6 @@ class BranchController:
     def __init__(self, workspace: Workspace) -> None:
         self.workspace = workspace
 
-    def _format_name(self, branch: Branch) -> str:
-        return branch.name
-
     def undo(self) -> None:
         """Undo the user's last fault or write by switching to a variant of the run without it, and show a notice."""
         workspace = self.workspace
@@ -75,13 +72,8 @@ class BranchController:
         session = self.workspace.simulation
         workspace.playback.pause()
         session.history.update(session.now_ns)
-        topic = choose_topic(
-            session.history,
-            session.cursor.position,
-            session.cursor_time_ns,
-            workspace.picked_event_id,
-            workspace.playback.step,
-        )
+        time_ns, event_id = session.moment
+        topic = choose_topic(session.history, event_id, time_ns, workspace.picked_event_id, workspace.playback.step)
         cause = find_root_action(session.history, topic)
         if cause is None:
             workspace.show_notice("No fault or write caused this event, so there is no cause to remove.")
@@ -127,7 +119,7 @@ class BranchController:
         items = []
         for depth, branch in session.branch_tree.walk():
             indent = "   " * (depth - 1) + "└─ " if depth else ""
-            label = f"{indent}{'●' if branch is session.branch else '○'} {self._format_name(branch)}"
+            label = f"{indent}{'●' if branch is session.branch else '○'} {branch.name}"
             items.append(MenuItem(branch, label, f"simulated up to {branch.world.now_ns / 1e9:.3f} s"))
         keys = {"enter": "switch", "c": "compare", "d": "delete"}
         self.workspace.show_dialog(MenuDialog("Branches", items, keys, session.branch), self._handle_branch_choice)
@@ -137,7 +129,7 @@ class BranchController:
         branch = choice.value
         if choice.key == "enter":
             session.switch_branch(branch)
-            self.workspace.show_notice(f"You are on the branch “{self._format_name(branch)}”.")
+            self.workspace.show_notice(f"You are on the branch “{branch.name}”.")
         elif choice.key == "d":
             try:
                 session.branch_tree.remove(branch)
@@ -161,9 +153,7 @@ class BranchController:
         items: list[MenuItem[Callable[[], None]]] = []
         if (current := session.branch) is not None:
             items += [
-                MenuItem(
-                    partial(self._compare_branches, current, branch), f"This branch and “{self._format_name(branch)}”"
-                )
+                MenuItem(partial(self._compare_branches, current, branch), f"This branch and “{branch.name}”")
                 for branch in session.branches
                 if branch is not current
             ]
@@ -202,7 +192,7 @@ class BranchController:
         now_ns = self.workspace.session.cursor_time_ns
         width = self.workspace.text_width
         comparison = compare_runs(first.cursor, second.cursor, now_ns)
-        names = names or (self._format_name(first), self._format_name(second))
+        names = names or (first.name, second.name)
         lines = [*wrap_text(remark, width, len(remark)), ""] if remark else []
         extras = [
             list_extra_actions(one.timeline, other.timeline, now_ns) for one, other in permutations((first, second))

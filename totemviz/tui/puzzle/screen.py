@@ -371,7 +371,7 @@ class PuzzleScreen(Screen[None]):
         is_bundled = game.level.number > 0
         line = encode_solution(game.level.name if is_bundled else game.level.path.name, game.attack.moves)
         text = f"{page}#lesson={line}" if page and is_bundled else f"totemviz lesson {line}"
-        self._workspace.copy_to_clipboard(text)
+        self.app.copy_to_clipboard(text)
         lines = ["With this, another user can watch your solution or try the level first:", "", text, ""]
         lines += [] if is_bundled else [f"Send the file {game.level.path.name} too."]
         lines.append("It has been copied to the clipboard, if your terminal allows that.")

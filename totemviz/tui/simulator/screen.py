@@ -355,7 +355,7 @@ class SimulatorScreen(WorkspaceScreen):
         view = self.views.visible_content
         assert view is not None
         lines = [strip.text.rstrip() for strip in view.render_lines(Region(0, 0, *view.outer_size))]
-        self.workspace.copy_to_clipboard("\n".join(lines).strip("\n") + "\n")
+        self.app.copy_to_clipboard("\n".join(lines).strip("\n") + "\n")
         self.workspace.show_notice("The view has been copied to the clipboard, if your terminal allows that.")
 
     def action_share(self) -> None:

@@ -301,9 +301,6 @@ class Workspace:
 
             self.show_dialog(ReportDialog(self.session.build_report(), docked=docked))
 
-    def copy_to_clipboard(self, text: str) -> None:
-        self.screen.app.copy_to_clipboard(text)
-
     @property
     def text_width(self) -> int:
         """The maximum width of a line in a text dialog, in cells."""
