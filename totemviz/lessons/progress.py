@@ -11,7 +11,6 @@ from __future__ import annotations
 
 from contextlib import suppress
 from pathlib import Path
-from typing import TypeVar
 
 import msgspec
 
@@ -26,7 +25,6 @@ from totemviz.session.jobs import Job, run_job
 from totemviz.session.storage_paths import PROGRESS_SUBDIR, get_state_dir, write_private_file
 from totemviz.sim.scenario import Scenario, ScenarioError, dump_scenario, parse_scenario, validate_scenario
 
-T = TypeVar("T")
 GLYPH_FINISHED = "✓"
 GLYPH_STARTED = "▸"
 GLYPH_NOT_STARTED = "·"
@@ -111,7 +109,7 @@ class ProgressStore:
         """Reread the progress files, to pick up changes from other instances of the app."""
         records = {}
         for path in sorted((self._state_dir / PROGRESS_SUBDIR).glob("*.json"), key=_get_mtime_ns):
-            if (record := self._read_json(path, ProgressRecord)) is not None:
+            if (record := self._read_record(path)) is not None:
                 records[path.stem] = record
         self.records = records | self._unsaved
 
@@ -197,13 +195,13 @@ class ProgressStore:
                 run = yield from _play_until(lesson, record.completed_steps)
         return run if run is not None else LessonRun.open(lesson)
 
-    def _read_json(self, path: Path, data_type: type[T]) -> T | None:
-        """Decode a JSON file, or return None if the file is missing or unreadable.
+    def _read_record(self, path: Path) -> ProgressRecord | None:
+        """Decode a progress file, or return None if the file is missing or unreadable.
 
         An unreadable file is renamed to `NAME.broken-N`, and `warning` is set.
         """
         try:
-            return msgspec.json.decode(path.read_bytes(), type=data_type)
+            return msgspec.json.decode(path.read_bytes(), type=ProgressRecord)
         except FileNotFoundError:
             return None
         except (OSError, msgspec.MsgspecError) as error:

@@ -34,7 +34,7 @@ from totemviz.events.wordings import fill
 from totemviz.formatting import format_count, format_duration, join_with_and
 from totemviz.model.narration import formatting
 from totemviz.model.narration.message_text import describe_message
-from totemviz.model.narration.templates import load_templates, render_template
+from totemviz.model.narration.templates import ENGINE, load_templates
 from totemviz.model.state.cluster import ClusterState
 from totemviz.model.state.node import NodeSnapshot
 from totemviz.model.state.token import is_duplicate_token
@@ -100,10 +100,10 @@ def describe_event(event: ev.Event, state: ClusterState, timeline: Timeline | No
     if callable(description):
         text = description(event.body, node, state)
     else:
-        text = render_template(
+        text = ENGINE.describe(
             description,
             event.body,
-            state,
+            cluster=state,
             node=node,
             packet=_name_packet(event.body, state, timeline),
             is_current=_get_current_node(event.body, state) is not None,
@@ -371,7 +371,7 @@ _STYLE_CHOICES: dict[type, Callable[[Any], EventStyle]] = {
 def load_event_texts() -> dict[type, EventDisplaySpec]:
     """Return the description and style of each type of event, from this module and from `event_text.toml`."""
     specs = dict(_DESCRIBED_IN_CODE)
-    for kind, row in load_templates("event_text").items():
+    for kind, row in load_templates().items():
         body_type = ev.BODY_BY_KIND[kind]
         style = EventStyle(row.get("style", "text"), row.get("is_token", False))
         specs[body_type] = EventDisplaySpec(

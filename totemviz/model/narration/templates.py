@@ -42,24 +42,9 @@ from totemviz.templating import TemplateEngine
 from totemviz.units import MS
 
 
-def load_templates(name: str) -> dict[str, dict[str, Any]]:
-    """Read the template file `NAME.toml` in this package, and return its tables by name.
-
-    `name` is, for example, `event_text`. Each table has a Jinja2 `template` and optional other keys.
-    """
-    return tomllib.loads(Path(__file__).with_name(f"{name}.toml").read_text(encoding="utf-8"))
-
-
-def render_template(source: str, subject: object, cluster: ClusterState, **overrides: object) -> str:
-    """Render a Jinja2 template with the attributes of `subject` as its variables, and return one line of text.
-
-    Args:
-        source: The text of a template from one of the package's own files. Never pass text from a user's file.
-        subject: The event body that the template describes.
-        cluster: The state of the cluster, which provides node labels and timeouts.
-        **overrides: Variables that are added to the attributes of `subject`, or that replace them.
-    """
-    return ENGINE.describe(source, subject, cluster=cluster, **overrides)
+def load_templates() -> dict[str, dict[str, Any]]:
+    """Return the tables of `event_text.toml` by name. Each one has a Jinja2 `template` and optional other keys."""
+    return tomllib.loads(Path(__file__).with_name("event_text.toml").read_text(encoding="utf-8"))
 
 
 def _format_endpoint(cluster: ClusterState, nodeid: int | str) -> str:

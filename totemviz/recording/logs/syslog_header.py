@@ -142,7 +142,7 @@ def split_log_line(line: str) -> SplitLogLine | None:
 def _split_without_timestamp(line: str) -> SplitLogLine | None:
     """Split a line that doesn't begin with a timestamp, although one can follow a prefix."""
     if file_header := _COROSYNC_FILE_HEADER.match(line):
-        return _split_corosync_file_line(file_header, line[file_header.end() :], "file")
+        return _split_corosync_file_line(file_header, line[file_header.end() :])
     if container := _CONTAINER_PREFIX.match(line):
         parsed = split_log_line(line[container.end() :])
         if parsed is None or parsed.node:
@@ -163,7 +163,7 @@ def _split_after_timestamp(line: str) -> SplitLogLine:
     if (match := _SYSLOG.match(line)) is not None and not match["node"].endswith(":"):
         return _split_program_line(match, line[match.end() :])
     if (file_header := _COROSYNC_FILE_HEADER.match(line)) is not None:
-        return _split_corosync_file_line(file_header, line[file_header.end() :], "file")
+        return _split_corosync_file_line(file_header, line[file_header.end() :])
     if (match := _RFC5424.match(line)) is not None:
         return _split_program_line(match, line[match.end() :])
     pacemaker = _PACEMAKER.match(line) or _OLD_PACEMAKER.match(line)
@@ -223,11 +223,11 @@ def _split_message(stamp_format: str, stamp: str, node: str, program: str, pid: 
     return SplitLogLine(stamp_format, stamp, node, program, pid, "", program, text, "syslog")
 
 
-def _split_corosync_file_line(header: re.Match[str], text: str, channel: str) -> SplitLogLine:
+def _split_corosync_file_line(header: re.Match[str], text: str) -> SplitLogLine:
     tag = _COROSYNC_MESSAGE.fullmatch(text)
     name, message = (tag["tag"], tag["text"]) if tag is not None else ("", text)
     return SplitLogLine(
-        "", "", header["node"], COROSYNC, int(header["pid"]), header["level"] or "", name, message, channel
+        "", "", header["node"], COROSYNC, int(header["pid"]), header["level"] or "", name, message, "file"
     )
 
 
