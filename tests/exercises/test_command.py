@@ -55,7 +55,10 @@ def test_unusable_path_gets_one_line(name: str, tmp_path: Path) -> None:
 )
 def test_file_without_stages_is_refused(source: str, options: tuple[str, ...], file: Path) -> None:
     file.write_text(source)
-    with patch("totemviz.cli.build.require_terminal"), patch("totemviz.tui.app.run_build", side_effect=AssertionError):
+    with (
+        patch("totemviz.cli.build.require_terminal"),
+        patch("totemviz.tui.app.run_activity", side_effect=AssertionError),
+    ):
         result = run_totemviz("build", file, *options, cwd=file.parent)
     assert not (file.parent / "ran").exists()
     assert (result.returncode, len(result.stderr.splitlines())) == (2, 1)

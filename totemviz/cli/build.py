@@ -40,9 +40,10 @@ def build(file: Path, *, headless: bool) -> Coroutine[None, None, int] | int:
 
         return asyncio.run(_check_once(prepare_file(file)))
     require_terminal(alternative="totemviz build FILE --headless")
-    from totemviz.tui.app import run_build
+    from totemviz.tui.app import run_activity
 
-    return wait_for_tui(run_build(prepare_file(file)))
+    path = prepare_file(file)
+    return wait_for_tui(run_activity(lambda app: app.open_build(path)))
 
 
 async def _check_once(file: Path) -> int:

@@ -53,9 +53,9 @@ def dial(
 
         return print_dial_results(experiment, as_json=as_json)
     require_terminal(alternative="totemviz dial NAME --headless")
-    from totemviz.tui.app import run_dial
+    from totemviz.tui.app import run_activity
 
-    return wait_for_tui(run_dial(experiment))
+    return wait_for_tui(run_activity(lambda app: app.dials.show(experiment)))
 
 
 def _print_dials() -> None:

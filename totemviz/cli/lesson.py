@@ -74,9 +74,9 @@ def _print_lesson_list() -> None:
 def _start_lesson(selected: Lesson) -> Coroutine[None, None, int]:
     """Return the coroutine that runs a lesson or a challenge in the terminal UI."""
     require_terminal()
-    from totemviz.tui.app import run_lesson
+    from totemviz.tui.app import run_activity
 
-    return wait_for_tui(run_lesson(selected))
+    return wait_for_tui(run_activity(lambda app: app.simulator.lessons.start(selected)))
 
 
 def _start_level(level: Level, solution: str | None) -> Coroutine[None, None, int]:
@@ -85,9 +85,9 @@ def _start_level(level: Level, solution: str | None) -> Coroutine[None, None, in
 
     moves = () if solution is None else decode_solution(level, solution)
     require_terminal()
-    from totemviz.tui.app import run_level
+    from totemviz.tui.app import run_activity
 
-    return wait_for_tui(run_level(level, moves))
+    return wait_for_tui(run_activity(lambda app: app.open_level(level, moves)))
 
 
 def _check_level(level: Level) -> int:

@@ -44,7 +44,7 @@ def require_terminal(*, reopen_stdin: bool = False, alternative: str = "totemviz
 async def wait_for_tui(tui: Awaitable[ExitResult]) -> int:
     """Wait until the user quits the terminal UI, print its final messages, and return its exit code.
 
-    `tui` is the coroutine that runs the UI, such as the result of `run_app` or `run_lesson`.
+    `tui` is the coroutine that runs the UI, such as the result of `run_app` or `run_activity`.
     """
     result = await tui
     with suppress(OSError):  # The terminal might have been closed.
