@@ -17,6 +17,7 @@ from totemviz.tui.pages.cluster import ClusterView
 from totemviz.tui.settings import Settings
 from totemviz.tui.widgets.canvas_widget import CanvasWidget
 from totemviz.units import SECOND, Duration
+from totemviz.views.cluster.layout import measure_ideal_height
 from totemviz.views.drawing.canvas import Canvas
 from totemviz.views.drawing.palette import create_palette
 from totemviz.views.drawing.theme import DARK, LIGHT
@@ -59,7 +60,7 @@ async def record_lesson_previews() -> dict[str, bytes]:
 
 def _draw_view(view: CanvasWidget, columns: int, max_rows: int) -> Canvas:
     assert view.render_context is not None
-    rows = view.get_ideal_height(columns) if isinstance(view, ClusterView) else max_rows
+    rows = measure_ideal_height(view.scene, columns) if isinstance(view, ClusterView) and view.scene else max_rows
     return view.draw(view.render_context, columns, min(rows, max_rows))
 
 

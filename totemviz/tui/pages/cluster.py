@@ -10,7 +10,6 @@ from textual.reactive import var
 
 from totemviz.model.steps.layers import ALL_LAYERS, Layer
 from totemviz.tui.widgets.canvas_widget import CanvasWidget
-from totemviz.views.cluster.layout import measure_ideal_height
 from totemviz.views.cluster.scene import ClusterScene, MarkedPacket
 from totemviz.views.cluster.scene_builder import build_scene
 from totemviz.views.cluster.scene_renderer import draw_scene
@@ -65,10 +64,6 @@ class ClusterView(CanvasWidget):
             if self.marked_packets is not None:
                 self._scene = replace(self._scene, marked_packets=self.marked_packets)
         return self._scene
-
-    def get_ideal_height(self, width: int) -> int:
-        """Return the number of rows that the view needs at `width` columns, or 0 if it has nothing to show."""
-        return measure_ideal_height(self.scene, width) if self.scene else 0
 
     def watch_render_context(self) -> None:
         self._scene = None
