@@ -33,7 +33,7 @@ SYMBOLS = (
     ("Rack", "The picture that shows the parts of each node as boxes. A change follows the wires to the disk."),
     ("┏━┓", "The box that the current step is about."),
     ("╔═╗", "The disk. A power failure erases the values in all other boxes, because they are in RAM."),
-    ("╳ ╳ ╳", "A cut in the network between two nodes."),
+    ("╳ ╳ ╳", "A network partition between two nodes."),
     ("■■■", "Messages that wait in a queue, either for the token or for a blocked pmxcfs."),
     ("Trail", "The last line of the Cluster view. It lists the causes or stages that have led to the current step."),
     ("◌", "A delay. A packet or a repair can still complete this."),

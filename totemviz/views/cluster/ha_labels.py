@@ -64,7 +64,7 @@ def _list_names(service_ids: Sequence[str]) -> list[str]:
 
 
 def label_ha(state: ClusterState, statuses: StatusLabels, problems: Sequence[Span], *, is_master: bool) -> Label:
-    """Return when the lock of a missing node expires, whose lock the master waits for, or another state of HA."""
+    """Return a label for a missing node's lock expiry, the locks that the master needs, or another HA state."""
     label = statuses.label(Part.HA)
     left = statuses.format_time_left(Part.HA)
     if label.kind in (State.AWAITING_LOCK, State.HA_MISSING):

@@ -78,7 +78,7 @@ def _highlight(node: NodeScene, span: Span, label: Label) -> NodeScene:
     if span.intervention is None and (place := _PLACES.get(span.status.part)):
         label = label.add_prefix(place.noun)
         shown = place.get(node)
-        if shown.kind == label.kind:  # It is worded for its box, and can cover several guests.
+        if shown.kind == label.kind:  # `shown` suits its box and can cover several guests.
             label = label._replace(wordings=shown.wordings, share=shown.share)
             standalone = label if span.status.part in (Part.GUEST, Part.WATCHDOG, Part.HA) else standalone
         node = place.put(node, label)

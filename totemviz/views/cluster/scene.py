@@ -114,7 +114,7 @@ class ClientLabels(NamedTuple):
 
 
 class Flow(IntEnum):
-    """The direction in which something passes along a wire or waits. `FORWARD` is from left to right."""
+    """The direction of a wire's arrow, which shows a flow or a wait. `FORWARD` is from left to right."""
 
     BACKWARD = -1
     NONE = 0

@@ -63,7 +63,7 @@ def label_span(state: ClusterState, span: Span, now_ns: int) -> Label:
 
 
 def _measure_share(span: Span, now_ns: int) -> float:
-    if span.state is State.WATCHDOG_EXPIRED:  # A new bar for the last seconds would look like a reprieve.
+    if span.state is State.WATCHDOG_EXPIRED:  # A new bar for the last seconds would suggest extra time.
         return 1
     elapsed_ns = span.get_duration_ns(now_ns)
     return elapsed_ns / (elapsed_ns + (span.status.deadline_ns or 0) - now_ns)

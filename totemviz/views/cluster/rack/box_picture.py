@@ -40,7 +40,7 @@ class BoxState(NamedTuple):
 
 @lru_cache(maxsize=512)
 def draw_box(box: Box, state: BoxState, width: int, height: int) -> tuple[Lettering, list[Label]]:
-    """Draw a box on a canvas of its own, and return it with the labels that don't fit. Don't change the result."""
+    """Draw a box on a new canvas. Return the canvas and the labels that don't fit. Don't modify the result."""
     lettering = Lettering(Canvas(width, height))
     has_border = height >= BORDERED_HEIGHT
     lines = [Region(state.indent, y, width - has_border - state.indent, 1) for y in range(height)]
@@ -51,7 +51,7 @@ def draw_box(box: Box, state: BoxState, width: int, height: int) -> tuple[Letter
 
 
 def _draw_frame(lettering: Lettering, box: Box, state: BoxState, title_line: Region) -> None:
-    """Draw the background and any border. A box takes on the color of its most urgent label, unless it is calm."""
+    """Draw the background and any border. The most urgent label colors the box, unless that label is routine."""
     canvas = lettering.canvas
     frame = Region(0, 0, canvas.width, canvas.height)
     canvas.hotspots.append(Hotspot(frame, box.term))
@@ -71,7 +71,7 @@ def _draw_frame(lettering: Lettering, box: Box, state: BoxState, title_line: Reg
 
 
 def _fill(lettering: Lettering, labels: tuple[Label, ...], lines: list[Region], alignment: float) -> list[Label]:
-    """Draw the most urgent labels and a bar for a timer, and return the other labels. The bottom border is a line."""
+    """Draw the most urgent labels and a timer bar, and return the rest. `lines` includes the bottom border."""
     fitting = (label for label in labels if _is_value(label) or wrap_label(label, lines))
     ranked = sorted(fitting, key=rank_label)
     ranked[1:] = sorted(ranked[1:], key=_is_value, reverse=True)  # Values are compared down their column.

@@ -19,7 +19,7 @@ Widths: TypeAlias = tuple[int, int, int, int, int]
 
 ROUND_BORDER = "╭─╮│╰╯"
 ATTACHED: Widths = (-1, -1, -1, -1, -1)
-"""The gap of a compartment, which shares a border with the box to its left."""
+"""The gap for a box that shares a border with the box to its left."""
 
 
 @dataclass(frozen=True, eq=False)
@@ -176,7 +176,7 @@ BOXES = (
     _create_set(("fail set", "fail"), "fail set", {Layer.MEMBERSHIP}, mechanism_labels.label_fail_set),
     _create_set(("agreed",), "consensus", {Layer.MEMBERSHIP}, mechanism_labels.label_agreement),
     _create_list(("sent",), "fcc", {Layer.WINDOW}, mechanism_labels.label_window_share),
-    # pmxcfs has three sizes: beside the storage, with only a value, and without a value.
+    # The pmxcfs box has three sizes, for racks with a disk, a value only, or neither.
     PMXCFS,
     replace(PMXCFS, layers={Layer.FILE}, unless={Layer.DISK}, widths=(16, 16, 22, 28, 34), gaps=(1, 1, 5, 7, 18)),
     replace(_PLAIN_PMXCFS, layers={Layer.PMXCFS}, unless={Layer.DISK, Layer.FILE}),

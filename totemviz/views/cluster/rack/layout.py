@@ -25,7 +25,7 @@ from totemviz.views.drawing.geometry import Region
 RING_INDENT = 2
 """The distance of the ring from the left border of corosync."""
 BORDERED_HEIGHT = 3
-"""The height from which a box has a border. Lower boxes share one heading for each column."""
+"""The minimum height of a box with a border. Shorter boxes share one heading per column."""
 UPPER_BOX_HEIGHT = 4
 MAX_BOX_HEIGHT = 5
 """The height of the tallest boxes. Only corosync can be taller, to list its four stages."""
@@ -116,7 +116,7 @@ class RackLayout:
 
     Attributes:
         shape: The size of each server.
-        servers: The servers by node ID, from top to bottom. If the screen is too low, some nodes are missing.
+        servers: The servers by node ID, from top to bottom. On a short screen, some nodes are omitted.
         omitted: The boxes for which the screen is too narrow.
         network: The area to the left of the servers, including the header and the footer.
         header: The line above the first server.
@@ -254,7 +254,7 @@ def _choose_shape(needs: _Needs, width: int, height: int) -> Shape:
 
 
 class _Columns(NamedTuple):
-    """The columns of the network, of the boxes, and of the notes or the side panel at the `end` of each row."""
+    """The column ranges for the network and the boxes. `end` is the range for the notes or the side panel."""
 
     network: range
     boxes: dict[Box, range]

@@ -22,7 +22,7 @@ from totemviz.views.drawing.geometry import Region
 from totemviz.views.drawing.palette import HUES, Tone
 from totemviz.views.drawing.text import choose_label
 
-# An alignment is the share of the spare cells that is to the left of a text.
+# An alignment is the fraction of the free space to the left of the text.
 LEFT = 0.0
 CENTER = 0.5
 RIGHT = 1.0
@@ -84,7 +84,7 @@ def rank_label(label: Label) -> Urgency:
 
 @lru_cache(maxsize=4096)
 def break_lines(wordings: tuple[str, ...], width: int, line_counts: range) -> list[str]:
-    """Return the lines of the longest wording that fits into `width` cells and the lowest possible of `line_counts`.
+    """Wrap a wording to `width` cells. Prefer the fewest lines in `line_counts`, and then the longest wording.
 
     The result is empty if no wording fits.
     """

@@ -30,7 +30,7 @@ def list_loops(lettering: Lettering, scene: ClusterScene, layout: RackLayout) ->
 
 
 def _break_caption(label: Label, width: int) -> list[str]:
-    """Return the lines of a caption. A label about the votes is brief, because there are three of them."""
+    """Return the lines of a caption. Vote labels use few lines, because a ring has three such labels."""
     if label.kind == "window":  # It changes while messages fill the loop, so it is always a note.
         return []
     attempts = product(range(1 if label.term in ("quorum", "votes") else 3, 4), (width - PADDING, width))
@@ -165,7 +165,7 @@ class Loop:
             self._draw_tags(token, y)
 
     def _draw_tags(self, token: TokenScene, y: int) -> None:
-        """Draw the token's labels to its left. Inside corosync, the token already has a name."""
+        """Draw the token's labels to its left. Omit its name if the corosync box shows it."""
         is_inside = token.motion is TokenMotion.VISITING
         tags = [tag for tag in token.tags if not (is_inside and tag.kind == "token")]
         for row in (y, y - 1, y + 1, y - 2) if is_inside else (y, y - 1, y + 1):

@@ -120,7 +120,7 @@ def draw_marked_tokens(lettering: Lettering, scene: ClusterScene, layout: RackLa
 
 
 def _draw_chip(lettering: Lettering, copy: _Copy, line: Region) -> bool:
-    """Draw a copy in the unused part of `line`, and return whether its label fits. Otherwise, draw a square."""
+    """Draw a packet's label in a gap in `line`, or a square if it is too long. Return whether the label fit."""
     gap = lettering.find_widest_gap(line)
     lines = [gap.shrink((0, 0, 0, NUMBER_WIDTH * bool(copy.number)))]
     labeled = lettering.write(copy.label, lines, copy.progress)
@@ -135,7 +135,7 @@ def _draw_chip(lettering: Lettering, copy: _Copy, line: Region) -> bool:
 
 
 def draw_walls(lettering: Lettering, scene: ClusterScene, layout: RackLayout) -> None:
-    """Draw a wall between each pair of servers that a split separates. Without a blank row, it follows the notes."""
+    """Draw a wall between servers in different partitions. If no row is blank, draw the wall after the notes."""
     for link in scene.splits:
         if layout.shape.upper and layout.servers.keys() >= set(link):
             notes = layout.servers[link[1]].notes

@@ -73,7 +73,7 @@ def _draw_network(
 
 
 def _draw_headings(lettering: Lettering, layout: RackLayout) -> None:
-    """Name each column once, if the boxes are too low for titles."""
+    """Label each column if the boxes are too short for titles."""
     if layout.shape.has_borders or not layout.header:
         return
     for box, frame in next(iter(layout.servers.values())).boxes.items():
@@ -83,7 +83,7 @@ def _draw_headings(lettering: Lettering, layout: RackLayout) -> None:
 
 
 def _draw_footer(lettering: Lettering, scene: ClusterScene, layout: RackLayout) -> list[Label]:
-    """Draw the brackets that name the file and say which boxes are durable. Return the name if it doesn't fit."""
+    """Draw brackets that name the file and mark the durable boxes. Return the file name if it doesn't fit."""
     server = next(iter(layout.servers.values()))
     has_values = any(any(node.values) for node in scene.nodes.values())
     file_name = scene.watched.file_name if scene.watched and has_values else ""

@@ -101,7 +101,7 @@ class ServerPainter:
         return [_TOKEN, *others] if has_room and not node.stage else labels
 
     def _add_notes(self, labels: Iterable[Label], noun: str = "") -> None:
-        """Keep those labels as notes that are too important to omit."""
+        """If a label is too important to omit, keep it as a note."""
         for label in labels:
             is_essential = label.kind in _ESSENTIAL_KINDS or label in self._node.guests
             if is_essential or Urgency.HIGHLIGHT < rank_label(label) <= Urgency.ACTING:
@@ -144,7 +144,7 @@ class ServerPainter:
         is_chip_placed = bool(self._lettering.write(wire.chip, [shaft], RIGHT))
         lines = [line._replace(y=row) for row in right.line_range if row != y]
         if not self._lettering.write(wire.caption, lines or [shaft] * (not is_chip_placed), CENTER):
-            if rank_label(wire.caption) is Urgency.CRITICAL and any(self._node.client):  # It fills the notes' row.
+            if rank_label(wire.caption) is Urgency.CRITICAL and any(self._node.client):  # A client fills the row.
                 return [wire.caption]
             self.notes += [wire.caption] if wire.flow else []
         return [wire.chip] if wire.chip.solid and not is_chip_placed else []
@@ -200,7 +200,7 @@ class ServerPainter:
         return next((gap for gap in gaps if gap.contains(x, self._pmxcfs.y - 1)), Region())
 
     def _draw_unboxed(self, box: Box, labels: list[Label]) -> None:
-        """Draw the client to the left of its wire, or HA to the right of its wire. Without room, keep a note."""
+        """Draw the client to the left of its wire, or HA to the right of its wire. If too wide, use a note."""
         x = self._find_port(box)
         gap = self._find_gap_at(x)
         stub = Region(x - (box is CLIENT), gap.y, 2, 1)
@@ -238,7 +238,7 @@ class ServerPainter:
             self._lettering.reserve(host_line.grow((0, 1, 0, 1)))
 
     def draw_notes(self) -> None:
-        """Draw the labels that have no box, starting with the current step and ending with the calm ones."""
+        """Draw the labels that have no box, with the current step's label first and routine labels last."""
         node = self._node
         area = self._server.notes
         corner = area.shrink((0, 0, 0, area.width // 3))
@@ -255,7 +255,7 @@ class ServerPainter:
         self._lettering.scatter([role, *filter(node.guests.__contains__, guests)], corner, RIGHT)
 
     def _draw_clients_and_highlight(self, clients: dict[Box, list[Label]], highlight: Label) -> None:
-        """Draw the unboxed clients of pmxcfs and the label of the current step, which one of them might contain."""
+        """Draw the unboxed clients of pmxcfs and the current step's label, which might belong to a client."""
         current = [box for box, labels in clients.items() if Urgency.HIGHLIGHT in map(rank_label, labels)]
         for box in current:
             self._draw_unboxed(box, clients[box])
@@ -275,7 +275,7 @@ class ServerPainter:
         if self._is_unboxed(CLIENT) and (any(self._node.client) or Layer.NAMES in self._scene.layers):
             unboxed[CLIENT] = self._read(CLIENT)
         labels = [each for each in self._read(HA) if each.tone is not Tone.FAINT] * self._is_unboxed(HA)
-        if labels and self._node.is_offline:  # A dead node has no use for a wire.
+        if labels and self._node.is_offline:  # Offline nodes don't need a wire.
             self.notes += labels
         elif labels:
             unboxed[HA] = labels

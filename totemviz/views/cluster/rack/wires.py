@@ -74,7 +74,7 @@ def draw_arrowhead(canvas: Canvas, wire: Wire, color: Paint) -> None:
 
 
 def draw_connection(canvas: Canvas, wire: Wire, scene: WireScene, idle_color: Paint = IDLE_COLOR) -> None:
-    """Draw a wire between two parts. It is a heavy arrow if something passes along it or waits."""
+    """Draw a wire between two parts. Use a heavy arrow if data flows or one part is waiting."""
     if scene.flow is Flow.NONE:
         draw_wires(canvas, (wire,), idle_color)
     else:
