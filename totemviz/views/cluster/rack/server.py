@@ -270,11 +270,11 @@ class ServerPainter:
         return not has_box and self._is_revealed(box)
 
     def _read_unboxed(self) -> dict[Box, list[Label]]:
-        """Return the labels of the clients of pmxcfs that have no box, but need a wire."""
+        """Return the labels of the clients of pmxcfs that have no box, but need a wire. Keep the others as notes."""
         unboxed = {}
         if self._is_unboxed(CLIENT) and (any(self._node.client) or Layer.NAMES in self._scene.layers):
             unboxed[CLIENT] = self._read(CLIENT)
-        labels = [each for each in self._read(HA) if each.tone is not Tone.FAINT] * self._is_unboxed(HA)
+        labels = [each for each in self._read(HA) if each.tone is not Tone.FAINT] if self._is_unboxed(HA) else []
         if labels and self._node.is_offline:  # Offline nodes don't need a wire.
             self.notes += labels
         elif labels:
