@@ -527,3 +527,10 @@ def test_needed_votes_are_omitted_if_they_do_not_decide() -> None:
     tour.act(do.CutLinks(nodes=(1,)))
     step_to(tour, State.SPLIT_BRAIN)
     assert [label.kind for label in read_scene(tour).find_ring(1).vote_counts] == ["vote_count"]
+
+
+def test_current_step_keeps_its_noun_in_a_small_terminal() -> None:
+    tour = start(Picture.RACK, host_model="article")
+    tour.act(STALL)
+    step_to(tour, State.FSYNC_STALLED)
+    assert all("fsync" in rack.read_label(3, State.FSYNC_STALLED) for rack in draw_racks(tour))

@@ -145,7 +145,8 @@ def find_splits(problems: Sequence[Span], node_order: Sequence[int]) -> tuple[tu
 
     def is_split(neighbors: tuple[int, int]) -> bool:
         upper, lower = map(list_reachable_rows, neighbors)
-        return set(upper).isdisjoint(lower) and any(rows[-1] - rows[0] < len(rows) for rows in (upper, lower))
+        has_contiguous_side = any(rows[-1] - rows[0] < len(rows) for rows in (upper, lower))
+        return has_contiguous_side and set(upper).isdisjoint(lower)
 
     return tuple(filter(is_split, pairwise(node_order)))
 

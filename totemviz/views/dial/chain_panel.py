@@ -16,7 +16,6 @@ from totemviz.lessons.dials.text import (
     format_time_left,
     name_domino,
 )
-from totemviz.views.cluster.rack.wires import draw_border
 from totemviz.views.dial.selectors import OWN_DISK_KEY
 from totemviz.views.dial.token_plot import TokenWaitPlot
 from totemviz.views.drawing.canvas import Canvas, Hotspot
@@ -24,6 +23,7 @@ from totemviz.views.drawing.geometry import Region
 from totemviz.views.drawing.host_model_labels import MODEL_EXPLANATIONS
 from totemviz.views.drawing.palette import Tone
 from totemviz.views.drawing.text import choose_fitting_wording, choose_label, truncate, wrap_text
+from totemviz.views.drawing.wires import draw_border
 from totemviz.views.timeline.run_canvas import choose_tone, tint
 
 MIN_ROW_HEIGHT = 9

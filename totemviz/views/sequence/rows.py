@@ -144,9 +144,10 @@ def has_arrived(outcome: Event) -> bool:
 
 
 class _Arrival(NamedTuple):
-    """The row of a packet that a node has read, and whether the node had read the same packet before."""
+    """The event in which a node read the packet of a row, and whether it had read the same packet before."""
 
     row: Row
+    event_id: int
     is_repeated: bool
 
 
@@ -167,7 +168,7 @@ class RowBuilder:
         self._latest_shown_seqs: dict[totem.RingId, int] = {}
         self._visit_notes: dict[int, Span] = {}
         self._resend_event_id = -1
-        self._latest_arrival: dict[ev.EventId, _Arrival] = {}
+        self._latest_arrival: _Arrival | None = None
         self._has_shown_duplicate = False
         self._resent_token_seqs: dict[int, int] = {}
         self._nodes_with_lost_resend: set[int] = set()
@@ -412,7 +413,7 @@ class RowBuilder:
     def _add_arrival(self, row: Row, event: Event, body: ev.DatagramReceived) -> None:
         is_repeated = event.node in row.readers
         row.readers.add(event.node)
-        self._latest_arrival = {event.id: _Arrival(row, is_repeated)}
+        self._latest_arrival = _Arrival(row, event.id, is_repeated)
         if row.kind is RowKind.CONTROL or event.time_ns - row.event.time_ns < LATE_ARRIVAL_NS:
             return
         if not is_repeated:
@@ -422,17 +423,17 @@ class RowBuilder:
 
     def _show_accepted_resend(self, event: Event) -> None:
         """Keep a resent token out of the folds if its target accepts it, because it restores the ring."""
-        arrival = self._latest_arrival.get(event.cause)
-        if arrival is not None and arrival.row.is_resent:
+        arrival = self._latest_arrival
+        if arrival is not None and arrival.event_id == event.cause and arrival.row.is_resent:
             arrival.row.is_routine = False
 
     def _add_ignored_token(self, event: Event) -> None:
         """Show that a node ignores a token that was resent, duplicated, or delayed. Repetitions are folded."""
-        if event.cause not in self._latest_arrival:
+        if self._latest_arrival is None or self._latest_arrival.event_id != event.cause:
             return
         if self._state.spans.get_state(event.node, Part.COROSYNC) is State.SILENT:
             return  # A capture shows that the packet arrived, but a hung corosync can't read it.
-        row, is_repeated = self._latest_arrival[event.cause]
+        row, _, is_repeated = self._latest_arrival
         name = format_node(self._state, event.node)
         if event.time_ns - row.event.time_ns >= LATE_ARRIVAL_NS:
             self._add_event(event, ("ignores a duplicate token", Tone.DIM))

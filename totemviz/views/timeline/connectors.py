@@ -5,8 +5,8 @@ from __future__ import annotations
 from itertools import pairwise
 from typing import NamedTuple
 
-from totemviz.views.cluster.rack.wires import Wire, draw_wires, trace_wire
 from totemviz.views.drawing.palette import Tone
+from totemviz.views.drawing.wires import Wire, draw_wires, trace_wire
 from totemviz.views.timeline.run_canvas import RunCanvas, tint
 
 

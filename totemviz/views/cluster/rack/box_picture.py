@@ -9,12 +9,12 @@ from totemviz.views.cluster.corosync_labels import STAGES
 from totemviz.views.cluster.rack.boxes import Box
 from totemviz.views.cluster.rack.layout import BORDERED_HEIGHT
 from totemviz.views.cluster.rack.lettering import PADDING, Lettering, rank_label, wrap_label
-from totemviz.views.cluster.rack.wires import IDLE_COLOR, draw_border
 from totemviz.views.cluster.ring_style import draw_timeout_bar
 from totemviz.views.cluster.scene import NO_LABEL, Label
 from totemviz.views.drawing.canvas import Canvas, Hotspot
 from totemviz.views.drawing.geometry import Region
 from totemviz.views.drawing.palette import TINT, Blend, Tone
+from totemviz.views.drawing.wires import IDLE_COLOR, draw_border
 
 _HEAVY_BORDER = "┏━┓┃┗┛"
 

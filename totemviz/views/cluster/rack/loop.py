@@ -9,12 +9,12 @@ from totemviz.model.state.rings import RingStatus
 from totemviz.protocols.totem.states import GATHER
 from totemviz.views.cluster.rack.layout import MAX_BOX_HEIGHT, RackLayout
 from totemviz.views.cluster.rack.lettering import CENTER, PADDING, RIGHT, Lettering, break_lines
-from totemviz.views.cluster.rack.wires import Stroke, Wire, draw_wires, trace_wire
 from totemviz.views.cluster.ring_style import choose_ring_color
 from totemviz.views.cluster.scene import ClusterScene, Label, RingScene, TokenMotion, TokenScene, create_label
 from totemviz.views.drawing.canvas import Hotspot
 from totemviz.views.drawing.geometry import Offset, Region
 from totemviz.views.drawing.palette import Tone
+from totemviz.views.drawing.wires import Stroke, Wire, draw_wires, trace_wire
 
 _SPINE_WIDTH = 3
 """The columns in which a loop passes another loop: one for each direction, and one for the messages between them."""
@@ -33,8 +33,11 @@ def _break_caption(label: Label, width: int) -> list[str]:
     """Return the lines of a caption. Vote labels use few lines, because a ring has three such labels."""
     if label.kind == "window":  # It changes while messages fill the loop, so it is always a note.
         return []
-    attempts = product(range(1 if label.term in ("quorum", "votes") else 3, 4), (width - PADDING, width))
-    return next(filter(None, (break_lines(label.wordings, room, range(n, n + 1)) for n, room in attempts)), [])
+    min_count = 1 if label.term in ("quorum", "votes") else 3
+    for count, room in product(range(min_count, 4), (width - PADDING, width)):
+        if lines := break_lines(label.wordings, room, range(count, count + 1)):
+            return lines
+    return []
 
 
 class Loop:

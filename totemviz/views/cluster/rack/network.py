@@ -10,7 +10,13 @@ from typing import NamedTuple
 from totemviz.views.cluster.rack.boxes import ROUND_BORDER
 from totemviz.views.cluster.rack.layout import RackLayout, Server
 from totemviz.views.cluster.rack.lettering import CENTER, PADDING, RIGHT, Lettering
-from totemviz.views.cluster.rack.wires import (
+from totemviz.views.cluster.scene import ClusterScene, Label, MarkedPacket, create_label
+from totemviz.views.cluster.selection import NUMBER_WIDTH, draw_packet_number
+from totemviz.views.cluster.value_labels import list_line_wordings
+from totemviz.views.drawing.canvas import Hotspot
+from totemviz.views.drawing.geometry import Offset, Region
+from totemviz.views.drawing.palette import Blend, Tone
+from totemviz.views.drawing.wires import (
     IDLE_COLOR,
     Stroke,
     draw_arrowhead,
@@ -18,12 +24,6 @@ from totemviz.views.cluster.rack.wires import (
     draw_wires,
     trace_wire,
 )
-from totemviz.views.cluster.scene import ClusterScene, Label, MarkedPacket, create_label
-from totemviz.views.cluster.selection import NUMBER_WIDTH, draw_packet_number
-from totemviz.views.cluster.value_labels import list_line_wordings
-from totemviz.views.drawing.canvas import Hotspot
-from totemviz.views.drawing.geometry import Offset, Region
-from totemviz.views.drawing.palette import Blend, Tone
 
 _WALL = create_label("wall", Tone.PROBLEM, "network cut", "cut", term="partition")
 _WALL_COLOR = Blend(Tone.PAGE, Tone.PROBLEM, 0.6)

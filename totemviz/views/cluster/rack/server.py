@@ -25,15 +25,26 @@ from totemviz.views.cluster.rack.lettering import (
     measure_label,
     rank_label,
 )
-from totemviz.views.cluster.rack.wires import IDLE_COLOR, draw_connection, trace_wire
 from totemviz.views.cluster.scene import NO_LABEL, ClusterScene, Label, NodeScene, TokenMotion, WireScene, create_label
-from totemviz.views.drawing.canvas import Hotspot
+from totemviz.views.drawing.canvas import Canvas, Hotspot
 from totemviz.views.drawing.geometry import Region
-from totemviz.views.drawing.palette import Tone
+from totemviz.views.drawing.palette import Paint, Tone
 from totemviz.views.drawing.text import truncate
+from totemviz.views.drawing.wires import IDLE_COLOR, Stroke, Wire, draw_arrowhead, draw_wires, trace_wire
 
 _ESSENTIAL_KINDS = frozenset({"send_queue", "version", "tree_version", "sync_updates"})
+_BRIEF_WIDTH = 13
+"""The room for the current step's label in a crowded row. A shorter wording often lacks its noun."""
 _TOKEN = create_label("token", Tone.TOKEN, "token", solid=True, term="token")
+
+
+def _draw_connection(canvas: Canvas, wire: Wire, scene: WireScene, idle_color: Paint = IDLE_COLOR) -> None:
+    """Draw a wire between two parts. Use a heavy arrow if data flows or one part is waiting."""
+    if not scene.flow:
+        draw_wires(canvas, (wire,), idle_color)
+    else:
+        draw_wires(canvas, (wire,), scene.tone, Stroke.HEAVY)
+        draw_arrowhead(canvas, wire[:: scene.flow], scene.tone)
 
 
 class ServerPainter:
@@ -45,6 +56,7 @@ class ServerPainter:
 
     def __init__(self, lettering: Lettering, scene: ClusterScene, layout: RackLayout, node: NodeScene) -> None:
         self.notes: list[Label] = []
+        self._wired: list[Box] = []
         self._lettering = lettering
         self._canvas = lettering.canvas
         self._scene = scene
@@ -137,7 +149,7 @@ class ServerPainter:
         """Draw the wire between two boxes. Return the labels that don't fit, and that the left box should show."""
         y = self._server.wire_y
         line = Region(left.right, y, right.x - left.right, 1)
-        draw_connection(self._canvas, trace_wire((line.x - 1, y), (line.right, y)), wire, self._idle_color)
+        _draw_connection(self._canvas, trace_wire((line.x - 1, y), (line.right, y)), wire, self._idle_color)
         if not wire.caption:
             return []
         shaft = line.shrink((0, 1, 0, 0))
@@ -156,7 +168,7 @@ class ServerPainter:
         if self._layout.shape.gap and (disk := server.boxes.get(DISK)):
             x = server.boxes[COROSYNC].right - 2
             y = server.row.bottom
-            draw_connection(self._canvas, trace_wire((x, y - 1), (x, y), (disk.x + 1, disk.bottom - 1)), wire)
+            _draw_connection(self._canvas, trace_wire((x, y - 1), (x, y), (disk.x + 1, disk.bottom - 1)), wire)
             line = Region.from_corners(x + 1, y, disk.x, y + 1)
         self.notes += self._lettering.scatter([wire.caption], line, CENTER)
         self._lettering.reserve(line.grow((0, 2, 0, 1)))
@@ -190,7 +202,7 @@ class ServerPainter:
         """Draw the wire from the client or from HA, which begins at (`x`, `y`), down to pmxcfs."""
         wire = trace_wire((x, y), (self._find_port(box), self._server.wire_y))
         wire, scene = (wire[::-1], self._node.renewal) if box is HA else (wire, self._node.fuse)
-        draw_connection(self._canvas, wire, scene, Tone.LINE)
+        _draw_connection(self._canvas, wire, scene, Tone.LINE)
         if self._has_borders and not scene.flow:
             self._canvas.put(self._find_port(box), self._pmxcfs.y, "┴", self._idle_color)
 
@@ -210,6 +222,7 @@ class ServerPainter:
         essential = min(labels, key=rank_label, default=NO_LABEL)
         if gap and measure_label(heading) + measure_label(essential) <= right - left:
             self._join(box, left if box is HA else right - 1, gap.y)
+            self._wired.append(box)
             self._lettering.reserve(stub)
             unplaced = self._lettering.write_row([heading, *labels], Region(left, gap.y, right - left, 1), alignment)
             critical = [label for label in unplaced if rank_label(label) is Urgency.CRITICAL]
@@ -244,15 +257,20 @@ class ServerPainter:
         corner = area.shrink((0, 0, 0, area.width // 3))
         clients = self._read_unboxed()
         guests = self._read(GUESTS) if self._is_unboxed(GUESTS) else []
-        troubled = [label for label in guests if label is node.guest_problem and not label.is_highlight]
-        is_crowded = area.height == 1 and any((*clients, *self.notes, *troubled))
-        self._draw_clients_and_highlight(clients, node.highlight.shorten() if is_crowded else node.highlight)
-        self.notes += self._lettering.scatter(troubled, corner, RIGHT)
-        notes = node.status.shorten() if node.link else node.status, *self.notes
-        self._lettering.scatter((note for note in notes if note.kind != node.highlight.kind), area)
+        self._add_notes(label for label in guests if label is node.guest_problem)
+        is_crowded = area.height == 1 and (clients or Urgency.CRITICAL in map(rank_label, self.notes))
+        brief = node.highlight.narrow_to(max(_BRIEF_WIDTH, cell_len(node.highlight.wordings[-1])))
+        self._draw_clients_and_highlight(clients, brief if is_crowded else node.highlight)
+        status = node.status.shorten() if node.link else node.status
+        notes = [note for note in (status, *self.notes) if note.kind != node.highlight.kind]
+        unplaced = self._lettering.scatter(filter(self._belongs_on_right, notes), corner, RIGHT)
+        self._lettering.scatter([*filterfalse(self._belongs_on_right, notes), *unplaced], area)
         has_title = HA in clients or (self._has_borders and not self._is_unboxed(HA))
         role = NO_LABEL if has_title or not self._is_revealed(HA) else node.ha_role
         self._lettering.scatter([role, *filter(node.guests.__contains__, guests)], corner, RIGHT)
+
+    def _belongs_on_right(self, label: Label) -> bool:
+        return label.kind in (self._node.fsync.caption.kind, self._node.guest_problem.kind)
 
     def _draw_clients_and_highlight(self, clients: dict[Box, list[Label]], highlight: Label) -> None:
         """Draw the unboxed clients of pmxcfs and the current step's label, which might belong to a client."""
@@ -262,7 +280,7 @@ class ServerPainter:
         self._draw_highlight(highlight)
         for box in filterfalse(current.__contains__, clients):
             self._draw_unboxed(box, clients[box])
-        if CLIENT in clients:
+        if CLIENT in self._wired:
             self._lettering.write(self._node.fuse.caption, [self._find_gap_at(self._find_port(CLIENT) + 1)])
 
     def _is_unboxed(self, box: Box) -> bool:
@@ -287,6 +305,5 @@ class ServerPainter:
             gap = self._lettering.find_widest_gap(self._server.notes._replace(height=1))
             if measure_label(label) > gap.width:
                 gap = self._lettering.find_widest_gap(self._server.notes)
-            rightmost = self._node.fsync.caption, self._node.disk.state, self._node.guest_problem
-            alignment = RIGHT if any(each.is_highlight for each in rightmost) else LEFT
+            alignment = RIGHT if self._belongs_on_right(label) else LEFT
             self._lettering.write(label.narrow_to(gap.width - PADDING), [gap], alignment)

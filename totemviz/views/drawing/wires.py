@@ -1,4 +1,4 @@
-"""Traces and draws the wires of the rack. A wire is the list of its cells, in order."""
+"""Traces and draws wires and borders. A wire is the list of its cells, in order."""
 
 from __future__ import annotations
 
@@ -8,7 +8,6 @@ from functools import lru_cache
 from itertools import pairwise
 from typing import TypeAlias
 
-from totemviz.views.cluster.scene import Flow, WireScene
 from totemviz.views.drawing.canvas import Canvas
 from totemviz.views.drawing.geometry import Offset, Region
 from totemviz.views.drawing.palette import Blend, Paint, Tone
@@ -73,17 +72,8 @@ def draw_arrowhead(canvas: Canvas, wire: Wire, color: Paint) -> None:
     canvas.put(*tip, _ARROWS[_find_direction(tip, end)], color)
 
 
-def draw_connection(canvas: Canvas, wire: Wire, scene: WireScene, idle_color: Paint = IDLE_COLOR) -> None:
-    """Draw a wire between two parts. Use a heavy arrow if data flows or one part is waiting."""
-    if scene.flow is Flow.NONE:
-        draw_wires(canvas, (wire,), idle_color)
-    else:
-        draw_wires(canvas, (wire,), scene.tone, Stroke.HEAVY)
-        draw_arrowhead(canvas, wire[:: scene.flow], scene.tone)
-
-
 def draw_border(canvas: Canvas, frame: Region, border: str, color: Paint) -> None:
-    """Draw the outline of an empty box. `border` has the same form as `Box.border`."""
+    """Draw the outline of an empty box. `border` has six characters, such as `╭─╮│╰╯`."""
     top_left, edge, top_right, side, bottom_left, bottom_right = tuple(border)
     inner = frame.width - 2
     canvas.put(frame.x, frame.y, top_left + edge * inner + top_right, color)
