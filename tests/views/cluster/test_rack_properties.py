@@ -158,6 +158,9 @@ def test_stall_during_a_write_is_legible_at_the_usual_sizes() -> None:
 @example(7, HostModel.MEASURED, [("isolation", 7)], 0, False, [])
 @example(2, HostModel.ARTICLE, [("stall", 2)], 1, False, [])
 @example(2, HostModel.ARTICLE, [("isolation", 2)], 2, True, [])
+@example(4, HostModel.ARTICLE, [("stall", 1), ("corosync crash", 4)], 0, False, [])
+@example(6, HostModel.ARTICLE, [("stall", 5)], 1, True, [])
+@example(2, HostModel.ARTICLE, [("hung disk", 2)], 2, True, [(81, 13)])
 @example(2, HostModel.MEASURED, [("isolation", 2)], 0, True, [])
 def test_any_experiment_is_legible_at_any_size(count, model, faults, writer, has_qdevice, sizes) -> None:
     check_steps(iter_steps(count, model, faults, writer, has_qdevice and count % 2 == 0), USUAL_SIZES + sizes)

@@ -38,6 +38,10 @@ _BRIEF_WIDTH = 13
 _TOKEN = create_label("token", Tone.TOKEN, "token", solid=True, term="token")
 
 
+def _is_critical(label: Label) -> bool:
+    return rank_label(label) is Urgency.CRITICAL
+
+
 def _draw_connection(canvas: Canvas, wire: Wire, scene: WireScene, idle_color: Paint = IDLE_COLOR) -> None:
     """Draw a wire between two parts. Use a heavy arrow if data flows or one part is waiting."""
     if not scene.flow:
@@ -156,7 +160,7 @@ class ServerPainter:
         is_chip_placed = bool(self._lettering.write(wire.chip, [shaft], RIGHT))
         lines = [line._replace(y=row) for row in right.line_range if row != y]
         if not self._lettering.write(wire.caption, lines or [shaft] * (not is_chip_placed), CENTER):
-            if rank_label(wire.caption) is Urgency.CRITICAL and any(self._node.client):  # A client fills the row.
+            if _is_critical(wire.caption) and any(self._node.client):  # A client fills the row.
                 return [wire.caption]
             self.notes += [wire.caption] if wire.flow else []
         return [wire.chip] if wire.chip.solid and not is_chip_placed else []
@@ -220,14 +224,15 @@ class ServerPainter:
         heading = create_label("heading", Tone.TEXT, self._name(box).wordings[0], *box.names, term=box.term)
         labels = [label._replace(term=label.term or box.term) for label in labels]
         essential = min(labels, key=rank_label, default=NO_LABEL)
-        if gap and measure_label(heading) + measure_label(essential) <= right - left:
+        width = measure_label(heading) + measure_label(essential)
+        reserved = sum(map(measure_label, filter(_is_critical, self.notes)))
+        if gap and width <= right - left and reserved <= stub.x - gap.x - width * (box is CLIENT):
             self._join(box, left if box is HA else right - 1, gap.y)
             self._wired.append(box)
             self._lettering.reserve(stub)
             unplaced = self._lettering.write_row([heading, *labels], Region(left, gap.y, right - left, 1), alignment)
-            critical = [label for label in unplaced if rank_label(label) is Urgency.CRITICAL]
-            self._lettering.scatter(critical, self._server.notes)
-            self._add_notes(label.add_prefix(f"{box.names[0]} ") for label in unplaced if label not in critical)
+            self._lettering.scatter(filter(_is_critical, unplaced), self._server.notes)
+            self._add_notes(label.add_prefix(f"{box.names[0]} ") for label in unplaced if not _is_critical(label))
         elif box.term == self._node.acting_part:
             line = self._lettering.find_widest_gap(self._server.notes)
             self._lettering.write(essential.add_prefix(box.noun).narrow_to(line.width - PADDING), [line])
@@ -258,13 +263,15 @@ class ServerPainter:
         clients = self._read_unboxed()
         guests = self._read(GUESTS) if self._is_unboxed(GUESTS) else []
         self._add_notes(label for label in guests if label is node.guest_problem)
-        is_crowded = area.height == 1 and (clients or Urgency.CRITICAL in map(rank_label, self.notes))
+        is_crowded = area.height == 1 and (clients or any(map(_is_critical, self.notes)))
         brief = node.highlight.narrow_to(max(_BRIEF_WIDTH, cell_len(node.highlight.wordings[-1])))
         self._draw_clients_and_highlight(clients, brief if is_crowded else node.highlight)
         status = node.status.shorten() if node.link else node.status
         notes = [note for note in (status, *self.notes) if note.kind != node.highlight.kind]
-        unplaced = self._lettering.scatter(filter(self._belongs_on_right, notes), corner, RIGHT)
-        self._lettering.scatter([*filterfalse(self._belongs_on_right, notes), *unplaced], area)
+        left = list(filterfalse(self._belongs_on_right, notes))
+        if not any(map(_is_critical, left)):  # Otherwise, all notes compete for the same space.
+            notes = left + self._lettering.scatter(filter(self._belongs_on_right, notes), corner, RIGHT)
+        self._lettering.scatter(notes, area)
         has_title = HA in clients or (self._has_borders and not self._is_unboxed(HA))
         role = NO_LABEL if has_title or not self._is_revealed(HA) else node.ha_role
         self._lettering.scatter([role, *filter(node.guests.__contains__, guests)], corner, RIGHT)
