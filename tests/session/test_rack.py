@@ -529,8 +529,21 @@ def test_needed_votes_are_omitted_if_they_do_not_decide() -> None:
     assert [label.kind for label in read_scene(tour).find_ring(1).vote_counts] == ["vote_count"]
 
 
-def test_current_step_keeps_its_noun_in_a_small_terminal() -> None:
+@pytest.mark.parametrize("is_crowded", [False, True])
+def test_current_step_keeps_its_noun_in_a_small_terminal(is_crowded: bool) -> None:
     tour = start(Picture.RACK, host_model="article")
     tour.act(STALL)
+    if is_crowded:
+        write(tour, 3)
     step_to(tour, State.FSYNC_STALLED)
     assert all("fsync" in rack.read_label(3, State.FSYNC_STALLED) for rack in draw_racks(tour))
+
+
+def test_votes_are_counted_once_if_the_loop_is_too_narrow_for_them() -> None:
+    tour = start(Picture.RACK, ha=False)
+    write(tour, 2)
+    step_to_ok(tour)
+    tour.act(do.CutPower(node=3))
+    tour.session.advance(10 * SECOND)
+    rack = DrawnRack(read_scene(tour), (62, 19))
+    assert len(re.findall(r"2( of |/)3", " ".join(each.text for each in rack.placed))) == 1

@@ -180,6 +180,7 @@ def tell_ring_id(story: Story) -> None:
         focus=[("corosync", C)],
     )
     story.run_until("node(A).members == 2", "happened(sync_completed, B)")
+    story.wait(0.1)
     story.step(
         "C no longer answers, so A and B time out and continue without it.",
         story.state.nodes[A].members == (A, B),

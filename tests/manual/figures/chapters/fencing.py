@@ -85,7 +85,6 @@ def tell_failover(story: Story) -> None:
     story.step(
         "After **127 seconds**, the lock has expired. The HA master takes it and assigns VM 130 to A.",
         round(story.elapsed_s) == 127,
-        focus=[("HA", A)],
     )
     story.run_until("happened(guest_started, A)")
     story.step(

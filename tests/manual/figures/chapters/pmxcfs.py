@@ -113,7 +113,6 @@ def tell_write_safety(story: Story) -> None:
         story.disk_values == (4, 4, 4),
         focus=["page cache"],
     )
-    story.show("client", "disk")
     story.do(*(do.CutPower(node=nodeid) for nodeid in (A, B, C)))
     story.run_until("happened(node_powered_off, C)", "happened(status, C)")
     story.step(

@@ -125,7 +125,7 @@ class Loop:
         for lobe in others:
             self._write_inside(lobe, names * self._passes_a_loop)
         placed = self._write_inside(largest, labels)
-        counts = () if is_whole else ring.vote_counts[:1]
+        counts = ring.vote_counts[:1] if placed and not is_whole else ()  # As a note, the first caption has the count.
         return [label for label in (*important, *counts) if label not in placed]
 
     def _write_inside(self, lobe: range, labels: list[Label]) -> list[Label]:

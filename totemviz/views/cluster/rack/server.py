@@ -216,7 +216,7 @@ class ServerPainter:
         return next((gap for gap in gaps if gap.contains(x, self._pmxcfs.y - 1)), Region())
 
     def _draw_unboxed(self, box: Box, labels: list[Label]) -> None:
-        """Draw the client to the left of its wire, or HA to the right of its wire. If too wide, use a note."""
+        """Draw the client to the left of its wire, or HA to the right of its wire. If it doesn't fit, use a note."""
         x = self._find_port(box)
         gap = self._find_gap_at(x)
         stub = Region(x - (box is CLIENT), gap.y, 2, 1)
