@@ -4,29 +4,29 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Sequence
+from itertools import pairwise, product
+
+from msgspec.structs import replace
 
 from totemviz.build.attacks import FaultKind
 from totemviz.build.exercises import ARU, NUMBER, ORDER, RESEND
 from totemviz.build.reports import Frame, NodeState, Packet, Run
-from totemviz.views.cluster.circle import (
-    Circle,
-    Curve,
-    Point,
-    choose_arrow,
-    clip,
-    find_point,
-    trace_hop,
-    trace_route,
-)
-from totemviz.views.cluster.ring_style import RING_COLOR, draw_curve
+from totemviz.views.cluster.circle import Circle, Curve, Point, find_point
+from totemviz.views.cluster.ring_style import RING_COLOR
+from totemviz.views.cluster.ring_tracks import RingTracks, create_packet_sprite
 from totemviz.views.drawing.canvas import Canvas
-from totemviz.views.drawing.geometry import Region
-from totemviz.views.drawing.palette import Blend, Tone
+from totemviz.views.drawing.geometry import Offset, Region
+from totemviz.views.drawing.palette import Tone
+from totemviz.views.drawing.sprite import ON_APPEARANCE, Patch
 from totemviz.views.drawing.text import Line, choose_fitting_wording, measure_line, truncate
+from totemviz.views.drawing.transition import Still
 
 _MAX_NODE_WIDTH = 26
 _MAX_HEIGHT = 30
 _MAX_WIDTH = 84
+_PACKET_SHARE = 0.6
+_SHIFTS = sorted(product(range(-12, 13), range(-3, 4)), key=lambda shift: abs(shift[0]) + 3 * abs(shift[1]))
+"""The (columns, rows) by which a label can move to find room, starting with the smallest distance."""
 
 _FATES = {
     None: ("", Tone.DATA),
@@ -43,7 +43,9 @@ class RingPicture:
     def __init__(self, canvas: Canvas, run: Run, frame: Frame) -> None:
         self._canvas = canvas
         self._exercise = run.exercise
+        self._run = run
         self._frame = frame
+        self._index = list(map(id, run.frames)).index(id(frame))  # Two frames of a run can be equal.
         self._is_faulty = run.mistake is not None and frame is run.frames[-1]
         self._places = {name: place for place, name in enumerate(sorted(node.name for node in frame.nodes))}
         width = min(_MAX_WIDTH, canvas.width)
@@ -59,45 +61,48 @@ class RingPicture:
         height = max(1, min(row_count, (area.height - 2) // (4 if count > 4 else 3)))
         overhang = (height - 1) / 2 * (count % 2)  # With an odd count, a node is at the very bottom.
         center = Point(area.x + area.width / 2, area.y + (area.height - overhang) / 2)
-        self._circle = Circle(center, area.width * 0.42, (area.height - 1 - overhang) / 2 - 0.01, count)
+        circle = Circle(center, area.width * 0.42, (area.height - 1 - overhang) / 2 - 0.01, count)
         self._boxes = {}
-        for name, place in self._places.items():
-            x, y = self._circle.locate(place)
+        for place in range(count):
+            x, y = circle.locate(place)
             left = center.x - width / 2 + (area.width - width) / 2 * ((x > center.x + 1) - (x < center.x - 1))
-            self._boxes[name] = Region(round(left), round(y - height / 2), width, height).translate_inside(area)
-        self._taken = list(self._boxes.values())
+            self._boxes[place] = Region(round(left), round(y - height / 2), width, height).translate_inside(area)
+        self._tracks = RingTracks(self._canvas, area, circle, self._boxes)
 
-    def draw(self) -> None:
+    def draw(self) -> Still:
         """Draw the ring, the nodes, the token, and the packets."""
         bundles = self._bundle_packets()
-        for name in self._places:
-            hop = self._trace_hop(name)
-            draw_curve(self._canvas, hop, RING_COLOR)
-            arrow = choose_arrow(find_point(hop, 0.45), find_point(hop, 0.55))
-            self._canvas.put(*find_point(hop, 0.5).cell, arrow, RING_COLOR)
-        for packets in bundles:
-            self._draw_route(packets[0])
+        hops = self._tracks.trace_hops(tuple(self._boxes))
+        for hop in hops.values():
+            self._tracks.draw_hop(hop, RING_COLOR)
+        routes = list(map(self._draw_route, bundles))
         for node in self._frame.nodes:
-            self._draw_node(node, self._boxes[node.name])
-        self._draw_token()
-        for packets in bundles:
-            self._draw_packets(packets)
+            self._draw_node(node, self._boxes[self._places[node.name]])
+        self._draw_token(hops)
+        self._draw_fields()
+        for packets, route in zip(bundles, routes, strict=True):
+            self._draw_packets(packets, route)
+        return Still(self._canvas, self._run, self._index, self._list_arrivals)
 
-    # The ring and the token
+    # The token
 
-    def _trace_hop(self, name: str) -> Curve:
-        place = self._places[name]
-        return clip(trace_hop(self._circle, place, (place + 1) % len(self._places)), *self._boxes.values())
+    def _draw_token(self, hops: dict[int, Curve]) -> None:
+        holder = self._places[self._frame.holder]
+        seats = {place: Offset(box.x + 4, box.y) for place, box in self._boxes.items()}
+        cell = seats[holder]
+        with self._canvas.track_covered() as covered:
+            if self._frame.is_passed:
+                cell = self._put_near(find_point(hops[holder], 0.5), "◆", Tone.TOKEN).middle
+            else:
+                self._canvas.put_chip(cell.x - 1, cell.y, "◆", Tone.TOKEN)
+        positions = ((frame.holder, frame.is_passed) for frame in self._run.frames[: self._index + 1])
+        lap = sum(later < earlier for earlier, later in pairwise(positions))
+        sprite = self._tracks.create_token_sprite(seats, holder, cell, lap)
+        self._canvas.sprites["token"] = sprite._replace(covered=covered)
 
-    def _draw_token(self) -> None:
-        """Draw the token at its current position. Its fields are drawn at a fixed position above the ring."""
-        frame = self._frame
-        token = frame.token
-        if frame.is_passed:
-            self._put_near(find_point(self._trace_hop(frame.holder), 0.5), "◆", Tone.TOKEN)
-        else:
-            box = self._boxes[frame.holder]
-            self._canvas.put_chip(box.x + 3, box.y, "◆", Tone.TOKEN)
+    def _draw_fields(self) -> None:
+        """Draw the token's fields at a fixed position above the ring."""
+        token = self._frame.token
         if self._exercise < NUMBER:
             return
         text = f"seq {token.seq}"
@@ -111,17 +116,14 @@ class RingPicture:
         )
         self._canvas.put_chip((self._canvas.width - len(text)) // 2 - 1, self._area.y - 1, text, Tone.TOKEN)
 
-    def _put_near(self, point: Point, text: str, tone: Tone) -> None:
-        """Draw a label at the free position nearest to `point`. If there is no room, omit the label."""
-        width = len(text) + 2
+    def _put_near(self, point: Point, text: str, tone: Tone) -> Region:
+        """Draw a label at the free position nearest to `point`, and return it. If there is no room, omit the label."""
         x, y = point.cell
-        shifts = ((right, down) for right in range(-12, 13) for down in range(-3, 4))
-        for right, down in sorted(shifts, key=lambda shift: abs(shift[0]) + 3 * abs(shift[1])):
-            region = Region(x + right - width // 2, y + down, width, 1).translate_inside(self._area)
-            if not any(map(region.overlaps, self._taken)):
-                self._taken.append(region.grow((0, 1, 0, 1)))
-                self._canvas.put_chip(region.x, region.y, text, tone)
-                return
+        region = self._tracks.claim(len(text) + 2, ((x + right, y + down) for right, down in _SHIFTS))
+        if region is None:
+            return Region(x, y)
+        self._canvas.put_chip(region.x, region.y, text, tone)
+        return region
 
     # Nodes
 
@@ -178,16 +180,15 @@ class RingPicture:
         return list(bundles.values())
 
     def _trace_route(self, packet: Packet) -> Curve:
-        route = trace_route(self._circle, self._places[packet.source], self._places[packet.target])
-        return clip(route, *self._boxes.values())
+        return self._tracks.trace_route(self._places[packet.source], self._places[packet.target])
 
-    def _draw_route(self, packet: Packet) -> None:
-        route = self._trace_route(packet)
-        _, tone = _FATES[packet.fault]
-        is_lost = packet.fault is FaultKind.LOSS
-        draw_curve(self._canvas, route[: len(route) * 6 // 10] if is_lost else route, Blend(Tone.PAGE, tone, 0.7))
+    def _draw_route(self, packets: Sequence[Packet]) -> Patch:
+        first = packets[0]
+        _, tone = _FATES[first.fault]
+        share = _PACKET_SHARE if first.fault is FaultKind.LOSS else 1
+        return self._tracks.draw_route(self._trace_route(first), tone, share)
 
-    def _draw_packets(self, packets: Sequence[Packet]) -> None:
+    def _draw_packets(self, packets: Sequence[Packet], route_cells: Patch) -> None:
         """Draw one label for a group of packets. The label names the target, because two routes can overlap."""
         first = packets[0]
         fate, tone = _FATES[first.fault]
@@ -197,7 +198,27 @@ class RingPicture:
             content = " ".join(str(packet.seq) for packet in packets)
         else:
             content = f"{len(packets)} messages"
-        self._put_near(find_point(self._trace_route(first), 0.6), f"{content} → {first.target}{fate}", tone)
+        route = self._trace_route(first)
+        box = self._boxes[self._places[first.target]]
+        with self._canvas.track_covered() as covered:
+            chip = self._put_near(find_point(route, _PACKET_SHARE), f"{content} → {first.target}{fate}", tone)
+        sprite = create_packet_sprite("", tone, route, chip, box)._replace(
+            departure=-1 if first.fault else ON_APPEARANCE,  # A fault strikes a packet that has already left.
+            goal=box,
+            covered=covered,
+            route=route_cells,
+            is_lost=first.fault is FaultKind.LOSS,
+        )
+        self._canvas.sprites |= {packet: sprite._replace(text=str(packet.seq)) for packet in packets}
+
+    def _list_arrivals(self, since: int) -> dict[Packet, int]:
+        """Return the packets that have arrived since the frame with the index `since`, if that is the previous one."""
+        frames = self._run.frames
+        is_summary = self._frame is frames[-1] and not self._is_faulty  # It omits the packets in flight.
+        if since != self._index - 1 or is_summary:
+            return {}
+        struck = {replace(each, fault=None) for each in self._frame.packets if each.fault is not FaultKind.DUPLICATE}
+        return dict.fromkeys(set(frames[since].packets).difference(struck, self._frame.packets), since)
 
 
 def _fit_end(label: str, spans: Line, width: int) -> Line:

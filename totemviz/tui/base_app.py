@@ -15,6 +15,7 @@ from textual import events
 from textual.app import App, SuspendNotSupported
 from textual.driver import Driver
 from textual.filter import LineFilter
+from textual.signal import Signal
 from textual.widgets import OptionList
 
 from totemviz.errors import UserError
@@ -58,6 +59,10 @@ class BaseApp(App[None]):
         self.terminal: Driver | None = None
         self.throttle = FrameThrottle(self, self._write_to_terminal)
         self.input_queue = InputQueue(self)
+        self.input_signal: Signal[None] = Signal(self, "input")
+        """Published just before a key or a click is handled."""
+        if not settings.animations:
+            self.animation_level = "none"
         self.error_console = create_error_console()
         self._output_filters = [SanitizingFilter(), *create_linux_console_filters()]
         self._color_filter = NearestColorFilter()
@@ -169,6 +174,7 @@ class BaseApp(App[None]):
         if isinstance(event, _ORDERED_EVENTS) and not event.is_forwarded:
             if not self.input_queue.admit(event) or self._is_paging_an_invisible_list(event):
                 return
+            self.input_signal.publish(None)
             if isinstance(event, events.Paste):
                 screen = self.screen
                 if isinstance(screen, PromptDialog) and screen.accepts_multiline and len(event.text.splitlines()) > 1:

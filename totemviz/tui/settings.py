@@ -34,6 +34,7 @@ class Settings(msgspec.Struct, frozen=True):
     Attributes:
         theme: The name of the color theme.
         speed: The playback speed. At 1, an idle ring runs in real time.
+        animations: Whether the token and the messages slide from one step to the next.
         tour: Whether to begin with the start screen instead of the sandbox.
         page: The URL of the web version, which share links point to, or "".
         keys: Custom keys, by command ID.
@@ -42,6 +43,7 @@ class Settings(msgspec.Struct, frozen=True):
 
     theme: str = "totemviz-dark"
     speed: Annotated[float, msgspec.Meta(ge=MIN_SPEED, le=MAX_SPEED)] = 1.0
+    animations: bool = True
     tour: bool = True
     page: str = ""
     keys: dict[str, str] = {}
@@ -51,6 +53,7 @@ class Settings(msgspec.Struct, frozen=True):
 SETTING_DESCRIPTIONS = {
     "theme": "The color theme.",
     "speed": "The playback speed. At 1, an idle ring runs in real time.",
+    "animations": "Whether the token and the messages slide from one step to the next.",
     "tour": "Whether to begin with the start screen instead of the sandbox.",
     "page": "The URL of the web version. If it is set, a shared run is a link.",
 }

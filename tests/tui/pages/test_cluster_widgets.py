@@ -4,14 +4,16 @@ from __future__ import annotations
 
 import pytest
 from rich.color import Color
-from textual.app import App, ComposeResult
+from textual.app import ComposeResult
 
 from tests.views.cluster.situations import SITUATIONS
 from totemviz.model.narration.glossary import GLOSSARY
 from totemviz.model.steps.layers import PICTURE_LAYERS, Picture
 from totemviz.session.session import Session
 from totemviz.session.stepper import Stepper
+from totemviz.tui.base_app import BaseApp
 from totemviz.tui.pages.cluster import ClusterView
+from totemviz.tui.settings import Settings
 from totemviz.tui.widgets.narration_bar import NarrationBar, fit_sentences
 from totemviz.views.cluster.selection import Selection
 from totemviz.views.drawing.context import RenderContext
@@ -19,11 +21,11 @@ from totemviz.views.drawing.palette import HUES, SENDER_TONES, Blend, Tone, crea
 from totemviz.views.drawing.theme import THEMES
 
 
-class Host(App[None]):
+class Host(BaseApp):
     """Shows one session and records the messages of the view."""
 
     def __init__(self, session: Session) -> None:
-        super().__init__()
+        super().__init__(Settings(animations=False))
         self.session = session
         self.view = ClusterView()
         self.narration = NarrationBar()
@@ -33,6 +35,7 @@ class Host(App[None]):
         yield from (self.narration, self.view)
 
     def on_mount(self) -> None:
+        self.input_queue.open()
         self.show()
 
     def show(self) -> None:

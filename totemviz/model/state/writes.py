@@ -4,7 +4,7 @@ Only writes that the user or a scenario requested are tracked. The lock renewals
 seconds are not.
 
 A run can contain thousands of writes, and a cursor keeps many snapshots. The tracker therefore uses copy-on-write:
-`copy` duplicates only two dicts, and a write is duplicated when one of the copies changes it.
+`copy` duplicates only a few dicts, and a write is duplicated when one of the copies changes it.
 """
 
 from __future__ import annotations
@@ -193,11 +193,13 @@ class WriteTracker:
     Attributes:
         writes: The writes that the user or the scenario started, by number.
         last_step: The most recent stage that any write reached, or None if there was none.
+        latest_stages: The most recent record of each stage on each node, by (node ID, stage).
     """
 
     def __init__(self) -> None:
         self.writes: dict[int, WriteProgress] = {}
         self.last_step: WriteStageRecord | None = None
+        self.latest_stages: dict[tuple[int, WriteStage], WriteStageRecord] = {}
         self._unshared_writes: set[int] = set()
         self._refs: dict[tuple[object, ...], tuple[ChangeRef, ...]] = {}
         """The operations, by the key that identifies them at each stage.
@@ -212,6 +214,7 @@ class WriteTracker:
         clone.writes = dict(self.writes)
         clone._refs = dict(self._refs)
         clone.last_step = self.last_step
+        clone.latest_stages = dict(self.latest_stages)
         self._unshared_writes = set()
         return clone
 
@@ -244,6 +247,7 @@ class WriteTracker:
         """Record that the last of these changes reached a stage. Without changes, do nothing."""
         if refs:
             self.last_step = WriteStageRecord(event.id, stage, event.node, *refs[-1])
+            self.latest_stages[event.node, stage] = self.last_step
 
     def on_write_started(self, event: ev.Event, body: ev.WriteStarted) -> None:
         """Start tracking a write. Writes by HA, which have negative numbers, are ignored."""

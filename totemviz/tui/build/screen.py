@@ -23,7 +23,7 @@ from totemviz.errors import UserError
 from totemviz.tui.build.text import draw_headline, draw_progress, draw_task, list_key_hints
 from totemviz.tui.commands.table import Command, Keymap
 from totemviz.tui.pages.cluster import ClusterView
-from totemviz.tui.widgets.canvas_widget import CanvasWidget
+from totemviz.tui.widgets.animated_canvas import AnimatedCanvas
 from totemviz.tui.widgets.code_panel import CodePanel
 from totemviz.tui.widgets.footer import KeyFooter
 from totemviz.tui.widgets.messages import CommandRequested
@@ -31,6 +31,7 @@ from totemviz.views.drawing.canvas import Canvas
 from totemviz.views.drawing.context import RenderContext
 from totemviz.views.drawing.palette import Palette, create_palette
 from totemviz.views.drawing.theme import DARK
+from totemviz.views.drawing.transition import Still
 
 POLL_INTERVAL_S = 0.15
 """How often the file is read. Unlike change notifications, polling also works on a Windows drive under WSL."""
@@ -41,18 +42,16 @@ MIN_WIDTH_FOR_TWO_LISTINGS = 156
 _OWN_COMMANDS = (Command("build.edit", "Edit", "", "e"), Command("build.lesson", "Lesson", "", "l"))
 
 
-class RingView(CanvasWidget):
+class RingView(AnimatedCanvas):
     """Shows one frame of a run of the learner's code."""
 
     shown: var[tuple[Run, Frame] | None] = var(None, init=False)
 
-    watch_shown = CanvasWidget.request_redraw
+    watch_shown = AnimatedCanvas.request_redraw
 
-    def create_canvas(self, width: int, height: int) -> Canvas:
+    def draw_still(self, width: int, height: int) -> Still:
         canvas = Canvas(width, height, flat=self.palette.flat)
-        if self.shown is not None:
-            RingPicture(canvas, *self.shown).draw()
-        return canvas
+        return Still(canvas) if self.shown is None else RingPicture(canvas, *self.shown).draw()
 
 
 class BuildScreen(Screen[str]):

@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from totemviz.model.state.rings import RingStatus
-from totemviz.views.cluster.circle import Curve, plot
-from totemviz.views.cluster.scene import Label, RingScene
+from totemviz.views.cluster.scene import Label, RingScene, TokenMotion, TokenScene
 from totemviz.views.drawing.canvas import Canvas
 from totemviz.views.drawing.geometry import Region
 from totemviz.views.drawing.palette import Blend, Paint, Tone
+from totemviz.views.drawing.sprite import Sprite
 from totemviz.views.drawing.text import choose_label
 
 RING_COLOR = Blend(Tone.PAGE, Tone.TOKEN, 0.6)
@@ -22,10 +22,10 @@ def choose_ring_color(ring: RingScene) -> Paint:
     return Tone.FAINT if ring.is_stalled else RING_COLOR
 
 
-def draw_curve(canvas: Canvas, curve: Curve, color: Paint) -> None:
-    """Draw a curve with Braille dots."""
-    for cell, character in plot(curve).items():
-        canvas.put(*cell, character, color)
+def declare_token(canvas: Canvas, token: TokenScene, sprite: Sprite) -> None:
+    """Add the sprite of a token to a canvas, with the token's identity, color, and fate."""
+    is_lost = token.motion is TokenMotion.LOST
+    canvas.sprites[token.identity] = sprite._replace(tone=token.tone, departure=token.departure, is_lost=is_lost)
 
 
 def draw_token_labels(canvas: Canvas, tags: Sequence[Label], area: Region) -> None:

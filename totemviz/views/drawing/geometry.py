@@ -47,6 +47,11 @@ class Region(NamedTuple):
         return Offset(self.x, self.y)
 
     @property
+    def middle(self) -> Offset:
+        """The cell in the middle."""
+        return Offset(self.x + self.width // 2, self.y + self.height // 2)
+
+    @property
     def size(self) -> tuple[int, int]:
         """The width and the height."""
         return self.width, self.height

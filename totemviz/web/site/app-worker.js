@@ -40,7 +40,7 @@ async function prepareFileSystem(fileSystem) {
     if (saveChanges) setInterval(saveChanges, 100);
 }
 
-async function initialize({ siteUrl, prefersLight, hasTouchScreen }) {
+async function initialize({ siteUrl, prefersLight, prefersReducedMotion, hasTouchScreen }) {
     const env = {
         TEXTUAL_DRIVER: "totemviz.web.textual_driver:BrowserDriver",
         TOTEMVIZ_STATE_DIR: STATE_DIRECTORY,
@@ -48,6 +48,7 @@ async function initialize({ siteUrl, prefersLight, hasTouchScreen }) {
         TOTEMVIZ_CONFIG: `${STATE_DIRECTORY}/config.toml`,
         TOTEMVIZ_PAGE: siteUrl,
         TOTEMVIZ_THEME: prefersLight ? "totemviz-light" : "",
+        TOTEMVIZ_ANIMATIONS: prefersReducedMotion ? "false" : "",
         COLORTERM: "truecolor",
         TERM: "xterm-256color",
     };

@@ -1,0 +1,154 @@
+"""What moves between two steps, and that no move is false."""
+
+from __future__ import annotations
+
+from collections import Counter
+from itertools import groupby
+
+import pytest
+
+from tests.views.cluster.motion_audit import Press, audit, find_node, iter_presses, locate_nodes
+from tests.views.cluster.situations import at, simulate
+from totemviz.lessons.recordings import find_recording
+from totemviz.model.steps.layers import PICTURE_LAYERS, Picture
+from totemviz.model.steps.step import StepKind
+from totemviz.session.actions import apply_actions_job, show_actions
+from totemviz.session.jobs import run_job
+from totemviz.session.stepper import Stepper
+from totemviz.sim import interventions as do
+from totemviz.sim.host.threads import HostModel
+from totemviz.tui.faults.suggested_write import suggest_write
+from totemviz.views.drawing.canvas import Canvas
+from totemviz.views.drawing.palette import Tone
+from totemviz.views.drawing.sprite import Leg
+
+SIZE = 120, 33
+WRITE = "write"
+MESSAGE = do.SendMessage(node=3)
+LOSS = do.DropMessage(target=2)
+STALL = do.InjectDiskFault(node=3, fault="stuck")
+
+NETWORK = {Leg.TOKEN, Leg.SEND, Leg.FLIGHT}
+JOURNEY = set(Leg) - {Leg.STALL}
+RUNS = {
+    "lost message": (Picture.RING, 3, [LOSS, MESSAGE], NETWORK),
+    "lost token": (Picture.RING, 4, [do.DropToken(), MESSAGE], NETWORK),
+    "split": (Picture.RING, 5, [MESSAGE, 3, do.CutLinks(nodes=(4, 5))], NETWORK),
+    "power cut": (Picture.RING, 4, [MESSAGE, 3, do.CutPower(node=2)], NETWORK),
+    "lost write": (Picture.RACK, 3, [LOSS, WRITE], JOURNEY),
+    "write in a split": (Picture.RACK, 4, [WRITE, 4, do.CutLinks(nodes=(2,))], JOURNEY),
+    "write and power cut": (Picture.RACK, 3, [WRITE, 4, do.CutPower(node=3)], JOURNEY),
+    "write and stall": (Picture.RACK, 3, [STALL, 2, WRITE], set(Leg)),
+}
+"""The picture, the number of nodes, the actions and numbers of presses, and the legs that must be seen."""
+
+
+def start(picture: Picture, node_count: int, script: list[object], **options: object) -> Stepper:
+    session = simulate(6, nodes=node_count, ha=True, **options)
+    stepper = Stepper(session, PICTURE_LAYERS[picture])
+    for item in script:
+        if isinstance(item, int):
+            for _ in range(item):
+                stepper.forward()
+        else:
+            action = suggest_write(session.cursor.state, 1) if item == WRITE else item
+            show_actions(stepper, run_job(apply_actions_job(session, [action])))
+    return stepper
+
+
+def find_press(stepper: Stepper, leg: Leg) -> Press:
+    return next(press for press in iter_presses(stepper, [SIZE]) if press.list_moves(leg))
+
+
+def read_row(frame: Canvas, y: int, columns: range) -> str:
+    return "".join(frame.get_cell(x, y)[0] for x in columns)
+
+
+@pytest.mark.parametrize("name", RUNS)
+def test_every_move_is_in_the_event_log(name: str) -> None:
+    picture, node_count, script, expected = RUNS[name]
+    legs = set()
+    for press in iter_presses(start(picture, node_count, script), [(80, 19), SIZE]):
+        audit(press)
+        legs |= {move.sprite.leg for move in press.transition.moves}
+    assert legs >= expected - ({Leg.QUEUE, Leg.SEND} if script[0] == WRITE else set())
+
+
+def test_joins_and_the_commit_token_move() -> None:
+    presses = iter_presses(start(Picture.RING, 3, [do.CutPower(node=3)]), [SIZE])
+    sprites = [move.sprite for press in presses for move in press.transition.moves]
+    assert {sprite.leg for sprite in sprites if sprite.tone is Tone.MEMBERSHIP} == NETWORK
+
+
+def test_copies_leave_without_overlapping() -> None:
+    press = find_press(start(Picture.RING, 3, [MESSAGE]), Leg.SEND)
+    sprite = press.list_moves(Leg.SEND)[0].sprite
+    for frame in press.list_frames():
+        rows = ([frame.get_cell(x, y)[1] for x in range(frame.width)] for y in range(frame.height))
+        widths = {len(list(cells)) for row in rows for paint, cells in groupby(row) if paint is sprite.tone}
+        assert widths == {len(sprite.text) + 2}
+
+
+def test_copy_keeps_its_route_and_fills_its_slot_when_it_lands() -> None:
+    press = find_press(start(Picture.RING, 3, [MESSAGE]), Leg.FLIGHT)
+    still = press.after.canvas
+    frames = press.list_frames()
+    for move in press.list_moves(Leg.FLIGHT):
+        slot = move.cells[-1]
+        assert move.sprite.text in read_row(still, slot.y, range(slot.x - 2, slot.x + 2))
+        assert frames[0].get_cell(*slot) == press.before.canvas.get_cell(*slot) != still.get_cell(*slot)
+        behind = move.sprite.path[move.start // 2]
+        assert frames[-1].get_cell(*behind) == press.before.canvas.get_cell(*behind) != still.get_cell(*behind)
+
+
+def test_no_title_is_lit_while_the_token_makes_a_lap() -> None:
+    presses = iter_presses(start(Picture.RING, 3, [LOSS, MESSAGE]), [SIZE])
+    press = next(press for press in presses if press.step.skipped_laps)
+
+    def count_lit_titles(frame: Canvas) -> int:
+        titles = ([frame.get_cell(x, box.y)[1] for x in box.column_range] for box in locate_nodes(frame).values())
+        return sum(set(paints) == {Tone.TOKEN} for paints in titles)
+
+    assert {*map(count_lit_titles, press.list_frames())} == {0}
+    assert count_lit_titles(press.after.canvas) == 1
+
+
+def test_value_reaches_the_boxes_in_order() -> None:
+    presses = iter_presses(start(Picture.RACK, 3, [WRITE]), [SIZE])
+    press = next(press for press in presses if len(press.list_moves(Leg.CACHE)) == 2)
+    move = press.list_moves(Leg.CACHE)[0]
+    y = move.cells[0].y
+    rightmost = [frame.get_text(y).rindex(move.sprite.text) for frame in press.list_frames()]
+    assert rightmost == sorted(set(rightmost))
+    assert rightmost[0] < locate_nodes(press.after.canvas)[2].x
+
+
+def test_copy_stops_in_front_of_a_blocked_pmxcfs() -> None:
+    legs = Counter[Leg]()
+    for press in iter_presses(start(Picture.RACK, 3, [STALL, 2, WRITE]), [SIZE], limit=13):
+        arrivals = (move for move in press.transition.moves if find_node(press.after.canvas, move.cells[-1]) == 3)
+        legs.update(move.sprite.leg for move in arrivals)
+    assert (legs[Leg.FLIGHT], legs[Leg.DELIVER], legs[Leg.APPLY]) == (1, 1, 0)
+
+
+@pytest.mark.parametrize("model", HostModel)
+def test_red_line_grows_from_the_disk(model: HostModel) -> None:
+    stepper = start(Picture.RACK, 3, [do.StallDisk(node=3, duration=at(20))], host_model=model)
+    tips = []
+    for press in iter_presses(stepper, [SIZE], limit=5):
+        audit(press)
+        for move in press.list_moves(Leg.STALL)[:1]:
+            rows = (frame.get_text(move.cells[0].y) for frame in press.list_frames())
+            tips += (row.index("━") for row in rows if "━" in row)
+    assert tips == sorted(tips, reverse=True)
+    assert len(set(tips)) > 10
+
+
+def test_recorded_copies_land_on_the_step_that_delivers_them() -> None:
+    session = find_recording("one-write").open_session()
+    deliveries = 0
+    for press in iter_presses(Stepper(session, PICTURE_LAYERS[Picture.RING]), [SIZE]):
+        is_delivery = press.step is not None and press.step.kind is StepKind.ARRIVAL
+        assert sum(move.has_arrived for move in press.list_moves(Leg.FLIGHT)) == 2 * is_delivery
+        deliveries += is_delivery
+    assert deliveries

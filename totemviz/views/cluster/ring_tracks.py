@@ -1,0 +1,124 @@
+"""The paths between the nodes of a round ring, which the Cluster view and the programming exercises share."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Iterable, Mapping, Sequence
+from functools import lru_cache, partial
+from itertools import chain, pairwise
+
+from totemviz.views.cluster.circle import (
+    Circle,
+    Curve,
+    Point,
+    choose_arrow,
+    clip,
+    find_point,
+    plot,
+    trace_hop,
+    trace_line,
+    trace_route,
+)
+from totemviz.views.drawing.canvas import Canvas
+from totemviz.views.drawing.geometry import Offset, Region
+from totemviz.views.drawing.palette import Blend, Paint, Tone
+from totemviz.views.drawing.sprite import Leg, Patch, Sprite
+
+
+@lru_cache(maxsize=256)
+def _trace_link(start: Offset, end: Offset) -> tuple[Offset, ...]:
+    """Return the cells of a straight line, without its last cell."""
+    return tuple(plot(trace_line(Point(start.x + 0.5, start.y + 0.5), Point(end.x + 0.5, end.y + 0.5))))[:-1]
+
+
+def _trace_path(start: Offset, curve: Curve, end: Offset) -> tuple[Offset, ...]:
+    """Return the cells from `start`, along a curve, to `end`."""
+    cells = tuple(plot(curve))
+    return *_trace_link(start, cells[0]), *cells[:-1], *_trace_link(cells[-1], end), end
+
+
+def _find_nearest(path: Sequence[Offset], cell: Offset) -> int:
+    return path.index(min(path, key=partial(math.dist, cell)))
+
+
+class RingTracks:
+    """Draws the token's loop and the routes of packets, and finds room for labels.
+
+    Args:
+        canvas: The canvas to draw on.
+        area: The region in which labels can be placed.
+        circle: The ellipse on which the nodes are.
+        boxes: The region of each node by its ID, in the order of the circle's places.
+    """
+
+    def __init__(self, canvas: Canvas, area: Region, circle: Circle, boxes: Mapping[int, Region]) -> None:
+        self._canvas = canvas
+        self._area = area
+        self._circle = circle
+        self._boxes = boxes
+        self._places = {nodeid: place for place, nodeid in enumerate(boxes)}
+        self._taken = list(boxes.values())
+        self._hops: dict[tuple[int, ...], dict[int, Curve]] = {}
+        canvas.layout += boxes.items()
+
+    def trace_hops(self, nodeids: tuple[int, ...]) -> dict[int, Curve]:
+        """Return the visible part of the token's path from each member of a ring to the next, keyed by sender ID."""
+        hops = self._hops.setdefault(nodeids, {})
+        for source, target in () if hops else pairwise((*nodeids, nodeids[0])):
+            hop = trace_hop(self._circle, self._places[source], self._places[target])
+            hops[source] = clip(hop, self._boxes[source], self._boxes[target])
+        return hops
+
+    def trace_route(self, source: int, target: int) -> Curve:
+        """Return the visible part of a packet's path between two nodes."""
+        route = trace_route(self._circle, self._places[source], self._places[target])
+        return clip(route, self._boxes[source], self._boxes[target])
+
+    def claim(self, width: int, middles: Iterable[tuple[int, int]]) -> Region | None:
+        """Reserve and return the first free region of `width` cells that is centered on one of `middles`, or None."""
+        for x, y in middles:
+            region = Region(x - width // 2, y, width, 1).translate_inside(self._area)
+            if width <= self._area.width and not any(map(region.overlaps, self._taken)):
+                self._taken.append(region.grow((0, 1, 0, 1)))
+                return region
+        return None
+
+    def draw_curve(self, curve: Curve, color: Paint) -> None:
+        """Draw a curve with Braille dots."""
+        for cell, character in plot(curve).items():
+            self._canvas.put(*cell, character, color)
+
+    def draw_hop(self, hop: Curve, color: Paint, mark: str = "") -> None:
+        """Draw the token's path to the next node, with `mark` or else an arrowhead in the middle."""
+        self.draw_curve(hop, color)
+        arrow = choose_arrow(find_point(hop, 0.45), find_point(hop, 0.55))
+        self._canvas.put(*find_point(hop, 0.5).cell, mark or arrow, color)
+
+    def draw_route(self, route: Curve, tone: Tone, share: float) -> Patch:
+        """Draw the fraction `share` of a packet's route, and return its cells. A complete route has an arrowhead."""
+        with self._canvas.track_covered() as covered:
+            self.draw_curve(route[: round(len(route) * share)], Blend(Tone.PAGE, tone, 0.7))
+        if share == 1:
+            tip = route[-1]
+            self._canvas.put(*tip.cell, choose_arrow(find_point(route, 0.8), tip), tone, bold=True)
+            self._taken.append(Region(*tip.cell, 1, 1))
+        return self._canvas.read(covered)
+
+    def create_token_sprite(self, seats: Mapping[int, Offset], holder: int, cell: Offset, lap: int) -> Sprite:
+        """Return the sprite of a token that is drawn at `cell`, and is at the node `holder` or has just left it.
+
+        `seats` has the token's cell at each member of the ring, and `lap` counts the completed laps.
+        """
+        nodeids = tuple(seats)
+        cells = [*seats.values()]
+        legs = [*map(_trace_path, cells, self.trace_hops(nodeids).values(), cells[1:] + cells)]
+        index = nodeids.index(holder)
+        path = tuple(chain(*legs))
+        origin = lap * len(path) + sum(map(len, legs[:index]))
+        return Sprite("◆", Tone.TOKEN, path, origin + _find_nearest(legs[index], cell), Leg.TOKEN, origin=origin)
+
+
+def create_packet_sprite(text: str, tone: Tone, route: Curve, chip: Region, slot: Region) -> Sprite:
+    """Return the sprite of a packet that is drawn in `chip`, and that follows a route into `slot`."""
+    path = _trace_path(route[0].cell, route, slot.middle)
+    return Sprite(text, tone, path, _find_nearest(path, chip.middle))

@@ -1,0 +1,210 @@
+"""The frames between two finished pictures, in which the sprites slide from their old places to their new ones.
+
+A transition knows nothing about rings or racks. It only compares the sprites that the two pictures have declared. If
+they don't prove that something has traveled, it jumps.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Callable, Hashable, Iterator, Mapping, Sequence
+from itertools import accumulate, chain, groupby, pairwise, product
+from typing import Any, NamedTuple
+
+from rich.cells import cell_len
+
+from totemviz.views.drawing.canvas import Canvas
+from totemviz.views.drawing.geometry import Offset, Region
+from totemviz.views.drawing.palette import Tone
+from totemviz.views.drawing.sprite import Leg, Patch, Sprite
+
+_MIN_CELLS = 3
+"""A move with fewer cells has no position between its two ends."""
+
+
+class Still(NamedTuple):
+    """A finished picture of one point in a run.
+
+    Attributes:
+        run: The object that identifies the run, such as its timeline.
+        event_id: The position in the run.
+        list_arrivals: Takes an earlier position, and returns when each packet has arrived since then, by its key.
+        is_time_lapse: Whether playback is only passing this point.
+    """
+
+    canvas: Canvas
+    run: object = None
+    event_id: int = -1
+    list_arrivals: Callable[[int], Mapping[Any, int]] = lambda _: {}
+    is_time_lapse: bool = False
+
+    def follows(self, other: Still) -> bool:
+        """Return whether this picture shows the same run and layout as another one, at the same point or later."""
+        return self.run is other.run and self.canvas.layout == other.canvas.layout and self.event_id >= other.event_id
+
+
+class Move(NamedTuple):
+    """The travel of the sprite with a `key` from the position `start` to `end`, at about the event `event_id`."""
+
+    key: Hashable
+    sprite: Sprite
+    start: int
+    end: int
+    event_id: int
+
+    @property
+    def cells(self) -> list[Offset]:
+        """The cells that the sprite crosses. Of several laps, at most one is included."""
+        path = self.sprite.path
+        distance = (self.end - self.start - 1) % len(path) + 1
+        return [path[(self.start + step) % len(path)] for step in range(distance + 1)]
+
+    @property
+    def has_arrived(self) -> bool:
+        """Whether the move ends at the sprite's goal."""
+        return self.sprite.leg is Leg.TOKEN or self.end == len(self.sprite.path) - 1
+
+
+def list_moves(before: Still, after: Still) -> list[Move]:
+    """Return what has traveled between two pictures, in the order in which it happened."""
+    if not after.follows(before):
+        return []
+    moves = chain(_iter_advances(before, after), _iter_landings(before, after))
+    visible = (move for move in moves if move.end - move.start + 1 >= _MIN_CELLS)
+    return sorted(visible, key=lambda move: move.event_id)
+
+
+def _continue(sprite: Sprite) -> Sprite:
+    return sprite._replace(leg=Leg.FLIGHT) if sprite.leg is Leg.SEND else sprite
+
+
+def _iter_advances(before: Still, after: Still) -> Iterator[Move]:
+    for key, new in after.canvas.sprites.items():
+        old = before.canvas.sprites.get(key)
+        if old and old.position < new.position and old.path == new.path and not old.is_lost:
+            yield Move(key, _continue(old)._replace(goal=new.goal, origin=new.origin), old.position, new.position, -1)
+        elif new.departure > before.event_id and not (old and old.departure == new.departure):
+            yield Move(key, new, new.origin, new.position, new.departure)
+
+
+def _iter_landings(before: Still, after: Still) -> Iterator[Move]:
+    packets = {key: old for key, old in before.canvas.sprites.items() if old.leg is Leg.SEND and not old.is_lost}
+    vanished = [key for key in packets if key not in after.canvas.sprites]
+    arrivals = after.list_arrivals(before.event_id) if vanished else {}
+    for key in filter(arrivals.__contains__, vanished):
+        yield Move(key, _continue(packets[key]), packets[key].position, len(packets[key].path) - 1, arrivals[key])
+
+
+def _pace(cells: Sequence[Offset]) -> list[Offset]:
+    """Return a sprite's cell at equal intervals of time. Crossing a row takes as long as crossing two columns."""
+    paced = [cells[0]]
+    for previous, cell in pairwise(cells):
+        paced += [cell] if cell.y == previous.y else [previous, cell]
+    return paced
+
+
+def _iter_phases(moves: Sequence[Move]) -> Iterator[list[Move]]:
+    """Yield the groups of moves that are shown together, in order.
+
+    Nodes receive a message independently of each other, so they go through the legs from the network to the disk in
+    step. All other moves keep the order of their events.
+    """
+    for is_inbound, run in groupby(moves, lambda move: Leg.FLIGHT <= move.sprite.leg <= Leg.FLUSH):
+        ordered = list(run)
+        if is_inbound:
+            ordered.sort(key=_identify_phase)
+        for _, phase in groupby(ordered, _identify_phase):
+            yield list(phase)
+
+
+def _identify_phase(move: Move) -> int:
+    return move.event_id if move.sprite.leg is Leg.STALL else move.sprite.leg
+
+
+class Transition:
+    """The motion from the picture `before` to the picture `after`. It is false if nothing moves.
+
+    The legs of a journey follow each other, so a message reaches a node before the node passes it on.
+
+    Attributes:
+        moves: What has traveled.
+    """
+
+    def __init__(self, before: Still, after: Still) -> None:
+        self.moves = list_moves(before, after)
+        self._tracks = {move.key: _pace(move.cells) for move in self.moves}
+        self._spans = self._schedule()
+        self._goals = {
+            move.key: _read_goal(before.canvas, after.canvas, move.sprite.goal)
+            for move in self.moves
+            if move.has_arrived
+        }
+
+    def __bool__(self) -> bool:
+        return bool(self.moves)
+
+    def _schedule(self) -> dict[Hashable, tuple[float, float]]:
+        """Return when each move begins and ends, as fractions of the transition."""
+        tokens = [move for move in self.moves if move.sprite.leg is Leg.TOKEN]
+        phases = list(_iter_phases([move for move in self.moves if move not in tokens]))
+        if any(move.sprite.leg is Leg.SEND for move in self.moves):  # A node can't send until the token has reached it.
+            phases.insert(0, [move for move in tokens if move.start < move.sprite.origin])
+        lengths = (max((len(self._tracks[move.key]) for move in phase), default=0) for phase in phases)
+        times = list(accumulate(lengths, initial=0))
+        spans = dict.fromkeys(self._tracks, (0.0, 1.0))
+        for phase, (start, end) in zip(phases, pairwise(times), strict=True):
+            spans |= {move.key: (start / times[-1], end / times[-1]) for move in phase}
+        return spans
+
+    def draw(self, picture: Canvas, share: float) -> Canvas:
+        """Return the frame at the fraction `share` (0 to 1) of the transition's time.
+
+        `picture` is the later picture, or one that follows it. The frame has its hotspots, and equals it at the end.
+        """
+        smoothstep = share * share * (3 - 2 * share)
+        eased = (share + smoothstep) / 2  # With full easing, the middle of a lap would be too fast to follow.
+        pending = [move for move in self.moves if eased < self._spans[move.key][1]]
+        frame = picture.copy()
+        chips = []
+        for move in pending:
+            start, end = self._spans[move.key]
+            track = self._tracks[move.key]
+            ahead = track[int(max(0, eased - start) / (end - start) * len(track)) :]
+            _erase(frame, move, ahead)
+            # A packet in flight is visible while it waits for its turn.
+            if move.sprite.text and (start <= eased or move.sprite.leg is Leg.FLIGHT):
+                chips.append((move.sprite, ahead[0]))
+        for move in pending:
+            frame.restore(self._goals.get(move.key, {}))
+        _draw_chips(frame, chips)
+        return frame
+
+
+def _read_goal(before: Canvas, after: Canvas, goal: Region) -> Patch:
+    """Return the previous look of a region, without the sprites that have left their places."""
+    cells = dict(before.read(product(goal.column_range, goal.line_range)))
+    for key, old in before.sprites.items():
+        if key not in after.sprites or after.sprites[key].position != old.position:
+            cells |= {place: old.covered[place] for place in cells.keys() & old.covered.keys()}
+    return cells
+
+
+def _erase(frame: Canvas, move: Move, ahead: Sequence[Offset]) -> None:
+    """Undo what the picture shows of a move's result. `ahead` has the cells that the sprite has yet to cross."""
+    if move.key not in frame.sprites:
+        route = move.sprite.route
+        frame.restore({place: route[place] for place in route if frame.get_cell(*place) == (" ", Tone.PAGE)})
+        return
+    covered = frame.sprites[move.key].covered
+    frame.restore(covered if move.sprite.text else {place: covered[place] for place in covered.keys() & ahead})
+
+
+def _draw_chips(frame: Canvas, chips: Sequence[tuple[Sprite, Offset]]) -> None:
+    """Draw each sprite around a cell. The copies of a packet look like one chip until their paths have separated."""
+    drawn: dict[Hashable, list[Region]] = defaultdict(list)
+    for sprite, (x, y) in chips:
+        width = cell_len(sprite.text) + 2
+        region = Region(x - width // 2, y, width, 1).translate_inside(Region(0, 0, frame.width, frame.height))
+        if not any(map(region.overlaps, drawn[sprite.leg])):
+            drawn[sprite.leg].append(region.grow((0, 1, 0, 1)))
+            frame.put_chip(region.x, region.y, sprite.text, sprite.tone)
