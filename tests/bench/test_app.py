@@ -18,6 +18,7 @@ from totemviz.tui.workspace.notices import BOOTING_NOTICE
 SIZE = (120, 40)
 KEY_PRESSES = 100
 WRITE_PRESSES = 10
+HELD_PRESSES = 90
 IDLE_S = 5.0
 BOOT_QUIET_S = 0.6
 """A pause in the output that is longer than the gap between two frames during the boot."""
@@ -59,6 +60,7 @@ def test_startup_and_key_latency_against_minimal_app(
     benchmark: Any, environment: dict[str, str], tmp_path: Path
 ) -> None:
     """Measure the first frame and a key press as multiples of the times of a minimal app."""
+    environment["TOTEMVIZ_ANIMATIONS"] = "false"  # The latency ends when the output does.
     times: dict[str, list[tuple[float, ...]]] = {}
     first_run_cpu_s: list[float] = []
 
@@ -93,6 +95,7 @@ def test_startup_and_key_latency_against_minimal_app(
 @pytest.mark.parametrize("nodes", [3, 7])
 def test_cpu_time_of_a_step_of_a_write(benchmark: Any, nodes: int, environment: dict[str, str]) -> None:
     """Measure a step on the rack. Each step is drawn only once, because repeating it would measure the caches."""
+    environment["TOTEMVIZ_ANIMATIONS"] = "false"
     times_s = []
 
     def follow_write() -> None:
@@ -109,6 +112,31 @@ def test_cpu_time_of_a_step_of_a_write(benchmark: Any, nodes: int, environment: 
 
     benchmark.pedantic(follow_write, rounds=5, iterations=1)
     benchmark.extra_info["cpu_ms"] = round(min(times_s) * 1000, 2)
+
+
+@pytest.mark.parametrize("action", ["m", "w"])
+def test_cpu_time_of_the_motion(benchmark: Any, action: str, environment: dict[str, str]) -> None:
+    """Measure the first frame of a press, each further frame, and a held key, on the ring (m) and on the rack (w)."""
+    rounds = []
+
+    def measure() -> None:
+        terminal = TimedPtyProcess(["run"], SIZE, environment)
+        wait_until_booted(terminal)
+        terminal.wait_until_quiet(BOOT_QUIET_S)
+        terminal.measure_key(action)
+        terminal.wait_until_quiet(BOOT_QUIET_S)
+        presses = [terminal.measure_frames(RIGHT_ARROW, BOOT_QUIET_S) for _ in range(WRITE_PRESSES)]
+        further = [frame_s for frames_s in presses for frame_s in frames_s[1:]]
+        before = terminal.read_cpu_s()
+        terminal.hold_key(RIGHT_ARROW, HELD_PRESSES)
+        terminal.wait_until_quiet(BOOT_QUIET_S)
+        held_s = terminal.read_cpu_s() - before
+        rounds.append((statistics.mean(each[0] for each in presses), statistics.mean(further or [0]), held_s))
+        terminal.close()
+
+    benchmark.pedantic(measure, rounds=3, iterations=1)
+    for name, times_s in zip(("first frame", "further frame", "held key"), zip(*rounds, strict=True), strict=True):
+        benchmark.extra_info[f"{name}, CPU ms"] = round(min(times_s) * 1000, 2)
 
 
 def test_idle_cpu_usage(benchmark: Any, environment: dict[str, str], tmp_path: Path) -> None:

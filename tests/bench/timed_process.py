@@ -6,11 +6,14 @@ import os
 import sys
 import time
 from collections.abc import Mapping, Sequence
+from itertools import pairwise
 from pathlib import Path
 
 from tests.untrusted_input import pty_process
 
 QUIET_S = 0.04
+FRAME_GAP_S = 0.005
+KEY_REPEAT_S = 1 / 30
 TIMEOUT_S = 60.0
 
 
@@ -41,6 +44,23 @@ class TimedPtyProcess(pty_process.PtyProcess):
         assert self.read_once(TIMEOUT_S), "the key painted nothing"
         self.wait_until_quiet()
         return self.painted_s - pressed_s
+
+    def measure_frames(self, key: str, quiet_s: float) -> list[float]:
+        """Press a key, and return the CPU seconds of each frame until there has been no output for `quiet_s`."""
+        readings_s = [self.read_cpu_s()]
+        os.write(self._file, key.encode())
+        while self.read_once(quiet_s):
+            self.wait_until_quiet(FRAME_GAP_S)
+            readings_s.append(self.read_cpu_s())
+        return [later - earlier for earlier, later in pairwise(readings_s)]
+
+    def hold_key(self, key: str, count: int) -> None:
+        """Send a key `count` times, at the rate at which a keyboard repeats it."""
+        for _ in range(count):
+            os.write(self._file, key.encode())
+            until_s = time.perf_counter() + KEY_REPEAT_S
+            while (left_s := until_s - time.perf_counter()) > 0:
+                self.read_once(left_s)
 
     def read_cpu_s(self) -> float:
         """Return the CPU time of the main thread. Other threads do only background work."""

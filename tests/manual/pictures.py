@@ -36,12 +36,18 @@ from totemviz.session.stepper import Stepper
 from totemviz.sim import interventions as do
 from totemviz.sim.scenario import HaSpec, Scenario, build_cluster_conf
 from totemviz.sim.world import build_node_infos
+from totemviz.tui.files.frame_capture import STEP_DURATION_S
 from totemviz.tui.headless.recorder import ScreenRecorder, record_app
 from totemviz.tui.pages.cluster import ClusterView
+from totemviz.tui.widgets.animated_canvas import FRAME_COUNT, AnimatedCanvas
 from totemviz.units import SECOND
+from totemviz.views.drawing.canvas import Canvas
+from totemviz.views.drawing.transition import Still, Transition
 from totemviz.web.manual import NARROW_SUFFIX
 
 PHONE_SIZE = (46, 34)
+MOTION_S = 0.64
+"""The duration of a transition. It is longer than in the app, because the reader doesn't know when a step begins."""
 
 STALL_CASCADE = (
     State.FSYNC_STALLED,
@@ -59,6 +65,29 @@ def start_ha_cluster() -> Simulation:
     simulation = Simulation(scenario, build_cluster_conf(scenario))
     simulation.advance(20 * SECOND)
     return simulation
+
+
+class MotionRecorder(ScreenRecorder):
+    """A recorder that also captures how the sprites slide from the previous frame to the current one."""
+
+    _previous = Still(Canvas(0, 0))
+
+    def capture(self, duration_s: float = STEP_DURATION_S) -> None:
+        for picture in self.app.screen.query(AnimatedCanvas):
+            if picture.size:
+                self._capture_transition(picture)
+        super().capture(duration_s)
+
+    def _capture_transition(self, picture: AnimatedCanvas) -> None:
+        picture.transition = Transition(self._previous, picture.still)
+        self._previous = picture.still
+        for frame in range(FRAME_COUNT) if picture.transition else ():
+            picture.frame = frame
+            picture.request_redraw()
+            picture.refresh()
+            super().capture(MOTION_S / FRAME_COUNT)
+        picture.frame = FRAME_COUNT
+        picture.refresh()
 
 
 def get_simulation(recorder: ScreenRecorder) -> Simulation:
@@ -270,9 +299,11 @@ PICTURES = {
 
 
 async def render_picture(picture: Picture, size: tuple[int, int]) -> str:
-    async with record_app(picture.open_source(), size) as recorder:
+    async with record_app(picture.open_source(), size) as plain:
+        recorder = MotionRecorder(plain.app, plain._pilot)
         await picture.show(recorder)
-        return recorder.render(picture.title, still_index=picture.still_index)
+        steps = [index for index, frame in enumerate(recorder.frames) if frame.duration_s > MOTION_S] or [-1]
+        return recorder.render(picture.title, still_index=steps[picture.still_index])
 
 
 def render_files(name: str) -> dict[Path, str]:

@@ -17,6 +17,10 @@ def test_every_image_has_a_generator() -> None:
     assert {path.name for path in IMAGES.iterdir()} == {*recorded, STATE_DIAGRAM}
 
 
+def test_images_are_small() -> None:
+    assert [path.name for path in IMAGES.iterdir() if path.stat().st_size >= 250_000] == []
+
+
 @pytest.mark.slow
 @pytest.mark.parametrize("name", PICTURES)
 def test_picture_is_current(name: str) -> None:

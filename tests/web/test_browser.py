@@ -45,6 +45,12 @@ READ_CLIPBOARD_JS = """async () => {
     const [item] = await navigator.clipboard.read();
     return Promise.all(["text/plain", "text/html"].map(async type => (await item.getType(type)).text()));
 }"""
+WATCH_TOKEN_JS = f"""() => {{
+    globalThis.tokenPlaces = new Set();
+    totemviz.terminal.onWriteParsed(() => {READ_TERMINAL_JS}.split("\\n").forEach((line, row) => {{
+        for (const {{ index }} of line.matchAll(/◆(?! token)/g)) tokenPlaces.add(`${{index}} ${{row}}`);
+    }}));
+}}"""
 FETCH_CACHED_RELEASE_JS = """async () => {
     const [release] = (await (await caches.match(".")).text()).match(/totemviz-\\w+/);
     return (await fetch(`${release}/pyodide.asm.wasm`)).ok;
@@ -69,6 +75,27 @@ def test_site_works_in_chromium(site: Path, tmp_path: Path, sent_bytes: list[int
         check_captures_and_downloads(user, tmp_path)
         check_log_analyzer(user, tmp_path)
         check_updates_and_offline_use(user, tmp_path / "site")
+
+
+def test_token_slides_unless_the_visitor_prefers_reduced_motion(site: Path) -> None:
+    resting_places = 6  # The token is at one of three nodes, or has just left it.
+    with open_site(site, (1280, 800), uses_keyboard=True) as user:
+
+        def count_token_places(reduced_motion: str, max_presses: int) -> int:
+            user.page.emulate_media(reduced_motion=reduced_motion)
+            user.page.goto("about:blank")
+            user.page.goto("app.html#sandbox")
+            user.wait_for_text("receives the token")
+            user.page.evaluate(WATCH_TOKEN_JS)
+            for _ in range(max_presses):
+                user.press("ArrowRight")
+                time.sleep(0.5)  # Faster presses aren't animated.
+                if (count := user.page.evaluate("tokenPlaces.size")) > resting_places:
+                    break
+            return count
+
+        assert count_token_places("reduce", 8) <= resting_places
+        assert count_token_places("no-preference", 100) > resting_places
 
 
 def test_pasted_log_is_analyzed_and_opens_in_the_simulator(site: Path, sent_bytes: list[int]) -> None:

@@ -80,7 +80,7 @@ def find_node(canvas: Canvas, cell: Offset) -> int:
 
 def list_visited_nodes(canvas: Canvas, move: Move) -> list[int]:
     """Return the nodes that a token enters. In the rack, that means the inside of their corosync."""
-    boxes = [spot.region for spot in canvas.hotspots if spot.term == "corosync" and spot.region.height > 1]
+    boxes = [spot.region for spot in canvas.hotspots if spot.term == "corosync"]
     insides = [box.shrink((box.height > 2, 0, 0, 0)) for box in boxes] or locate_nodes(canvas).values()
     nodes = (find_node(canvas, cell) * any(box.contains(*cell) for box in insides) for cell in move.cells)
     return list(filter(None, [nodeid for nodeid, _ in groupby(nodes)][1:]))

@@ -135,9 +135,7 @@ class Transition:
         self._tracks = {move.key: _pace(move.cells) for move in self.moves}
         self._spans = self._schedule()
         self._goals = {
-            move.key: _read_goal(before.canvas, after.canvas, move.sprite.goal)
-            for move in self.moves
-            if move.has_arrived
+            move.key: _read_goal(before.canvas, after.canvas, move.sprite) for move in self.moves if move.has_arrived
         }
 
     def __bool__(self) -> bool:
@@ -180,9 +178,12 @@ class Transition:
         return frame
 
 
-def _read_goal(before: Canvas, after: Canvas, goal: Region) -> Patch:
-    """Return the previous look of a region, without the sprites that have left their places."""
-    cells = dict(before.read(product(goal.column_range, goal.line_range)))
+def _read_goal(before: Canvas, after: Canvas, sprite: Sprite) -> Patch:
+    """Return the previous look of a sprite's goal, without the sprites that have left their places."""
+    places = set(product(sprite.goal.column_range, sprite.goal.line_range))
+    if sprite.leg is Leg.STALL:  # The line must be visible while it grows into its goal.
+        places -= sprite.covered.keys()
+    cells = dict(before.read(places))
     for key, old in before.sprites.items():
         if key not in after.sprites or after.sprites[key].position != old.position:
             cells |= {place: old.covered[place] for place in cells.keys() & old.covered.keys()}
