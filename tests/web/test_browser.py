@@ -84,7 +84,7 @@ def test_token_slides_unless_the_visitor_prefers_reduced_motion(site: Path) -> N
         def count_token_places(reduced_motion: str, max_presses: int) -> int:
             user.page.emulate_media(reduced_motion=reduced_motion)
             user.page.goto("about:blank")
-            user.page.goto("app.html#sandbox")
+            user.page.goto("#play")
             user.wait_for_text("receives the token")
             user.page.evaluate(WATCH_TOKEN_JS)
             for _ in range(max_presses):
