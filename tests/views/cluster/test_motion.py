@@ -77,7 +77,9 @@ def test_every_move_is_in_the_event_log(name: str) -> None:
 def test_joins_and_the_commit_token_move() -> None:
     presses = iter_presses(start(Picture.RING, 3, [do.CutPower(node=3)]), [SIZE])
     sprites = [move.sprite for press in presses for move in press.transition.moves]
-    assert {sprite.leg for sprite in sprites if sprite.tone is Tone.MEMBERSHIP} == NETWORK
+    legs = [sprite.leg for sprite in sprites if sprite.tone is Tone.MEMBERSHIP]
+    assert set(legs) == NETWORK
+    assert legs[-3:] == [Leg.FLIGHT, Leg.TOKEN, Leg.TOKEN], "the commit token makes two laps after the last join"
 
 
 def test_copies_leave_without_overlapping() -> None:

@@ -24,6 +24,8 @@ def choose_ring_color(ring: RingScene) -> Paint:
 
 def declare_token(canvas: Canvas, token: TokenScene, sprite: Sprite) -> None:
     """Add the sprite of a token to a canvas, with the token's identity, color, and fate."""
+    if token.tone is Tone.MEMBERSHIP:  # A commit token starts at the first member.
+        sprite = sprite._replace(origin=0)
     is_lost = token.motion is TokenMotion.LOST
     canvas.sprites[token.identity] = sprite._replace(tone=token.tone, departure=token.departure, is_lost=is_lost)
 

@@ -44,7 +44,10 @@ class Still(NamedTuple):
 
 
 class Move(NamedTuple):
-    """The travel of the sprite with a `key` from the position `start` to `end`, at about the event `event_id`."""
+    """The travel of the sprite with a `key` from the position `start` to `end`.
+
+    `event_id` is the event at which the sprite left or arrived, or -1 if it has only advanced.
+    """
 
     key: Hashable
     sprite: Sprite
@@ -143,7 +146,8 @@ class Transition:
 
     def _schedule(self) -> dict[Hashable, tuple[float, float]]:
         """Return when each move begins and ends, as fractions of the transition."""
-        tokens = [move for move in self.moves if move.sprite.leg is Leg.TOKEN]
+        # A token that was already under way keeps moving while the other sprites take turns.
+        tokens = [move for move in self.moves if move.sprite.leg is Leg.TOKEN and move.event_id < 0]
         phases = list(_iter_phases([move for move in self.moves if move not in tokens]))
         if any(move.sprite.leg is Leg.SEND for move in self.moves):  # A node can't send until the token has reached it.
             phases.insert(0, [move for move in tokens if move.start < move.sprite.origin])
