@@ -85,6 +85,7 @@ def test_token_slides_unless_the_visitor_prefers_reduced_motion(site: Path) -> N
             user.page.emulate_media(reduced_motion=reduced_motion)
             user.page.goto("about:blank")
             user.page.goto("#play")
+            user.page.click("#menu >> text=Step through the token")
             user.wait_for_text("receives the token")
             user.page.evaluate(WATCH_TOKEN_JS)
             for _ in range(max_presses):

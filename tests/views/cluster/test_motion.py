@@ -68,7 +68,7 @@ def read_row(frame: Canvas, y: int, columns: range) -> str:
 def test_every_move_is_in_the_event_log(name: str) -> None:
     picture, node_count, script, expected = RUNS[name]
     legs = set()
-    for press in iter_presses(start(picture, node_count, script), [(80, 19), SIZE]):
+    for press in iter_presses(start(picture, node_count, script), [(80, 6), (80, 19), SIZE]):
         audit(press)
         legs |= {move.sprite.leg for move in press.transition.moves}
     assert legs >= expected - ({Leg.QUEUE, Leg.SEND} if script[0] == WRITE else set())
