@@ -21,6 +21,7 @@ from totemviz.tui.faults.suggested_write import suggest_write
 from totemviz.views.drawing.canvas import Canvas
 from totemviz.views.drawing.palette import Tone
 from totemviz.views.drawing.sprite import Leg
+from totemviz.views.drawing.transition import Transition
 
 SIZE = 120, 33
 WRITE = "write"
@@ -80,6 +81,15 @@ def test_joins_and_the_commit_token_move() -> None:
     legs = [sprite.leg for sprite in sprites if sprite.tone is Tone.MEMBERSHIP]
     assert set(legs) == NETWORK
     assert legs[-3:] == [Leg.FLIGHT, Leg.TOKEN, Leg.TOKEN], "the commit token makes two laps after the last join"
+
+
+def test_token_waits_at_the_sender_if_one_press_covers_the_whole_visit() -> None:
+    presses = iter_presses(start(Picture.RING, 3, [MESSAGE]), [SIZE])
+    first = next(presses)
+    sent = next(press for press in presses if press.list_moves(Leg.SEND))
+    moves = Transition(first.before, next(presses).after).moves
+    assert [move.sprite.leg for move in moves] == [Leg.TOKEN, Leg.SEND, Leg.SEND, Leg.TOKEN]
+    assert find_node(sent.after.canvas, moves[0].cells[-1]) == MESSAGE.node
 
 
 def test_copies_leave_without_overlapping() -> None:
@@ -152,5 +162,8 @@ def test_recorded_copies_land_on_the_step_that_delivers_them() -> None:
     for press in iter_presses(Stepper(session, PICTURE_LAYERS[Picture.RING]), [SIZE]):
         is_delivery = press.step is not None and press.step.kind is StepKind.ARRIVAL
         assert sum(move.has_arrived for move in press.list_moves(Leg.FLIGHT)) == 2 * is_delivery
+        for move in press.list_moves(Leg.FLIGHT) * is_delivery:
+            slot = move.cells[-1]
+            assert press.before.canvas.get_cell(*slot)[1] != press.after.canvas.get_cell(*slot)[1]
         deliveries += is_delivery
     assert deliveries

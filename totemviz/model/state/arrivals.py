@@ -35,7 +35,7 @@ def find_awaiting_nodes(state: ClusterState, message: MulticastProgress, now_ns:
         return message.in_flight
     recipients = message.recipients - message.lost
     has_token = state.token.node == message.source and state.token.status in ("at", "held")
-    if has_token or state.event_id in message.send_event_ids:
+    if (has_token and not message.recovery_seq) or state.event_id in message.send_event_ids:
         return recipients
     # A capture doesn't show the arrivals at other nodes.
     return recipients - _find_holders(state, message) if now_ns - message.sent_ns < MS else frozenset()

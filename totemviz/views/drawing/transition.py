@@ -6,9 +6,10 @@ they don't prove that something has traveled, it jumps.
 
 from __future__ import annotations
 
+import sys
 from collections import defaultdict
-from collections.abc import Callable, Hashable, Iterator, Mapping, Sequence
-from itertools import accumulate, chain, groupby, pairwise, product
+from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping, Sequence
+from itertools import accumulate, groupby, pairwise, product
 from typing import Any, NamedTuple
 
 from rich.cells import cell_len
@@ -16,7 +17,7 @@ from rich.cells import cell_len
 from totemviz.views.drawing.canvas import Canvas
 from totemviz.views.drawing.geometry import Offset, Region
 from totemviz.views.drawing.palette import Tone
-from totemviz.views.drawing.sprite import Leg, Patch, Sprite
+from totemviz.views.drawing.sprite import Cell, Leg, Patch, Sprite
 
 _MIN_CELLS = 3
 """A move with fewer cells has no position between its two ends."""
@@ -63,6 +64,11 @@ class Move(NamedTuple):
         return [path[(self.start + step) % len(path)] for step in range(distance + 1)]
 
     @property
+    def is_background(self) -> bool:
+        """Whether this is a token that keeps moving while the other sprites take turns."""
+        return self.sprite.leg is Leg.TOKEN and self.event_id < 0
+
+    @property
     def has_arrived(self) -> bool:
         """Whether the move ends at the sprite's goal."""
         return self.sprite.leg is Leg.TOKEN or self.end == len(self.sprite.path) - 1
@@ -72,9 +78,19 @@ def list_moves(before: Still, after: Still) -> list[Move]:
     """Return what has traveled between two pictures, in the order in which it happened."""
     if not after.follows(before):
         return []
-    moves = chain(_iter_advances(before, after), _iter_landings(before, after))
+    moves = [*_iter_advances(before, after), *_iter_landings(before, after)]
+    if any(move.sprite.leg is Leg.SEND for move in moves):
+        moves = [part for move in moves for part in _pause_at_sender(move, before.event_id)]
     visible = (move for move in moves if move.end - move.start + 1 >= _MIN_CELLS)
     return sorted(visible, key=lambda move: move.event_id)
+
+
+def _pause_at_sender(move: Move, since_id: int) -> list[Move]:
+    """Split a token's move, so that it reaches the sender before all other moves, and leaves after them."""
+    if not move.is_background:
+        return [move]
+    pause = min(max(move.start, move.sprite.origin), move.end)
+    return [move._replace(end=pause, event_id=since_id), move._replace(start=pause, event_id=sys.maxsize)]
 
 
 def _continue(sprite: Sprite) -> Sprite:
@@ -124,10 +140,18 @@ def _identify_phase(move: Move) -> int:
     return move.event_id if move.sprite.leg is Leg.STALL else move.sprite.leg
 
 
+def _schedule(moves: Sequence[Move]) -> Iterator[tuple[Move, float, float]]:
+    """Yield each move with the fractions of the transition at which it begins and ends."""
+    yield from ((move, 0, 1) for move in moves if move.is_background)
+    phases = list(_iter_phases([move for move in moves if not move.is_background]))
+    lengths = (max(len(_pace(move.cells)) for move in phase) for phase in phases)
+    times = list(accumulate(lengths, initial=0))
+    for phase, (start, end) in zip(phases, pairwise(times), strict=True):
+        yield from ((move, start / times[-1], end / times[-1]) for move in phase)
+
+
 class Transition:
     """The motion from the picture `before` to the picture `after`. It is false if nothing moves.
-
-    The legs of a journey follow each other, so a message reaches a node before the node passes it on.
 
     Attributes:
         moves: What has traveled.
@@ -135,28 +159,12 @@ class Transition:
 
     def __init__(self, before: Still, after: Still) -> None:
         self.moves = list_moves(before, after)
-        self._tracks = {move.key: _pace(move.cells) for move in self.moves}
-        self._spans = self._schedule()
-        self._goals = {
-            move.key: _read_goal(before.canvas, after.canvas, move.sprite) for move in self.moves if move.has_arrived
-        }
+        self._timetable = [(move, _pace(move.cells), start, end) for move, start, end in _schedule(self.moves)]
+        arrivals = (move for move in self.moves if move.has_arrived)
+        self._goals = {move.key: _read_goal(before.canvas, after.canvas, move.sprite) for move in arrivals}
 
     def __bool__(self) -> bool:
         return bool(self.moves)
-
-    def _schedule(self) -> dict[Hashable, tuple[float, float]]:
-        """Return when each move begins and ends, as fractions of the transition."""
-        # A token that was already under way keeps moving while the other sprites take turns.
-        tokens = [move for move in self.moves if move.sprite.leg is Leg.TOKEN and move.event_id < 0]
-        phases = list(_iter_phases([move for move in self.moves if move not in tokens]))
-        if any(move.sprite.leg is Leg.SEND for move in self.moves):  # A node can't send until the token has reached it.
-            phases.insert(0, [move for move in tokens if move.start < move.sprite.origin])
-        lengths = (max((len(self._tracks[move.key]) for move in phase), default=0) for phase in phases)
-        times = list(accumulate(lengths, initial=0))
-        spans = dict.fromkeys(self._tracks, (0.0, 1.0))
-        for phase, (start, end) in zip(phases, pairwise(times), strict=True):
-            spans |= {move.key: (start / times[-1], end / times[-1]) for move in phase}
-        return spans
 
     def draw(self, picture: Canvas, share: float) -> Canvas:
         """Return the frame at the fraction `share` (0 to 1) of the transition's time.
@@ -165,28 +173,29 @@ class Transition:
         """
         smoothstep = share * share * (3 - 2 * share)
         eased = (share + smoothstep) / 2  # With full easing, the middle of a lap would be too fast to follow.
-        pending = [move for move in self.moves if eased < self._spans[move.key][1]]
         frame = picture.copy()
-        chips = []
-        for move in pending:
-            start, end = self._spans[move.key]
-            track = self._tracks[move.key]
+        goals: dict[tuple[int, int], Cell] = {}
+        chips: dict[Hashable, tuple[Sprite, Offset]] = {}
+        for move, track, start, end in self._timetable:
+            if eased >= end:
+                continue
             ahead = track[int(max(0, eased - start) / (end - start) * len(track)) :]
             _erase(frame, move, ahead)
-            # A packet in flight is visible while it waits for its turn.
-            if move.sprite.text and (start <= eased or move.sprite.leg is Leg.FLIGHT):
-                chips.append((move.sprite, ahead[0]))
-        for move in pending:
-            frame.restore(self._goals.get(move.key, {}))
-        _draw_chips(frame, chips)
+            goals |= self._goals.get(move.key, {})
+            has_left = start <= eased or move.event_id != move.sprite.departure
+            if move.sprite.text and has_left:
+                chips.setdefault(move.key, (move.sprite, ahead[0]))
+        frame.restore(goals)
+        _draw_chips(frame, chips.values())
         return frame
 
 
 def _read_goal(before: Canvas, after: Canvas, sprite: Sprite) -> Patch:
     """Return the previous look of a sprite's goal, without the sprites that have left their places."""
     places = set(product(sprite.goal.column_range, sprite.goal.line_range))
-    if sprite.leg is Leg.STALL:  # The line must be visible while it grows into its goal.
-        places -= sprite.covered.keys()
+    for other in () if sprite.leg is Leg.TOKEN else after.sprites.values():
+        if other.leg in (Leg.TOKEN, Leg.STALL):  # They must stay visible in the goal.
+            places -= other.covered.keys()
     cells = dict(before.read(places))
     for key, old in before.sprites.items():
         if key not in after.sprites or after.sprites[key].position != old.position:
@@ -204,7 +213,7 @@ def _erase(frame: Canvas, move: Move, ahead: Sequence[Offset]) -> None:
     frame.restore(covered if move.sprite.text else {place: covered[place] for place in covered.keys() & ahead})
 
 
-def _draw_chips(frame: Canvas, chips: Sequence[tuple[Sprite, Offset]]) -> None:
+def _draw_chips(frame: Canvas, chips: Iterable[tuple[Sprite, Offset]]) -> None:
     """Draw each sprite around a cell. The copies of a packet look like one chip until their paths have separated."""
     drawn: dict[Hashable, list[Region]] = defaultdict(list)
     for sprite, (x, y) in chips:
