@@ -1,4 +1,4 @@
-"""The motion between two steps, through the keys and settings that users get. The clock is fake."""
+"""Tests the motion between two steps by using real keys and settings. The clock is fake."""
 
 from __future__ import annotations
 
@@ -19,6 +19,7 @@ from totemviz.lessons.catalog import find_lesson, find_level
 from totemviz.sim.scenario import make_default_scenario
 from totemviz.tui.app import TotemvizApp
 from totemviz.tui.build import screen as build_screen
+from totemviz.tui.pages import cluster
 from totemviz.tui.settings import load_settings
 from totemviz.tui.terminal import frame_throttle
 from totemviz.tui.widgets import animated_canvas
@@ -46,7 +47,7 @@ class Viewer:
 
     @property
     def legs(self) -> set[Leg]:
-        """The kinds of travel that are under way on the screen."""
+        """The legs that are currently animated on the screen."""
         pictures = (each for each in self.user.app.screen.query(AnimatedCanvas) if each.size and each.transition)
         return {move.sprite.leg for picture in pictures for move in picture.transition.moves}
 
@@ -124,7 +125,7 @@ async def test_motion_never_holds_up_a_key(viewer: Viewer) -> None:
             await user.press("right")
             assert not viewer.legs, "a held key jumps"
         await viewer.wait(1)
-        assert not await viewer.collect_legs("left", "left", "left", "v", "v", "2", "right", "1")
+        assert not await viewer.collect_legs("left", "left", "left", "end", "left", "v", "v", "2", "right", "1")
 
 
 @pytest.mark.slow
@@ -139,6 +140,44 @@ async def test_playback_slides_from_step_to_step(viewer: Viewer, monkeypatch: py
             await viewer.wait(0.25)
             legs |= viewer.legs
         assert legs == {Leg.TOKEN, Leg.SEND, Leg.FLIGHT}
+
+
+@pytest.mark.slow
+async def test_circling_token_moves_between_two_frames(viewer: Viewer, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(playback, "FRAMES_PER_SECOND", 1 / 3600)
+    delayed = []
+    monkeypatch.setattr(cluster, "call_after_delay", lambda _owner, _delay_s, callback: delayed.append(callback))
+    async with viewer.open(open_sandbox()) as user:
+        await user.press("space")
+        user.app.call_later(user.workspace.playback.play_frame)
+        await user.settle()
+        user.workspace.playback.is_lagging = False
+        user.app.call_later(user.simulator.redraw_now)
+        await user.settle()
+        view = user.simulator.query_one(cluster.ClusterView)
+        progress = view.scene.active_ring.token.progress
+        delayed[-1]()
+        assert 0 < (view.scene.active_ring.token.progress - progress) % 1 < 0.02
+
+
+@pytest.mark.slow
+async def test_terminal_that_is_behind_gets_only_the_first_and_the_last_frame(viewer: Viewer) -> None:
+    async with viewer.open(open_sandbox()) as user:
+        await viewer.film("m")
+        user.app.throttle.admit_optional_frame = lambda: False
+        assert len(await viewer.film("right")) == 2
+
+
+@pytest.mark.slow
+async def test_exported_animation_has_no_half_finished_motion(viewer: Viewer) -> None:
+    async with viewer.open(open_sandbox()) as user:
+        await viewer.collect_legs("m", "right")
+        moment = user.workspace.session.moment
+        await viewer.collect_legs("left")
+        user.workspace.playback.pose(moment, is_wait=False)
+        user.app.call_later(user.simulator.redraw_for_export)
+        await user.settle()
+        assert not viewer.legs
 
 
 @pytest.mark.slow

@@ -95,7 +95,7 @@ def test_token_slides_unless_the_visitor_prefers_reduced_motion(site: Path) -> N
                     break
             return count
 
-        assert count_token_places("reduce", 8) <= resting_places
+        assert 0 < count_token_places("reduce", 8) <= resting_places
         assert count_token_places("no-preference", 100) > resting_places
 
 

@@ -13,11 +13,11 @@ from totemviz.build.exercises import ARU, NUMBER, ORDER, RESEND
 from totemviz.build.reports import Frame, NodeState, Packet, Run
 from totemviz.views.cluster.circle import Circle, Curve, Point, find_point
 from totemviz.views.cluster.ring_style import RING_COLOR
-from totemviz.views.cluster.ring_tracks import RingTracks, create_packet_sprite
+from totemviz.views.cluster.ring_tracks import RingTracks
 from totemviz.views.drawing.canvas import Canvas
 from totemviz.views.drawing.geometry import Offset, Region
 from totemviz.views.drawing.palette import Tone
-from totemviz.views.drawing.sprite import ON_APPEARANCE, Patch
+from totemviz.views.drawing.sprite import ON_APPEARANCE
 from totemviz.views.drawing.text import Line, choose_fitting_wording, measure_line, truncate
 from totemviz.views.drawing.transition import Still
 
@@ -75,13 +75,16 @@ class RingPicture:
         hops = self._tracks.trace_hops(tuple(self._boxes))
         for hop in hops.values():
             self._tracks.draw_hop(hop, RING_COLOR)
-        routes = list(map(self._draw_route, bundles))
+        for first, *_ in bundles:
+            share = _PACKET_SHARE if first.fault is FaultKind.LOSS else 1
+            _, tone = _FATES[first.fault]
+            self._tracks.draw_route(self._places[first.source], self._places[first.target], tone, share)
         for node in self._frame.nodes:
             self._draw_node(node, self._boxes[self._places[node.name]])
         self._draw_token(hops)
         self._draw_fields()
-        for packets, route in zip(bundles, routes, strict=True):
-            self._draw_packets(packets, route)
+        for packets in bundles:
+            self._draw_packets(packets)
         return Still(self._canvas, self._run, self._index, self._list_arrivals)
 
     # The token
@@ -117,7 +120,7 @@ class RingPicture:
         self._canvas.put_chip((self._canvas.width - len(text)) // 2 - 1, self._area.y - 1, text, Tone.TOKEN)
 
     def _put_near(self, point: Point, text: str, tone: Tone) -> Region:
-        """Draw a label at the free position nearest to `point`, and return it. If there is no room, omit the label."""
+        """Draw a label as close to `point` as possible, and return its region. If there is no room, omit the label."""
         x, y = point.cell
         region = self._tracks.claim(len(text) + 2, ((x + right, y + down) for right, down in _SHIFTS))
         if region is None:
@@ -179,16 +182,7 @@ class RingPicture:
             bundles[packet.source, packet.target, packet.fault].append(packet)
         return list(bundles.values())
 
-    def _trace_route(self, packet: Packet) -> Curve:
-        return self._tracks.trace_route(self._places[packet.source], self._places[packet.target])
-
-    def _draw_route(self, packets: Sequence[Packet]) -> Patch:
-        first = packets[0]
-        _, tone = _FATES[first.fault]
-        share = _PACKET_SHARE if first.fault is FaultKind.LOSS else 1
-        return self._tracks.draw_route(self._trace_route(first), tone, share)
-
-    def _draw_packets(self, packets: Sequence[Packet], route_cells: Patch) -> None:
+    def _draw_packets(self, packets: Sequence[Packet]) -> None:
         """Draw one label for a group of packets. The label names the target, because two routes can overlap."""
         first = packets[0]
         fate, tone = _FATES[first.fault]
@@ -198,23 +192,23 @@ class RingPicture:
             content = " ".join(str(packet.seq) for packet in packets)
         else:
             content = f"{len(packets)} messages"
-        route = self._trace_route(first)
-        box = self._boxes[self._places[first.target]]
+        source = self._places[first.source]
+        target = self._places[first.target]
+        route = self._tracks.trace_route(source, target)
         with self._canvas.track_covered() as covered:
             chip = self._put_near(find_point(route, _PACKET_SHARE), f"{content} → {first.target}{fate}", tone)
-        sprite = create_packet_sprite("", tone, route, chip, box)._replace(
-            departure=-1 if first.fault else ON_APPEARANCE,  # A fault strikes a packet that has already left.
-            goal=box,
+        sprite = self._tracks.create_packet_sprite(source, target, chip, self._boxes[target])._replace(
+            tone=tone,
+            departure=-1 if first.fault else ON_APPEARANCE,  # Faults affect only packets that are in flight.
             covered=covered,
-            route=route_cells,
             is_lost=first.fault is FaultKind.LOSS,
         )
         self._canvas.sprites |= {packet: sprite._replace(text=str(packet.seq)) for packet in packets}
 
     def _list_arrivals(self, since: int) -> dict[Packet, int]:
-        """Return the packets that have arrived since the frame with the index `since`, if that is the previous one."""
+        """Return the packets that have just arrived, or nothing if `since` isn't the index of the previous frame."""
         frames = self._run.frames
-        is_summary = self._frame is frames[-1] and not self._is_faulty  # It omits the packets in flight.
+        is_summary = self._frame is frames[-1] and not self._is_faulty  # A summary omits the packets in flight.
         if since != self._index - 1 or is_summary:
             return {}
         struck = {replace(each, fault=None) for each in self._frame.packets if each.fault is not FaultKind.DUPLICATE}

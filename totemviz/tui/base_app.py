@@ -59,7 +59,7 @@ class BaseApp(App[None]):
         self.terminal: Driver | None = None
         self.throttle = FrameThrottle(self, self._write_to_terminal)
         self.input_queue = InputQueue(self)
-        self.input_signal: Signal[None] = Signal(self, "input")
+        self.input_signal: Signal[events.Event] = Signal(self, "input")
         """Published just before a key or a click is handled."""
         if not settings.animations:
             self.animation_level = "none"
@@ -174,7 +174,7 @@ class BaseApp(App[None]):
         if isinstance(event, _ORDERED_EVENTS) and not event.is_forwarded:
             if not self.input_queue.admit(event) or self._is_paging_an_invisible_list(event):
                 return
-            self.input_signal.publish(None)
+            self.input_signal.publish(event)
             if isinstance(event, events.Paste):
                 screen = self.screen
                 if isinstance(screen, PromptDialog) and screen.accepts_multiline and len(event.text.splitlines()) > 1:

@@ -21,11 +21,12 @@ from totemviz.views.drawing.sprite import Leg
 from totemviz.views.drawing.transition import Move, Still, Transition
 
 TOKEN_KINDS = ("orf_token", "memb_commit_token")
+ARRIVALS = ev.DatagramReceived, ev.DatagramQueued
 EVIDENCE = {
     Leg.QUEUE: ("corosync", totem.MessageSubmitted),
     Leg.DELIVER: ("", totem.PacketDelivered),
     Leg.APPLY: ("pmxcfs", pmxcfs.ChangeApplied),
-    Leg.CACHE: ("page cache", pmxcfs.ChangeCommitted),
+    Leg.CACHE: ("page cache", pmxcfs.ChangeCommitted | ev.FsyncStarted),
     Leg.FLUSH: ("disk", ev.DiskWrittenBack | ev.FsyncFinished),
     Leg.REPLY: ("", ev.WriteFinished),
 }
@@ -79,7 +80,7 @@ def find_node(canvas: Canvas, cell: Offset) -> int:
 
 
 def list_visited_nodes(canvas: Canvas, move: Move) -> list[int]:
-    """Return the nodes that a token enters. In the rack, that means the inside of their corosync."""
+    """Return the nodes that a token enters. In the rack, the token must enter the node's corosync box."""
     boxes = [spot.region for spot in canvas.hotspots if spot.term == "corosync"]
     insides = [box.shrink((box.height > 2, 0, 0, 0)) for box in boxes] or locate_nodes(canvas).values()
     nodes = (find_node(canvas, cell) * any(box.contains(*cell) for box in insides) for cell in move.cells)
@@ -92,7 +93,7 @@ def check_token(press: Press, move: Move) -> None:
         event.node
         for event in press.events
         if isinstance(event.body, totem.TokenReceived)
-        or (isinstance(event.body, ev.DatagramReceived | ev.DatagramQueued) and event.body.kind in TOKEN_KINDS)
+        or (isinstance(event.body, ARRIVALS) and event.body.kind in TOKEN_KINDS)
     )
     assert all(nodeid in arrivals for nodeid in visited), f"the token didn't visit {visited} in this order"
     assert all(press.scene.state.nodes[nodeid].corosync_alive for nodeid in visited)
@@ -111,7 +112,7 @@ def check_packet(press: Press, move: Move) -> None:
         drops = [(each.body.sent, each.body.target) for each in earlier if isinstance(each.body, ev.DatagramDropped)]
         assert move.key not in drops, "a lost packet moves"
     if move.has_arrived:
-        receipts = ((each.body.sent, each.node) for each in press.events if isinstance(each.body, ev.DatagramReceived))
+        receipts = ((each.body.sent, each.node) for each in press.events if isinstance(each.body, ARRIVALS))
         assert move.key in receipts, "a packet lands, but didn't arrive"
 
 
@@ -145,6 +146,6 @@ def audit(press: Press) -> None:
     still = press.after.canvas
     untouched = draw_scene(press.scene, still.width, still.height)
     for frame in press.list_frames(4):
-        assert frame.hotspots == still.hotspots
+        assert frame.hotspots == untouched.hotspots
     last = press.transition.draw(still, 1)
     assert all(last.has_same_row(untouched, y) for y in range(still.height))

@@ -1,4 +1,4 @@
-"""What moves between two steps, and that no move is false."""
+"""Tests which sprites move between two steps, and that every move matches the event log."""
 
 from __future__ import annotations
 
@@ -90,6 +90,32 @@ def test_token_waits_at_the_sender_if_one_press_covers_the_whole_visit() -> None
     moves = Transition(first.before, next(presses).after).moves
     assert [move.sprite.leg for move in moves] == [Leg.TOKEN, Leg.SEND, Leg.SEND, Leg.TOKEN]
     assert find_node(sent.after.canvas, moves[0].cells[-1]) == MESSAGE.node
+
+
+def test_token_does_not_pass_a_node_that_has_died_since_it_was_there() -> None:
+    stepper = start(Picture.RING, 4, [])
+    before = next(iter_presses(stepper, [SIZE])).before
+    passed = stepper.session.cursor.state.token.node % 4 + 1
+    while stepper.session.cursor.state.token.node != passed % 4 + 1:
+        stepper.forward()
+    assert Transition(before, next(iter_presses(stepper, [SIZE])).after)
+    run_job(apply_actions_job(stepper.session, [do.CutPower(node=passed)]))
+    after = next(iter_presses(stepper, [SIZE])).before
+    assert after.follows(before) and not Transition(before, after)
+
+
+def test_copy_reaches_the_socket_of_a_paused_corosync() -> None:
+    stepper = start(Picture.RING, 3, [MESSAGE])
+    find_press(stepper, Leg.SEND)
+    run_job(apply_actions_job(stepper.session, [do.PauseProcess(node=2, duration=at(1))]))
+    moves = [move for press in iter_presses(stepper, [SIZE], limit=8) for move in press.list_moves(Leg.FLIGHT)]
+    assert {move.key[1] for move in moves if move.has_arrived} == {1, 2}
+
+
+def test_change_passes_the_page_cache_in_the_article_model() -> None:
+    press = find_press(start(Picture.RACK, 3, [WRITE], host_model=HostModel("article")), Leg.CACHE)
+    audit(press)
+    assert press.scene.nodes[1].values.cache.solid and not press.scene.nodes[1].values.disk.solid
 
 
 def test_copies_leave_without_overlapping() -> None:

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from itertools import chain, product
+
 from totemviz.events import events as ev
 from totemviz.events.timeline import Timeline
 from totemviz.model.state.cluster import ClusterState
@@ -9,24 +11,25 @@ from totemviz.model.state.multicasts import MulticastProgress, NodeSet
 from totemviz.units import MS
 
 MAX_SEARCHED_EVENTS = 1000
+_ARRIVALS = ev.DatagramReceived, ev.DatagramQueued
 
 
 def list_arrivals(state: ClusterState, timeline: Timeline, since_id: int) -> dict[tuple[int, int], int]:
     """Return the event ID of each arrival after the event `since_id`, keyed by (send event ID, node ID).
 
     In a simulation, only the next `MAX_SEARCHED_EVENTS` events are searched. In a recording, the time of an arrival can
-    be unknown, so all known arrivals are returned with `since_id`.
+    be unknown, so every known arrival is returned, with `since_id` as its event ID.
     """
     if not state.is_simulated:
         messages = state.multicasts.messages.values()
-        copies = ((each.send_event_ids[-1], nodeid) for each in messages for nodeid in _find_holders(state, each))
-        return dict.fromkeys(copies, since_id)
+        copies = (product(each.send_event_ids[-1:], _find_holders(state, each)) for each in messages)
+        return dict.fromkeys(chain(*copies), since_id)
     events = timeline.iter_range(since_id + 1, min(state.event_id, since_id + MAX_SEARCHED_EVENTS) + 1)
-    return {(event.body.sent, event.node): event.id for event in events if isinstance(event.body, ev.DatagramReceived)}
+    return {(event.body.sent, event.node): event.id for event in events if isinstance(event.body, _ARRIVALS)}
 
 
 def find_awaiting_nodes(state: ClusterState, message: MulticastProgress, now_ns: int) -> NodeSet:
-    """Return the nodes to which a copy of a message is on its way.
+    """Return the nodes whose copy of a message is still in flight.
 
     On a real network, a message often arrives before its sender has passed the token on. The steps show that delivery
     after the sender's turn, so the copy counts as being on its way until then.

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from time import monotonic
 
+from textual import events
 from textual.reactive import var
 
 from totemviz.tui.base_app import BaseApp
@@ -43,19 +44,22 @@ class AnimatedCanvas(CanvasWidget):
         raise NotImplementedError
 
     def on_mount(self) -> None:
-        self.app.input_signal.subscribe(self, lambda _: self.finish_transition(), immediate=True)
+        self.app.input_signal.subscribe(self, self._finish_transition, immediate=True)
 
     def on_hide(self) -> None:
-        """Forget the picture, because the run can move on while nobody sees it."""
+        """Forget the picture, because the run can advance while the widget is hidden."""
         self.still = Still(Canvas(0, 0))
 
     def request_redraw(self) -> None:
         self._is_still_current = False
         super().request_redraw()
 
-    def finish_transition(self) -> None:
+    def _finish_transition(self, event: events.Event) -> None:
         """Show the finished picture immediately."""
         self.app.animator.force_stop_animation(self, "frame")
+        # On a slow connection, the steps of a held key are drawn too rarely to look fast.
+        if isinstance(event, events.Key) and self.app.input_queue.is_key_held:
+            self._stepped_at_s = monotonic()
 
     def watch_frame(self, old: float, new: float) -> None:
         if new == FRAME_COUNT:
@@ -83,11 +87,11 @@ class AnimatedCanvas(CanvasWidget):
             interval_s = monotonic() - self._stepped_at_s
             self._stepped_at_s += interval_s
             self._start_transition(before, interval_s)
-        elif not self.transition:  # The frames of a time lapse follow each other too quickly to interrupt a motion.
+        elif not self.transition:  # During a time lapse, let the current transition finish first.
             self._start_transition(before, monotonic() - self._stepped_at_s)
 
     def _start_transition(self, before: Still, interval_s: float) -> None:
-        """Replace the motion. If steps are only `interval_s` apart, it is shortened to end before the next one."""
+        """Start a new transition. It lasts at most `interval_s`, so that it ends before the next step."""
         self.transition = Transition(before, self.still) if interval_s >= MIN_STEP_INTERVAL_S else None
         if self.transition:
             self.frame = 0

@@ -23,7 +23,7 @@ def choose_ring_color(ring: RingScene) -> Paint:
 
 
 def declare_token(canvas: Canvas, token: TokenScene, sprite: Sprite) -> None:
-    """Add the sprite of a token to a canvas, with the token's identity, color, and fate."""
+    """Add a token's sprite to a canvas, with the token's identity as its key."""
     if token.tone is Tone.MEMBERSHIP:  # A commit token starts at the first member.
         sprite = sprite._replace(origin=0)
     is_lost = token.motion is TokenMotion.LOST

@@ -47,8 +47,8 @@ class RingTracks:
     Args:
         canvas: The canvas to draw on.
         area: The region in which labels can be placed.
-        circle: The ellipse on which the nodes are.
-        boxes: The region of each node by its ID, in the order of the circle's places.
+        circle: The ellipse on which the nodes are placed.
+        boxes: The region of each node by its ID, in order around the circle.
     """
 
     def __init__(self, canvas: Canvas, area: Region, circle: Circle, boxes: Mapping[int, Region]) -> None:
@@ -59,6 +59,7 @@ class RingTracks:
         self._places = {nodeid: place for place, nodeid in enumerate(boxes)}
         self._taken = list(boxes.values())
         self._hops: dict[tuple[int, ...], dict[int, Curve]] = {}
+        self._route_cells: dict[tuple[int, int], Patch] = {}
         canvas.layout += boxes.items()
 
     def trace_hops(self, nodeids: tuple[int, ...]) -> dict[int, Curve]:
@@ -89,20 +90,21 @@ class RingTracks:
             self._canvas.put(*cell, character, color)
 
     def draw_hop(self, hop: Curve, color: Paint, mark: str = "") -> None:
-        """Draw the token's path to the next node, with `mark` or else an arrowhead in the middle."""
+        """Draw the token's path to the next node, with `mark` in the middle. The default is an arrowhead."""
         self.draw_curve(hop, color)
         arrow = choose_arrow(find_point(hop, 0.45), find_point(hop, 0.55))
         self._canvas.put(*find_point(hop, 0.5).cell, mark or arrow, color)
 
-    def draw_route(self, route: Curve, tone: Tone, share: float) -> Patch:
-        """Draw the fraction `share` of a packet's route, and return its cells. A complete route has an arrowhead."""
+    def draw_route(self, source: int, target: int, tone: Tone, share: float) -> None:
+        """Draw the fraction `share` of a packet's route. A complete route has an arrowhead."""
+        route = self.trace_route(source, target)
         with self._canvas.track_covered() as covered:
             self.draw_curve(route[: round(len(route) * share)], Blend(Tone.PAGE, tone, 0.7))
         if share == 1:
             tip = route[-1]
             self._canvas.put(*tip.cell, choose_arrow(find_point(route, 0.8), tip), tone, bold=True)
             self._taken.append(Region(*tip.cell, 1, 1))
-        return self._canvas.read(covered)
+        self._route_cells[source, target] = self._canvas.read(covered)
 
     def create_token_sprite(self, seats: Mapping[int, Offset], holder: int, cell: Offset, lap: int) -> Sprite:
         """Return the sprite of a token that is drawn at `cell`, and is at the node `holder` or has just left it.
@@ -117,8 +119,9 @@ class RingTracks:
         origin = lap * len(path) + sum(map(len, legs[:index]))
         return Sprite("◆", Tone.TOKEN, path, origin + _find_nearest(legs[index], cell), Leg.TOKEN, origin=origin)
 
-
-def create_packet_sprite(text: str, tone: Tone, route: Curve, chip: Region, slot: Region) -> Sprite:
-    """Return the sprite of a packet that is drawn in `chip`, and that follows a route into `slot`."""
-    path = _trace_path(route[0].cell, route, slot.middle)
-    return Sprite(text, tone, path, _find_nearest(path, chip.middle))
+    def create_packet_sprite(self, source: int, target: int, chip: Region, slot: Region) -> Sprite:
+        """Return the sprite, without its text, of a packet that is drawn in `chip` and will land in `slot`."""
+        route = self.trace_route(source, target)
+        path = _trace_path(route[0].cell, route, slot.middle)
+        position = _find_nearest(path, chip.middle)
+        return Sprite("", Tone.DATA, path, position, goal=self._boxes[target], route=self._route_cells[source, target])

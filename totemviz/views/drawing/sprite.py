@@ -18,11 +18,11 @@ Patch: TypeAlias = Mapping[tuple[int, int], Cell]
 """Some cells of a canvas, by (column, row)."""
 
 ON_APPEARANCE = sys.maxsize
-"""The departure of a sprite that leaves its origin whenever it is new in the picture."""
+"""The `departure` value that makes a sprite slide from its origin whenever the sprite first appears."""
 
 
 class Leg(IntEnum):
-    """The kinds of travel. The legs of a message's journey are in order.
+    """The types of movement. The legs of a message's journey are listed in chronological order.
 
     Attributes:
         TOKEN: The token moves along its loop.
@@ -57,12 +57,12 @@ class Sprite(NamedTuple):
         tone: The color of that chip.
         path: The cells from the origin to the destination. For the token, these are the cells of one lap.
         position: The sprite's index in `path`. Each completed lap adds the length of the path.
-        leg: The kind of travel.
+        leg: The type of movement.
         departure: The ID of the event at which the sprite left its origin, or -1 if it has no origin.
         origin: The position at which it started. For the token, this is the latest node that it has reached.
-        goal: The region at the destination, which keeps its previous look until the sprite has arrived.
+        goal: The region at the destination, which keeps its previous content until the sprite has arrived.
         covered: The cells that the sprite has replaced, as `Canvas.track_covered` collects them.
-        route: The cells of the line on which it travels, which stay visible until it has arrived.
+        route: The cells of the line that the sprite follows. They stay visible until the sprite arrives.
         is_lost: Whether the sprite will never move again.
     """
 

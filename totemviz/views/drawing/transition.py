@@ -1,7 +1,7 @@
 """The frames between two finished pictures, in which the sprites slide from their old places to their new ones.
 
 A transition knows nothing about rings or racks. It only compares the sprites that the two pictures have declared. If
-they don't prove that something has traveled, it jumps.
+the pictures don't prove that a sprite has traveled, the sprite jumps.
 """
 
 from __future__ import annotations
@@ -29,8 +29,8 @@ class Still(NamedTuple):
     Attributes:
         run: The object that identifies the run, such as its timeline.
         event_id: The position in the run.
-        list_arrivals: Takes an earlier position, and returns when each packet has arrived since then, by its key.
-        is_time_lapse: Whether playback is only passing this point.
+        list_arrivals: Takes an earlier event ID, and returns the event ID of each later arrival, by sprite key.
+        is_time_lapse: Whether playback is fast-forwarding through this point.
     """
 
     canvas: Canvas
@@ -45,7 +45,7 @@ class Still(NamedTuple):
 
 
 class Move(NamedTuple):
-    """The travel of the sprite with a `key` from the position `start` to `end`.
+    """The movement of one sprite from the position `start` to the position `end`.
 
     `event_id` is the event at which the sprite left or arrived, or -1 if it has only advanced.
     """
@@ -58,7 +58,7 @@ class Move(NamedTuple):
 
     @property
     def cells(self) -> list[Offset]:
-        """The cells that the sprite crosses. Of several laps, at most one is included."""
+        """The cells that the sprite crosses. At most one lap is included."""
         path = self.sprite.path
         distance = (self.end - self.start - 1) % len(path) + 1
         return [path[(self.start + step) % len(path)] for step in range(distance + 1)]
@@ -75,7 +75,7 @@ class Move(NamedTuple):
 
 
 def list_moves(before: Still, after: Still) -> list[Move]:
-    """Return what has traveled between two pictures, in the order in which it happened."""
+    """Return the moves between two pictures, in chronological order."""
     if not after.follows(before):
         return []
     moves = [*_iter_advances(before, after), *_iter_landings(before, after)]
@@ -125,8 +125,8 @@ def _pace(cells: Sequence[Offset]) -> list[Offset]:
 def _iter_phases(moves: Sequence[Move]) -> Iterator[list[Move]]:
     """Yield the groups of moves that are shown together, in order.
 
-    Nodes receive a message independently of each other, so they go through the legs from the network to the disk in
-    step. All other moves keep the order of their events.
+    Nodes receive a message independently of each other, so each leg from the network to the disk is shown on all
+    nodes simultaneously. All other moves keep the order of their events.
     """
     for is_inbound, run in groupby(moves, lambda move: Leg.FLIGHT <= move.sprite.leg <= Leg.FLUSH):
         ordered = list(run)
@@ -151,10 +151,10 @@ def _schedule(moves: Sequence[Move]) -> Iterator[tuple[Move, float, float]]:
 
 
 class Transition:
-    """The motion from the picture `before` to the picture `after`. It is false if nothing moves.
+    """The motion from the picture `before` to the picture `after`. A transition without moves is falsy.
 
     Attributes:
-        moves: What has traveled.
+        moves: The moves of the sprites, in chronological order.
     """
 
     def __init__(self, before: Still, after: Still) -> None:
@@ -169,7 +169,8 @@ class Transition:
     def draw(self, picture: Canvas, share: float) -> Canvas:
         """Return the frame at the fraction `share` (0 to 1) of the transition's time.
 
-        `picture` is the later picture, or one that follows it. The frame has its hotspots, and equals it at the end.
+        `picture` is the later picture, or one that follows it. Every frame has the hotspots of `picture`, and the
+        last frame equals `picture`.
         """
         smoothstep = share * share * (3 - 2 * share)
         eased = (share + smoothstep) / 2  # With full easing, the middle of a lap would be too fast to follow.
@@ -191,7 +192,7 @@ class Transition:
 
 
 def _read_goal(before: Canvas, after: Canvas, sprite: Sprite) -> Patch:
-    """Return the previous look of a sprite's goal, without the sprites that have left their places."""
+    """Return the previous content of a sprite's goal, without the sprites that have since moved."""
     places = set(product(sprite.goal.column_range, sprite.goal.line_range))
     for other in () if sprite.leg is Leg.TOKEN else after.sprites.values():
         if other.leg in (Leg.TOKEN, Leg.STALL):  # They must stay visible in the goal.
@@ -204,7 +205,7 @@ def _read_goal(before: Canvas, after: Canvas, sprite: Sprite) -> Patch:
 
 
 def _erase(frame: Canvas, move: Move, ahead: Sequence[Offset]) -> None:
-    """Undo what the picture shows of a move's result. `ahead` has the cells that the sprite has yet to cross."""
+    """Erase a sprite from its final position. `ahead` has the cells that the sprite has yet to cross."""
     if move.key not in frame.sprites:
         route = move.sprite.route
         frame.restore({place: route[place] for place in route if frame.get_cell(*place) == (" ", Tone.PAGE)})
@@ -214,7 +215,7 @@ def _erase(frame: Canvas, move: Move, ahead: Sequence[Offset]) -> None:
 
 
 def _draw_chips(frame: Canvas, chips: Iterable[tuple[Sprite, Offset]]) -> None:
-    """Draw each sprite around a cell. The copies of a packet look like one chip until their paths have separated."""
+    """Draw each sprite centered on its cell. The copies of a packet share one chip until their paths separate."""
     drawn: dict[Hashable, list[Region]] = defaultdict(list)
     for sprite, (x, y) in chips:
         width = cell_len(sprite.text) + 2
