@@ -85,7 +85,7 @@ def test_fault_happens_at_the_moment_on_the_screen_and_completes_its_task() -> N
     run.session.rewind(SECOND)
     seen_ns = run.session.cursor_time_ns
     complete_phase(run)
-    assert run.session.world.applied[-1].intervention.at == seen_ns
+    assert run.session.world.applied[-1].at == seen_ns
     assert index in run.completed_at
 
 

@@ -60,7 +60,7 @@ async def test_other_keys_of_the_sandbox() -> None:
         assert not user.workspace.playback.is_moving
 
         await user.press("w", "x", "enter")
-        assert [type(each.intervention) for each in session.world.applied] == [do.WriteInPlace, do.CutPower]
+        assert [type(each) for each in session.world.applied] == [do.WriteInPlace, do.CutPower]
 
         await user.press("y")
         assert user.simulator.page is Page.WHY
@@ -82,4 +82,4 @@ async def test_arrows_vary_the_stall_and_enter_opens_its_run() -> None:
         await user.press("enter")
         await user.wait_until(lambda: not user.workspace.playback.is_booting)
         assert user.app.screen is user.simulator
-        assert user.workspace.simulation.world.applied[0].intervention.duration == MS
+        assert user.workspace.simulation.world.applied[0].duration == MS

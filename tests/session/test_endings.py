@@ -303,12 +303,12 @@ def test_any_two_actions(data: st.DataObject) -> None:
         except ValueError:
             assert (session.moment, len(session.branches)) == (seen, branch_count)
             continue
-        action = session.world.applied[-1].intervention
+        action = session.world.applied[-1]
         assert action.at == seen.time_ns
         unseen = session.timeline[seen.event_id + 1 : action.after_event + 1]
         assert not any(isinstance(event.body, totem.MessagesMulticast | totem.TokenPassed) for event in unseen)
         expected = [*(each for each in expected if each.after_event < seen.event_id), action]
-        assert [applied.intervention for applied in session.world.applied] == expected
+        assert list(session.world.applied) == expected
     if session.cursor.state.experiment is not None and not tour.stepper.is_at_outcome:
         tour.finish(3 * MAX_RANDOM_PRESSES)
         tour.check_cascade()

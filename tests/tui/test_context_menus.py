@@ -41,7 +41,7 @@ def multicast_from_a(nodes: int = 3) -> Simulation:
 def list_results(session: Simulation, kind: type) -> list[Event]:
     """Run for a moment, and return the events of a kind since the first intervention."""
     session.advance(10 * MS)
-    first = session.world.applied[0].intervention.after_event
+    first = session.world.applied[0].after_event
     return [event for event in session.timeline if event.id > first and isinstance(event.body, kind)]
 
 
@@ -144,7 +144,7 @@ async def test_menus_of_a_recording_only_inspect() -> None:
 async def test_simultaneous_writes_default_to_different_values() -> None:
     async with drive(TotemvizApp(session := started())) as user:
         await user.press("w", "up", "enter", "w")  # A command's key also works in a node's menu.
-        first, second = (applied.intervention for applied in session.world.applied)
+        first, second = list(session.world.applied)
         assert (first.node, second.node) == (1, 3)
         assert first.content != second.content
 
@@ -162,11 +162,11 @@ async def test_lesson_waits_for_the_learner_and_offers_only_the_requested_drop()
         await user.press("enter")
         assert user.workspace.lesson.has_performed_task
         applied = user.workspace.simulation.world.applied
-        assert [type(each.intervention) for each in applied] == [do.SendMessage, do.DropPacket]
+        assert [type(each) for each in applied] == [do.SendMessage, do.DropPacket]
 
 
 def list_actions(user: User) -> list[do.Intervention]:
-    return [applied.intervention for applied in user.workspace.simulation.world.applied]
+    return list(user.workspace.simulation.world.applied)
 
 
 @pytest.mark.parametrize("subject_keys", ["", "vv"])

@@ -30,7 +30,7 @@ def build(label: str, text: str) -> Intervention:
 
 
 def list_applied(session: Simulation) -> list[Intervention]:
-    return [applied.intervention for applied in session.world.applied]
+    return list(session.world.applied)
 
 
 @pytest.mark.parametrize(

@@ -450,9 +450,7 @@ async def test_fault_that_the_task_names_needs_no_dialog(tmp_path: Path) -> None
     async with drive(open_lesson(str(path))) as user:
         await user.press("x")
         assert user.app.screen is user.simulator
-        assert (
-            user.workspace.simulation.world.applied[-1].intervention.describe() == "stall the disk on node 3 for 20 s"
-        )
+        assert user.workspace.simulation.world.applied[-1].describe() == "stall the disk on node 3 for 20 s"
 
 
 @pytest.mark.slow

@@ -245,7 +245,7 @@ async def test_mouse_selects_nodes_opens_faults_and_switches_views() -> None:
         await user.press("escape")
         await user.click_text("C pve3", button=3)
         await user.click_text("power to C")
-        assert session.world.applied[0].intervention.node == 3
+        assert session.world.applied[0].node == 3
         await user.click_text("3 Sequence")
         assert user.simulator.page is Page.SEQUENCE
         await user.click_text("x fault")

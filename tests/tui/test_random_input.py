@@ -121,7 +121,7 @@ async def test_second_enter_after_choosing_a_theme_is_harmless() -> None:
 async def test_burst_of_keys_reaches_the_dialogs_that_it_opens() -> None:
     async with drive(TotemvizApp(started())) as user:
         await user.press("x", *"stall", "left", "enter", *"7s", "enter", "x", *"save", "enter", "B", "enter")
-        applied = [each.intervention for each in user.workspace.simulation.world.applied]
+        applied = list(user.workspace.simulation.world.applied)
         assert [(type(each).__name__, each.node) for each in applied] == [("StallDisk", 2), ("WriteFile", 2)]
         assert applied[0].duration == 7 * 10**9
 

@@ -105,7 +105,7 @@ async def test_work_is_autosaved_when_something_else_is_opened_and_can_be_resume
         await user.click_text("Resume a session")
         await user.press("enter")
         assert user.workspace.session is not first
-        assert user.workspace.simulation.world.applied[0].intervention == first.world.applied[0].intervention
+        assert user.workspace.simulation.world.applied[0] == first.world.applied[0]
         assert user.simulator.page == "sequence"
 
 

@@ -123,7 +123,7 @@ async def test_dialog_is_mirrored_as_buttons_that_work() -> None:
         option = re.search(r'data-option="(\d+)"[^>]*>Isolate B<', render_page_state(user.app)["dialog"])
         driver.select_option(int(option[1]))
         await user.settle()
-        assert user.workspace.simulation.world.applied[0].intervention.nodes == (2,)
+        assert user.workspace.simulation.world.applied[0].nodes == (2,)
 
 
 @pytest.mark.slow

@@ -546,8 +546,7 @@ class LessonRun:
 
     def _list_task_interventions(self, session: Simulation) -> list[Intervention]:
         """Return the interventions that have been applied since the current task began."""
-        applied = (each.intervention for each in session.world.applied)
-        return [intervention for intervention in applied if intervention.after_event >= self._task_start_id]
+        return [each for each in session.world.applied if each.after_event >= self._task_start_id]
 
     # Switching sessions
 

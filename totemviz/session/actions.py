@@ -48,7 +48,7 @@ def apply_actions_job(session: Simulation, interventions: Sequence[AnyInterventi
     held_stage = _find_held_stage(session, first)
     yield from session.intervene_job(first, lead_ns=first.settle_ns + 1 if held_stage else 0)
     applied = [first]
-    done = session.world.applied[-1].intervention
+    done = session.world.applied[-1]
     for other in others:
         if not session.find_intervention_error(other):
             session.intervene(msgspec.structs.replace(other, with_previous=True))

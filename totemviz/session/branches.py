@@ -92,8 +92,7 @@ class Branch:
     @property
     def has_own_intervention(self) -> bool:
         """Whether the user has intervened on this branch since it was forked."""
-        interventions = (applied.intervention for applied in self.world.applied)
-        return any(not each.scripted and each.after_event >= self.forked_at for each in interventions)
+        return any(not each.scripted and each.after_event >= self.forked_at for each in self.world.applied)
 
     def to_scenario(self) -> Scenario:
         """Return a scenario that reproduces this branch, including the user's interventions."""

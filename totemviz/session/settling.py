@@ -32,5 +32,5 @@ def find_faults_end_ns(interventions: Iterable[Intervention]) -> int:
 def is_settled(session: Simulation) -> bool:
     """Return whether a run can stop. The cursor must be at the end of the timeline."""
     world = session.world
-    interventions = (*world.script, *(applied.intervention for applied in world.applied))
+    interventions = (*world.script, *world.applied)
     return has_settled(session.cursor.state, find_faults_end_ns(interventions), world.now_ns)
