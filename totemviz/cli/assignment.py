@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 import click
 
 from totemviz.cli.errors import EXIT_CHECK_FAILED
-from totemviz.cli.output import print_line, show_progress_bar
+from totemviz.cli.output import print_line, print_lines, show_progress_bar, track_fraction
 from totemviz.errors import UserError
 
 if TYPE_CHECKING:
@@ -39,8 +39,7 @@ def assignment(name: str | None, answer: Path | None, solution: bool) -> int:
     selected = load_assignment(path)
     if answer is not None:
         return _check_answer(selected, answer)
-    for line in (read_small_text(get_solution_path(path)) if solution else format_handout(selected)).splitlines():
-        print_line(line)
+    print_lines((read_small_text(get_solution_path(path)) if solution else format_handout(selected)).splitlines())
     return 0
 
 
@@ -58,14 +57,11 @@ def _print_assignment_list() -> None:
 def _check_answer(selected: Assignment, path: Path) -> int:
     """Print the verdict on an answer in one line, and return the exit code."""
     from totemviz.lessons.assignments import check_answer_job
+    from totemviz.session.jobs import run_job
     from totemviz.sim.scenario import load_scenario
 
     job = check_answer_job(selected, *load_scenario(path))
     with show_progress_bar(_PROGRESS_STEPS, "Simulating") as bar:
-        try:
-            while True:
-                bar.update(max(0, round(next(job) * _PROGRESS_STEPS) - bar.pos))
-        except StopIteration as finished:
-            problem = finished.value
+        problem = run_job(job, track_fraction(bar, _PROGRESS_STEPS))
     print_line(f"{path}: Not solved yet. {problem}" if problem is not None else f"{path}: Solved.")
     return 0 if problem is None else EXIT_CHECK_FAILED

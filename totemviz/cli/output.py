@@ -30,6 +30,12 @@ def print_line(line: str = "") -> None:
     sys.stdout.write(escape_controls(line) + "\n")
 
 
+def print_lines(lines: Iterable[str]) -> None:
+    """Print each line with `print_line`."""
+    for line in lines:
+        print_line(line)
+
+
 def print_json(value: Any) -> None:
     """Print a value to standard output as one line of JSON."""
     import msgspec
@@ -112,8 +118,7 @@ def print_report(report: Report, output_format: str | None) -> None:
     if output_format == "json":
         print_json(render_json(report))
     elif output_format == "markdown" or not is_terminal() or is_dumb_terminal():
-        for line in render_markdown(report) if output_format == "markdown" else render_text(report):
-            print_line(line)
+        print_lines(render_markdown(report) if output_format == "markdown" else render_text(report))
     else:
         columns, rows = shutil.get_terminal_size()
         width = min(DEFAULT_WIDTH, columns)

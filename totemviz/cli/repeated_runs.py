@@ -18,7 +18,7 @@ from totemviz.api.repeated_runs import (
 from totemviz.api.run import Run, create_simulation
 from totemviz.api.scenario_builder import ClusterOptions, build_scenario
 from totemviz.cli.errors import EXIT_BAD_INPUT, EXIT_INTERRUPTED
-from totemviz.cli.output import print_json, print_line, show_progress_bar, warn
+from totemviz.cli.output import print_json, print_lines, show_progress_bar, warn
 from totemviz.errors import SimulationLimitError
 from totemviz.session.jobs import T
 
@@ -43,8 +43,7 @@ def print_repeated_runs(options: ClusterOptions, count: int, duration_ns: int | 
                 group["command"] = command
             print_json(fields)
         else:
-            for line in format_outcomes(result, commands):
-                print_line(line)
+            print_lines(format_outcomes(result, commands))
     return exit_code
 
 

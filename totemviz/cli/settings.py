@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import click
 
-from totemviz.cli.output import print_line
+from totemviz.cli.output import print_line, print_lines
 from totemviz.errors import UserError
 
 
@@ -26,5 +26,4 @@ def settings(init: bool) -> None:
     for problem in current.ignored:
         print_line(f"# Ignored: {problem}")
     print_line()
-    for line in format_settings(current).splitlines():
-        print_line(line)
+    print_lines(format_settings(current).splitlines())

@@ -8,7 +8,7 @@ from collections.abc import Awaitable
 from contextlib import suppress
 from typing import TYPE_CHECKING
 
-from totemviz.cli.output import is_dumb_terminal, is_terminal, print_line, warn
+from totemviz.cli.output import is_dumb_terminal, is_terminal, print_lines, warn
 from totemviz.errors import UserError
 
 if TYPE_CHECKING:
@@ -50,6 +50,5 @@ async def wait_for_tui(tui: Awaitable[ExitResult]) -> int:
     with suppress(OSError):  # The terminal might have been closed.
         for line in filter(None, result.warning.split("\n")):
             warn(line)
-        for line in filter(None, result.message.split("\n")):
-            print_line(line)
+        print_lines(filter(None, result.message.split("\n")))
     return result.code

@@ -7,7 +7,7 @@ last chunk.
 
 from __future__ import annotations
 
-from collections.abc import Generator, Sized
+from collections.abc import Callable, Generator, Sized
 from contextlib import closing
 from typing import TYPE_CHECKING, TypeAlias, TypeVar
 
@@ -25,11 +25,11 @@ EVENTS_PER_CHUNK = 1_000
 """The number of events between two progress reports, which is about 4 ms of work."""
 
 
-def run_job(job: Job[T]) -> T:
+def run_job(job: Job[T], on_progress: Callable[[float], object] = lambda _: None) -> T:
     """Run a job, which is a generator that yields its progress, to completion and return its result."""
     while True:
         try:
-            next(job)
+            on_progress(next(job))
         except StopIteration as stop:
             result: T = stop.value
             return result
