@@ -95,14 +95,14 @@ def test_text_from_a_log_is_not_evaluated(attack):
 
 @pytest.mark.parametrize("attack", ATTACKS)
 def test_text_from_a_lesson_is_not_evaluated(attack):
-    assert fill_placeholders(attack, {}, None) == attack
+    assert fill_placeholders(attack, {}, {}) == attack
 
 
 @pytest.mark.parametrize("field", ["__class__", "__init__", "__struct_fields__", "process.__class__"])
 def test_a_lesson_can_read_only_the_fields_of_an_event(field):
     events = {"crash": make_event("corosync")}
-    assert fill_placeholders("{value:crash.process}", events, None) == "corosync"
-    assert fill_placeholders(f"{{value:crash.{field}}}", events, None) == "…"
+    assert fill_placeholders("{value:crash.process}", events, {}) == "corosync"
+    assert fill_placeholders(f"{{value:crash.{field}}}", events, {}) == "…"
 
 
 def make_event(process: str) -> Event:

@@ -54,6 +54,11 @@ class NodeInfo(msgspec.Struct, frozen=True):
     is_id_assumed: bool = False
     might_be: tuple[int, ...] = ()
 
+    @property
+    def label(self) -> str:
+        """The letter, or the name if the node has no letter."""
+        return self.letter or self.name
+
 
 def format_cluster_size(count: int) -> str:
     """Return a number of nodes as the title of a run that has no other, such as "three nodes" or "5 nodes"."""

@@ -110,6 +110,14 @@ def iter_file_changes(message: wire.Mcast) -> Iterator[FileChange]:
                 yield FileChange(pmxcfs.DcdbMessageType(decoded.subtype), fuse.path, fuse.to, len(fuse.data))
 
 
+def decode_if_valid(datagram: bytes) -> wire.TotemMessage | None:
+    """Decode a totemsrp message. Return None if it is invalid, as it might be in a timeline from a file."""
+    try:
+        return wire.decode(datagram)
+    except wire.WireError:
+        return None
+
+
 def extract_recovered_message(datagram: bytes) -> wire.Mcast | None:
     """Return the message of an old ring that an encoded multicast resends during recovery, or None if it has none."""
     with suppress(wire.WireError):
@@ -123,10 +131,7 @@ def extract_recovered_message(datagram: bytes) -> wire.Mcast | None:
 @lru_cache(1 << 10)
 def extract_file_change(datagram: bytes) -> FileChange | None:
     """Return the first operation on /etc/pve in an encoded totemsrp message, or None if it has none or is invalid."""
-    try:
-        message = wire.decode(datagram)
-    except wire.WireError:
-        return None
+    message = decode_if_valid(datagram)
     return next(iter_file_changes(message), None) if isinstance(message, wire.Mcast) else None
 
 

@@ -10,7 +10,7 @@ import re
 from collections.abc import Mapping
 from typing import Any
 
-from totemviz.events.events import BODY_BY_KIND, Event, RunStarted, get_event_fields
+from totemviz.events.events import BODY_BY_KIND, Event, get_event_fields
 from totemviz.formatting import format_duration
 from totemviz.units import MS
 
@@ -62,7 +62,7 @@ def _check_references(kind: str, argument: str, event_kinds: Mapping[str, str]) 
     return ""
 
 
-def fill_placeholders(text: str, named_events: Mapping[str, Event], start_event: Event | None) -> str:
+def fill_placeholders(text: str, named_events: Mapping[str, Event], timeouts_ms: Mapping[str, int]) -> str:
     """Replace the `span`, `value`, and `timeout` placeholders in `text` with values from a run.
 
     `{span:a,b}` is the time between the events of the task checks `a` and `b`, `{value:a.FIELD}` is a field of the
@@ -71,7 +71,7 @@ def fill_placeholders(text: str, named_events: Mapping[str, Event], start_event:
     Args:
         text: The lesson text. Other placeholders are left unchanged.
         named_events: The event that met each named check. A missing event is rendered as "…".
-        start_event: The first event of the run, which holds the timeouts. If it is None, they are rendered as "…".
+        timeouts_ms: The timeouts of the run. A missing timeout is also rendered as "…".
     """
 
     def substitute(match: re.Match[str]) -> str:
@@ -79,13 +79,8 @@ def fill_placeholders(text: str, named_events: Mapping[str, Event], start_event:
         if kind not in RUN_PLACEHOLDERS:
             return match[0]
         if kind == "timeout":
-            timeouts = (
-                start_event.body.timeouts_ms
-                if start_event is not None and isinstance(start_event.body, RunStarted)
-                else {}
-            )
-            timeout_names = argument.split("+")
-            return f"{sum(timeouts[name] for name in timeout_names)} ms" if timeouts.keys() >= {*timeout_names} else "…"
+            names = argument.split("+")
+            return f"{sum(timeouts_ms[name] for name in names)} ms" if timeouts_ms.keys() >= {*names} else "…"
         name, _, field = argument.partition(".")
         events = [named_events.get(part.strip()) for part in name.split(",")]
         if None in events:

@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from totemviz.errors import UserError
-from totemviz.events.events import DatagramSent, Event, RunStarted
+from totemviz.events.events import DatagramSent, Event
 from totemviz.lessons.lessons_directory import find_lessons_dir
 from totemviz.units import SECOND
 
@@ -83,9 +83,7 @@ class ExampleRecording:
 
         `timeline` can be that of the recording or that of its simulation.
         """
-        started = timeline[0].body
-        assert isinstance(started, RunStarted)
-        return int(self.fault_time.timestamp()) * SECOND - started.effective_epoch_ns
+        return int(self.fault_time.timestamp()) * SECOND - timeline.start.effective_epoch_ns
 
     def find_fault_event(self, timeline: Timeline) -> Event | None:
         """Return the packet in the recording's `timeline` with which its first write begins, if that is its fault."""

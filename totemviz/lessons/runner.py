@@ -284,7 +284,8 @@ class LessonRun:
         if self._tracker is None or self._tracker.near_miss is None or self.phase is not Phase.TASK:
             return ""
         near_miss, event = self._tracker.near_miss
-        return fill_placeholders(near_miss.say, self.named_events | {NEAR_MISS_EVENT_NAME: event}, self._start_event)
+        events = self.named_events | {NEAR_MISS_EVENT_NAME: event}
+        return fill_placeholders(near_miss.say, events, self._timeline.start.timeouts_ms)
 
     @property
     def hides_cause(self) -> bool:
@@ -361,7 +362,7 @@ class LessonRun:
         """
         if self.lesson.variant is not None:
             text = self.lesson.variant.render_text(text, self._timeline)
-        return fill_placeholders(text, self.named_events, self._start_event)
+        return fill_placeholders(text, self.named_events, self._timeline.start.timeouts_ms)
 
     # Learner input
 
@@ -616,10 +617,6 @@ class LessonRun:
         return bookmark.branch.world.get_scenario_until(bookmark.event_count - 1), bookmark.position
 
     # Internal state
-
-    @property
-    def _start_event(self) -> Event | None:
-        return self._timeline[0] if len(self._timeline) else None
 
     @property
     def _task_start_id(self) -> int:

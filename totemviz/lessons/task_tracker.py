@@ -6,7 +6,7 @@ an action because they did something else first.
 
 from __future__ import annotations
 
-from totemviz.events.events import Event, NodeInfo, RunStarted
+from totemviz.events.events import Event, NodeInfo
 from totemviz.lessons.event_patterns import EventMatcher
 from totemviz.lessons.learner_actions import TIMED_COMMANDS
 from totemviz.lessons.schema import AnticipatedMistake, LessonStep, TaskCheck
@@ -96,8 +96,7 @@ class TaskTracker:
         self.near_miss: tuple[AnticipatedMistake, Event] | None = None
         self.done = False
         self.has_timed_task = step.waits_for_fault or any(map(step.names_key, TIMED_COMMANDS))
-        start = self.timeline[0].body if len(self.timeline) else None
-        nodes = start.nodes if isinstance(start, RunStarted) else ()
+        nodes = self.timeline.start.nodes
         self._checks = _compile_checks(step, nodes)
         self._goals = [tracked.goal for tracked in self._checks if tracked.goal is not None]
         if step.goal:
@@ -235,8 +234,7 @@ class TaskTracker:
                 (event for event in reversed(tracked.matched_events) if event.id < limit), tracked.completed_by
             )
             if event is None and tracked.matcher is not None:  # The goal already held before the task began.
-                earlier = (self.timeline[index] for index in range(position, -1, -1))
-                event = next((event for event in earlier if tracked.matches(event)), None)
+                event = next(filter(tracked.matches, self.timeline.iter_before(position + 1)), None)
             if event is not None:
                 selected[id(tracked)] = event
                 if tracked.check.name:

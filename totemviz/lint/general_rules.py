@@ -28,6 +28,11 @@ def is_proxmox(conf: CorosyncConf) -> bool:
     return conf.config_version > 0
 
 
+def list_sections(conf: CorosyncConf, parent: str, name: str) -> list[ConfSection]:
+    """Return the sections called `name` in all top-level sections called `parent`."""
+    return [section for outer in conf.tree.find_sections(parent) for section in outer.find_sections(name)]
+
+
 def check_general_rules(conf: CorosyncConf) -> Iterator[LintWarning]:
     """Yield warnings about misspelled keys, timeouts, redundant links, and encryption in a corosync.conf."""
     yield from _check_misspelled_keys(conf)
@@ -124,9 +129,7 @@ def _check_redundant_link(conf: CorosyncConf) -> LintWarning | None:
 
 def _add_node_names(conf: CorosyncConf) -> tuple[ConfEdit, ...]:
     """Return edits that name all nodes. With several links, corosync finds its own entry by name."""
-    nodes = enumerate(
-        node for nodelist in conf.tree.find_sections("nodelist") for node in nodelist.find_sections("node")
-    )
+    nodes = enumerate(list_sections(conf, "nodelist", "node"))
     return tuple(ConfEdit(f"nodelist.node.{index}.name", "NAME") for index, node in nodes if not node.get("name"))
 
 
@@ -135,7 +138,7 @@ def _add_interface_sections(conf: CorosyncConf, *new_links: int) -> tuple[ConfEd
 
     If the file has any interface section, `pvecm` requires one for each link (`PVE/Corosync.pm`).
     """
-    interfaces = [section for totem in conf.tree.find_sections("totem") for section in totem.find_sections("interface")]
+    interfaces = list_sections(conf, "totem", "interface")
     missing = {*conf.links, *new_links} - {
         section.get_int("linknumber", section.get_int("ringnumber")) for section in interfaces
     }

@@ -8,10 +8,9 @@ from ipaddress import IPv4Address, IPv6Address, ip_address, ip_network
 import msgspec
 
 from totemviz.lint.fixes import ConfEdit
-from totemviz.lint.general_rules import is_proxmox, suggest_node_id_edits
+from totemviz.lint.general_rules import is_proxmox, list_sections, suggest_node_id_edits
 from totemviz.lint.warning import LintWarning, make_warning
 from totemviz.protocols.corosync.conf import CorosyncConf, count_address_only_nodes
-from totemviz.protocols.corosync.conf_parser import ConfSection
 from totemviz.protocols.corosync.log_messages import PORT
 from totemviz.protocols.totem.config import Transport
 
@@ -85,7 +84,7 @@ def _check_link_priority(conf: CorosyncConf, links: tuple[LinkSettings, ...]) ->
 
 def _check_link_numbers(conf: CorosyncConf, links: tuple[LinkSettings, ...]) -> Iterator[LintWarning]:
     """Check for interface sections without `linknumber`. Files for corosync 2 use `ringnumber` instead."""
-    unnumbered = [section for section in _list_interfaces(conf) if not section.get("linknumber")]
+    unnumbered = [section for section in list_sections(conf, "totem", "interface") if not section.get("linknumber")]
     old = [section for section in unnumbered if section.get("ringnumber")]
     if old:
         misread = [section for section in old if section.get_text("ringnumber") != "0"]
@@ -101,15 +100,11 @@ def _check_link_numbers(conf: CorosyncConf, links: tuple[LinkSettings, ...]) -> 
     yield make_warning(conf, "ringnumber", misread[0].line, *edits, reason=reason, every=every, ports=ports)
 
 
-def _list_interfaces(conf: CorosyncConf) -> list[ConfSection]:
-    return [section for totem in conf.tree.find_sections("totem") for section in totem.find_sections("interface")]
-
-
 def _number_interfaces(conf: CorosyncConf, replaced_key: str) -> list[ConfEdit]:
     """Return the edits that give each interface section a `linknumber`, or remove it if its link doesn't exist."""
     additions = []
     removals = []
-    for index, section in enumerate(_list_interfaces(conf)):
+    for index, section in enumerate(list_sections(conf, "totem", "interface")):
         if section.get("linknumber"):
             continue
         number = section.get_text("ringnumber", str(index))
@@ -230,7 +225,7 @@ def _check_corosync_2_keys(conf: CorosyncConf) -> Iterator[LintWarning]:
     """Check for keys of corosync 2, which is still in use and reads the same file differently."""
     entries = [
         conf.tree.get_effective_entry("totem", "rrp_mode"),
-        *(section.get("ringnumber") for section in _list_interfaces(conf)),
+        *(section.get("ringnumber") for section in list_sections(conf, "totem", "interface")),
     ]
     if entry := next(filter(None, entries), None):
         older = "corosync 2 (Proxmox VE 4 and 5)" if is_proxmox(conf) else "corosync 2"
@@ -261,7 +256,7 @@ def _check_ineffective_keys(conf: CorosyncConf) -> Iterator[LintWarning]:
 
 def _remove_from_interfaces(conf: CorosyncConf, key: str) -> Iterator[ConfEdit]:
     """Return the edits that remove a key from all interface sections."""
-    sections = enumerate(_list_interfaces(conf))
+    sections = enumerate(list_sections(conf, "totem", "interface"))
     return (ConfEdit(f"totem.interface.{index}.{key}") for index, section in sections if section.get(key))
 
 

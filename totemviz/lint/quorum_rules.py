@@ -8,7 +8,7 @@ from itertools import takewhile
 import msgspec
 
 from totemviz.lint.fixes import QDEVICE_SECTION, ConfEdit, can_apply_edits, describe_edits
-from totemviz.lint.general_rules import is_proxmox
+from totemviz.lint.general_rules import is_proxmox, list_sections
 from totemviz.lint.warning import LintWarning, make_warning
 from totemviz.protocols.corosync.conf import CorosyncConf
 from totemviz.protocols.corosync.conf_parser import ConfSection
@@ -255,7 +255,7 @@ def _check_qdevice_algorithm(conf: CorosyncConf) -> LintWarning | None:
 
 
 def _find_qdevice_section(conf: CorosyncConf) -> ConfSection:
-    sections = [device for quorum in conf.tree.find_sections("quorum") for device in quorum.find_sections("device")]
+    sections = list_sections(conf, "quorum", "device")
     return sections[0] if sections else ConfSection("device", 0)
 
 

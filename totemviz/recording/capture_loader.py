@@ -121,8 +121,6 @@ def load_recording(
         raise CaptureError("No capture was given. Specify one or more files created with tcpdump -w.")
     loader = CaptureLoader(paths, keys, conf, on_progress)
     loader.synchronize_clocks()
-    while loader.read_batch():
-        pass
     return loader.finish()
 
 
@@ -198,11 +196,13 @@ class CaptureLoader:
         return bool(self._traffic.type_counts)
 
     def finish(self) -> Recording:
-        """Convert all datagrams, and return the finished recording.
+        """Read the remaining datagrams, convert all of them, and return the finished recording.
 
         Raises:
             CaptureError: The input contained no cluster traffic.
         """
+        while self.read_batch():
+            pass
         return self._build(self._traffic, lambda share: self.on_progress(_CLOCK_SYNC_SHARE + _READING_SHARE + share))
 
     def _build(self, collected: TrafficCollector, on_progress: Callable[[float], object]) -> Recording:

@@ -39,7 +39,7 @@ def align_logs(logs: Logs) -> Iterator[InputWarning]:
 
 def find_capture_shift_ns(capture: Recording, logs: Logs) -> int:
     """Return what to add to the Unix times of a capture to get the times of the logs, which must be aligned."""
-    epoch_ns: int = capture.timeline[0].body.epoch_ns
+    epoch_ns: int = capture.timeline.start.epoch_ns
     captured_ns = {
         event.body.ring_id: epoch_ns + event.time_ns
         for event in capture.notable_events

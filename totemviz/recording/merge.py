@@ -82,7 +82,7 @@ def merge_sources(logs: Logs, capture: Recording | None, conf: CorosyncConf | No
         merger = _Merger(started, events, events[0].time_ns, are_timeouts_known=bool(timeouts_ms))
     else:
         shift_ns = find_capture_shift_ns(capture, logs)
-        started = _describe_cluster(capture.timeline[0].body, nodes, timeouts_ms)
+        started = _describe_cluster(capture.timeline.start, nodes, timeouts_ms)
         begin_ns = started.epoch_ns + shift_ns
         events = [_date_pause(event, capture.timeline, begin_ns) for event in events] if logs.by_host else []
         events.sort(key=lambda event: event.time_ns)
@@ -96,7 +96,7 @@ def merge_sources(logs: Logs, capture: Recording | None, conf: CorosyncConf | No
 
 
 def _list_captured_nodes(capture: Recording) -> set[int]:
-    return {info.nodeid for info in capture.timeline[0].body.nodes}
+    return {info.nodeid for info in capture.timeline.start.nodes}
 
 
 def _read_events(logs: Logs, nodes: list[ev.NodeInfo]) -> list[LoggedEvent]:

@@ -62,8 +62,6 @@ class CapturePreviewSession(Session):
 
     def _read_rest(self) -> None:
         try:
-            while self._loader.read_batch():
-                pass
             self._full_session = self._make_session(self._loader.finish())
         except UserError as error:
             self._error = f"Can't read the rest of the capture: {error}"

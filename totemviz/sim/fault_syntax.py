@@ -87,7 +87,7 @@ def find_nodeid(node: object, nodes: Collection[NodeInfo]) -> int:
     for label in (text, text.lower(), text.lower().removeprefix("node").strip()):
         if label in nodeids:
             return nodeids[label]
-    known = ", ".join(info.letter or info.name for info in nodes)
+    known = ", ".join(info.label for info in nodes)
     raise UserError(f"There is no node “{node}”. Use a node ID, a host name, or one of these: {known}.")
 
 

@@ -355,5 +355,5 @@ def _name_target(actions: Iterable[AnyIntervention], conf: CorosyncConf) -> str:
     for action in actions:
         nodeids += [getattr(action, name, 0) for name in _NODE_FIELDS]
         nodeids += getattr(action, "nodes", ())
-    labels = [node.letter or node.name for node in build_node_infos(conf) if node.nodeid in nodeids]
+    labels = [node.label for node in build_node_infos(conf) if node.nodeid in nodeids]
     return labels[0] if len(labels) == 1 else ""

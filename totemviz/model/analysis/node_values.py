@@ -17,7 +17,8 @@ from totemviz.model.state.node import NodeSnapshot
 UNKNOWN_VALUE = "?"
 
 
-def _format_number(number: int) -> str:
+def format_if_known(number: int) -> str:
+    """Format a counter, which is negative if it is unknown."""
     return UNKNOWN_VALUE if number < 0 else str(number)
 
 
@@ -34,17 +35,17 @@ def _format_fsync(node: NodeSnapshot) -> str:
 _NODE_VALUE_FORMATTERS: dict[str, Callable[[NodeSnapshot], str]] = {
     "state": format_node_state,
     "ring id": lambda node: str(node.ring_id or "–"),
-    "aru": lambda node: _format_number(node.aru),
-    "seq": lambda node: _format_number(node.seq),
+    "aru": lambda node: format_if_known(node.aru),
+    "seq": lambda node: format_if_known(node.seq),
     "token timer": _format_token_timer,
     "fsync": _format_fsync,
-    "queue": lambda node: _format_number(node.queue),
+    "queue": lambda node: format_if_known(node.queue),
     "pmxcfs": lambda node: format_pmxcfs_mode(node) if node.pmxcfs_alive else "down",
     "disk": lambda node: node.disk,
     "quorum": lambda node: (
         "–" if node.quorate is None else f"{format_votes(node)} {'✓' if node.quorate else '✖'}".strip()
     ),
-    "/etc/pve": lambda node: f"version {_format_number(node.version)}" if node.pmxcfs_alive else "unavailable",
+    "/etc/pve": lambda node: f"version {format_if_known(node.version)}" if node.pmxcfs_alive else "unavailable",
 }
 """Functions that format each value of a node, by its label in the node table."""
 

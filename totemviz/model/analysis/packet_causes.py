@@ -9,12 +9,12 @@ from collections.abc import Iterator
 from itertools import islice
 
 from totemviz.events import events as ev
+from totemviz.events.multicast_dissector import decode_if_valid
 from totemviz.events.timeline import Timeline
 from totemviz.model.narration.event_text import is_milestone
 from totemviz.protocols.corosync.effects import CpgDelivered
 from totemviz.protocols.pmxcfs import effects as pmxcfs
 from totemviz.protocols.totem import effects as totem
-from totemviz.protocols.totem import wire
 from totemviz.protocols.totem.states import MembershipState
 from totemviz.units import SECOND
 
@@ -129,10 +129,7 @@ def _iter_losses(timeline: Timeline, before: ev.Event, seqs: set[int]) -> Iterat
 
 def _read_seq(sent: ev.Body) -> int | None:
     """Return the sequence number of a multicast, or None if its data is invalid, as it might be in an edited file."""
-    try:
-        return getattr(wire.decode(getattr(sent, "data", b"")), "seq", None)
-    except wire.WireError:
-        return None
+    return getattr(decode_if_valid(getattr(sent, "data", b"")), "seq", None)
 
 
 def find_last_event(timeline: Timeline, kind: str, node: int = 0, until: int | None = None) -> int | None:

@@ -121,9 +121,8 @@ def _seek(cursor: Cursor, option: str, condition_text: str) -> int:
 
     `option` is the name of the command-line option, for error messages.
     """
-    started = cursor.timeline[0].body if len(cursor.timeline) else None
     try:
-        condition = compile_condition(condition_text, started.nodes if isinstance(started, RunStarted) else ())
+        condition = compile_condition(condition_text, cursor.timeline.start.nodes)
     except ConditionError as error:
         raise UserError(f"{option} {error}") from None
     if (event_id := cursor.seek(condition)) is None:

@@ -452,7 +452,7 @@ class _Compiler:
         return nodeid
 
     def _format_unknown_node(self) -> str:
-        known = ", ".join(f"{info.nodeid} ({info.letter or info.name})" for info in self.nodes)
+        known = ", ".join(f"{info.nodeid} ({info.label})" for info in self.nodes)
         return f"Unknown node. The nodes are {known}."
 
     def _compile_lookup(self, attribute: ConditionAttribute, owner: Evaluator) -> CompiledExpression:

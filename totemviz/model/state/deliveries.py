@@ -18,6 +18,7 @@ from typing import NamedTuple
 import msgspec
 
 from totemviz.events.message_contents import FOREGROUND_PURPOSES, ContentReader, MessageContent, Purpose, has_purpose
+from totemviz.events.multicast_dissector import decode_if_valid
 from totemviz.protocols.totem import wire
 from totemviz.protocols.totem.effects import ConfigurationChange, PacketDelivered, RingId
 
@@ -317,10 +318,7 @@ class DeliveryLog:
 
 def _decode_multicast(datagram: bytes) -> wire.Mcast | None:
     """Return the multicast in a packet. If recovery has wrapped a message of the old ring, return that message."""
-    try:
-        packet = wire.decode(datagram)
-        if isinstance(packet, wire.Mcast) and packet.encapsulated == wire.ENCAPSULATED:
-            packet = wire.decode(packet.payload)
-    except wire.WireError:
-        return None  # A timeline that was loaded from a file can contain invalid packets.
+    packet = decode_if_valid(datagram)
+    if isinstance(packet, wire.Mcast) and packet.encapsulated == wire.ENCAPSULATED:
+        packet = decode_if_valid(packet.payload)
     return packet if isinstance(packet, wire.Mcast) else None

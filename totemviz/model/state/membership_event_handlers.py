@@ -5,6 +5,7 @@ from __future__ import annotations
 from msgspec.structs import replace
 
 from totemviz.events import events as ev
+from totemviz.events.multicast_dissector import decode_if_valid
 from totemviz.model.state.cluster_data import ClusterData
 from totemviz.model.state.node import FORMING_STATES, NodeSnapshot
 from totemviz.model.state.token import AruReadings
@@ -122,10 +123,7 @@ def on_timer_expired(state: ClusterData, event: ev.Event, body: ev.TimerExpired)
 
 def record_membership_packet(state: ClusterData, event: ev.Event, body: ev.DatagramSent) -> None:
     """Remember a join message until it arrives, or record what a commit token says about each member's old ring."""
-    try:
-        message = wire.decode(body.data)
-    except wire.WireError:
-        return  # A timeline that was loaded from a file can contain invalid packets.
+    message = decode_if_valid(body.data)
     if isinstance(message, wire.Join):
         state.joins[event.id] = message
         if len(state.joins) > MAX_PENDING_JOINS + len(state.packets_in_flight):

@@ -48,7 +48,7 @@ class RecordedIncidents:
             if isinstance(event.body, RunStarted | NodeAdded | Status | StallEnded | TimeoutsChanged):
                 self.state.apply(event)
         self.end_ns: int = recording.timeline[-1].time_ns
-        self._epoch_ns: int = recording.timeline[0].body.epoch_ns
+        self._epoch_ns: int = recording.timeline.start.epoch_ns
         self._phraser = replace(Phraser.with_host_names(self.state, self.end_ns), is_retrospective=True)
         self._periods = list_periods(self.state.spans, self.end_ns)
         incidents = list_incidents(self.state.spans, self.end_ns)

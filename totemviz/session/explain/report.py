@@ -151,7 +151,7 @@ def _describe_lines(inputs: Inputs) -> tuple[str, list[ReportSection]]:
 def _describe_input(inputs: Inputs) -> Iterator[str]:
     """Yield sentences about what was read, and about what is missing."""
     logs = inputs.logs
-    nodes = inputs.timeline[0].body.nodes
+    nodes = inputs.timeline.start.nodes
     if logs.by_host or inputs.capture is not None:
         yield _describe_coverage(inputs)
     if unmatched := [node.name for node in nodes if node.might_be and node.name != UNNAMED_NODE]:
@@ -175,7 +175,7 @@ def _describe_coverage(inputs: Inputs) -> str:
     bounds_ns = [lines[index].time_ns for lines in inputs.logs.by_host.values() for index in (0, -1)]
     if inputs.capture is not None:
         parts.append(format_count(len(inputs.sources[FileType.CAPTURE]), "packet capture"))
-        start_ns = inputs.capture.timeline[0].body.epoch_ns + inputs.merged.capture_shift_ns
+        start_ns = inputs.capture.timeline.start.epoch_ns + inputs.merged.capture_shift_ns
         bounds_ns += [start_ns, start_ns + inputs.capture.timeline[-1].time_ns]
     if inputs.logs.by_host:
         parts.append(f"log lines from {_name_some(list(inputs.logs.by_host))}")
@@ -197,7 +197,7 @@ def _build_json_outcome(incidents: RecordedIncidents) -> dict[str, Any]:
 
 
 def _build_json_fields(inputs: Inputs, incidents: RecordedIncidents, summary: str) -> dict[str, Any]:
-    epoch_ns = inputs.timeline[0].body.epoch_ns
+    epoch_ns = inputs.timeline.start.epoch_ns
     began = to_datetime(epoch_ns, inputs.merged.utc_offset_ns)
     return {
         "summary": summary,

@@ -257,7 +257,7 @@ class RingReporter(Reporter):
         if not daemon.quorum.quorate:
             has_had_quorum = self._observed[host.nodeid].has_had_quorum
             return Status(Part.QUORUM, State.NO_QUORUM if has_had_quorum else State.AWAITING_QUORUM)
-        node_votes = sum(node.votes for node in daemon.conf.nodes)
+        node_votes = daemon.conf.node_votes
         is_forced = daemon.votequorum.us.expected_votes < node_votes and daemon.votequorum.total_votes * 2 <= node_votes
         return Status(Part.QUORUM, State.QUORUM_FORCED if is_forced else State.OK)
 

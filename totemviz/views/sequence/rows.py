@@ -15,6 +15,7 @@ from totemviz.events import events as ev
 from totemviz.events.events import Event
 from totemviz.events.labels import PACKET_LABELS
 from totemviz.events.message_contents import Purpose, has_purpose
+from totemviz.events.multicast_dissector import decode_if_valid
 from totemviz.events.status import Part, State
 from totemviz.formatting import format_duration, pluralize
 from totemviz.model.narration.event_text import describe_intervention
@@ -269,10 +270,9 @@ class RowBuilder:
     # Packets
 
     def _add_packet(self, event: Event, body: ev.DatagramSent) -> None:
-        try:
-            packet = wire.decode(body.data)
-        except wire.WireError:
-            return  # A timeline that was loaded from a file can contain invalid packets.
+        packet = decode_if_valid(body.data)
+        if packet is None:
+            return
         match packet:
             case wire.Token():
                 row = self._add_token(event, packet)

@@ -11,6 +11,7 @@ from totemviz.events.labels import GATHER_REASONS
 from totemviz.events.state_table import Severity, load_table
 from totemviz.events.status import Part, State
 from totemviz.formatting import format_clock_skew, format_count, format_countdown, format_duration, format_time_ago
+from totemviz.model.analysis.node_values import format_if_known
 from totemviz.model.analysis.packet_causes import find_last_event
 from totemviz.model.narration.formatting import format_node, format_nodes, format_pmxcfs_mode, format_votes
 from totemviz.model.narration.status_text import format_time_left, list_labels
@@ -131,10 +132,6 @@ def _draw_fsync_history(fsyncs: list[Event]) -> list[Line]:
     return [_draw_field("fsync history", bars)] if bars else []
 
 
-def _format_if_known(value: int) -> str:
-    return str(value) if value >= 0 else "?"
-
-
 def _draw_field(label: str, text: str, tone: Tone = Tone.TEXT) -> Line:
     return [(f" {label:<{LABEL_WIDTH}}", Tone.DIM), (text, tone)]
 
@@ -171,7 +168,7 @@ def _draw_messages(node: NodeSnapshot, context: RenderContext) -> list[Line]:
         return []
     aru = multicasts.get_aru(nodeid, received.ring_id)
     newest = max((aru, *(seq for ring_id, seq in multicasts.messages if ring_id == received.ring_id)))
-    return [_draw_field("messages", f"aru {_format_if_known(aru)}, highest seq on the ring {_format_if_known(newest)}")]
+    return [_draw_field("messages", f"aru {format_if_known(aru)}, highest seq on the ring {format_if_known(newest)}")]
 
 
 def _draw_membership(node: NodeSnapshot, state: ClusterState) -> Line:
@@ -212,7 +209,7 @@ def _draw_totem_state(node: NodeSnapshot, context: RenderContext) -> list[Line]:
     if node.state == DaemonState.DOWN or state.is_from_logs:
         return lines
     lines += _draw_timers(node, context)
-    lines.append(_draw_field("send queue", f"{_format_if_known(node.queue)} waiting"))
+    lines.append(_draw_field("send queue", f"{format_if_known(node.queue)} waiting"))
     return lines + _draw_messages(node, context)
 
 
