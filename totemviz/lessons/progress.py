@@ -82,6 +82,9 @@ class ProgressRecord(msgspec.Struct, frozen=True, omit_defaults=True, rename=_JS
         return self.completed_steps >= self.total_steps
 
 
+_NOT_STARTED = ProgressRecord(completed_steps=0, total_steps=1)
+
+
 class ProgressStore:
     """The saved progress of all lessons.
 
@@ -124,15 +127,16 @@ class ProgressStore:
         A write error sets `warning` instead of raising an exception, and the next call retries the write.
         """
         name = run.lesson.name
-        if _make_record(run, self.records.get(name)) != self.records.get(name):
+        previous = self.records.get(name, _NOT_STARTED)
+        if _make_record(run, previous) != previous:
             self.reload()
-            previous = self.records.get(name)
+            previous = self.records.get(name, _NOT_STARTED)
             self._unsaved[name] = self.records[name] = _make_record(run, previous)
         self._write_unsaved()
 
     def get_fewest_moves(self, name: str) -> int:
         """Return the length of the learner's shortest solution of a level, or 0 if the level is unsolved."""
-        return self.records[name].fewest_moves if name in self.records else 0
+        return self.records.get(name, _NOT_STARTED).fewest_moves
 
     def save_solution(self, name: str, move_count: int) -> None:
         """Record that the learner has solved a level. A write error sets `warning`, as it does in `save`."""
@@ -185,10 +189,10 @@ class ProgressStore:
         new run.
         """
         self.reload()
-        record = self.records.get(lesson.name)
-        lesson = lesson.for_attempt(record.times_finished if record is not None else 0)
+        record = self.records.get(lesson.name, _NOT_STARTED)
+        lesson = lesson.for_attempt(record.times_finished)
         run = None
-        if record is not None and not record.finished and record.step_titles == _list_step_titles(lesson):
+        if not record.finished and record.step_titles == _list_step_titles(lesson):
             if record.revision == lesson.revision:
                 run = _restore_run(lesson, record)
             else:
@@ -226,21 +230,20 @@ def _list_step_titles(lesson: Lesson) -> tuple[str, ...]:
     return tuple(step.title for step in lesson.steps)
 
 
-def _make_record(run: LessonRun, previous: ProgressRecord | None) -> ProgressRecord:
-    """Build the progress record for a run. `previous` is the lesson's last saved record, if any."""
+def _make_record(run: LessonRun, previous: ProgressRecord) -> ProgressRecord:
+    """Build the progress record for a run. `previous` is the lesson's last saved record, or `_NOT_STARTED`."""
     scenario, position = run.export_scenario()
     return ProgressRecord(
         run.index,
         len(run.lesson.steps),
-        run.finished or (previous is not None and previous.ever_finished),
+        run.finished or previous.ever_finished,
         dict(run.predictions),
         dict(run.completed_at),
         dict(run.named_events),
         run.start_event_id,
         dump_scenario(scenario) if scenario is not None else "",
         position,
-        times_finished=(previous.times_finished if previous is not None else 0)
-        + (run.finished and not (previous and previous.finished)),
+        times_finished=previous.times_finished + (run.finished and not previous.finished),
         step_titles=_list_step_titles(run.lesson),
         revision=run.lesson.revision,
     )

@@ -94,7 +94,7 @@ class OrderConflict(NamedTuple):
     other: Message
 
 
-class _NodeLog:
+class _NodeLog(msgspec.Struct):
     """The deliveries of one node.
 
     Attributes:
@@ -102,23 +102,15 @@ class _NodeLog:
         last_received: The `Delivery.number` of the latest message that reached the node's pmxcfs.
     """
 
-    __slots__ = ("count", "highest_seq", "last_received", "membership", "notable", "recent")
-
-    def __init__(self) -> None:
-        self.count = self.highest_seq = self.last_received = 0
-        self.membership: Membership | None = None
-        self.recent: deque[Delivery] = deque(maxlen=MAX_RECENT_DELIVERIES)
-        self.notable: deque[Delivery] = deque(maxlen=MAX_NOTABLE_DELIVERIES)
+    count: int = 0
+    highest_seq: int = 0
+    last_received: int = 0
+    membership: Membership | None = None
+    recent: deque[Delivery] = msgspec.field(default_factory=lambda: deque(maxlen=MAX_RECENT_DELIVERIES))
+    notable: deque[Delivery] = msgspec.field(default_factory=lambda: deque(maxlen=MAX_NOTABLE_DELIVERIES))
 
     def copy(self) -> _NodeLog:
-        clone = _NodeLog()
-        clone.count = self.count
-        clone.highest_seq = self.highest_seq
-        clone.membership = self.membership
-        clone.recent = self.recent.copy()
-        clone.notable = self.notable.copy()
-        clone.last_received = self.last_received
-        return clone
+        return msgspec.structs.replace(self, recent=self.recent.copy(), notable=self.notable.copy())
 
     def append(self, item: Message | Configuration, is_notable: bool) -> None:
         self.count += 1
@@ -126,6 +118,9 @@ class _NodeLog:
         self.recent.append(delivery)
         if is_notable:
             self.notable.append(delivery)
+
+
+_EMPTY_LOG = _NodeLog()  # This stands in for the log of a node without deliveries, and is never changed.
 
 
 class DeliveryLog:
@@ -161,31 +156,28 @@ class DeliveryLog:
 
     def list_deliveries(self, nodeid: int) -> list[Delivery]:
         """Return the deliveries of a node that are still remembered, from the oldest to the latest."""
-        log = self._logs.get(nodeid)
-        if log is None or not log.recent:
-            return []
+        log = self._logs.get(nodeid, _EMPTY_LOG)
         return [*(delivery for delivery in log.notable if delivery.number < log.recent[0].number), *log.recent]
 
     def find_oldest_notable(self, nodeid: int) -> Delivery | None:
         """Return a node's oldest remembered file change or configuration, or None if it has forgotten none."""
-        log = self._logs.get(nodeid)
-        if log is None or len(log.notable) < MAX_NOTABLE_DELIVERIES:
+        log = self._logs.get(nodeid, _EMPTY_LOG)
+        if len(log.notable) < MAX_NOTABLE_DELIVERIES:
             return None
         return min(log.notable[0], log.recent[0], key=lambda delivery: delivery.number)
 
     def get_latest(self, nodeid: int) -> Delivery | None:
         """Return a node's latest delivery, or None if it has none."""
-        log = self._logs.get(nodeid)
-        return log.recent[-1] if log is not None and log.recent else None
+        log = self._logs.get(nodeid, _EMPTY_LOG)
+        return log.recent[-1] if log.recent else None
 
     def get_membership(self, nodeid: int) -> Membership | None:
         """Return the membership whose messages a node delivers, or None if its corosync has none."""
-        log = self._logs.get(nodeid)
-        return None if log is None else log.membership
+        return self._logs.get(nodeid, _EMPTY_LOG).membership
 
     def get_highest_seq(self, nodeid: int) -> int:
         """Return the highest sequence number that a node has delivered in its membership, or 0."""
-        return self._logs[nodeid].highest_seq if nodeid in self._logs else 0
+        return self._logs.get(nodeid, _EMPTY_LOG).highest_seq
 
     def find_message(self, ring_id: RingId | None, seq: int, sender: int = 0) -> Message | None:
         """Return the message with a sequence number in a ring, or None if it wasn't seen or has been forgotten."""
@@ -260,7 +252,7 @@ class DeliveryLog:
 
         If `backlog_start` is given, the list starts at the delivery with that number instead.
         """
-        start = backlog_start or self._logs.get(nodeid, _NodeLog()).last_received + 1
+        start = backlog_start or self._logs.get(nodeid, _EMPTY_LOG).last_received + 1
         items = (item for number, item in self.list_deliveries(nodeid) if number >= start)
         return [item for item in items if isinstance(item, Message) and any(each.operation for each in item.contents)]
 
