@@ -3,15 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Collection
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import Any, TypeVar
 
 import click
 from click.core import ParameterSource
 
 from totemviz.errors import UserError
-
-if TYPE_CHECKING:
-    from totemviz.events.timeline import Timeline
 
 CommandT = TypeVar("CommandT", bound=Callable[..., Any])
 
@@ -106,13 +103,3 @@ def reject_options(names: Collection[str], problem: str) -> None:
     """Raise `UserError` if the user passed one of these parameters. The message is the option followed by `problem`."""
     if given := list_given_options(names):
         raise UserError(f"{given[0]} {problem}")
-
-
-def select_events(timeline: Timeline, start: str | None, until: str | None) -> range:
-    """Return the IDs of the events between `--from` and `--until`, or raise `UserError` if one is never reached."""
-    from totemviz.model.debugger.breakpoints import select_event_range
-
-    if not (start or until):
-        return range(len(timeline))  # A search would apply every event.
-    _, events = select_event_range(timeline, start, until)
-    return events

@@ -93,24 +93,13 @@ def perform_actions_job(run: LessonRun, actions: Sequence[LessonAction]) -> Job[
 
 
 def complete_phase(run: LessonRun, *, correct: bool = True) -> None:
-    """Complete a lesson's current phase: answer the question, solve the task, or dismiss the explanation.
+    """Answer a lesson's open question, solve its task, or dismiss its explanation.
 
     If the step needs another session, this only switches to that session. If `correct` is false, a prediction (the
-    question before the task) is answered incorrectly. It raises `ValueError` if an action of the solution isn't
-    possible.
-    """
-    run_job(complete_phase_job(run, correct=correct))
+    question before the task) is answered incorrectly.
 
-
-def complete_phase_job(run: LessonRun, *, correct: bool = True) -> Job[None]:
-    """Return a job that answers a lesson's open question, solves its task, or dismisses its explanation.
-
-    If the step needs another session, the job only switches to that session. If `correct` is false, a prediction (the
-    question before the task) is answered incorrectly. The job raises `ValueError` if an action of the solution isn't
-    possible.
-
-    Yields:
-        The progress, from 0 to 1. The work happens only while the job is iterated.
+    Raises:
+        ValueError: An action of the solution isn't possible.
     """
     if run.needs_new_session:
         run.switch_session()
@@ -120,7 +109,7 @@ def complete_phase_job(run: LessonRun, *, correct: bool = True) -> Job[None]:
     elif run.phase is Phase.EXPLAIN:
         run.next_step()
     else:
-        yield from solve_task_job(run)
+        run_job(solve_task_job(run))
 
 
 def choose_answers(run: LessonRun, correct: bool) -> Sequence[int]:

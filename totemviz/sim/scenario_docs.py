@@ -81,7 +81,7 @@ def _render_struct(name: str, struct_type: type[msgspec.Struct], skip: tuple[str
     fields = [
         _format_field(field)
         for field in msgspec.structs.fields(struct_type)
-        if field.name not in skip and _is_simple_field(field)
+        if field.name not in skip and not isinstance(field.default, msgspec.Struct)
     ]
     yield from _wrap_paragraph(", ".join(field.replace(" ", _NONBREAKING_SPACE) for field in fields), "    ")
     for paragraph in (inspect.getdoc(struct_type) or "").split("\n\n"):
@@ -103,10 +103,6 @@ def extract_field_docs(struct_type: type) -> Iterator[tuple[str, str]]:
         match field, below:
             case ast.AnnAssign(target=ast.Name(id=name)), ast.Expr(value=ast.Constant(value=str(text))):
                 yield name, text
-
-
-def _is_simple_field(field: msgspec.structs.FieldInfo) -> bool:
-    return not isinstance(field.default, msgspec.Struct)
 
 
 def _format_field(field: msgspec.structs.FieldInfo) -> str:

@@ -82,8 +82,8 @@ def _find_event_trigger(
     return triggered
 
 
-def select_event_range(timeline: Timeline, begin: str | None, until: str | None) -> tuple[Cursor, range]:
-    """Find the events between the `--from` and `--until` options.
+def select_event_range(timeline: Timeline, begin: str | None, until: str | None) -> range:
+    """Return the IDs of the events between the `--from` and `--until` options.
 
     Args:
         timeline: The timeline to search.
@@ -91,19 +91,15 @@ def select_event_range(timeline: Timeline, begin: str | None, until: str | None)
             (`node(2).state == GATHER`). None or "" means the first event.
         until: The end, in the same format. The search for it starts at `begin`. None or "" means the last event.
 
-    Returns:
-        A cursor at the last selected event, and the range of selected event IDs.
-
     Raises:
         UserError: A condition is invalid or never becomes true.
     """
     cursor = Cursor(timeline)
     first = _seek(cursor, "--from", begin) if begin else 0
-    if until:
-        _seek(cursor, "--until", until)
-    else:
-        cursor.move_to(len(timeline) - 1)
-    return cursor, range(first, cursor.position + 1)
+    if not until:
+        return range(first, len(timeline))
+    _seek(cursor, "--until", until)
+    return range(first, cursor.position + 1)
 
 
 def get_wall_time_range(timeline: Timeline, event_ids: range) -> tuple[int, int]:

@@ -178,28 +178,19 @@ def _split_after_timestamp(line: str) -> SplitLogLine:
 
 
 def build_split_log_line(
-    stamp_format: str, stamp: str, node: str, program: str, pid: str, message: str
+    stamp_format: str, stamp: str, node: str, program: str, pid_text: str, text: str
 ) -> SplitLogLine:
-    """Build a `SplitLogLine` from the fields of a structured log record. Missing fields are passed as "".
+    """Build a `SplitLogLine` from the fields of a header or a record. Missing fields are passed as "".
 
     Args:
         stamp_format: The name of the timestamp's format, such as `iso`, which is a group in `TIMESTAMP_PATTERN`.
         stamp: The timestamp as text.
         node: The host name.
         program: The name of the program that wrote the record.
-        pid: Its process ID. Anything other than a number becomes 0.
-        message: The message, from which a leading tag such as `[TOTEM ]` is split off.
+        pid_text: Its process ID. Anything other than a number becomes 0.
+        text: The message, from which a leading tag such as `[TOTEM ]` is split off.
     """
-    return _split_message(stamp_format, stamp, node, program, int(pid) if pid.isdecimal() else 0, message)
-
-
-def _split_program_line(match: re.Match[str], text: str) -> SplitLogLine:
-    pid = match["pid"]
-    number = int(pid) if pid and pid.isdecimal() else 0
-    return _split_message("", "", (match["node"] or "").strip(_COLUMN_SEPARATORS), match["program"], number, text)
-
-
-def _split_message(stamp_format: str, stamp: str, node: str, program: str, pid: int, text: str) -> SplitLogLine:
+    pid = int(pid_text) if pid_text.isdecimal() else 0
     program = program.removesuffix(".service").rsplit("/", 1)[-1]
     if program == COROSYNC:
         inner = _NESTED_HEADER.match(text)
@@ -221,6 +212,11 @@ def _split_message(stamp_format: str, stamp: str, node: str, program: str, pid: 
     elif program not in PROGRAMS and not might_be_library_message(text):
         return SplitLogLine(stamp_format, stamp, node, UNRELATED_PROCESS, pid, "", program, text, "syslog")
     return SplitLogLine(stamp_format, stamp, node, program, pid, "", program, text, "syslog")
+
+
+def _split_program_line(match: re.Match[str], text: str) -> SplitLogLine:
+    node = (match["node"] or "").strip(_COLUMN_SEPARATORS)
+    return build_split_log_line("", "", node, match["program"], match["pid"] or "", text)
 
 
 def _split_corosync_file_line(header: re.Match[str], text: str) -> SplitLogLine:

@@ -121,7 +121,6 @@ class ClientProcess(NamedTuple):
         uptime_ns: The virtual time at which the process started.
         pid: The process ID.
         node_name: The name of the node that the process runs on.
-        user: The user who runs the command, which is `root@pam` by default.
     """
 
     read_file: ReadFile
@@ -129,7 +128,6 @@ class ClientProcess(NamedTuple):
     node_name: str
     start_s: int
     uptime_ns: int
-    user: str = "root@pam"
 
     def make_upid(self, kind: str, vmid: int) -> str:
         """Return the UPID (unique task ID) for a task that this process runs on the guest `vmid`.
@@ -137,7 +135,7 @@ class ClientProcess(NamedTuple):
         `kind` is the task type, such as `qmcreate`. The format follows `PVE/Tools.pm: upid_encode`.
         """
         jiffies = self.uptime_ns // 10_000_000
-        return f"UPID:{self.node_name}:{self.pid:08X}:{jiffies:08X}:{self.start_s:08X}:{kind}:{vmid}:{self.user}:"
+        return f"UPID:{self.node_name}:{self.pid:08X}:{jiffies:08X}:{self.start_s:08X}:{kind}:{vmid}:root@pam:"
 
 
 # Shell commands
