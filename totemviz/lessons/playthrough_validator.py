@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
-from itertools import combinations, groupby
+from itertools import chain, combinations, groupby
 
 import msgspec
 
@@ -135,27 +135,18 @@ def _generate_alternatives(solution: Sequence[LessonAction]) -> Iterator[tuple[l
     Consecutive actions of the same type are moved as one group.
     """
     groups = [[*actions] for _, actions in groupby(solution, type)]
-    intervention_indexes = [index for index, actions in enumerate(groups) if isinstance(actions[0], Intervention)]
-    orders = []
-    for first, second in combinations(intervention_indexes, 2):
+    names = {index: group[0].describe() for index, group in enumerate(groups) if isinstance(group[0], Intervention)}
+    for first, second in combinations(names, 2):
         swapped = [*groups]
         swapped[first], swapped[second] = swapped[second], swapped[first]
-        orders.append(
-            (swapped, f"does “{_describe_action(groups[second][0])}” before “{_describe_action(groups[first][0])}”")
-        )
-    for order, description in orders:
-        yield [action for group in order for action in group], description
-    if intervention_indexes:
+        yield list(chain(*swapped)), f"does “{names[second]}” before “{names[first]}”"
+    if names:
         with_browsing = [
             part
             for action in solution
             for part in ((*BROWSING_ACTIONS, action) if isinstance(action, Intervention) else (action,))
         ]
         yield with_browsing, "steps forward and back before each action"
-
-
-def _describe_action(action: LessonAction) -> str:
-    return action.describe() if isinstance(action, Intervention) else ""
 
 
 def _find_dead_end(run: LessonRun, actions: Sequence[LessonAction], timeout_ns: int) -> str:

@@ -318,7 +318,7 @@ def parse_lesson(text: str, path: Path) -> Lesson:
         raise LessonError(f"{path}:{error}") from None
     scenario, conf = _resolve_lesson_scenario(file, text, path)
     variants = _load_variants(path.parent / file.variants_file) if file.variants_file else ()
-    fields: dict[str, Any] = {name: getattr(file, name) for name in file.__struct_fields__} | {
+    fields: dict[str, Any] = msgspec.structs.asdict(file) | {
         "scenario": msgspec.structs.replace(scenario, interventions=_mark_scripted(scenario.interventions)),
         "steps": tuple(msgspec.structs.replace(step, meanwhile=_mark_scripted(step.meanwhile)) for step in file.steps),
         "answer": " ".join(file.answer.split()),

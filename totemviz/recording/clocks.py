@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
+from itertools import chain
 from statistics import median_low
 
 from totemviz.events.logcatalog.rows import LogEvent
@@ -45,7 +46,7 @@ def find_capture_shift_ns(capture: Recording, logs: Logs) -> int:
         for event in capture.notable_events
         if isinstance(event.body, MembershipInstalled) and (event.body.joined or event.body.left)
     }
-    lines = [line for lines in logs.by_host.values() for line in lines]
+    lines = list(chain(*logs.by_host.values()))
     shift_ns = _measure_shift_ns(captured_ns, _date_memberships(lines))
     if shift_ns is not None:
         return shift_ns

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Callable
 from functools import partial
+from itertools import pairwise
 
 import msgspec
 
@@ -152,17 +153,11 @@ def _format_membership_count(state: ClusterState, timeline: Timeline, now_ns: in
 
 def _format_longest_token_gap(state: ClusterState, timeline: Timeline, now_ns: int) -> str:
     """Format the longest time in which no node accepted a token, after the first token."""
-    longest = 0
-    before_ns = -1
-    for index in range(state.event_id + 1):
-        event = timeline[index]
-        if isinstance(event.body, totem.TokenReceived):
-            if before_ns >= 0:
-                longest = max(longest, event.time_ns - before_ns)
-            before_ns = event.time_ns
-    if before_ns >= 0:
-        longest = max(longest, now_ns - before_ns)  # The token might still be missing.
-    return format_duration(longest)
+    events = timeline.iter_range(0, state.event_id + 1)
+    arrivals_ns = [event.time_ns for event in events if isinstance(event.body, totem.TokenReceived)]
+    # The last gap ends now, because the token might still be missing.
+    gaps_ns = (after_ns - before_ns for before_ns, after_ns in pairwise([*arrivals_ns, now_ns]))
+    return format_duration(max(gaps_ns, default=0))
 
 
 def _format_write_counts(state: ClusterState, timeline: Timeline, now_ns: int) -> str:

@@ -41,7 +41,7 @@ def identify_nodes(logs: Logs, conf: CorosyncConf | None, known_ids: set[int]) -
         LogError: The logs mention too many nodes.
     """
     ids = {node.name: node.nodeid for node in conf.nodes} if conf is not None else {}
-    lines = [line for lines in logs.by_host.values() for line in lines]
+    lines = list(chain(*logs.by_host.values()))
     singled_out = known_ids.union(*map(_list_other_nodes, lines))
     mentioned = singled_out.union(ids.values(), *map(_list_members, lines), *map(parse_process_nodes, lines))
     mentioned.update(int(line.values["peer"]) for line in lines if "peer" in line.values)

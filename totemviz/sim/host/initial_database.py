@@ -9,6 +9,7 @@ from __future__ import annotations
 import re
 import zlib
 from base64 import b64decode, b64encode
+from contextlib import closing
 from random import Random
 
 import apsw
@@ -107,11 +108,8 @@ def compress_database(content: bytes, wal: bytes) -> str:
     Raises `DatabaseError` or `DuplicateVmidError` if pmxcfs couldn't load the database.
     """
     load_memdb(content, wal)
-    disk = make_scratch_disk(content, wal)
-    try:
+    with closing(make_scratch_disk(content, wal)) as disk:
         return b64encode(zlib.compress(disk.export(CONFIG_DB), 9)).decode()
-    finally:
-        disk.close()
 
 
 def decompress_database(text: str) -> bytes:

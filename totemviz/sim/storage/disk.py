@@ -192,8 +192,7 @@ class Disk:
                 self._sync(io.file)
             return
         self._unsynced.append(operation)
-        if io.file not in self._dirty_since_ns:
-            self._dirty_since_ns[io.file] = now_ns
+        self._dirty_since_ns.setdefault(io.file, now_ns)
 
     def _pop_issued(self, io: DiskIo) -> DiskOperation:
         """Remove and return the oldest issued operation of a file, which must be `io`."""
