@@ -2,9 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Container
-from typing import ClassVar
-
 from totemviz.events.events import Event
 from totemviz.events.timeline import Timeline
 
@@ -14,16 +11,8 @@ MAX_EVENTS_PER_SYNC = 50_000
 class IncrementalIndex:
     """The base class of indexes that process each event of a growing timeline once. Call `sync` to update one.
 
-    A subclass implements `_reset()`, which clears its data, and `_add_event(event)`, which adds one event. It can also
-    override the class attributes below.
-
-    Attributes:
-        kinds: The types of the event bodies to process, or None for all.
-        routine: Whether the index needs the uneventful token visits of a recording. Skipping them is much faster.
+    A subclass implements `_reset` and `_add_range`.
     """
-
-    kinds: ClassVar[Container[type] | None] = None
-    routine: ClassVar[bool] = True
 
     def __init__(self) -> None:
         self._processed_count = 0
@@ -34,8 +23,8 @@ class IncrementalIndex:
         """Clear the index."""
         raise NotImplementedError
 
-    def _add_event(self, event: Event) -> None:
-        """Add the next event whose body type is in `kinds`."""
+    def _add_range(self, timeline: Timeline, first: int, end: int) -> None:
+        """Add the events with IDs from `first` up to, but not including, `end`."""
         raise NotImplementedError
 
     def sync(self, timeline: Timeline, budget: int = MAX_EVENTS_PER_SYNC) -> bool:
@@ -54,9 +43,3 @@ class IncrementalIndex:
         self._processed_count = end
         self._last_processed = timeline[end - 1] if end else None
         return end == length
-
-    def _add_range(self, timeline: Timeline, first: int, end: int) -> None:
-        kinds = self.kinds
-        for event in timeline.iter_range(first, end, routine=self.routine):
-            if kinds is None or type(event.body) in kinds:
-                self._add_event(event)

@@ -63,18 +63,18 @@ def write_atomic(path: Path, content: str | bytes | Iterable[bytes], *, private:
         raise
 
 
-def check_output_path(name: str | None, *, overwrite: bool) -> None:
+def check_output_path(name: str, *, overwrite: bool) -> None:
     """Fail early if an output file can't be written. Nothing is created.
 
     Args:
-        name: The path as the user typed it. None, pipes, and devices always pass.
+        name: The path as the user typed it. Pipes and devices always pass.
         overwrite: Allow an existing, non-empty file.
 
     Raises:
         OSError: The path is a directory, or its parent is missing or not writable.
         UserError: The file exists and isn't empty, and `overwrite` is false.
     """
-    if name is None or (os.path.exists(name) and not os.path.isfile(name) and not os.path.isdir(name)):
+    if os.path.exists(name) and not os.path.isfile(name) and not os.path.isdir(name):
         return
     path = Path(os.path.realpath(name))
     if path.is_dir() or not path.parent.is_dir():

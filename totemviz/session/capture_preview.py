@@ -70,11 +70,8 @@ class CapturePreviewSession(Session):
     def is_growing(self) -> bool:
         return not self._is_complete and not self._error
 
-    def grow(self) -> bool:
-        """Start the background thread on the first call, and switch to the full timeline once it has been read.
-
-        Always returns False, because the caller has nothing to process.
-        """
+    def grow(self) -> None:
+        """Start the background thread on the first call, and switch to the full timeline once it has been read."""
         if self._reader.ident is None:
             self._reader.start()
         full_session = self._full_session
@@ -88,7 +85,6 @@ class CapturePreviewSession(Session):
             self._full_session = None
             if has_moved:
                 self.seek(self.timeline.position_at(time_ns), time_ns)
-        return False
 
     @property
     def warning(self) -> str:

@@ -312,9 +312,7 @@ class TrafficCollector:
         match message:
             case wire.Mcast(system_from=originator):
                 sender = host
-            case wire.Join(system_from=sender) | wire.MergeDetect(system_from=sender):
-                pass
-            case wire.HoldCancel(nodeid=sender):
+            case wire.Join(system_from=sender) | wire.MergeDetect(system_from=sender) | wire.HoldCancel(nodeid=sender):
                 pass
             case _:
                 sender = message.nodeid

@@ -73,12 +73,16 @@ class TickIndex(IncrementalIndex):
             failure), ■ (a recovered guest), and ╂ (a new membership).
     """
 
-    kinds = frozenset({ev.Intervened, totem.MembershipInstalled, Status, ev.GuestStopped, ev.GuestStarted})
-    routine = False
+    _KINDS = frozenset({ev.Intervened, totem.MembershipInstalled, Status, ev.GuestStopped, ev.GuestStarted})
 
     def _reset(self) -> None:
         self.times: dict[str, list[int]] = {mark: [] for mark in MARK_TONES}
         self._stopped_guests: set[str] = set()
+
+    def _add_range(self, timeline: Timeline, first: int, end: int) -> None:
+        for event in timeline.iter_range(first, end, routine=False):
+            if type(event.body) in self._KINDS:
+                self._add_event(event)
 
     def _add_event(self, event: Event) -> None:
         mark = get_tick_glyph(event)
@@ -129,8 +133,7 @@ class Scrubber(CanvasWidget):
             self._cache_key = (0, 0, 0)
         # Index all events now, because the bar has no way to show a loading state.
         self.ticks.sync(timeline, len(timeline))
-        known_ns = timeline[len(timeline) - 1].time_ns if len(timeline) else 0
-        known_ns = max(known_ns, context.now_ns)
+        known_ns = max(context.session.now_ns, context.now_ns)
         self._end_ns = max(1, round_up_time_scale(known_ns) if context.session.can_intervene else known_ns)
         end = f" {format_duration(self._end_ns)} " if context.state.has_times and self._end_ns > 1 else " "
         self._width = max(10, width - self._start - len(end))
