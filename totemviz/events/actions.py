@@ -92,6 +92,19 @@ def measure_action_ns(action: Intervened) -> int:
     return repeats_ns + numbers.get("duration", 0) + numbers.get("downtime", 0)
 
 
+def is_remedy(action: Intervened) -> bool:
+    """Return whether an intervention is meant to repair a fault or to work around it."""
+    match action.action, action.arguments:
+        case ("loss", {"percent": 0}) | ("qdevice_power", {"power": "on"}):
+            return True
+    return action.action in ("restart", "heal", "repair_disk", "repair_guest", "expected_votes")
+
+
+def changes_disk_speed(action: Intervened) -> bool:
+    """Return whether an intervention changes how long an fsync takes, without stopping the disk."""
+    return action.action in ("set_disk", "disk_load") or action.arguments.get("fault") == "slow"
+
+
 def format_node_ids(nodeids: Collection[int]) -> str:
     """Format nodes by ID, as in `node 1 and node 2`. Use this function when the node labels are unknown."""
     return join_with_and(f"node {nodeid}" for nodeid in nodeids)

@@ -222,8 +222,9 @@ def add_notes(clause: str, notes: Sequence[str]) -> str:
 
 
 def format_sentence(text: str, names: Collection[str] = ()) -> str:
-    """Capitalize text and end it with one period. A first word that is in `names` or names a daemon keeps its case."""
+    """Capitalize text and end it with one period. A first word that is a name, or is in `names`, keeps its case."""
     text = text.removesuffix(".")
     daemons = "corosync", "knet", "pmxcfs", "pve-ha-crm", "pve-ha-lrm", "sbd", "systemd", "watchdog-mux"
-    is_name = text.split(" ", 1)[0].rstrip(":,").removesuffix("'s") in (*names, *daemons)
+    word = text.split(" ", 1)[0].rstrip(":,").removesuffix("'s")
+    is_name = word in (*names, *daemons) or word.startswith(("corosync.conf", "ha-manager", "pvecm", "totem."))
     return f"{text if is_name else text[:1].upper() + text[1:]}."

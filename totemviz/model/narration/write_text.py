@@ -188,7 +188,7 @@ def describe_failed_write(state: ClusterState, write: WriteProgress) -> list[str
     if write.is_only_temporary:
         return [failure, f"The write reached only a temporary file, so it didn't change {basename(write.path)}."]
     if any(change.seq >= 0 and change.result is None for change in write.list_effective_changes()):
-        return [failure, "The change had already been sent, so other nodes might still apply it."]
+        return [failure, "The change was sent, so it might survive."]
     return [failure]
 
 

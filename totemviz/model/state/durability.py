@@ -4,7 +4,9 @@ from __future__ import annotations
 
 from itertools import islice
 
+from totemviz.events.message_contents import Purpose, has_purpose
 from totemviz.model.state.cluster_data import ClusterData
+from totemviz.model.state.multicasts import MessageKey
 from totemviz.model.state.node import NodeSnapshot
 from totemviz.model.state.writes import FileOperationProgress, WriteProgress
 from totemviz.units import SECOND
@@ -37,6 +39,14 @@ def is_safe_everywhere(state: ClusterData, change: FileOperationProgress) -> boo
 def is_background(state: ClusterData, write: WriteProgress) -> bool:
     """Return whether a write belongs to a series started by an earlier action. Stepping skips these writes."""
     return write.started_ns > state.last_intervention_ns
+
+
+def is_from_user(state: ClusterData, key: MessageKey) -> bool:
+    """Return whether a message results from a user action rather than from background traffic."""
+    if changes := state.write_tracker.find_changes_in_packet(*key):
+        return not all(is_background(state, write) for write, _ in changes)
+    sent = state.deliveries.find_message(*key)
+    return sent is not None and has_purpose(sent.contents, Purpose.TEST_MESSAGE)
 
 
 def find_current_write(state: ClusterData) -> WriteProgress | None:

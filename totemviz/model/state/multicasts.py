@@ -141,6 +141,14 @@ class MulticastTracker:
         """Return how many times the ring's token was received since the message was last sent."""
         return self.hops.get(message.ring_id, 0) - message.hop
 
+    def was_resent_earlier(self, key: MessageKey) -> bool:
+        """Return whether a message was already resent before the current token visit."""
+        message = self.messages.get(key)
+        if message is None:
+            return False
+        is_sent_now = self.count_hops_since_sent(message) == 0
+        return len(message.send_event_ids) > (2 if is_sent_now else 1)
+
     def find_by_event(self, send_event_id: int) -> MulticastProgress | None:
         """Return the message that a `DatagramSent` event sent, or None if it isn't tracked."""
         return self._by_event.get(send_event_id)

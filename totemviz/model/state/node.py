@@ -133,6 +133,7 @@ class NodeSnapshot(msgspec.Struct):
     fsync_since_ns: int = -1
     last_fsync_ns: int = -1
     """How long the last fsync took."""
+    last_disk_io_ns: int = -1
     wal_bytes: int = 0
     """How much of SQLite's write-ahead log is in use. A checkpoint empties the log."""
     last_wrote_wal: bool = True

@@ -52,6 +52,7 @@ def on_change_committed(state: ClusterData, event: ev.Event, body: pmxcfs.Change
 def on_disk_io(state: ClusterData, event: ev.Event, body: pmxcfs.DiskIo) -> None:
     """Record how far SQLite has filled its write-ahead log."""
     node = state.get_or_add_node(event)
+    node.last_disk_io_ns = event.time_ns
     is_wal = node.last_wrote_wal = body.file.endswith("-wal")
     node.only_wal_header_written = is_wal and body.offset == 0
     if is_wal and body.op != "sync":

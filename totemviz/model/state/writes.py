@@ -130,6 +130,11 @@ class WriteProgress(msgspec.Struct):
         """Return the operations that change more than the temporary file."""
         return [each for each in self.changes if each.operation == "rename" or not self.uses_temporary_file(each)]
 
+    def list_durable_nodes(self) -> list[int]:
+        """Return the IDs of the nodes whose disks have the operation that completes the write."""
+        changes = [each for each in self.list_effective_changes() if each.operation in (self.operation, "rename")]
+        return sorted(changes[-1].durable) if changes else []
+
     @property
     def operation(self) -> str:
         """`delete`, `rename`, or `mkdir` if that is all that the client does with the path, and otherwise `write`."""

@@ -66,7 +66,8 @@ def _classify_multicast(state: ClusterState, sync: FileSync, event: ev.Event) ->
     line = find_watched_line(state)
     if Purpose.SYNC_COMPLETE in purposes and sync.update_count and not (line and line.file_name in sync.updates):
         return ResyncStage.SENT
-    return ResyncStage.COMPARED if Purpose.SYNC_STATE in purposes else None
+    is_last = [*sync.versions][-1:] == [event.node]
+    return ResyncStage.COMPARED if is_last and Purpose.SYNC_STATE in purposes else None
 
 
 def carries_watched_file(state: ClusterState, message: Message) -> bool:

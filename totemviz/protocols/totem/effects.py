@@ -235,6 +235,12 @@ class RetransmitChecked(Observation, frozen=True, gc=False, tag="retransmit_chec
     missing: tuple[tuple[int, int], ...]
     allowance: int
 
+    @property
+    def handled_seqs(self) -> list[int]:
+        """The sequence numbers of the messages that the node has resent, requested, or just found to be missing."""
+        noticed = [seq for seq, visits in self.missing if visits == 1]
+        return [*self.resent, *self.requested, *noticed]
+
 
 class MessagesMulticast(Observation, frozen=True, gc=False, tag="messages_multicast"):
     """Stage 3 of a token visit (multicast): the node sent `count` new messages.

@@ -78,7 +78,7 @@ def find_decision(context: RenderContext) -> Decision:
         is_idle = state.experiment is None and not state.spans.list_problems(context.now_ns)
         return Decision(BY_CASE[Case.WHOLE_VISIT]) if is_idle else Decision()
     kind = StepKind.EVENT if step is None else step.kind
-    if event is None or kind in (StepKind.OUTCOME, StepKind.LATE_TOKEN):
+    if event is None or kind in (StepKind.OUTCOME, StepKind.LATE_TOKEN, StepKind.REPEATS):
         return Decision()
     if step is not None and step.spans:
         return _explain_span(context, step.spans[0], kind)

@@ -1,0 +1,37 @@
+"""The rule for repeats among messages: the first message is shown in full, and one step counts the rest."""
+
+from __future__ import annotations
+
+from typing import NamedTuple
+
+from totemviz.events.events import Event, EventId
+from totemviz.model.state.multicasts import MessageKey
+from totemviz.units import SECOND
+
+PAUSE_NS = SECOND
+"""The repeats get their step when none has occurred for this long."""
+
+
+class Series(NamedTuple):
+    """Messages to which the same thing happens, such as a retransmission.
+
+    Attributes:
+        first: The message that is shown in full.
+        repeats: How often the same has happened to other messages.
+        latest_ns: The time of the latest repeat.
+        step_id: The ID of the event at which a step counts the repeats, or None until then. Later repeats get no step.
+    """
+
+    first: MessageKey
+    repeats: int = 0
+    latest_ns: int = 0
+    step_id: EventId | None = None
+
+    def add(self, message: MessageKey, now_ns: int) -> Series:
+        """Return the series after one more occurrence."""
+        return self if message == self.first else self._replace(repeats=self.repeats + 1, latest_ns=now_ns)
+
+    def offer_step(self, event: Event) -> Series:
+        """Return the series with `event` as the step that counts the repeats, if that step is due."""
+        is_due = self.step_id is None and self.repeats > 0 and event.time_ns >= self.latest_ns + PAUSE_NS
+        return self._replace(step_id=event.id) if is_due else self
