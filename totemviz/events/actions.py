@@ -92,12 +92,12 @@ def measure_action_ns(action: Intervened) -> int:
     return repeats_ns + numbers.get("duration", 0) + numbers.get("downtime", 0)
 
 
-def is_remedy(action: Intervened) -> bool:
-    """Return whether an intervention is meant to repair a fault or to work around it."""
+def is_repair(action: Intervened) -> bool:
+    """Return whether an intervention is meant to repair a fault."""
     match action.action, action.arguments:
         case ("loss", {"percent": 0}) | ("qdevice_power", {"power": "on"}):
             return True
-    return action.action in ("restart", "heal", "repair_disk", "repair_guest", "expected_votes")
+    return action.action in ("restart", "heal", "repair_disk", "repair_guest")
 
 
 def changes_disk_speed(action: Intervened) -> bool:
