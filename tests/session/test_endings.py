@@ -14,6 +14,7 @@ from totemviz.api.scenario_builder import ClusterOptions, build_scenario
 from totemviz.events import events as ev
 from totemviz.events.status import State
 from totemviz.model.steps.layers import CASCADE_LAYERS, PICTURE_LAYERS, Picture
+from totemviz.model.steps.resync import ResyncStage
 from totemviz.model.steps.step import StepKind
 from totemviz.protocols.totem import effects as totem
 from totemviz.session.jobs import run_job
@@ -32,7 +33,7 @@ from totemviz.tui.faults.catalog import (
     list_node_faults,
     list_packet_faults,
 )
-from totemviz.units import SECOND, Duration
+from totemviz.units import MS, SECOND, Duration
 
 MAX_PRESSES = {Picture.RACK: 25, Picture.RING: 40}
 MAX_RANDOM_PRESSES = 50
@@ -274,6 +275,78 @@ def test_new_action_gives_recurring_trouble_its_steps_again() -> None:
     tour.act(do.SendMessage(node=1))
     steps = islice(tour.stepper.iter_steps(), MAX_RANDOM_PRESSES)
     assert State.TOKEN_LOST in (step.spans[0].state for step in steps if step.spans)
+
+
+# Repeats and order
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("nodes", [3, 4, 5])
+@pytest.mark.parametrize("restart_ms", range(14_000, 15_000, 125))
+def test_restart_takes_few_presses(nodes: int, restart_ms: int) -> None:
+    """Depending on the phase of knet's pings, one link comes up only after the node has rejoined."""
+    session = start(nodes=nodes, fault=(f"power_loss node={nodes} at=5s",)).session
+    session.advance(restart_ms * MS - session.cursor_time_ns)
+    tour = Tour(Stepper(session))
+    tour.act(do.StartNode(node=nodes))
+    tour.finish(30)
+    checks = list_events_since(tour, tour.frames[0].moment.event_id, totem.RetransmitChecked)
+    resent = [seq for check in checks for seq in check.body.resent]
+    repeats = sum(seq != resent[0] for seq in resent)
+    counts = [frame.headline[0] for frame in tour.frames[1:] if frame.step.kind is StepKind.REPEATS]
+    assert len(counts) == bool(repeats)
+    if repeats:
+        assert f" {repeats} " in counts[0]
+        tour.check_way_back()
+
+
+@pytest.mark.slow
+def test_slow_link_does_not_repeat_the_same_request() -> None:
+    tour = start(ha=False, fault=("delay source=3 target=2 delay=20ms at=5s", "send node=3 at=6s"))
+    tour.finish(30)
+
+
+@pytest.mark.slow
+def test_versions_are_compared_in_one_step() -> None:
+    tour = start(Picture.RACK)
+    tour.act(do.PauseProcess(node=3, duration=Duration(8 * SECOND)))
+    for _ in range(6):
+        tour.forward()
+    tour.act(do.PauseProcess(node=3, duration=Duration(300 * SECOND), process="pmxcfs"))
+    tour.finish(30)
+    assert sum(step.kind is StepKind.SYNC for step in tour.steps) == len(ResyncStage)
+
+
+def test_removal_comes_before_the_loss_of_quorum() -> None:
+    tour = start(Picture.RACK)
+    tour.act(do.CutLinks(nodes=(3,)))
+    states = [step.spans[0].state for step in tour.stepper.iter_steps(12 * SECOND)]
+    assert states.index(State.REMOVED) < states.index(State.NO_QUORUM)
+
+
+# Outcomes
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("faults", "words", "is_said"),
+    [
+        (["pause node=3 duration=4s"], "in time", True),
+        (["pause node=3 duration=10s"], "in time", False),
+        (["break_watchdog node=3"], "could run twice", True),
+        (["break_watchdog node=3", "partition nodes=3"], "could run twice", False),
+        (["disk_fault node=3 fault=lies"], "lost power", True),
+        (["set_disk node=3 profile=usb-stick"], "No fsync", True),
+        (["disk_fault node=3 fault=slow factor=2"], "No fsync", False),
+        (["disk_fault node=3 fault=stuck", "power_loss node=3"], "would reveal", False),
+        (["expected_votes node=3 votes=1"], "recovered", False),
+        (["partition nodes=3", "send node=1"], "A and B delivered", True),
+    ],
+)
+def test_outcome_says_what_was_and_was_not_tested(faults: list[str], words: str, is_said: bool) -> None:
+    tour = start(Picture.RACK, fault=tuple(f"{fault} at=5s" for fault in faults))
+    tour.finish(30)
+    assert (words in " ".join(tour.stepper.headline)) == is_said, tour.stepper.headline
 
 
 # Any two actions

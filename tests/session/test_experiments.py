@@ -68,11 +68,11 @@ EXPERIMENTS = {
     "write": Experiment(Picture.RACK, [write(2), 12], size=LARGE),
     "lost-write": Experiment(Picture.RACK, [write(1), 10, *(do.CutPower(node=each) for each in (1, 2, 3)), 1]),
     "failover": Experiment(Picture.RACK, [ISOLATE, 15]),
-    "resync": Experiment(Picture.RACK, [ISOLATE, 6, write(3), 1, write(1), 10, do.RestoreLinks(), 8]),
+    "resync": Experiment(Picture.RACK, [ISOLATE, 6, write(3), write(1), 10, do.RestoreLinks(), 8]),
     "stalled-sync": Experiment(Picture.RACK, [stall(15), 2, do.KillProcess(node=1, process="pmxcfs"), 7], size=LARGE),
     "stalled-fsync": Experiment(Picture.RACK, [stall(4), write(3), 22], {"host_model": "article"}),
     "full-disk-on-a-phone": Experiment(
-        Picture.RACK, [do.InjectDiskFault(node=3, fault="full"), write(3), 12], size=PHONE
+        Picture.RACK, [do.InjectDiskFault(node=3, fault="full"), write(3), 11], size=PHONE
     ),
 }
 

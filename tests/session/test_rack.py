@@ -276,9 +276,9 @@ def test_trail_of_a_failed_write_ends_with_the_failure() -> None:
     tour = start(Picture.RACK)
     tour.act(do.InjectDiskFault(node=3, fault="full"))
     write(tour, 3)
-    step_to_ok(tour)
-    *stages, last = read_scene(tour).trail
-    assert last.severity is Severity.FAULT and len(stages) > 1
+    next(step for step in tour.stepper.iter_steps() if step.spans and step.spans[0].state is State.WRITE_FAILED)
+    *causes, last = read_scene(tour).trail
+    assert "write" in last.text and len(causes) > 1
 
 
 @pytest.mark.slow

@@ -233,7 +233,9 @@ def test_outcome_does_not_claim_that_a_removed_node_kept_quorum() -> None:
     tour = Tour(Stepper(simulate(3), FAULT))
     tour.act(do.PauseProcess(node=3, duration=at(10)))
     tour.finish(MAX_STEPS)
-    assert "A and B kept quorum" in " ".join(tour.stepper.headline)
+    outcome = " ".join(tour.stepper.headline)
+    assert "C was out of the membership" in outcome
+    assert "kept quorum" not in outcome and "in time" not in outcome
 
 
 def test_four_sizes_remain_and_the_old_names_still_work() -> None:

@@ -78,6 +78,18 @@ def _check_change(stepper: Stepper, frame: Frame, step: Step) -> None:
         assert format_clock(state, first_ns) in sentence
 
 
+def check_order(frames: Sequence[Frame]) -> None:
+    """Check that no step repeats the previous headline, and that no step shows an action's effect before the action."""
+    for before, after in pairwise(frames):
+        if before.step is None or after.step is None or before.step.kind in (StepKind.ACTION, StepKind.QUEUED):
+            continue  # The user can repeat an action.
+        # If the user sends a message from the token's holder, the cursor stays at the same stage.
+        is_held = after.step.kind is StepKind.VISIT and before.moment.time_ns == after.moment.time_ns
+        assert is_held or before.headline[0] != after.headline[0], after.headline
+        if after.step.kind is StepKind.ACTION:
+            assert before.moment.event_id < after.step.spans[0].id, before.headline
+
+
 class Tour:
     """The frames that a user has seen in one picture, beginning with the current one."""
 
@@ -112,6 +124,7 @@ class Tour:
             if self.forward() is not MoveResult.STEP:
                 break
         assert self.stepper.is_at_outcome, "\n".join(frame.headline[0] for frame in self.frames)
+        check_order(self.frames)
 
     def check_way_back(self) -> None:
         """Check that each step has changed the picture, and that the other arrow key retraces all steps."""

@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterable, Iterator
 from contextlib import suppress
 
-from tests.headlines import read_headline
+from tests.headlines import open_stepper, read_headline
 from tests.stories.player import Player
 from totemviz.api.arguments import check_event_kind
 from totemviz.events.events import WORLD
@@ -145,6 +146,12 @@ def list_broken_guarantees(player: Player) -> Iterable[str]:
     return [name for name, status in player.api.guarantees().items() if status == "broken"]
 
 
+def list_mentioned_nodes(player: Player, words: str) -> list[str]:
+    clauses = re.split(r", (?![A-Z](?:,| and))|\. ", " ".join(open_stepper(player.session).headline))
+    letters = re.findall(r"\b[A-Z]\b", " ".join(clause for clause in clauses if words in clause))
+    return [node.info.name for node in player.session.cursor.state.nodes.values() if node.info.letter in letters]
+
+
 FACTS = {
     "fenced": lambda player: player.api.outcome().fenced,
     "removed": lambda player: player.api.outcome().removed,
@@ -154,6 +161,7 @@ FACTS = {
     "root": list_roots,
     "awaited": list_awaited_nodes,
     "explained": list_explained_states,
+    "mentioned": list_mentioned_nodes,
     "needs": list_needed_actions,
     "running": list_nodes_running,
     "containing": list_nodes_containing,

@@ -66,11 +66,11 @@ def _find_incomplete_outcome(session: Session) -> Iterator[str]:
         return
     state = session.cursor.state
     periods = list_periods(state.spans, session.cursor_time_ns)
-    effects = [period for period in periods if period.is_outcome and period.id >= experiment.start_id]
-    for sentence in stepper.headline if effects else ():
-        yield from _check_cause(state.spans, effects, _list_nodes(session, sentence))
+    effects = [each for each in periods if each.is_outcome and each.row.tile and each.id >= experiment.start_id]
     text = _list_nodes(session, " ".join(stepper.headline))
-    for vmid, nodeid in re.findall(r"VM (\d+) now runs on <(\d+)>", text):
+    if cause := re.search(r"[Bb]ecause (.*?)\.( |$)", re.sub(r" \(.*?\)", "", text)):
+        yield from _check_cause(state.spans, effects, f"This is because {cause[1]}")
+    for vmid, nodeid in re.findall(r"VM (\d+) (?:now runs|stays) on <(\d+)>", text):
         if session.world.guests.running_on[f"vm:{vmid}"] != [int(nodeid)]:
             yield f"VM {vmid} runs elsewhere: {text}"
 

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.session.tour import Frame, Tour, look
+from tests.session.tour import Frame, Tour, check_order, look
 from tests.stories.player import Player
 from tests.stories.runner import compare_output, run_command, wrap
 from tests.stories.script import Line, parse_story
@@ -54,6 +54,7 @@ class Traveler:
                 assert rows[0] == function
                 for text in texts:
                     assert any(text in row for row in rows), (text, rows)
+        check_order(self._frames)
 
     def _note(self, key: str) -> list[str]:
         """Check the screen, and return its lines for the journey. A menu has none."""
