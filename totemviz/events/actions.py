@@ -160,6 +160,11 @@ def _format_endpoints(fields: Any, endpoints: int | str | Sequence[int | str], q
     return " and ".join(names)
 
 
+def _choose_number(nodes: int | Sequence[int], singular: str, plural: str) -> str:
+    """Return the words that agree with one node or with several."""
+    return plural if isinstance(nodes, Sequence) and len(nodes) > 1 else singular
+
+
 _PHRASES = {
     "links": (
         "{% if nodes %}the links to and from {{ nodes|nodes }}"
@@ -185,6 +190,7 @@ ENGINE = TemplateEngine(
         "exact_duration": format_exact_duration,
         "packet": PACKET_LABELS.__getitem__,
         "percent": format_percent,
+        "plural": _choose_number,
         "quantity": format_count,
     },
     context_filters={"nodes": _format_endpoints},

@@ -34,6 +34,11 @@ def fill(wording: str, values: Mapping[str, str], *, is_plural: bool = False) ->
     return _PLACEHOLDER.sub(lambda field: values[field[1]], wording)
 
 
+def remove_note(wording: str) -> str:
+    """Return a wording without the detail in parentheses at its end."""
+    return wording.removesuffix("[ ({detail})]")
+
+
 def check_wording(wording: str) -> None:
     """Raise `ValueError` if a wording has an unknown placeholder."""
     for field in _PLACEHOLDER.findall(_PLURAL.sub("", wording)):

@@ -23,6 +23,7 @@ from totemviz.events.status import Part, State
 from totemviz.events.wordings import NodeFormatter
 from totemviz.model.narration.status_text import SAME_TIME_NS, fill_wording
 from totemviz.model.state.causes import import_networkx
+from totemviz.model.state.periods import skip_transition
 from totemviz.model.state.spans import Span, SpanLog
 from totemviz.units import SECOND
 
@@ -258,17 +259,6 @@ def measure_spread_ns(spans: Iterable[Span], edge: Edge) -> int:
     times_ns = [locate(span, edge)[0] for span in spans]
     spread_ns = max(times_ns) - min(times_ns)
     return spread_ns if spread_ns >= SAME_TIME_NS else 0
-
-
-def skip_transition(spans: SpanLog, span: Span) -> Span:
-    """Return the span that follows `span` if `span` was only a brief transition to another problem.
-
-    For example, `separated` can be a transition to `removed`. Any other span is returned unchanged.
-    """
-    if span.end_id is None or span.is_notable(span.end_ns or 0):
-        return span
-    successor = spans[span.end_id]
-    return span if successor.is_neutral else successor
 
 
 def _iter_notable_edges(spans: SpanLog, now_ns: int) -> Iterator[tuple[int, EventId, Edge, EventId]]:

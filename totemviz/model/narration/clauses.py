@@ -9,6 +9,7 @@ from dataclasses import dataclass
 from typing import Self
 
 from totemviz.events.status import Part, State
+from totemviz.events.wordings import remove_note
 from totemviz.model.narration.formatting import add_notes, format_sentence, name_nodes
 from totemviz.model.narration.status_text import fill_wording
 from totemviz.model.state.cluster import ClusterState
@@ -42,28 +43,31 @@ class Phraser:
         """Return a phraser that uses the nodes' host names."""
         return cls({nodeid: node.info.name for nodeid, node in state.nodes.items()}, now_ns, state.is_recorded)
 
-    def describe(self, group: Sequence[Span], *notes: str) -> str:
-        """Return a clause that describes `group`, followed by any `notes` in parentheses.
+    def describe(self, group: Sequence[Span], note: str = "", *, is_repeated: bool = False) -> str:
+        """Return a clause that describes `group`, with any note in parentheses.
 
         The clause is in the present tense if the state is ongoing for the whole group. If the state is ongoing for only
         some nodes or guests, a note lists them.
         """
         row = group[0].row
         ongoing = [span for span in group if not (self.is_retrospective or span.has_ended(self.now_ns))]
-        if {span.key for span in ongoing} == {span.key for span in group}:
-            clause = self._fill_clause(row.text, ongoing)
-        else:
-            clause = self.describe_past(group)
-            if ongoing and row.past != row.text:
-                notes = f"ongoing for {self.fill('{who}', ongoing) or self.fill('{name}', ongoing)}", *notes
-        return add_notes(clause, [", ".join(notes)] if notes else [])
+        is_present = {span.key for span in ongoing} == {span.key for span in group}
+        notes = ["more than once"] if is_repeated else []
+        if ongoing and not is_present and row.past != row.text:
+            notes.append(f"ongoing for {self.fill('{who}', ongoing) or self.fill('{name}', ongoing)}")
+        if note:
+            notes.append(note)
+        if not is_present:
+            return self.describe_past(group, *notes)
+        is_universal = row.text_for_all and self._is_whole_cluster({span.node for span in group})
+        return self._fill_clause(row.text_for_all if is_universal else row.text, ongoing, *notes)
 
-    def describe_past(self, group: Sequence[Span]) -> str:
+    def describe_past(self, group: Sequence[Span], *notes: str) -> str:
         """Return a clause in the past tense. It has a duration only if every span's start and end are known."""
         row = group[0].row
         if any(span.status.has_unknown_start or not self.has_known_end(span) for span in group):
-            return self._fill_clause(row.past, group, duration="")
-        return self._fill_clause(row.near_miss if all(span.is_near_miss for span in group) else row.past, group)
+            return self._fill_clause(row.past, group, *notes, duration="")
+        return self._fill_clause(row.near_miss if all(span.is_near_miss for span in group) else row.past, group, *notes)
 
     def describe_end(self, group: Sequence[Span]) -> str:
         """Return a clause for the recovery from a state that has an `end_text`, such as `pmxcfs on C resumes`."""
@@ -71,12 +75,9 @@ class Phraser:
 
     def describe_fully(self, group: Sequence[Span]) -> str:
         """Return the clause of `describe`, with a note if the state has recurred or is only inferred."""
-        notes = []
-        if min(Counter(span.key for span in group).values()) > 1:
-            notes.append("more than once")
-        if any(span.is_inferred for span in group):
-            notes.append("inferred")
-        return self.describe(group, *notes)
+        is_repeated = min(Counter(span.key for span in group).values()) > 1
+        is_inferred = any(span.is_inferred for span in group)
+        return self.describe(group, "inferred" if is_inferred else "", is_repeated=is_repeated)
 
     def describe_timer(self, group: Sequence[Span]) -> str:
         """Return a sentence about the group's running timer, or "" if it has none."""
@@ -90,9 +91,15 @@ class Phraser:
         """Fill the placeholders in `wording` with values from `group`."""
         return fill_wording(wording, group, self.name_nodes, self.now_ns, **overrides)
 
-    def _fill_clause(self, wording: str, group: Sequence[Span], **overrides: str) -> str:
-        """Fill in the template `wording`. Return the name of the state instead if a required value is missing."""
-        return self.fill(wording, group, **overrides) or group[0].state.replace("_", " ")
+    def _fill_clause(self, wording: str, group: Sequence[Span], *notes: str, **overrides: str) -> str:
+        """Fill in the template `wording`. Use the name of the state instead if a required value is missing.
+
+        Only a report has room for all notes. Elsewhere, the last note replaces the others and the wording's own.
+        """
+        if notes and not self.is_retrospective:
+            wording = remove_note(wording)
+            notes = notes[-1:]
+        return add_notes(self.fill(wording, group, **overrides) or group[0].state.replace("_", " "), notes)
 
     def has_known_end(self, span: Span) -> bool:
         """Return whether the condition that a span describes is known to have ended with the span."""
@@ -108,9 +115,13 @@ class Phraser:
         names = [self.names.get(nodeid, f"node {nodeid}") for nodeid in nodeids]
         if self.is_recorded:
             return name_nodes(sorted(names, key=_pad_numbers))
-        if len(nodeids) > 2 and self.names.keys() == set(nodeids):
+        if self._is_whole_cluster(nodeids):
             return f"all {len(nodeids)} nodes"
         return name_nodes(names)
+
+    def _is_whole_cluster(self, nodeids: Collection[int]) -> bool:
+        """Return whether these are known to be all nodes, and are too many to name."""
+        return not self.is_recorded and len(nodeids) > 2 and self.names.keys() == set(nodeids)
 
 
 def _pad_numbers(name: str) -> str:

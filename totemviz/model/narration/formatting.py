@@ -218,7 +218,7 @@ def add_notes(clause: str, notes: Sequence[str]) -> str:
     if not notes:
         return clause
     opening = f"{clause.removesuffix(')')}; " if clause.endswith(")") else f"{clause} ("
-    return f"{opening}{'; '.join(notes)})"
+    return f"{opening}{', '.join(notes)})"
 
 
 def format_sentence(text: str, names: Collection[str] = ()) -> str:

@@ -10,7 +10,7 @@ from totemviz.protocols.totem.config import ProtocolRule
 from totemviz.protocols.totem.states import GatherReason, MembershipState
 
 _ANSWERS_JOIN = "{node} received a join message and answers with its own"
-_FINDS_OTHER_MEMBERSHIP = "{node} heard from a node in another membership"
+_FINDS_OTHER_MEMBERSHIP = "{node} heard from {sender} in another membership"
 
 _GATHER_CLAUSES: dict[int, str] = {
     GatherReason.TOKEN_LOST_OPERATIONAL: "the token timed out, so {node} starts to form a new membership",
@@ -53,7 +53,9 @@ def _explain_gather(state: ClusterState, node: NodeSnapshot) -> str:
         return f"the consensus timeout expired, so {name} excludes {format_nodes(state, excluded)}"
     if excluded:
         return f"{name} now excludes {format_nodes(state, excluded)} from the next membership"
-    return _GATHER_CLAUSES.get(node.gather_reason, "{node} starts to form a new membership").format(node=name)
+    sender = format_nodes(state, node.added_to_sets) if len(node.added_to_sets) == 1 else "a node"
+    clause = _GATHER_CLAUSES.get(node.gather_reason, "{node} starts to form a new membership")
+    return clause.format(node=name, sender=sender)
 
 
 def _describe_recovery(state: ClusterState, node: NodeSnapshot) -> list[str]:

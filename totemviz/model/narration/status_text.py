@@ -33,13 +33,12 @@ def fill_wording(
     next_peers = sorted({peer for span in spans for peer in span.next_peers})
     names = sorted(set(map(_format_name, spans)))
     details = {span.status.detail for span in spans}
-    have_same_peers = len({span.status.peers for span in spans}) == 1
     durations_ns = [span.get_duration_ns(now_ns) for span in spans]
     values: dict[str, Callable[[], str]] = {
         "who": lambda: format_nodes(nodes) if nodes else "",
         "peers": lambda: format_nodes(peers) if peers else "",
         "next_peers": lambda: format_nodes(next_peers) if next_peers else "",
-        "others": lambda: format_nodes(peers) if peers and have_same_peers else "other nodes",
+        "others": lambda: _format_others(spans, format_nodes),
         "links": lambda: _format_links(spans, format_nodes),
         "name": lambda: f"{len(names)} guests" if len(names) > MAX_NAMED_GUESTS and not nodes else join_with_and(names),
         "detail": lambda: min(details) if len(details) == 1 else "",
@@ -66,6 +65,13 @@ def format_time_left(spans: Sequence[Span], now_ns: int) -> str:
     deadlines_ns = (span.status.deadline_ns or 0 for span in spans)
     times_left_ns = [deadline_ns - now_ns for deadline_ns in deadlines_ns if deadline_ns > now_ns]
     return format_countdown(min(times_left_ns)) if times_left_ns else ""
+
+
+def _format_others(spans: Sequence[Span], format_nodes: NodeFormatter) -> str:
+    peer_groups = {span.status.peers for span in spans}
+    if len(peer_groups) == 1 and spans[0].status.peers:
+        return format_nodes(sorted(spans[0].status.peers))
+    return "each other" if peer_groups == {(span.node,) for span in spans} else "other nodes"
 
 
 def _format_links(spans: Sequence[Span], format_nodes: NodeFormatter) -> str:
