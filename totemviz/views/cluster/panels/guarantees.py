@@ -15,46 +15,48 @@ _NAMES = {
     Guarantee.NOTHING_LOST: "none of your writes are lost",
     Guarantee.ONE_OWNER: "one owner per VM",
 }
-_VIOLATIONS = {
-    Guarantee.SAME_ORDER: "the order differs",
-    Guarantee.SAME_FILES: "files differ",
-    Guarantee.NOTHING_LOST: "an acknowledged write is lost",
-    Guarantee.ONE_OWNER: "a VM was started twice",
+_VIOLATIONS: dict[Guarantee, tuple[str, ...]] = {
+    Guarantee.SAME_ORDER: ("✕ the order differs", "✕ order differs"),
+    Guarantee.SAME_FILES: ("✕ files differ",),
+    Guarantee.NOTHING_LOST: ("✕ an acknowledged write is lost", "✕ write lost"),
+    Guarantee.ONE_OWNER: ("✕ a VM was started twice", "✕ VM ran twice"),
 }
+"""The wordings for each broken guarantee, from the longest to the shortest."""
 
 
 def label_broken_guarantees(scene: ClusterScene) -> list[Label]:
     """Return a label for each broken guarantee."""
     return [
-        create_label("guarantee", Tone.PROBLEM, f"✕ {_VIOLATIONS[guarantee]}", solid=True, term=_NAMES[guarantee])
+        create_label("guarantee", Tone.PROBLEM, *_VIOLATIONS[guarantee], solid=True, term=_NAMES[guarantee])
         for guarantee, verdict in scene.guarantees.items()
         if verdict.status is Status.BROKEN and scene.shows_ring
     ]
 
 
-def draw_broken_guarantees(canvas: Canvas, scene: ClusterScene, region: Region) -> int:
-    """Draw the broken guarantees in a region of one line, and return the next free column."""
+def _draw_broken_guarantees(canvas: Canvas, scene: ClusterScene, region: Region) -> int:
+    labels = label_broken_guarantees(scene)
+    is_crowded = sum(len(f" {label.wordings[0]}  ") for label in labels) > region.width
     x = region.x
-    for label in label_broken_guarantees(scene):
-        end = canvas.put_chip(x, region.y, label.wordings[0], label.tone)
+    for label in labels:
+        end = canvas.put_chip(x, region.y, label.wordings[-1 if is_crowded else 0], label.tone)
         canvas.explain(x, region.y, end - x, label.term)
         x = end + 1
     return x
 
 
 def draw_guarantees(canvas: Canvas, scene: ClusterScene, region: Region) -> int:
-    """Draw the violated guarantees on one line, and return the next free column.
+    """Draw the broken guarantees on one line, even if they overflow `region`, and return the next free column.
 
-    The other guarantees are also drawn if their layer is visible.
+    The other guarantees are also drawn if their layer is visible and they fit.
     """
-    x = draw_broken_guarantees(canvas, scene, region)
+    x = _draw_broken_guarantees(canvas, scene, region)
     if Layer.GUARANTEES not in scene.layers:
         return x
     marks = {Status.HOLDING: (" ✓ ", Tone.SUCCESS), Status.PENDING: (" ◌ ", Tone.HEAD)}
     for guarantee, verdict in scene.guarantees.items():
         name = _NAMES[guarantee]
         applies = guarantee is not Guarantee.ONE_OWNER or Layer.GUESTS in scene.layers
-        if applies and verdict.status in marks and x + len(name) + 3 <= canvas.width:
+        if applies and verdict.status in marks and x + len(name) + 3 <= region.right:
             canvas.explain(x, region.y, len(name) + 3, name)
             x = canvas.put_line(x, region.y, [marks[verdict.status], (name, Tone.FAINT)])
     return x
