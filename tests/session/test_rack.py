@@ -172,6 +172,7 @@ def test_trail_calls_a_node_isolated_only_if_it_loses_the_qnetd_host_too(
     step_to(tour, State.NO_QUORUM)
     trail = read_scene(tour).trail
     assert (trail[0].text, trail[-1].text) == (root, f"{loser} no quorum")
+    assert re.findall(r"\d+", tour.stepper.headline[-1]) == ["1", "3", "2"], "the votes, their total, and the quorum"
 
 
 @pytest.mark.parametrize(("count", "away"), [(3, 1), pytest.param(5, 4, marks=pytest.mark.slow)])
@@ -209,7 +210,22 @@ def test_healthy_node_names_the_member_that_it_waits_for_and_the_trail_has_both_
     tour.act(do.RestartService(node=2, process=process))
     frame = step_to(tour, state)
     assert any(f"{process} on C" in label.wordings[0] for label in read_scene(tour).nodes[1].labels)
-    assert all("C disk hangs" in picture and f"B {process} restarts" in picture for picture in frame.pictures)
+    assert all(f"B {process} restarts" in picture for picture in frame.pictures)
+    assert "C disk hangs" in frame.pictures[-1]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("picture", [Picture.RING, Picture.RACK])
+def test_direct_cause_is_visible_beside_two_broken_guarantees(picture: Picture) -> None:
+    tour = start(picture, nodes=2)
+    tour.act(do.CutLinks(nodes=(2,)))
+    step_to(tour, State.WATCHDOG_OVERDUE)
+    for nodeid in 1, 2:
+        tour.act(do.SetExpectedVotes(node=nodeid, votes=1))
+    frame = step_to(tour, State.GUEST_TWICE)
+    line = frame.pictures[0].rstrip().splitlines()[-1]
+    assert line.count("✕") == 2
+    assert frame.trail[-2].text in line
 
 
 def test_trail_follows_the_write_that_the_step_is_about() -> None:

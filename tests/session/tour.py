@@ -14,6 +14,7 @@ from totemviz.model.narration.formatting import format_clock
 from totemviz.model.state.periods import is_part_of, list_periods
 from totemviz.model.state.spans import Span
 from totemviz.model.steps.step import Moment, Step, StepKind
+from totemviz.model.steps.trail import Crumb
 from totemviz.session.actions import apply_actions_job, show_actions
 from totemviz.session.jobs import run_job
 from totemviz.session.simulation import Simulation
@@ -21,11 +22,13 @@ from totemviz.session.stepper import MoveResult, Stepper
 from totemviz.sim.interventions import Intervention
 from totemviz.units import MS
 from totemviz.views.cluster.highlight import MARKER
+from totemviz.views.cluster.scene import ClusterScene
 from totemviz.views.cluster.scene_builder import build_scene
 from totemviz.views.cluster.scene_renderer import draw_scene
 from totemviz.views.drawing.context import RenderContext
 
 VIEW_SIZES = ((80, 19), (120, 33))
+LESSON_VIEW_SIZE = (80, 13)
 MAX_UNDATED_NS = 500 * MS
 
 
@@ -37,6 +40,18 @@ class Frame(NamedTuple):
     headline: list[str]
     highlighted: list[int]
     pictures: list[str]
+    trail: Sequence[Crumb]
+
+
+def shows_direct_cause(trail: Sequence[Crumb], picture: str) -> bool:
+    if len(trail) < 2:
+        return True
+    wordings = filter(None, (trail[-2].text, trail[-2].short_text))
+    return any(re.search(f"{re.escape(wording)} [→+]", picture) for wording in wordings)
+
+
+def _draw(scene: ClusterScene, size: tuple[int, int]) -> str:
+    return "\n".join(map("".join, draw_scene(scene, *size)._characters))
 
 
 def look(stepper: Stepper) -> Frame:
@@ -44,15 +59,16 @@ def look(stepper: Stepper) -> Frame:
     session = stepper.session
     step = stepper.step
     scene = build_scene(RenderContext(session, session.cursor_time_ns, step=step), stepper.layers)
-    canvases = [draw_scene(scene, *size) for size in VIEW_SIZES]
-    pictures = ["\n".join(map("".join, canvas._characters)) for canvas in canvases]
+    pictures = [_draw(scene, size) for size in VIEW_SIZES]
     highlighted = sorted(nodeid for nodeid, node in scene.nodes.items() if node.highlight)
-    frame = Frame(session.moment, step, stepper.headline, highlighted, pictures)
+    frame = Frame(session.moment, step, stepper.headline, highlighted, pictures, scene.trail)
     assert frame.headline and not any(map(PLACEHOLDER.search, frame.headline)), frame.headline
-    assert ") (" not in frame.headline[0], frame.headline
+    assert not re.search(r"\) \(|\([^)]*;", frame.headline[0]), frame.headline
     assert all((MARKER.strip() in picture) == bool(step and step.spans) for picture in pictures), frame.headline
     if step is not None and step.spans and step.kind is not StepKind.ACTION:
         _check_change(stepper, frame, step)
+        for picture in *pictures, _draw(scene, LESSON_VIEW_SIZE):
+            assert shows_direct_cause(scene.trail, picture), picture
     return frame
 
 
@@ -70,9 +86,15 @@ def _check_change(stepper: Stepper, frame: Frame, step: Step) -> None:
             assert frame.highlighted == [max(masters, key=lambda nodeid: state.nodes[nodeid].crm_since_ns)], sentence
         else:
             assert frame.highlighted == nodeids, sentence
-        if "{who}" in (step.spans[0].row.end_text if is_end else step.spans[0].row.text):
+        row = step.spans[0].row
+        if row.text_for_all and row.text_for_all.lower() in sentence.lower():
+            assert nodeids == sorted(state.nodes), sentence
+        elif "{who}" in (row.end_text if is_end else row.text):
             who = Phraser.with_labels(state, step.moment.time_ns).name_nodes(nodeids)
             assert re.search(rf"\b{re.escape(who)}\b", sentence, re.IGNORECASE), sentence
+    if counts := re.search(r"(\d+) of (\d+) votes\D+(\d+)", " ".join(frame.headline)):
+        nodes = (state.nodes[nodeid] for nodeid in nodeids)
+        assert tuple(map(int, counts.groups())) in {(node.votes, node.expected_votes, node.quorum) for node in nodes}
     first_ns = min(span.end_ns if is_end else span.start_ns for span in step.spans)
     if step.moment.time_ns - first_ns > MAX_UNDATED_NS and state.has_times:
         assert format_clock(state, first_ns) in sentence

@@ -14,12 +14,14 @@ from tests.stories.script import Line, parse_story
 from tests.stories.statements import list_false_statements
 from tests.tui.harness import User, drive
 from tests.tui.source_panel import read_source_panel
+from totemviz.events.status import State
 from totemviz.model.narration.formatting import list_node_labels
-from totemviz.model.steps.step import StepKind
+from totemviz.model.steps.step import Step, StepKind
 from totemviz.tui.app import TotemvizApp
 from totemviz.tui.workspace import playback
 from totemviz.units import SECOND
 
+WIDTHS_WITH_MEANINGS = (100, 120)
 DIRECTORY = Path(__file__).with_name("journeys")
 MAX_PRESSES = 50
 
@@ -31,6 +33,7 @@ class Traveler:
         self._user = user
         self._start = user.workspace.session.moment
         self._frames: list[Frame] = []
+        self._explained: set[State] = set()
 
     async def run(self, line: Line) -> None:
         line.output = []
@@ -66,11 +69,28 @@ class Traveler:
         assert sentences[0] == frame.headline[0]
         self._frames = [*(each for each in self._frames if each.moment < frame.moment), frame]
         nodes = "".join(list_node_labels(user.workspace.state, frame.highlighted))
-        is_outcome = frame.step is not None and frame.step.kind is StepKind.OUTCOME
-        text = " ".join(sentences if is_outcome else sentences[:2])
+        self._check_meaning(frame.step)
+        is_complete = frame.step is not None and (frame.step.kind is StepKind.OUTCOME or frame.step.spans)
+        text = " ".join(sentences if is_complete else sentences[:2])
         if rows := read_source_panel(user):
             text = f"[{rows[0]}] {sentences[0]}"
+        if frame.trail:
+            text += f"\n    Trail: {frame.pictures[0].rstrip().splitlines()[-1].strip()}"
         return wrap(f"{key:5} {frame.moment.time_ns / SECOND:6.1f} s  {nodes or '-':4} {text}")
+
+    def _check_meaning(self, step: Step | None) -> None:
+        """Check that the narration bar draws the whole meaning of a state that the user hasn't seen before."""
+        if step is None or not step.spans or step.kind is StepKind.ENDS:
+            return
+        span = (step.effects or step.spans)[0]
+        is_repair = step.effects and span.has_recovered
+        if span.state in (State.ACTION, *self._explained) or is_repair:
+            return
+        self._explained.add(span.state)
+        bar = self._user.simulator.narration
+        for width in WIDTHS_WITH_MEANINGS:
+            rows = bar.draw(bar.render_context, width, bar.size.height)._characters
+            assert span.row.meaning in " ".join("".join(row).strip() for row in rows), width
 
     async def _finish(self, line: Line) -> None:
         user = self._user

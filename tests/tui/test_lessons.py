@@ -11,6 +11,7 @@ from textual.widgets import OptionList
 
 from tests.lessons.course_terms import find_terms, list_defined_terms
 from tests.paths import TESTS
+from tests.session.tour import shows_direct_cause
 from tests.tui.harness import User, drive
 from tests.tui.lesson_player import finish_phase, locate_nodes, open_lesson, read_boxes
 from totemviz.lessons.catalog import find_lesson
@@ -36,7 +37,7 @@ MAX_PRESSES = 15
 MAX_WAIT_NS = 80 * SECOND
 
 
-PICTURE_SIZES = {(80, 24): (80, 12), (120, 40): (120, 24)}
+PICTURE_SIZES = {(80, 24): (80, 13), (120, 40): (120, 24)}
 """The size of the Cluster view in every step of a lesson, by the size of the screen."""
 
 
@@ -47,12 +48,14 @@ def assert_picture_holds_still(user: User, places: dict[int, object]) -> None:
         assert view.size == PICTURE_SIZES[user.app.size], user.text
         corners = [locate_nodes(view, size) for size in PICTURE_SIZES.values()]
         assert places.setdefault(user.workspace.lesson.index, corners) == corners, user.text
+        assert shows_direct_cause(view.scene.trail, user.text), user.text
 
 
 def assert_prompt_is_visible(user: User) -> None:
     panel = user.simulator.lesson_panel
-    for part in panel.query("#lesson-prompt, LessonHeading"):
-        assert 0 < part.region.y < part.region.bottom <= user.simulator.footer.region.y, user.text
+    prompt = panel.query_one("#lesson-prompt")
+    assert 0 < prompt.region.y < prompt.region.bottom <= user.simulator.footer.region.y, user.text
+    assert panel.text.title in user.text, user.text
     assert user.simulator.views.size.height >= 5, user.text
 
 
@@ -185,6 +188,7 @@ async def test_every_summary_fits_without_scrolling(size: tuple[int, int]) -> No
             run.lesson = lesson
             run.index = len(lesson.steps)
             panel.text = build_lesson_text(run, user.workspace.keymap)
+            user.simulator._place_step_heading(panel)
             await user.settle()
             assert lesson.summary[:20] in user.text
             too_long += [lesson.name] if panel.can_scroll else []
@@ -375,7 +379,6 @@ async def test_hung_disk_is_shown_as_the_cause(index: int) -> None:
         assert "blocked" in read_boxes(user, "pmxcfs")[-1]
         assert re.search("━┿━+┿━+▶", read_view(user)), "one line leads through the page cache"
         assert "hangs" in read_boxes(user, "disk")[-1]
-        await user.resize(120, 40)
         assert re.search("disk hangs → .*pmxcfs blocked", read_view(user)), user.text
 
 

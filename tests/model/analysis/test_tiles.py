@@ -99,6 +99,16 @@ def test_a_reboot_is_distinguished_from_a_shutdown(reboot):
     assert (history.spans.get_current(3, Part.HOST).status.detail == "rebooting") == reboot
 
 
+@pytest.mark.parametrize("state", [State.GUEST_TWICE, State.WATCHDOG_EXPIRED, State.LOCK_EXPIRED, State.WRITE_FAILED])
+def test_verb_of_a_tile_agrees_with_its_subjects(state):
+    verbs = set()
+    for nodeids in (1,), (1, 2):
+        history = report(*((1, nodeid, Status(Part.HA, state, f"vm:{nodeid}")) for nodeid in nodeids))
+        (tile,) = history.tiles
+        verbs.add(tile.describe(history.format_nodes, history.end_ns)[1])
+    assert len(verbs) == 2
+
+
 def test_a_clean_stop_loses_no_token():
     assert "token_lost" not in {tile.kind for tile in run_demo(6).tiles}
 

@@ -389,7 +389,7 @@ def test_label_of_a_link_does_not_cover_the_ring_in_a_small_picture():
     session = simulate(15, do.CutLinks(at=at(4), nodes=(2,)))
     scene = build_scene(RenderContext(session, session.cursor_time_ns), resolve_layers(["write"]))
     packet = PacketScene(1, (3,), create_label("packet", Tone.DATA, "4096"), 0, -1)
-    rack = DrawnRack(replace(scene, packets=(packet,)), (80, 12))
+    rack = DrawnRack(replace(scene, packets=(packet,)), (80, 13))
     assert "no quorum 1/3 votes" in rack.read_network(2)
 
 

@@ -38,8 +38,8 @@ from totemviz.views.drawing.palette import Tone
 RING = resolve_layers(["token"])
 LARGE = (120, 34)
 SMALL = (80, 19)
-LESSON = (80, 12)
-PHONE_LESSON = (45, 13)
+LESSON = (80, 13)
+PHONE_LESSON = (45, 14)
 
 
 def draw(session: Session, size: tuple[int, int], layers=RING) -> Canvas:
