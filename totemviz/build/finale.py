@@ -13,7 +13,7 @@ from msgspec import Raw
 
 from totemviz.build.exercises import FINALE
 from totemviz.build.member import Call
-from totemviz.build.reports import Finale, Frame, Mistake, Run
+from totemviz.build.reports import Finale, Frame, Mistake, MistakeError, Run
 from totemviz.build.story import Story
 from totemviz.build.totem import CallEnded, create_totem_type
 from totemviz.events.events import Body, EventId
@@ -30,13 +30,6 @@ _WRITER = 1
 _VICTIM = 3
 _MAX_FAILURE_FRAMES = 16
 _MAX_CALLS = 60_000
-
-
-class _FailureError(Exception):
-    """Raised to stop the finale when the learner's code fails."""
-
-    def __init__(self, mistake: Mistake) -> None:
-        self.mistake = mistake
 
 
 class _Cluster(World):
@@ -64,9 +57,9 @@ class _Cluster(World):
             self.story.begin(call.snapshots[:1])
         self.calls.append((self.event_count - 1, call, self.story.add_call(call)))
         if call.mistake:
-            raise _FailureError(call.mistake)
+            raise MistakeError(call.mistake)
         if len(self.calls) > _MAX_CALLS:
-            raise _FailureError(Mistake("The ring never becomes idle."))
+            raise MistakeError(Mistake("The ring never becomes idle."))
         return cause
 
     def act(self, intervention: do.AnyIntervention, duration_ns: int) -> None:
@@ -92,7 +85,7 @@ class _Cluster(World):
     def check_file(self, memory: int) -> None:
         running = (host for host in self.hosts.values() if host.daemon)
         if any(host.processes.read_file(PATH) != _format_content(memory).encode() for host in running):
-            raise _FailureError(Mistake("The file that pmxcfs wrote hasn't reached every node in time."))
+            raise MistakeError(Mistake("The file that pmxcfs wrote hasn't reached every node in time."))
 
     def select_calls(self, start: EventId, is_wanted: Callable[[Call], object]) -> list[tuple[EventId, Frame]]:
         return [(event, frame) for event, call, frame in self.calls if event >= start and is_wanted(call)]
@@ -108,7 +101,7 @@ def run_finale(code: CodeType) -> Finale | Run:
     cluster = _Cluster(code)
     try:
         return _run_acts(cluster)
-    except _FailureError as error:
+    except MistakeError as error:
         frames = cluster.story.tell_failure(error.mistake.text)[-_MAX_FAILURE_FRAMES:]
         return Run(FINALE, None, frames, error.mistake)
     finally:

@@ -29,6 +29,13 @@ class Mistake(Struct, frozen=True):
     line: int = 0
 
 
+class MistakeError(Exception):
+    """Raised to stop a test, a node, or the finale at its first mistake."""
+
+    def __init__(self, mistake: Mistake) -> None:
+        self.mistake = mistake
+
+
 class NodeState(Struct, frozen=True):
     """The state of one node.
 

@@ -13,7 +13,7 @@ from types import CodeType
 from typing import ClassVar
 
 from totemviz.build.member import Call, Member
-from totemviz.build.reports import TokenState
+from totemviz.build.reports import MistakeError, TokenState
 from totemviz.protocols.totem import effects as totem
 from totemviz.protocols.totem import ordering, wire
 from totemviz.protocols.totem import token as built_in
@@ -33,10 +33,6 @@ class CallEnded(totem.Observation, frozen=True, tag="call_ended"):
 
     call: Call
     members: str
-
-
-class _HaltError(Exception):
-    """Raised to stop a node at its first mistake."""
 
 
 def create_totem_type(learner_code: CodeType) -> type[TotemStateMachine]:
@@ -62,7 +58,7 @@ class _LearnerTotem(TotemStateMachine):
         if not (is_active and isinstance(message, wire.Token | wire.Mcast) and message.ring_id == self.ring_id):
             super()._dispatch_message(message, datagram)
             return
-        with suppress(_HaltError):
+        with suppress(MistakeError):
             if self._member_ring_id != self.ring_id:
                 self._start()
             if isinstance(message, wire.Token):
@@ -141,10 +137,10 @@ class _LearnerTotem(TotemStateMachine):
         built_in.finish_visit(self, hold)
 
     def _finish(self, call: Call) -> None:
-        """Emit the deliveries of a call, followed by `CallEnded`. Raise `_HaltError` after a mistake."""
+        """Emit the deliveries of a call, followed by `CallEnded`. Raise `MistakeError` after a mistake."""
         for seq in call.delivered:
             self.high_delivered = seq
             self.out += ordering.make_delivery(self.regular.slots[seq].mcast, seq)
         self.out.append(CallEnded(call, self._member.members))
         if call.mistake:
-            raise _HaltError
+            raise MistakeError(call.mistake)

@@ -13,7 +13,7 @@ from totemviz.build.api import freeze_token
 from totemviz.build.attacks import PATIENCE_LAPS, Attack, FaultKind
 from totemviz.build.exercises import STAGES, WORDS, list_called_functions
 from totemviz.build.member import Call, Member
-from totemviz.build.reports import Mistake, Packet, TokenState
+from totemviz.build.reports import Mistake, MistakeError, Packet, TokenState
 from totemviz.build.rules import Referee
 from totemviz.build.story import Story
 
@@ -21,13 +21,6 @@ _BASE_LINES = 10_000
 _LINES_PER_MESSAGE = 5_000
 _QUIET_LAPS = 2
 """The number of consecutive laps with no pending duties or messages after which a test ends."""
-
-
-class _MistakeError(Exception):
-    """Raised to stop a test at its first mistake."""
-
-    def __init__(self, mistake: Mistake) -> None:
-        self.mistake = mistake
 
 
 class Trial:
@@ -75,7 +68,7 @@ class Trial:
             for member in self._members.values():
                 self._finish(member.start())
             self._run_laps()
-        except _MistakeError as error:
+        except MistakeError as error:
             return error.mistake
         return None
 
@@ -89,7 +82,7 @@ class Trial:
                 mistake = Mistake(f"{duty.text} The test waited for {PATIENCE_LAPS} laps.")
                 if self._story:
                     self._story.end_after_waiting(duty.node, duty.function, PATIENCE_LAPS)
-                raise _MistakeError(mistake)
+                raise MistakeError(mistake)
             if duties or self._arrivals or self._sends:
                 last_busy_lap = lap
             if lap - last_busy_lap >= _QUIET_LAPS:
@@ -159,4 +152,4 @@ class Trial:
         if self._story:
             self._story.add_call(call)
         if mistake:
-            raise _MistakeError(mistake)
+            raise MistakeError(mistake)

@@ -237,7 +237,7 @@ def label_ring(state: ClusterState, ring: RingGroup, layers: Collection[Layer], 
     if votes:
         yield votes
     if Layer.WINDOW in layers and ring.token is not None:
-        yield _label_window(state, ring, ring.token.fcc)
+        yield _label_window(state, ring.token.fcc + count_unreported_messages(state, ring.nodeids))
     if ring.might_have_more_nodes:
         yield create_label("partial_ring", Tone.FAINT, "the ring might have more nodes", "members unknown", term="ring")
     elif not (is_split and votes):
@@ -246,10 +246,13 @@ def label_ring(state: ClusterState, ring: RingGroup, layers: Collection[Layer], 
         yield create_label("qdevice", Tone.DIM, "the QDevice is outside the ring", "QDevice outside", term="QDevice")
 
 
-def _label_window(state: ClusterState, ring: RingGroup, sent_count: int) -> Label:
+def count_unreported_messages(state: ClusterState, nodeids: Collection[int]) -> int:
+    """Return how many messages one of these nodes has just sent, but adds to the token only in the next stage."""
     visit = state.visit
-    if visit is not None and visit.node in ring.nodeids and visit.multicast and not visit.passed:
-        sent_count += visit.sent_count  # The node adds these to the token only in the next stage.
+    return visit.sent_count if visit and visit.node in nodeids and visit.multicast and not visit.passed else 0
+
+
+def _label_window(state: ClusterState, sent_count: int) -> Label:
     size = get_window_size(state)
     used = min(size, sent_count)
     filled = round(8 * used / size)

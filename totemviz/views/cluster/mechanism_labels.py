@@ -10,6 +10,7 @@ from collections.abc import Collection, Iterator
 from totemviz.formatting import format_count
 from totemviz.model.state.deliveries import Message
 from totemviz.protocols.totem.states import GATHER, OPERATIONAL
+from totemviz.views.cluster.corosync_labels import count_unreported_messages
 from totemviz.views.cluster.scene import ClusterScene, Label, NodeScene
 from totemviz.views.drawing.node_glyphs import format_node_set, get_short_label
 from totemviz.views.drawing.palette import Tone
@@ -59,9 +60,8 @@ def label_agreement(scene: ClusterScene, node: NodeScene) -> Iterator[Label]:
 def label_window_share(scene: ClusterScene, node: NodeScene) -> Iterator[Label]:
     """Yield one square for each message of a node's last token visit and of its current one. They add up to the fcc."""
     snapshot = scene.state.nodes[node.nodeid]
-    visit = scene.state.visit
     previous = snapshot.sent_last_visit
-    current = visit.sent_count if visit and visit.node == node.nodeid and visit.multicast and not visit.passed else 0
+    current = count_unreported_messages(scene.state, [node.nodeid])
     number = f"{previous}+{current}" if previous and current else str(previous + current)
     squares = ("■" * previous, scene.get_sender_tone(node.nodeid)), ("■" * current, Tone.HEAD)
     if snapshot.state == OPERATIONAL:

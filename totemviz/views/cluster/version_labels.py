@@ -24,19 +24,17 @@ def label_sync_role(state: ClusterState, node: NodeSnapshot, now_ns: int) -> Lab
         return NO_LABEL
     version = sync.versions[nodeid].version
     if not state.is_simulated and sync.might_have_updated(node):
-        return create_label("tree_version", Tone.DIM, f"was version {version}", f"was v{version}", term="leader")
+        return _create_version_label(version, Tone.DIM).add_prefix("was ")
     if not sync.is_decided(state.nodes):
-        return create_label("tree_version", Tone.HEAD, f"version {version}", f"v{version}", term="leader")
+        return _create_version_label(version, Tone.HEAD)
     role = sync.find_role(node, is_simulated=state.is_simulated)
-    text = (
-        f"{version} → {sync.versions[sync.leader].version}"
-        if role is SyncRole.UPDATED
-        else f"{version} {role or ''}".strip()
-    )
-    tone = _TONES.get(role, Tone.DIM)
-    return create_label(
-        "tree_version", tone, f"version {text}", f"v{text}", solid=role is SyncRole.LEADER, term="leader"
-    )
+    suffix = f"→ {sync.versions[sync.leader].version}" if role is SyncRole.UPDATED else role
+    label = _create_version_label(f"{version} {suffix}" if suffix else version, _TONES.get(role, Tone.DIM))
+    return label._replace(solid=role is SyncRole.LEADER)
+
+
+def _create_version_label(version: int | str, tone: Tone, kind: str = "tree_version") -> Label:
+    return create_label(kind, tone, f"version {version}", f"v{version}", term="leader")
 
 
 def label_updates(state: ClusterState, nodeid: int, now_ns: int) -> Label:
@@ -51,5 +49,4 @@ def label_updates(state: ClusterState, nodeid: int, now_ns: int) -> Label:
 def label_version(node: NodeSnapshot) -> Label:
     """Return a node's current version, or `NO_LABEL` if that is unknown."""
     is_known = node.version >= 0 and node.pmxcfs_alive
-    wordings = f"version {node.version}", f"v{node.version}"
-    return create_label("version", Tone.DIM, *wordings, term="leader") if is_known else NO_LABEL
+    return _create_version_label(node.version, Tone.DIM, "version") if is_known else NO_LABEL

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
 from dataclasses import dataclass
 
 from rich.cells import cell_len
@@ -105,7 +104,7 @@ class TileRow:
         by_tile = {box.tile: box for box in self.boxes}
         arrows = surface.incident.list_arrows(by_tile) if by_tile else []
         self._arrows = [(by_tile[cause], by_tile[effect]) for cause, effect in arrows]
-        self.arcs = list(self._iter_arcs())
+        self.arcs = self._list_arcs()
 
     def _select(self) -> list[TileBox]:
         """Return as many tiles as fit. The tile at the cursor displaces the least important one if necessary."""
@@ -147,8 +146,8 @@ class TileRow:
     def _are_adjacent(self, cause: TileBox, effect: TileBox) -> bool:
         return self.boxes.index(effect) == self.boxes.index(cause) + 1
 
-    def _iter_arcs(self) -> Iterator[tuple[TileBox, TileBox]]:
-        """Yield the long arrows that fit in one row. Two arrows can share it if they have an end in common."""
+    def _list_arcs(self) -> list[tuple[TileBox, TileBox]]:
+        """Return the long arrows that fit in one row. Two arrows can share it if they have an end in common."""
         ranking = self._surface.incident.ranking
         drawn: list[tuple[TileBox, TileBox]] = []
         for cause, effect in sorted(self._arrows, key=lambda arrow: ranking.index(arrow[1].tile)):
@@ -156,7 +155,7 @@ class TileRow:
             is_readable = all(start is cause or end is effect for start, end in overlapping)
             if is_readable and not self._are_adjacent(cause, effect):
                 drawn.append((cause, effect))
-                yield cause, effect
+        return drawn
 
     def draw(self, top: int) -> None:
         """Draw the tiles and the arrows between neighbors, from the canvas row `top`."""

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 from bisect import bisect_right
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 
 from rich.cells import cell_len
 
@@ -37,21 +37,21 @@ class FilteredEventIndex(IncrementalIndex):
     """
 
     def __init__(self, predicate: Callable[[Event], bool] | None = None) -> None:
-        self._predicate = predicate
+        self.predicate = predicate
         super().__init__()
 
     def _reset(self) -> None:
         self._ids: list[int] = []
 
     def sync(self, timeline: Timeline, budget: int = MAX_EVENTS_PER_SYNC) -> bool:
-        return super().sync(timeline, budget if self._predicate is not None else len(timeline))
+        return super().sync(timeline, budget if self.predicate is not None else len(timeline))
 
     def _add_range(self, timeline: Timeline, first: int, end: int) -> None:
-        if (predicate := self._predicate) is not None:
+        if (predicate := self.predicate) is not None:
             self._ids += (event.id for event in timeline.iter_range(first, end) if predicate(event))
 
     def __len__(self) -> int:
-        return self._processed_count if self._predicate is None else len(self._ids)
+        return self._processed_count if self.predicate is None else len(self._ids)
 
     def has_scanned(self, event_id: int) -> bool:
         """Return whether the index has been built up to and including this event."""
@@ -59,13 +59,17 @@ class FilteredEventIndex(IncrementalIndex):
 
     def get_event_id(self, row: int) -> int:
         """Return the ID of the event in a zero-based row, which must be less than the length of the index."""
-        return row if self._predicate is None else self._ids[row]
+        return row if self.predicate is None else self._ids[row]
 
     def find_row(self, event_id: int) -> int:
         """Return the row of the last matching event at or before `event_id`, or -1 if there is none."""
-        if self._predicate is None:
+        if self.predicate is None:
             return min(event_id, self._processed_count - 1)
         return bisect_right(self._ids, event_id) - 1
+
+    def iter_back(self, timeline: Timeline, event_id: int) -> Iterator[Event]:
+        """Iterate over the matching events at or before `event_id`, newest first."""
+        return (timeline[self.get_event_id(row)] for row in range(self.find_row(event_id), -1, -1))
 
 
 LOADING_TEXT = "Loading…"
@@ -157,7 +161,7 @@ class EventListPage(ScrollingPage):
             self.place_window(0, height, None, 0)
             canvas.put(1, 0, self.format_empty_message() if is_indexed else LOADING_TEXT, Tone.DIM)
             return canvas
-        center = index.find_row(context.position) if self.browsed_row is None else self.browsed_row
+        center = self._find_highlighted_row(context.position)
         width -= SCROLLBAR_WIDTH
         if center >= 0:
             footer = self.describe_highlighted(timeline[index.get_event_id(center)], context, width, height)
@@ -186,17 +190,20 @@ class EventListPage(ScrollingPage):
 
     # Navigation
 
+    def _find_highlighted_row(self, position: int) -> int:
+        return self.index.find_row(position) if self.browsed_row is None else self.browsed_row
+
     def move(self, rows: int) -> None:
         if self.render_context is None or not len(self.index):
             return
-        row = self.index.find_row(self.render_context.position) if self.browsed_row is None else self.browsed_row
+        row = self._find_highlighted_row(self.render_context.position)
         self.browsed_row = max(0, min(len(self.index) - 1, row + rows))
         self.request_redraw()
 
     def activate(self) -> None:
         """Move the cursor to the event in the highlighted row, or else to the last listed event up to the cursor."""
         position = self.render_context.position if self.render_context is not None else -1
-        row = self.index.find_row(position) if self.browsed_row is None else self.browsed_row
+        row = self._find_highlighted_row(position)
         if 0 <= row < len(self.index):
             self.post_message(SeekToEvent(self.index.get_event_id(row)))
 
@@ -204,17 +211,14 @@ class EventListPage(ScrollingPage):
 class EventsPage(EventListPage):
     """The Events page. Assign to `render_context` to list the events that match the context's `event_filter`."""
 
-    _filter: Callable[[Event], bool] | None = None
-
     def watch_render_context(self) -> None:
-        if self.render_context is not None and self.render_context.event_filter is not self._filter:
-            self._filter = self.render_context.event_filter
-            self.set_filter(self._filter)
+        if self.render_context is not None and self.render_context.event_filter is not self.index.predicate:
+            self.set_filter(self.render_context.event_filter)
         else:
             self.request_redraw()
 
     def format_empty_message(self) -> str:
-        return "No event matches the filter." if self._filter is not None else super().format_empty_message()
+        return "No event matches the filter." if self.index.predicate else super().format_empty_message()
 
 
 def compile_event_filter(query: str, session: Session) -> Callable[[Event], bool] | None:

@@ -51,7 +51,7 @@ class LogPage(EventListPage):
             return " no time"
         if not context.state.epoch_ns:
             return super().format_timestamp(event, context)
-        return f" {format_wall_time(context.state, event.time_ns + self._get_clock_offset_ns(event))}"
+        return f" {format_wall_time(context.state, event.time_ns + self._get_clock_offset_ns(event, context))}"
 
     def choose_initial_row(self, context: RenderContext) -> int | None:
         """Return the row to highlight: 0 while the user has to diagnose an outage, or else None for the cursor's."""
@@ -83,12 +83,10 @@ class LogPage(EventListPage):
         level = "" if body.level in (LogLevel.INFO, LogLevel.NOTICE) else f"{body.level}: "
         return f"[{body.subsystem:<6}] {level}{body.text}"
 
-    def _get_clock_offset_ns(self, event: Event) -> int:
+    def _get_clock_offset_ns(self, event: Event, context: RenderContext) -> int:
         """Return how far the node's wall clock was ahead when the node logged the message."""
-        assert self.render_context is not None
-        self._clock_changes.sync(self.render_context.timeline)
-        for row in range(self._clock_changes.find_row(event.id), -1, -1):
-            change = self.render_context.timeline[self._clock_changes.get_event_id(row)]
+        self._clock_changes.sync(context.timeline)
+        for change in self._clock_changes.iter_back(context.timeline, event.id):
             if change.node == event.node and isinstance(change.body, ev.ClockSet):
                 return change.body.ahead_ns
         return 0

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import math
 from functools import partial
+from itertools import islice
 
 from totemviz.events import events as ev
-from totemviz.events.events import Event
 from totemviz.events.labels import GATHER_REASONS
 from totemviz.events.state_table import Severity, load_table
 from totemviz.events.status import Part, State
@@ -75,16 +75,19 @@ class NodePage(TextPage):
             *_draw_pmxcfs(node, context.state),
             *_draw_ha(node, context),
             *_draw_disk(node, context.now_ns),
-            *_draw_fsync_history(self._list_recent_fsyncs(context, nodeid)),
+            *self._draw_fsync_history(context, nodeid),
         ]
 
-    def _list_recent_fsyncs(self, context: RenderContext, nodeid: int) -> list[Event]:
-        """Return the node's recent `FsyncFinished` events, oldest first."""
+    def _draw_fsync_history(self, context: RenderContext, nodeid: int) -> list[Line]:
+        """Draw a sparkline of a node's recent fsync durations."""
         if not self._fsyncs.has_scanned(context.position):
             return []  # The events that have been indexed so far might be outdated.
-        rows = range(self._fsyncs.find_row(context.position), -1, -1)
-        events = (context.timeline[self._fsyncs.get_event_id(row)] for row in rows[:LOOK_BACK_EVENTS])
-        return [event for event in events if event.node == nodeid][::-1]
+        events = islice(self._fsyncs.iter_back(context.timeline, context.position), LOOK_BACK_EVENTS)
+        bodies = (event.body for event in events if event.node == nodeid)
+        durations_ns = [body.took_ns for body in bodies if isinstance(body, ev.FsyncFinished)][:FSYNC_HISTORY_LENGTH]
+        heights = (round(2 * math.log10(max(1, took_ns) / (MS / 10))) for took_ns in reversed(durations_ns))
+        bars = "".join(SPARKLINE_GLYPHS[max(0, min(7, height))] for height in heights)
+        return [_draw_field("fsync history", bars)] if bars else []
 
 
 def _draw_title(node: NodeSnapshot, state: ClusterState) -> Line:
@@ -122,14 +125,6 @@ def _draw_cpg_groups(state: ClusterState, nodeid: int) -> list[Line]:
         if owner == nodeid
     ]
     return [[(f" {'CPG groups':<{LABEL_WIDTH}}", Tone.DIM), *lines[0][1:]], *lines[1:]] if lines else []
-
-
-def _draw_fsync_history(fsyncs: list[Event]) -> list[Line]:
-    """Draw a sparkline of recent fsync durations."""
-    durations_ns = [event.body.took_ns for event in fsyncs if isinstance(event.body, ev.FsyncFinished)]
-    heights = (round(2 * math.log10(max(1, took_ns) / (MS / 10))) for took_ns in durations_ns[-FSYNC_HISTORY_LENGTH:])
-    bars = "".join(SPARKLINE_GLYPHS[max(0, min(7, height))] for height in heights)
-    return [_draw_field("fsync history", bars)] if bars else []
 
 
 def _draw_field(label: str, text: str, tone: Tone = Tone.TEXT) -> Line:
