@@ -41,10 +41,8 @@ class CorosyncLabels:
     """The labels that describe what corosync is doing on one node.
 
     Args:
-        state: The cluster state.
-        node: The node to describe.
+        statuses: The node to describe, with the states of its parts at the current time.
         position: The position of the token in the node's ring, or None if token visits aren't shown.
-        now_ns: The current virtual time.
         layers: The visible layers, which limit what the labels mention.
 
     Attributes:
@@ -52,18 +50,12 @@ class CorosyncLabels:
         gap: The messages that the node is missing, or `NO_LABEL`.
     """
 
-    def __init__(
-        self,
-        state: ClusterState,
-        node: NodeSnapshot,
-        position: TokenPosition | None,
-        now_ns: int,
-        layers: Collection[Layer],
-    ) -> None:
-        self._state = state
-        self._node = node
+    def __init__(self, statuses: StatusLabels, position: TokenPosition | None, layers: Collection[Layer]) -> None:
+        self._statuses = statuses
+        self._state = state = statuses.state
+        self._node = node = statuses.node
         self._nodeid = node.info.nodeid
-        self._now_ns = now_ns
+        self._now_ns = statuses.now_ns
         self._layers = layers
         self.gap = self._label_gap()
         token_status = position.status if position and position.node == self._nodeid else ""
@@ -75,17 +67,17 @@ class CorosyncLabels:
         else:
             self.stop = self._visit.stage if self._visit else 0
 
-    def label(self, statuses: StatusLabels) -> LayerLabels:
+    def label(self) -> LayerLabels:
         """Return the state of corosync, what it is doing, and its send queue."""
         queue = self._label_queue()
-        if problem := statuses.label(Part.COROSYNC):
+        if problem := self._statuses.label(Part.COROSYNC):
             return LayerLabels(problem, NO_LABEL, queue)
-        timeout = self.label_timeout(statuses)
+        timeout = self.label_timeout()
         timer = NO_LABEL if timeout.tone is Tone.FAINT else timeout
         if self._node.state in FORMING_STATES:
-            activity = statuses.label_wait_for_peers() or self._label_forming(timer)
+            activity = self._statuses.label_wait_for_peers() or self._label_forming(timer)
             return LayerLabels(self._label_phase(), activity, queue)
-        problem = statuses.label(Part.TOKEN) or statuses.label_if_unknown(Part.COROSYNC)
+        problem = self._statuses.label(Part.TOKEN) or self._statuses.label_if_unknown(Part.COROSYNC)
         # The node itself is healthy, and its countdown already shows that the token is late.
         if timer and problem.kind == State.TOKEN_LATE:
             problem = NO_LABEL
@@ -99,10 +91,10 @@ class CorosyncLabels:
             return NO_LABEL
         return STAGES[self.stop - 1]._replace(tone=Tone.TOKEN, solid=True)
 
-    def label_timeout(self, statuses: StatusLabels) -> Label:
+    def label_timeout(self) -> Label:
         """Return the countdown to the node's timeout, or `NO_LABEL`. The label is faint while the token is moving."""
         timer = find_timeout(self._node, self._state)
-        if timer is None or timer.deadline_ns + MAX_LATENESS_NS < self._now_ns or statuses.find(Part.COROSYNC):
+        if timer is None or timer.deadline_ns + MAX_LATENESS_NS < self._now_ns or self._statuses.find(Part.COROSYNC):
             return NO_LABEL
         left_ns = max(0, timer.deadline_ns - self._now_ns)
         if self._node.state == GATHER:
@@ -112,13 +104,13 @@ class CorosyncLabels:
         else:
             term = "token timeout"
             short_names = ["timeout in", "timeout"]
-            tone = Tone.TOKEN if self._has_token_stopped(statuses) else Tone.FAINT
+            tone = Tone.TOKEN if self._has_token_stopped() else Tone.FAINT
         # Match the headline, which uses the reported deadline and so ignores very small changes.
-        left = statuses.format_time_left(Part.TOKEN) or format_countdown(left_ns)
+        left = self._statuses.format_time_left(Part.TOKEN) or format_countdown(left_ns)
         wordings = f"{term} in {left}", *(f"{name} {left}" for name in short_names)
         return Label("timeout", tone, wordings, term=term, share=1 - left_ns / timer.length_ns)
 
-    def _has_token_stopped(self, statuses: StatusLabels) -> bool:
+    def _has_token_stopped(self) -> bool:
         node = self._node
         position = self._state.tokens.get(node.ring_id, TokenPosition()) if node.ring_id else TokenPosition()
         if position.status == "lost" or position.resends or measure_token_delay_ns(self._state, position, self._now_ns):
@@ -127,14 +119,14 @@ class CorosyncLabels:
         if is_unread and self._state.spans.get_state(position.node, Part.TOKEN) is State.TOKEN_STUCK:
             stuck = self._state.spans.get_current(position.node, Part.TOKEN)
             return stuck is not None and stuck.is_notable(self._now_ns)
-        is_overdue = is_unread or node.state in FORMING_STATES or statuses.find(Part.TOKEN) is not None
+        is_overdue = is_unread or node.state in FORMING_STATES or self._statuses.find(Part.TOKEN) is not None
         return is_overdue and self._now_ns - node.token_armed_ns >= MIN_STOP_NS
 
     def _label_operational(self, queue: Label) -> LayerLabels:
         if self._layers and Layer.MESSAGES not in self._layers:
             return LayerLabels()
         if not self.stop:
-            return LayerLabels(NO_LABEL, self._label_between_visits(), queue)
+            return LayerLabels(NO_LABEL, self._label_between_visits(queue), queue)
         status = create_label("holds_token", Tone.TOKEN, "has the token", "has token", "token")
         if self._visit is None:
             return LayerLabels(status, self._label_hold(), queue)
@@ -181,10 +173,10 @@ class CorosyncLabels:
             wordings.insert(0, f"{format_seqs(held, shorten_seq)} {pluralize(held, 'waits', 'wait')} for {gap}")
         return create_label("missing", Tone.PROBLEM, *wordings, term="total order")
 
-    def _label_between_visits(self) -> Label:
+    def _label_between_visits(self, queue: Label) -> Label:
         if self.gap:
             return self.gap
-        if self._label_queue():
+        if queue:
             return create_label("awaits_token", Tone.DATA, "needs the token to send", "needs the token", "needs token")
         return NO_LABEL
 

@@ -83,7 +83,7 @@ def _draw(canvas: Canvas, scene: ClusterScene, region: Region, rows: Mapping[int
     if picture is None:
         picture = Canvas(*region.size, flat=canvas.flat)
         picture.shade(0, 0, *region.size, Tone.BOX)
-        painter = _BlockPainter(picture, scene, block, Region(0, 0, *region.size))
+        painter = _BlockPainter(picture, scene, block)
         if own_rows:
             painter.continue_rows(own_rows)
         else:
@@ -104,13 +104,12 @@ def _has_wrong_heading(items: list[Item]) -> bool:
 
 
 class _BlockPainter:
-    def __init__(self, canvas: Canvas, scene: ClusterScene, block: OrderBlock, region: Region) -> None:
+    def __init__(self, canvas: Canvas, scene: ClusterScene, block: OrderBlock) -> None:
         self._canvas = canvas
         self._scene = scene
         self._state = scene.state
         self._block = block
-        self._region = region
-        self._line_count = region.height - 1
+        self._line_count = canvas.height - 1
         self._max_content_width = _MAX_CONTENT_WIDTH
         self._table = OrderTable(scene.state, block)
         self._wordings: dict[Message, tuple[str, ...]] = {}
@@ -119,28 +118,27 @@ class _BlockPainter:
         self._lost_place = lost and (lost.membership, scene.state.writes[lost.write].changes[lost.change].seq)
 
     def continue_rows(self, rows: Mapping[int, int]) -> None:
-        region = self._region
+        canvas = self._canvas
         heading_y = min(rows.values()) - 1
-        self._canvas.put(region.x + 1, heading_y - 1, f"{_TITLE} of delivery", Tone.DIM)
-        self._canvas.hotspots.append(Hotspot(region, "total order"))
-        self._max_content_width = min(_MAX_CONTENT_WIDTH, region.width // 2 - len(" A   ") - 1)  # Two columns must fit.
-        self._draw_columns(self._place_columns(region.x), heading_y, rows)
+        canvas.put(1, heading_y - 1, f"{_TITLE} of delivery", Tone.DIM)
+        canvas.hotspots.append(Hotspot(Region(0, 0, canvas.width, canvas.height), "total order"))
+        self._max_content_width = min(_MAX_CONTENT_WIDTH, canvas.width // 2 - len(" A   ") - 1)  # Two columns must fit.
+        self._draw_columns(self._place_columns(0), heading_y, rows)
 
     def draw_table(self) -> None:
         canvas = self._canvas
-        region = self._region
         nodeids = self._block.nodeids
-        canvas.put(region.x + 1, region.y, _TITLE, Tone.DIM)
-        canvas.explain(region.x, region.y, region.width, "total order")
+        canvas.put(1, 0, _TITLE, Tone.DIM)
+        canvas.explain(0, 0, canvas.width, "total order")
         longest_name = max(cell_len(self._scene.nodes[nodeid].short_name) for nodeid in nodeids)
         name_width = min(12, max(len(_TITLE), longest_name + 3 if self._line_count >= len(nodeids) else 12))
-        columns = self._place_columns(region.x + name_width + 2)
+        columns = self._place_columns(name_width + 2)
         cells = {nodeid: tuple(self._table.get_outcome(nodeid, each.item) for each in columns) for nodeid in nodeids}
         contents = {nodeid: (cells[nodeid], self._scene.nodes[nodeid].is_offline) for nodeid in nodeids}
         lines = group_nodes(contents, self._line_count)
-        draw_node_names(canvas, self._scene, lines, Region(region.x + 1, region.y + 1, name_width, len(lines)))
-        rows = {line.nodeids[0]: y for y, line in enumerate(lines, region.y + 1) if line.are_alike}
-        self._draw_columns(columns, region.y, rows)
+        draw_node_names(canvas, self._scene, lines, Region(1, 1, name_width, len(lines)))
+        rows = {line.nodeids[0]: y for y, line in enumerate(lines, 1) if line.are_alike}
+        self._draw_columns(columns, 0, rows)
 
     def _draw_columns(self, columns: list[_Column], heading_y: int, rows: Mapping[int, int]) -> None:
         for column in columns:
@@ -209,7 +207,7 @@ class _BlockPainter:
                 continue
             if _has_wrong_heading(sorted((*widths, item), key=positions.__getitem__)):
                 continue
-            widths[item] = min(self._measure(item), self._region.right - left - 1)
+            widths[item] = min(self._measure(item), self._canvas.width - left - 1)
             columns: list[_Column] = []
             x = left
             for each in sorted(widths, key=positions.__getitem__):
@@ -217,7 +215,7 @@ class _BlockPainter:
                 x += len(skip)
                 columns.append(_Column(each, x, widths[each], skip))
                 x += widths[each] + 1
-            if x > self._region.right or widths[item] < _MIN_CELL_WIDTH // 2:
+            if x > self._canvas.width or widths[item] < _MIN_CELL_WIDTH // 2:
                 break
             placed = columns
         return placed
@@ -248,7 +246,7 @@ class _BlockPainter:
         canvas = self._canvas
         canvas.put(column.x - len(column.skip), y, column.skip, Tone.FAINT if column.skip == _SKIP else Tone.MEMBERSHIP)
         if isinstance(column.item, Message):
-            self._explain_message(column.item, Region(column.x, y, column.width, self._region.bottom - y))
+            self._explain_message(column.item, Region(column.x, y, column.width, canvas.height - y))
             seq = shorten_seq(column.item.seq)
             canvas.put(column.x + 1, y, seq, Tone.DIM if column.item.file_changes else Tone.FAINT)
             return
