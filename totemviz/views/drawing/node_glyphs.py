@@ -4,12 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Collection
 
-from totemviz.model.narration.formatting import format_node_state
 from totemviz.model.state.cluster import ClusterState
-from totemviz.model.state.node import DaemonState, NodeSnapshot
-from totemviz.protocols.totem.states import GATHER, OPERATIONAL
-from totemviz.views.drawing.palette import Tone
-from totemviz.views.drawing.text import Span
+from totemviz.model.state.node import NodeSnapshot
 
 MAX_LISTED_NODES = 8
 
@@ -32,13 +28,3 @@ def get_short_label(state: ClusterState, nodeid: int) -> str:
     node = state.nodes.get(nodeid)
     letter = "" if node is None or state.is_recorded else node.info.letter  # A recorded node's label can be long.
     return letter or str(nodeid)
-
-
-def draw_state_name(node: NodeSnapshot) -> Span:
-    """Return the (text, tone) of the name of a node's state, which is dimmed if it is operational or unknown."""
-    name = format_node_state(node)
-    if node.state in (OPERATIONAL, DaemonState.UNKNOWN):
-        return name, Tone.DIM
-    if node.state in (GATHER, DaemonState.DOWN):
-        return name, Tone.PROBLEM
-    return name, Tone.TEXT

@@ -80,7 +80,7 @@ class FilesPage(ScrollingPage):
         marks = compare_trees(tree, peer_tree if peer_tree is not None else tree)
         self._paths = list(marks)
         if self.selected_path not in marks:
-            self.selected_path = _choose_path(marks)
+            self.selected_path = min(marks, key=lambda path: marks[path] == SAME, default="")  # Prefer a difference.
         tree_width = max(MIN_TREE_WIDTH, min(MAX_TREE_WIDTH, width // 2))
         rows = height - 1
         selected_index = self._paths.index(self.selected_path) if self._paths else 0
@@ -173,11 +173,6 @@ def _explain_unknown_files(context: RenderContext, nodeid: int) -> str:
     source = detect_recording_source(context.timeline)
     reason = f"a {source} doesn't contain them" if context.is_recording else "pmxcfs isn't running"
     return f"The files of {format_node(context.state, nodeid)} are unknown, because {reason}."
-
-
-def _choose_path(marks: dict[str, str]) -> str:
-    """Return the first path that differs between the nodes, or else the first path, or "" if there is none."""
-    return min(marks, key=lambda path: marks[path] == SAME, default="")
 
 
 def _decode_lines(entry: TreeEntry | None) -> list[str]:

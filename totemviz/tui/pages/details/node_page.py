@@ -13,7 +13,13 @@ from totemviz.events.status import Part, State
 from totemviz.formatting import format_clock_skew, format_count, format_countdown, format_duration, format_time_ago
 from totemviz.model.analysis.node_values import format_if_known
 from totemviz.model.analysis.packet_causes import find_last_event
-from totemviz.model.narration.formatting import format_node, format_nodes, format_pmxcfs_mode, format_votes
+from totemviz.model.narration.formatting import (
+    format_node,
+    format_node_state,
+    format_nodes,
+    format_pmxcfs_mode,
+    format_votes,
+)
 from totemviz.model.narration.status_text import format_time_left, list_labels
 from totemviz.model.state.cluster import ClusterState
 from totemviz.model.state.node import FORMING_STATES, DaemonState, NodeSnapshot
@@ -40,6 +46,13 @@ SPARKLINE_GLYPHS = "▁▂▃▄▅▆▇█"
 LOOK_BACK_EVENTS = 3_000
 CRITICAL_TIMERS = (TotemTimer.TOKEN_LOSS, TotemTimer.CONSENSUS, TotemTimer.TOKEN_WARNING)
 """The timers whose expiry indicates a problem. The others expire routinely."""
+
+STATE_TONES: dict[str, Tone] = {
+    OPERATIONAL: Tone.DIM,
+    DaemonState.UNKNOWN: Tone.DIM,
+    GATHER: Tone.PROBLEM,
+    DaemonState.DOWN: Tone.PROBLEM,
+}
 
 
 class NodePage(TextPage):
@@ -180,7 +193,7 @@ def _draw_membership(node: NodeSnapshot, state: ClusterState) -> Line:
 
 
 def _draw_state(node: NodeSnapshot, context: RenderContext) -> Line:
-    text, tone = node_glyphs.draw_state_name(node)
+    text = format_node_state(node)
     if node.state_text and node.state != OPERATIONAL:
         text += f": {GATHER_REASONS.get(node.gather_reason, node.state_text)}"
     if node.is_inferred:
@@ -189,7 +202,7 @@ def _draw_state(node: NodeSnapshot, context: RenderContext) -> Line:
         text += " when last logged"
     elif node.state and context.state.is_simulated:  # A capture can begin later than the state.
         text += f", for {format_countdown(max(0, context.now_ns - node.state_since_ns))}"
-    return _draw_field("state", text, tone)
+    return _draw_field("state", text, STATE_TONES.get(node.state, Tone.TEXT))
 
 
 def _draw_totem_state(node: NodeSnapshot, context: RenderContext) -> list[Line]:

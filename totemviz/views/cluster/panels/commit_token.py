@@ -83,8 +83,7 @@ def _draw_entry(canvas: Canvas, scene: ClusterScene, table: CommitTable, row: Co
         for y in top + 1, top + 2:
             canvas.put(x, y, "·", Tone.FAINT)
     else:
-        old_ring = _name_old_ring(table, row.old_ring_id)
-        canvas.put(x, top + 1, truncate(old_ring, _CELL_WIDTH - 1))
+        canvas.put(x, top + 1, _name_old_ring(table, row.old_ring_id))
         aru = (f"{row.aru} ◀", Tone.PROBLEM) if row.lacks else (str(row.aru), Tone.TEXT)
         canvas.put_line(x, top + 2, [aru], x + _CELL_WIDTH)
 

@@ -33,7 +33,11 @@ def label_broken_guarantees(scene: ClusterScene) -> list[Label]:
     ]
 
 
-def _draw_broken_guarantees(canvas: Canvas, scene: ClusterScene, region: Region) -> int:
+def draw_guarantees(canvas: Canvas, scene: ClusterScene, region: Region) -> int:
+    """Draw the broken guarantees on one line, even if they overflow `region`, and return the next free column.
+
+    The other guarantees are also drawn if their layer is visible and they fit.
+    """
     labels = label_broken_guarantees(scene)
     is_crowded = sum(len(f" {label.wordings[0]}  ") for label in labels) > region.width
     x = region.x
@@ -41,15 +45,6 @@ def _draw_broken_guarantees(canvas: Canvas, scene: ClusterScene, region: Region)
         end = canvas.put_chip(x, region.y, label.wordings[-1 if is_crowded else 0], label.tone)
         canvas.explain(x, region.y, end - x, label.term)
         x = end + 1
-    return x
-
-
-def draw_guarantees(canvas: Canvas, scene: ClusterScene, region: Region) -> int:
-    """Draw the broken guarantees on one line, even if they overflow `region`, and return the next free column.
-
-    The other guarantees are also drawn if their layer is visible and they fit.
-    """
-    x = _draw_broken_guarantees(canvas, scene, region)
     if Layer.GUARANTEES not in scene.layers:
         return x
     marks = {Status.HOLDING: (" ✓ ", Tone.SUCCESS), Status.PENDING: (" ◌ ", Tone.HEAD)}
