@@ -118,13 +118,12 @@ def _load_base_scenario(options: ClusterOptions) -> tuple[Scenario, CorosyncConf
         raise UserError(
             f"{prefix}nodes can't be combined with {source}, which defines its own nodes. Remove one of them."
         )
-    if name is None and options.conf is None:
+    if name is not None:
+        return _load_named_scenario(name, options)
+    if options.conf is None:
         return _create_default_cluster(options)
-    if name is None:
-        assert options.conf is not None
-        conf = load(options.conf)
-        return make_default_scenario(conf), conf
-    return _load_named_scenario(name, options)
+    conf = load(options.conf)
+    return make_default_scenario(conf), conf
 
 
 def _load_named_scenario(name: str, options: ClusterOptions) -> tuple[Scenario, CorosyncConf]:

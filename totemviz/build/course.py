@@ -156,9 +156,8 @@ class Course:
             self.help_level = 0
             self._show(Phase.PASSED, slides.list_run_slides(self._file, report.success))
         else:
-            self._open_next_exercise(
-                is_attempt=is_attempt and previous is not None and report.passed == previous.passed
-            )
+            is_same_exercise = previous is not None and report.passed == previous.passed
+            self._open_next_exercise(is_attempt=is_attempt and is_same_exercise)
 
     def _open_next_exercise(self, *, is_attempt: bool) -> None:
         report = self.report

@@ -114,16 +114,14 @@ class Referee:
         name = member.name
         token = member.token
         if token.aru > token.seq:
-            yield call.blame(
-                "token.aru", f"{name} passes a token with aru {token.aru}, but the last message is {token.seq}."
-            )
+            text = f"{name} passes a token with aru {token.aru}, but the last message is {token.seq}."
+            yield call.blame("token.aru", text)
         if token.lowered_by not in (None, name, member.arrived_token.lowered_by):
             yield call.blame("token.lowered_by", f"{name} puts the name of another node in token.lowered_by.")
         gap = self._find_gap(name)
         if gap and token.aru >= gap:
-            yield call.blame(
-                "token.aru", f"{name} passes a token with aru {token.aru}, but hasn't received message {gap}."
-            )
+            text = f"{name} passes a token with aru {token.aru}, but hasn't received message {gap}."
+            yield call.blame("token.aru", text)
         if self._reported_gap and self._members[self._reported_gap[0]].has_received(self._reported_gap[1]):
             self._reported_gap = None
         holds_aru_down = token.aru < member.arrived_token.aru or member.arrived_token.lowered_by == name

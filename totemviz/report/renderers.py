@@ -39,15 +39,15 @@ def render_lines_with_roles(report: Report, width: int = DEFAULT_WIDTH) -> Itera
     """Yield (role, text) for each line of a report, wrapped to `width` columns, so that the caller can style it."""
     yield from ((ReportLineType.HEADLINE, line) for line in _wrap_text(report.headline, width))
     for section in report.iter_sections():
-        yield from ((ReportLineType.TITLE, line) for line in (["", section.title] if section.title else [""]))
+        yield ReportLineType.TITLE, ""
+        if section.title:
+            yield ReportLineType.TITLE, section.title
         for item in section.items:
             prefix = "" if section.is_prose else f"  {item.prefix} " if item.prefix else "  "
             yield from ((ReportLineType.BODY, line) for line in _wrap_item(item.text, width, prefix))
             yield from ((ReportLineType.EVIDENCE, f"      {line}") for line in item.lines)
-        yield from (
-            (ReportLineType.EVIDENCE if section.is_evidence else ReportLineType.BODY, f"  {line}")
-            for line in section.table
-        )
+        role = ReportLineType.EVIDENCE if section.is_evidence else ReportLineType.BODY
+        yield from ((role, f"  {line}") for line in section.table)
 
 
 def _wrap_item(text: str, width: int, prefix: str) -> Iterator[str]:

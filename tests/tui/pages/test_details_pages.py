@@ -83,7 +83,8 @@ def test_a_directory_counts_only_its_own_entries(snapshot):
     session.cursor.move_to(len(session.timeline) - 1)
     page = FilesPage()
     page.selected_path = "nodes"
-    (line,) = page._draw_content(session.cursor.state.files.get_tree(1), None, 10)
+    tree = session.cursor.state.files.get_tree(1)
+    (line,) = page._draw_content(tree, tree, 10)
     assert line[0][0] == snapshot
 
 

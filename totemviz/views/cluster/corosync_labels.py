@@ -212,9 +212,8 @@ def label_token_fields(state: ClusterState, ring: RingGroup, layers: Collection[
         fields.append(create_label("aru", Tone.TOKEN, f"aru {shorten_seq(token.aru)}", term="aru"))
     if token.rtr:
         first = f"rtr {shorten_seq(token.rtr[0])}{'+' if token.rtr[1:] else ''}"
-        fields.append(
-            create_label("rtr", Tone.PROBLEM, f"rtr {format_seqs(token.rtr, shorten_seq)}", first, term="rtr")
-        )
+        full = f"rtr {format_seqs(token.rtr, shorten_seq)}"
+        fields.append(create_label("rtr", Tone.PROBLEM, full, first, term="rtr"))
     return tuple(fields)
 
 
@@ -255,12 +254,12 @@ def _label_window(state: ClusterState, sent_count: int) -> Label:
 
 def label_vote_counts(node: NodeSnapshot) -> Iterator[Label]:
     """Yield how many votes a node's membership has, and how many it needs, if these are known."""
-    expected = max(node.votes, node.expected_votes)
-    if node.votes >= 0:
-        total = format_count(expected, "vote")
-        yield create_label("vote_count", Tone.TEXT, f"{node.votes} of {total}", f"{node.votes}/{total}", term="votes")
+    if node.votes < 0:
+        return
+    total = format_count(max(node.votes, node.expected_votes), "vote")
+    yield create_label("vote_count", Tone.TEXT, f"{node.votes} of {total}", f"{node.votes}/{total}", term="votes")
     # A tie breaker, wait_for_all, or a disabled rule can override the count.
-    if node.votes >= 0 and node.quorum > 0 and node.quorate == (node.votes >= node.quorum):
+    if node.quorum > 0 and node.quorate == (node.votes >= node.quorum):
         wordings = f"{format_count(node.quorum, 'vote')} needed", f"{node.quorum} needed"
         yield create_label("votes_needed", Tone.DIM, *wordings, term="quorum")
 

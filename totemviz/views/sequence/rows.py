@@ -368,14 +368,11 @@ class RowBuilder:
         sets = tuple(sorted(join.proc)), tuple(sorted(join.failed))
         previous = self._previous_joins.get(event.node, (None, None))
         self._previous_joins[event.node] = sets
-        labels = [
-            (
-                f"{name} {format_node_set(self._state, now)}",
-                Emphasis.NONE if now == before else Emphasis.CHANGED,
-            )
-            for name, now, before in zip(("proc", "fail"), sets, previous, strict=True)
-        ]
-        row = self._add_row(RowKind.JOIN, event, Tone.MEMBERSHIP, ("join", Emphasis.NONE), *labels)
+        labels = [("join", Emphasis.NONE)]
+        for name, now, before in zip(("proc", "fail"), sets, previous, strict=True):
+            emphasis = Emphasis.NONE if now == before else Emphasis.CHANGED
+            labels.append((f"{name} {format_node_set(self._state, now)}", emphasis))
+        row = self._add_row(RowKind.JOIN, event, Tone.MEMBERSHIP, *labels)
         row.is_routine = sets == previous
         return row
 

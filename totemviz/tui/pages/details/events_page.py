@@ -82,10 +82,8 @@ FULL_TEXT_ROWS = 2
 
 def measure_name_column(context: RenderContext) -> int:
     """Return the width of the event list's column of node names, in cells, including its padding."""
-    return (
-        min(MAX_NAME_WIDTH, max((len(format_node(context.state, nodeid)) for nodeid in context.state.nodes), default=1))
-        + 2
-    )
+    longest = max((len(format_node(context.state, nodeid)) for nodeid in context.state.nodes), default=1)
+    return min(MAX_NAME_WIDTH, longest) + 2
 
 
 class EventListPage(ScrollingPage):
@@ -175,11 +173,16 @@ class EventListPage(ScrollingPage):
 
     def _draw_row(self, canvas: Canvas, y: int, event: Event, context: RenderContext, *, is_browsed: bool) -> None:
         name = fit_text(format_node(context.state, event.node) if event.node else "", measure_name_column(context))
-        marker = "▸" if event.id == context.position else "›" if is_browsed else " "
         style = get_event_style(event)
-        if marker != " ":
-            canvas.shade(0, y, canvas.width, 1, CURSOR_BACKGROUND if marker == "▸" else Tone.BLOCK)
-            tones = [Tone.HEAD if marker == "▸" else Tone.TEXT] * 3
+        marker = " "
+        if event.id == context.position:
+            marker = "▸"
+            tones = [Tone.HEAD] * 3
+            canvas.shade(0, y, canvas.width, 1, CURSOR_BACKGROUND)
+        elif is_browsed:
+            marker = "›"
+            tones = [Tone.TEXT] * 3
+            canvas.shade(0, y, canvas.width, 1, Tone.BLOCK)
         elif event.id > context.position:
             tones = [Tone.DIM] * 3
         else:

@@ -77,7 +77,8 @@ class FilesPage(ScrollingPage):
             return canvas
         peer_id = self._choose_peer(context, nodeid)
         peer_tree = state.files.get_tree(peer_id)
-        marks = compare_trees(tree, peer_tree if peer_tree is not None else tree)
+        compared_tree = tree if peer_tree is None else peer_tree
+        marks = compare_trees(tree, compared_tree)
         self._paths = list(marks)
         if self.selected_path not in marks:
             self.selected_path = min(marks, key=lambda path: marks[path] == SAME, default="")  # Prefer a difference.
@@ -86,8 +87,8 @@ class FilesPage(ScrollingPage):
         selected_index = self._paths.index(self.selected_path) if self._paths else 0
         self._rows = self.place_window(len(self._paths), rows, self.selected_path, selected_index - rows // 2)
         canvas.put_line(0, 0, _draw_heading(context, nodeid, peer_id, tree, peer_tree, marks))
-        self._put_tree(canvas, tree, peer_tree or {}, marks, tree_width)
-        content = self._draw_content(tree, peer_tree, rows)
+        self._put_tree(canvas, tree, compared_tree, marks, tree_width)
+        content = self._draw_content(tree, compared_tree, rows)
         if self.selected_path == "corosync.conf" and any(node.is_added for node in context.nodes):
             note = wrap_text(ADDED_NODE_NOTE, width - tree_width - SCROLLBAR_WIDTH - 2, rows)
             content[:0] = ([(line, Tone.DIM)] for line in (*note, ""))
@@ -118,15 +119,15 @@ class FilesPage(ScrollingPage):
             peers, key=lambda peer: (state.files.get_tree(peer) != own_tree, state.nodes[peer].version), default=0
         )
 
-    def _draw_content(self, tree: FileTree, peer_tree: FileTree | None, rows: int) -> list[Line]:
+    def _draw_content(self, tree: FileTree, peer_tree: FileTree, rows: int) -> list[Line]:
         local = tree.get(self.selected_path)
-        remote = (peer_tree or {}).get(self.selected_path)
-        entry = local if local is not None else remote
+        remote = peer_tree.get(self.selected_path)
+        entry = local or remote
         if entry is not None and entry.is_directory:
-            paths = tree if local is not None else peer_tree or ()
+            paths = tree if local else peer_tree
             count = sum(path.rpartition("/")[0] == self.selected_path for path in paths)
             return [[(f"a directory with {format_count(count, 'entry').replace('entrys', 'entries')}", Tone.DIM)]]
-        if peer_tree is not None and local != remote:
+        if local != remote:
             return _draw_diff(local, remote)[:rows]
         return [[(line, Tone.TEXT)] for line in _decode_lines(local)[:rows]]
 

@@ -108,13 +108,9 @@ def _explain_log_message(event: Event, width: int) -> list[Line]:
 
     message = find_message(body)
     explanation = message.meaning if message is not None else "There is no explanation for this line."
-    heading: Line = [
-        ("─ ", Tone.FAINT),
-        (message.source if message is not None else "Unknown source", Tone.HEAD),
-        (" ", Tone.DIM),
-    ]
-    heading.append(("─" * max(0, width - measure_line(heading)), Tone.FAINT))
+    source = message.source if message is not None else "Unknown source"
+    heading: Line = [("─ ", Tone.FAINT), (source, Tone.HEAD), (" ", Tone.DIM)]
+    heading.append(("─" * (width - measure_line(heading)), Tone.FAINT))
     texts = wrap_text(explanation, width - 2, EXPLANATION_ROWS)
-    lines = [heading, *([(f" {text}", Tone.TEXT)] for text in texts)]
-    lines += [[] for _ in range(EXPLANATION_ROWS - len(texts))]
-    return lines
+    texts += [""] * (EXPLANATION_ROWS - len(texts))
+    return [heading, *([(f" {text}", Tone.TEXT)] for text in texts)]

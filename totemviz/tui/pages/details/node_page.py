@@ -157,14 +157,9 @@ def _draw_timers(node: NodeSnapshot, context: RenderContext) -> list[Line]:
         text = f" {format_countdown(left_ns)} left of {format_duration(timer.length_ns)}" if left_ns else " due"
         filled = round(max(0.0, 1 - fraction) * TIMER_BAR_WIDTH)
         urgent = fraction < 0.25 and timer.name in CRITICAL_TIMERS
-        lines.append(
-            [
-                *_draw_field(timer.name, ""),
-                ("█" * filled, Tone.PROBLEM if urgent else Tone.DIM),
-                ("░" * (TIMER_BAR_WIDTH - filled), Tone.FAINT),
-                (text, Tone.PROBLEM if urgent else Tone.TEXT),
-            ]
-        )
+        elapsed = "█" * filled, Tone.PROBLEM if urgent else Tone.DIM
+        remaining = "░" * (TIMER_BAR_WIDTH - filled), Tone.FAINT
+        lines.append([*_draw_field(timer.name, *elapsed), remaining, (text, Tone.PROBLEM if urgent else Tone.TEXT)])
     return lines
 
 
@@ -279,13 +274,8 @@ def _draw_disk(node: NodeSnapshot, now_ns: int) -> list[Line]:
     lines = [_draw_field("disk type", node.disk)]
     if node.fsync_since_ns >= 0:
         waits_ns = now_ns - node.fsync_since_ns
-        lines.append(
-            _draw_field(
-                "fsync",
-                f"waiting for {format_countdown(waits_ns)}",
-                Tone.PROBLEM if waits_ns > SLOW_FSYNC_NS else Tone.TEXT,
-            )
-        )
+        tone = Tone.PROBLEM if waits_ns > SLOW_FSYNC_NS else Tone.TEXT
+        lines.append(_draw_field("fsync", f"waiting for {format_countdown(waits_ns)}", tone))
     elif node.last_fsync_ns >= 0:
         lines.append(_draw_field("fsync", f"the last call took {format_duration(node.last_fsync_ns)}"))
     return lines
