@@ -22,14 +22,14 @@ from totemviz.session.session import Session
 from totemviz.session.stepper import Stepper
 from totemviz.views.drawing.palette import Tone
 from totemviz.views.listing import Excerpt, Listing, Value, read_function
-from totemviz.views.source.functions import BY_CASE, Case, Function
+from totemviz.views.source.functions import Case, Function
 
 _CONTEXT_LINES = 8
 _OUR_STAGES: tuple[tuple[Function, ...], ...] = (
     (ordering.free_messages, token.receive),
-    (BY_CASE[Case.REQUEST], BY_CASE[Case.RESEND]),
+    (Case.REQUEST.value, Case.RESEND.value),
     (token.multicast,),
-    (BY_CASE[Case.ARU_UPDATE], token.update_and_pass),
+    (Case.ARU_UPDATE.value, token.update_and_pass),
 )
 """The built-in functions for each of `STAGES`, starting with the one that is most similar to the learner's."""
 

@@ -26,6 +26,7 @@ from totemviz.views.source import functions
 from totemviz.views.source.decision import find_decision
 
 FUNCTIONS = {each for name, table in vars(functions).items() if name.startswith("BY_") for each in table.values()}
+FUNCTIONS |= {case.value for case in functions.Case}
 MAX_LINES = 35
 
 

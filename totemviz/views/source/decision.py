@@ -20,7 +20,7 @@ from totemviz.units import MS
 from totemviz.views.drawing.context import RenderContext
 from totemviz.views.listing import Listing, Value, read_function
 from totemviz.views.source import functions
-from totemviz.views.source.functions import BY_CASE, Case, Function
+from totemviz.views.source.functions import Case, Function
 from totemviz.views.source.values import get_incoming_token, list_event_values, list_resync_values
 
 _MAX_FORMATION_NS = 200 * MS
@@ -76,7 +76,7 @@ def find_decision(context: RenderContext) -> Decision:
     if step is None and (context.playing or context.is_time_lapse):
         # The events change too quickly to read their code, and the headline can still describe the previous step.
         is_idle = state.experiment is None and not state.spans.list_problems(context.now_ns)
-        return Decision(BY_CASE[Case.WHOLE_VISIT]) if is_idle else Decision()
+        return Decision(Case.WHOLE_VISIT.value) if is_idle else Decision()
     kind = StepKind.EVENT if step is None else step.kind
     if event is None or kind in (StepKind.OUTCOME, StepKind.LATE_TOKEN, StepKind.REPEATS):
         return Decision()
@@ -87,7 +87,7 @@ def find_decision(context: RenderContext) -> Decision:
     if kind is StepKind.ARRIVAL:
         return Decision(functions.BY_EVENT[totem.PacketDelivered], list_event_values(state, event))
     if kind is StepKind.UNAFFECTED_TOKEN:
-        return Decision(BY_CASE[Case.SHARED_THREAD])
+        return Decision(Case.SHARED_THREAD.value)
     # The step ends when the packet is sent, so look for the earlier event that caused the packet.
     if isinstance(event.body, ev.DatagramSent):
         event = _find_origin(context, event, _EVENTS_BEHIND_PACKETS.get(event.body.kind))
@@ -106,7 +106,7 @@ def _explain_span(context: RenderContext, span: Span, kind: StepKind) -> Decisio
     elif context.is_recording:
         function = functions.BY_STATE.get(span.state) or _choose_function(context, event)
     elif span.state is State.COROSYNC_BLOCKED and span.status.peers:
-        function = BY_CASE[Case.SHARED_THREAD]
+        function = Case.SHARED_THREAD.value
     else:
         function = functions.BY_SIMULATED_STATE.get(span.state) or _choose_function(context, event)
     return Decision(function, list_event_values(context.state, event))
@@ -132,8 +132,8 @@ def _find_origin(context: RenderContext, event: Event, body_type: type | None) -
 
 
 def _choose_function(context: RenderContext, event: Event) -> Function | None:
-    if case := _find_case(context, event):
-        return BY_CASE[case]
+    if function := _find_special_function(context, event):
+        return function
     match event.body:
         case totem.StateEntered(state=phase) if phase != GATHER:
             return functions.BY_PHASE[phase]
@@ -145,7 +145,7 @@ def _choose_function(context: RenderContext, event: Event) -> Function | None:
             return functions.BY_RESYNC_STAGE[ResyncStage.ADOPTED]
         case ev.DatagramSent(kind="mcast") if message := context.state.multicasts.find_by_event(event.id):
             is_resent = len(message.send_event_ids) > 1
-            return BY_CASE[Case.RESEND] if is_resent else functions.BY_EVENT[totem.MessagesMulticast]
+            return Case.RESEND.value if is_resent else functions.BY_EVENT[totem.MessagesMulticast]
     return functions.BY_EVENT.get(type(event.body))
 
 
@@ -156,23 +156,23 @@ def _follows_packet(context: RenderContext, event: Event) -> bool:
     return packet is not event and not packet.id < timer.id < event.id
 
 
-def _find_case(context: RenderContext, event: Event) -> Case | None:
+def _find_special_function(context: RenderContext, event: Event) -> Function | None:
     state = context.state
     match event.body:
         case totem.RetransmitChecked() as check if check.resent:
-            return Case.RESEND
+            return Case.RESEND.value
         case totem.RetransmitChecked() as check if check.requested or check.missing:
-            return Case.REQUEST
+            return Case.REQUEST.value
         case totem.TokenPassed() as passed if passed.aru_addr or passed.aru != get_incoming_token(state, passed).aru:
-            return Case.ARU_UPDATE
+            return Case.ARU_UPDATE.value
         case totem.StateEntered(state=phase, ring_id=ring_id) if (phase, ring_id.rep) == (COMMIT, event.node):
-            return Case.COMMIT_TOKEN_CREATED
+            return Case.COMMIT_TOKEN_CREATED.value
         case totem.TokenReleased(reason=totem.RETRANSMIT_TIMEOUT):
-            return Case.TOKEN_RESEND
+            return Case.TOKEN_RESEND.value
         case totem.MessagesMulticast() | ev.DatagramSent(kind="mcast") if state.nodes[event.node].state == RECOVERY:
-            return Case.RECOVERY_RESEND
+            return Case.RECOVERY_RESEND.value
         case ev.WriteFinished(result=int(result)) if result >= 0:
-            return Case.WRITE_CONFIRMED
+            return Case.WRITE_CONFIRMED.value
         case ev.WatchdogExpired(silent_s=silent_s) if silent_s > 0:
-            return Case.SILENT_HA_DAEMON
+            return Case.SILENT_HA_DAEMON.value
     return None

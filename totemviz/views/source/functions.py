@@ -8,7 +8,7 @@ functions are listed too.
 from __future__ import annotations
 
 from collections.abc import Callable
-from enum import Enum, auto
+from enum import Enum, member
 from typing import TypeAlias
 
 from totemviz.events import events as ev
@@ -37,21 +37,19 @@ Function: TypeAlias = Callable[..., object]
 
 
 class Case(Enum):
-    """A situation that can't be identified from the event type alone."""
+    """A situation that can't be identified from the event type alone. Its value is the responsible function."""
 
-    WHOLE_VISIT = auto()
-    REQUEST = auto()
-    RESEND = auto()
-    ARU_UPDATE = auto()
-    TOKEN_RESEND = auto()
-    COMMIT_TOKEN_CREATED = auto()
-    RECOVERY_RESEND = auto()
-    WRITE_CONFIRMED = auto()
-    SHARED_THREAD = auto()
-    SILENT_HA_DAEMON = auto()
+    WHOLE_VISIT = member(token.handle_token)
+    REQUEST = member(token._request_missing)
+    RESEND = member(token._resend_requested)
+    ARU_UPDATE = member(token._update_aru)
+    TOKEN_RESEND = member(token.retransmit_token)
+    COMMIT_TOKEN_CREATED = member(membership._record_agreement)
+    RECOVERY_RESEND = member(recovery._queue_old_messages)
+    WRITE_CONFIRMED = member(Dfsm._apply)
+    SHARED_THREAD = member(vars(HostModel)["threads"].fget)
+    SILENT_HA_DAEMON = member(WatchdogMux._check_client)
 
-
-_THREADS: Function = vars(HostModel)["threads"].fget
 
 BY_EVENT: dict[type, Function] = {
     totem.MessageSubmitted: TotemStateMachine.submit,
@@ -68,18 +66,6 @@ BY_EVENT: dict[type, Function] = {
     ev.FsyncFinished: HostStorage._fsync,
 }
 
-BY_CASE: dict[Case, Function] = {
-    Case.WHOLE_VISIT: token.handle_token,
-    Case.REQUEST: token._request_missing,
-    Case.RESEND: token._resend_requested,
-    Case.ARU_UPDATE: token._update_aru,
-    Case.TOKEN_RESEND: token.retransmit_token,
-    Case.COMMIT_TOKEN_CREATED: membership._record_agreement,
-    Case.RECOVERY_RESEND: recovery._queue_old_messages,
-    Case.WRITE_CONFIRMED: Dfsm._apply,
-    Case.SHARED_THREAD: _THREADS,
-    Case.SILENT_HA_DAEMON: WatchdogMux._check_client,
-}
 
 BY_GATHER_REASON: dict[int, Function] = {
     GatherReason.CONSENSUS_TIMEOUT: membership.handle_consensus_timeout,
