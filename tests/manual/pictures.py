@@ -36,10 +36,10 @@ from totemviz.session.stepper import Stepper
 from totemviz.sim import interventions as do
 from totemviz.sim.scenario import HaSpec, Scenario, build_cluster_conf
 from totemviz.sim.world import build_node_infos
+from totemviz.tui.animated_canvas import FRAME_COUNT, AnimatedCanvas
 from totemviz.tui.files.frame_capture import STEP_DURATION_S
 from totemviz.tui.headless.recorder import ScreenRecorder, record_app
 from totemviz.tui.pages.cluster import ClusterView
-from totemviz.tui.widgets.animated_canvas import FRAME_COUNT, AnimatedCanvas
 from totemviz.units import SECOND
 from totemviz.views.drawing.canvas import Canvas
 from totemviz.views.drawing.transition import Still, Transition

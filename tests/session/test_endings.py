@@ -33,6 +33,7 @@ from totemviz.tui.faults.catalog import (
     list_node_faults,
     list_packet_faults,
 )
+from totemviz.tui.faults.suggested_write import suggest_write
 from totemviz.units import MS, SECOND, Duration
 
 MAX_PRESSES = {Picture.RACK: 25, Picture.RING: 40}
@@ -324,7 +325,30 @@ def test_removal_comes_before_the_loss_of_quorum() -> None:
     assert states.index(State.REMOVED) < states.index(State.NO_QUORUM)
 
 
+def test_refused_write_is_reported_at_once_and_only_once() -> None:
+    tour = start(Picture.RACK)
+    tour.act(do.CutLinks(nodes=(1,)))
+    while tour.steps[-1].spans[0].state is not State.NO_QUORUM:
+        tour.forward()
+    tour.act(suggest_write(tour.session.cursor.state, 1))
+    assert tour.stepper.step.spans[0].state is State.WRITE_FAILED
+    assert State.WRITE_FAILED not in [step.spans[0].state for step in tour.stepper.iter_steps(20 * SECOND)]
+
+
+@pytest.mark.slow
+def test_failed_start_is_one_step_per_node_and_a_useless_repair_says_so() -> None:
+    tour = start(Picture.RACK)
+    check_ending(tour, DAMAGE[do.RepairGuest], Picture.RACK)
+    failures = [span for step in tour.steps for span in step.spans if span.state is State.GUEST_START_FAILED]
+    assert len(failures) == len({span.status.peers for span in failures}) == 2
+    tour.act(do.RepairGuest())
+    tour.finish(30)
+    assert "VM 130" in " ".join(tour.stepper.headline)
+
+
 # Outcomes
+
+PAUSE = "pause node=2 process=pmxcfs duration=40s"
 
 
 @pytest.mark.slow
@@ -336,16 +360,25 @@ def test_removal_comes_before_the_loss_of_quorum() -> None:
         (["break_watchdog node=3"], "could run twice", True),
         (["break_watchdog node=3", "partition nodes=3"], "could run twice", False),
         (["disk_fault node=3 fault=lies"], "lost power", True),
-        (["set_disk node=3 profile=usb-stick"], "No fsync", True),
-        (["disk_fault node=3 fault=slow factor=2"], "No fsync", False),
+        (["set_disk node=3 profile=usb-stick"], "no fsync", True),
+        (["disk_fault node=3 fault=slow factor=2"], "no fsync", False),
         (["disk_fault node=3 fault=stuck", "power_loss node=3"], "would reveal", False),
         (["expected_votes node=3 votes=1"], "recovered", False),
         (["partition nodes=3", "send node=1"], "A and B delivered", True),
+        (["disk_fault node=3 fault=slow factor=10000", "power_loss node=3"], "now runs on", True),
+        (["disk_fault node=3 fault=slow factor=2", "repair_disk node=3 at=9s"], "no fsync", False),
+        (["break_watchdog node=3", "pause node=3 duration=10s"], "could run twice", True),
+        ([PAUSE], "watchdog on B", True),
+        ([PAUSE, "disk_fault node=3 fault=slow factor=2", "repair_disk node=3 at=30s"], "avoided", False),
+        (["partition nodes=3", "heal at=20s"], "C avoided", True),
+        (["partition nodes=3", "heal at=70s"], "too late", True),
+        (["partition nodes=3", "expected_votes node=3 votes=1 at=70s"], "C was fenced", True),
+        (["mkdir node=1 path=nodes"], "File exists", True),
     ],
 )
 def test_outcome_says_what_was_and_was_not_tested(faults: list[str], words: str, is_said: bool) -> None:
-    tour = start(Picture.RACK, fault=tuple(f"{fault} at=5s" for fault in faults))
-    tour.finish(30)
+    tour = start(Picture.RACK, fault=tuple(fault if " at=" in fault else f"{fault} at=5s" for fault in faults))
+    tour.finish(40)
     assert (words in " ".join(tour.stepper.headline)) == is_said, tour.stepper.headline
 
 

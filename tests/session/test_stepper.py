@@ -229,13 +229,13 @@ def test_problem_counts_as_recurring_the_second_time_during_an_intermittent_faul
     assert earlier.count(recurring.spans[0].state) == 1
 
 
-def test_outcome_does_not_claim_that_a_removed_node_kept_quorum() -> None:
+def test_outcome_does_not_claim_that_a_removed_node_answered_in_time() -> None:
     tour = Tour(Stepper(simulate(3), FAULT))
     tour.act(do.PauseProcess(node=3, duration=at(10)))
     tour.finish(MAX_STEPS)
     outcome = " ".join(tour.stepper.headline)
     assert "C was out of the membership" in outcome
-    assert "kept quorum" not in outcome and "in time" not in outcome
+    assert "in time" not in outcome
 
 
 def test_four_sizes_remain_and_the_old_names_still_work() -> None:

@@ -68,7 +68,7 @@ def _find_incomplete_outcome(session: Session) -> Iterator[str]:
     periods = list_periods(state.spans, session.cursor_time_ns)
     effects = [each for each in periods if each.is_outcome and each.row.tile and each.id >= experiment.start_id]
     text = _list_nodes(session, " ".join(stepper.headline))
-    if cause := re.search(r"[Bb]ecause (.*?)\.( |$)", re.sub(r" \(.*?\)", "", text)):
+    if cause := re.search(r"[Bb]ecause (.*?)((?<!>), |, (?!<)|\.( |$))", re.sub(r" \(.*?\)", "", text)):
         yield from _check_cause(state.spans, effects, f"This is because {cause[1]}")
     for vmid, nodeid in re.findall(r"VM (\d+) (?:now runs|stays) on <(\d+)>", text):
         if session.world.guests.running_on[f"vm:{vmid}"] != [int(nodeid)]:

@@ -17,13 +17,13 @@ from tests.tui.harness import User, drive
 from tests.tui.sessions import started
 from totemviz.lessons.catalog import find_lesson, find_level
 from totemviz.sim.scenario import make_default_scenario
+from totemviz.tui import animated_canvas
+from totemviz.tui.animated_canvas import TRANSITION_S, AnimatedCanvas
 from totemviz.tui.app import TotemvizApp
 from totemviz.tui.build import screen as build_screen
 from totemviz.tui.pages import cluster
 from totemviz.tui.settings import load_settings
 from totemviz.tui.terminal import frame_throttle
-from totemviz.tui.widgets import animated_canvas
-from totemviz.tui.widgets.animated_canvas import TRANSITION_S, AnimatedCanvas
 from totemviz.tui.workspace import playback
 from totemviz.views.drawing.sprite import Leg
 

@@ -6,9 +6,7 @@ import os
 import signal
 from collections.abc import Sequence
 from contextlib import suppress
-from datetime import datetime
 from functools import partial, partialmethod
-from pathlib import Path
 from typing import Any
 
 from textual import events
@@ -18,8 +16,6 @@ from textual.filter import LineFilter
 from textual.signal import Signal
 from textual.widgets import OptionList
 
-from totemviz.errors import UserError
-from totemviz.fileio.atomic import write_atomic
 from totemviz.sanitize import escape_controls_multiline, sanitize_paste
 from totemviz.tui.settings import Settings
 from totemviz.tui.terminal.frame_throttle import FrameThrottle
@@ -103,21 +99,6 @@ class BaseApp(App[None]):
         """Return the color palette for drawings, based on the current theme and on the colors that the terminal has."""
         has_few_colors = self.color_depth is ColorDepth.ANSI
         return read_palette(self.current_theme, flat=has_few_colors, monochrome=self.no_color)
-
-    def action_save_svg(self) -> None:
-        """Save a screenshot as `totemviz-DATE-TIME.svg` in the current directory, and notify the user of the result."""
-        from totemviz.tui.files.frame_capture import capture_screen  # noqa: PLC0415 - not needed for the first frame
-        from totemviz.views.svg.renderer import Frame, render_svg  # noqa: PLC0415
-
-        path = Path(f"totemviz-{datetime.now():%Y-%m-%d-%H%M%S}.svg").absolute()
-        try:
-            write_atomic(path, render_svg([Frame(capture_screen(self.screen))], "totemviz", theme=self.ansi_theme))
-        except OSError as error:
-            self.notify(f"Can't save the screenshot in {path.parent}: {error.strerror}.", severity="error")
-        except UserError as error:
-            self.notify(str(error), severity="error")
-        else:
-            self.notify(f"Saved the screenshot as {path}.")
 
     # Input and output
 

@@ -94,7 +94,7 @@ class Phraser:
     def _fill_clause(self, wording: str, group: Sequence[Span], *notes: str, **overrides: str) -> str:
         """Fill in the template `wording`. Use the name of the state instead if a required value is missing.
 
-        Only a report has room for all notes. Elsewhere, the last note replaces the others and the wording's own.
+        Reports show all notes. Other text shows only the last note, which replaces any note in `wording`.
         """
         if notes and not self.is_retrospective:
             wording = remove_note(wording)

@@ -222,7 +222,7 @@ def add_notes(clause: str, notes: Sequence[str]) -> str:
 
 
 def format_sentence(text: str, names: Collection[str] = ()) -> str:
-    """Capitalize text and end it with one period. A first word that is a name, or is in `names`, keeps its case."""
+    """Capitalize text and end it with one period. Daemons, commands, and words in `names` keep their case."""
     text = text.removesuffix(".")
     daemons = "corosync", "knet", "pmxcfs", "pve-ha-crm", "pve-ha-lrm", "sbd", "systemd", "watchdog-mux"
     word = text.split(" ", 1)[0].rstrip(":,").removesuffix("'s")

@@ -1,4 +1,4 @@
-"""The rule for repeats among messages: the first message is shown in full, and one step counts the rest."""
+"""Groups repeated retransmissions. The first message is shown in full, and one step counts the rest."""
 
 from __future__ import annotations
 
@@ -13,11 +13,11 @@ PAUSE_NS = SECOND
 
 
 class Series(NamedTuple):
-    """Messages to which the same thing happens, such as a retransmission.
+    """A series of messages that were retransmitted.
 
     Attributes:
         first: The message that is shown in full.
-        repeats: How often the same has happened to other messages.
+        repeats: The number of retransmissions of other messages.
         latest_ns: The time of the latest repeat.
         step_id: The ID of the event at which a step counts the repeats, or None until then. Later repeats get no step.
     """

@@ -20,10 +20,10 @@ from totemviz.build.process import check_in_child
 from totemviz.build.reports import Frame, Progress, Report, Request, Run
 from totemviz.build.slides import FINALE_LAYERS, RackPosition
 from totemviz.errors import UserError
+from totemviz.tui.animated_canvas import AnimatedCanvas
 from totemviz.tui.build.text import draw_headline, draw_progress, draw_task, list_key_hints
 from totemviz.tui.commands.table import Command, Keymap
 from totemviz.tui.pages.cluster import ClusterView
-from totemviz.tui.widgets.animated_canvas import AnimatedCanvas
 from totemviz.tui.widgets.code_panel import CodePanel
 from totemviz.tui.widgets.footer import KeyFooter
 from totemviz.tui.widgets.messages import CommandRequested
