@@ -59,10 +59,9 @@ _RECORDED_VALUE_FORMATTERS: dict[str, Callable[[NodeSnapshot], str]] = {
 
 
 def format_node_values(state: ClusterState, nodeid: int) -> dict[str, str]:
-    """Return the displayed values of a node by their labels, or no values if the node doesn't exist."""
+    """Return the displayed values of a node by their labels."""
     formatters = _NODE_VALUE_FORMATTERS if state.is_simulated else _RECORDED_VALUE_FORMATTERS
-    if (node := state.nodes.get(nodeid)) is None:
-        return {}
+    node = state.nodes[nodeid]
     values = {name: format_value(node) for name, format_value in formatters.items()}
     if node.state == "DOWN":
         values |= dict.fromkeys(values.keys() & {"ring id", "aru", "seq", "queue"}, "–")

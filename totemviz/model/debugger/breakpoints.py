@@ -54,16 +54,14 @@ def run_to_breakpoint(
     now_ns = begin_ns
     while cursor.position < target:
         event = timeline[cursor.position + 1]
-        if timed and event.time_ns > now_ns:
-            pause_reason = _find_timed_trigger(cursor, timed, was_true, now_ns, event.time_ns)
-            if pause_reason:
-                return pause_reason
+        if pause_reason := _find_timed_trigger(cursor, timed, was_true, now_ns, event.time_ns):
+            return pause_reason
         cursor.move_to(event.id)
         now_ns = max(now_ns, event.time_ns)
         triggered = _find_event_trigger(breakpoints, cursor, was_true, event, now_ns)
         if triggered is not None:
             return PauseReason(triggered, now_ns)
-    if until_ns is not None and timed and until_ns > now_ns:
+    if until_ns is not None:
         return _find_timed_trigger(cursor, timed, was_true, now_ns, until_ns)
     return None
 

@@ -139,14 +139,10 @@ def _name_packet(body: ev.Body, state: ClusterState, timeline: Timeline | None) 
 def describe_intervention(event: ev.Event, state: ClusterState) -> str:
     """Return a one-line description of an action of the user or the scenario, such as an injected fault.
 
-    Unlike `describe_event`, this omits the prefix "you:" or "scenario:". An event that isn't `Intervened` gets its
-    usual description. `state` supplies the node labels.
+    Unlike `describe_event`, this omits the prefix "you:" or "scenario:". `state` supplies the node labels.
     """
-    return (
-        describe_action(event.body, partial(formatting.format_nodes, state))
-        if isinstance(event.body, ev.Intervened)
-        else describe_event(event, state)
-    )
+    assert isinstance(event.body, ev.Intervened)
+    return describe_action(event.body, partial(formatting.format_nodes, state))
 
 
 def is_milestone(event: ev.Event) -> bool:

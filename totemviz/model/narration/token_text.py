@@ -37,10 +37,10 @@ def describe_visit(state: ClusterState, *, names_stage: bool, explains_copies: b
 def _describe_stage(state: ClusterState) -> list[str]:
     """Describe the stage that a node has just completed. The list is empty unless a node is processing the token."""
     visit = state.visit
-    if state.token.status != "at" or visit is None or visit.received is None:
+    if state.token.status != "at" or visit is None:
         return []
     if visit.passed:
-        return _describe_pass(state, visit, visit.received, visit.passed)
+        return _describe_pass(state, visit, visit.passed)
     if visit.multicast:
         return _describe_multicast(state, visit, visit.multicast)
     if visit.checked:
@@ -122,29 +122,25 @@ def describe_contents(state: ClusterState, nodeid: int, seqs: Sequence[int]) -> 
     return [f"{pluralize(seqs, 'It carries', 'They include')} {describe_message(contents)}."]
 
 
-def _describe_pass(
-    state: ClusterState, visit: TokenVisit, received: totem.TokenReceived, passed: totem.TokenPassed
-) -> list[str]:
+def _describe_pass(state: ClusterState, visit: TokenVisit, passed: totem.TokenPassed) -> list[str]:
     node = format_node(state, visit.node)
     if passed.successor == visit.node:
         return [f"{node} is alone in its ring, so it passes the token to itself."]
     request = f", with a request for {format_seqs(passed.rtr)}" if passed.rtr else ""
     sentence = f"{node} updates the token and passes it to {_name_successor(state, passed.successor)}{request}."
-    return [sentence, *_explain_aru(state, visit, received, passed)]
+    return [sentence, *_explain_aru(state, visit, passed)]
 
 
-def _explain_aru(
-    state: ClusterState, visit: TokenVisit, received: totem.TokenReceived, passed: totem.TokenPassed
-) -> list[str]:
+def _explain_aru(state: ClusterState, visit: TokenVisit, passed: totem.TokenPassed) -> list[str]:
     """Explain why a visit has raised the token's aru, lowered it, or left it low."""
     aru = passed.aru
-    if aru == passed.seq > received.seq:
+    if aru == passed.seq > visit.received.seq:
         return [f"The sender raises aru to {aru}. Any node that lacks message {aru} lowers it again."]
-    is_held_back = aru < passed.seq and state.multicasts.get_aru(passed.aru_addr, received.ring_id) == aru
+    is_held_back = aru < passed.seq and state.multicasts.get_aru(passed.aru_addr, visit.received.ring_id) == aru
     if not is_held_back:
         return []
     lagging = format_node(state, passed.aru_addr)
-    if passed.aru_addr == visit.node and aru < received.aru:
+    if passed.aru_addr == visit.node and aru < visit.received.aru:
         return [f"{lagging} lowers aru to {aru}, because it is missing message {aru + 1}."]
     return [f"aru stays at {aru} until {lagging} has message {aru + 1}."]
 

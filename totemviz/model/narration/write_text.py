@@ -62,10 +62,9 @@ class _Step(NamedTuple):
 
 
 def describe_write_step(state: ClusterState) -> list[str]:
-    """Describe the stage that a write reached with the latest event. The list is empty if no write advanced."""
+    """Describe the stage that a write reached with the latest event."""
     record = state.write_step
-    if record is None:
-        return []
+    assert record is not None
     write = state.writes[record.write]
     if record.stage is WriteStage.FINISHED and write.failed:
         return describe_failed_write(state, write)
@@ -121,7 +120,7 @@ def _describe_applying(step: _Step) -> list[str]:
 
 def _describe_caching(step: _Step) -> list[str]:
     others = sorted(step.change.applied.keys() - {step.write.node})
-    if step.is_at_origin or not others:
+    if step.is_at_origin:
         return [
             f"SQLite on {step.place} writes the change to config.db, but only to the page cache.",
             "The page cache is in RAM, so a power failure would still lose this copy.",

@@ -19,6 +19,7 @@ import msgspec
 
 from totemviz.events.message_contents import FOREGROUND_PURPOSES, ContentReader, MessageContent, Purpose, has_purpose
 from totemviz.events.multicast_dissector import decode_if_valid
+from totemviz.model.state.multicasts import MessageKey
 from totemviz.protocols.totem import wire
 from totemviz.protocols.totem.effects import ConfigurationChange, PacketDelivered, RingId
 
@@ -140,7 +141,7 @@ class DeliveryLog:
         self.latest_sent: Message | None = None
         self._logs: dict[int, _NodeLog] = {}
         self._memberships: dict[RingId, Membership] = {}
-        self._sent: dict[tuple[RingId, int], tuple[Message, ...]] = {}
+        self._sent: dict[MessageKey, tuple[Message, ...]] = {}
         """The messages by ring and sequence number. If a ring has two tokens, two messages can share a number."""
         self._reader = ContentReader()
         self._is_order_irregular = False
@@ -181,7 +182,7 @@ class DeliveryLog:
 
     def find_message(self, ring_id: RingId | None, seq: int, sender: int = 0) -> Message | None:
         """Return the message with a sequence number in a ring, or None if it wasn't seen or has been forgotten."""
-        for message in () if ring_id is None else self._sent.get((ring_id, seq), ()):
+        for message in self._sent.get((ring_id, seq), ()):
             if sender in (0, message.sender):
                 return message
         return None

@@ -17,7 +17,8 @@ from totemviz.protocols.totem.effects import RingId
 from totemviz.protocols.totem.states import GATHER, OPERATIONAL, RECOVERY
 
 NodeSet = frozenset[int]
-MessageKey = tuple[RingId, int]
+MessageKey = tuple[RingId | None, int]
+"""A ring ID and a sequence number. If the ring is unknown, the key matches no message."""
 NO_NODES: NodeSet = frozenset()
 PRUNE_MARGIN = 8
 """The number of extra messages that can accumulate before old messages are pruned."""
@@ -87,13 +88,13 @@ class ReceiveState(msgspec.Struct):
     Attributes:
         ring_id: The node's ring. While a new ring is forming, this is still the old ring.
         aru: The node is known to have every message up to this sequence number.
-        previous: The ring ID and final aru of the node's previous ring, if there was one.
+        previous: The ring ID and final aru of the node's previous ring. The ring ID is None if there was none.
         token_aru: The aru that was on the token when the node last received it.
     """
 
     ring_id: RingId
     aru: int
-    previous: MessageKey | None = None
+    previous: MessageKey
     token_aru: int = 0
 
 
@@ -184,17 +185,14 @@ class MulticastTracker:
         as `at_least`.
         """
         receive_state = self.receive_states.get(nodeid)
-        if (
-            receive_state is None
-            or ring_id is None
-            or ring_id not in (receive_state.ring_id, receive_state.previous and receive_state.previous[0])
-        ):
+        if receive_state is None or ring_id is None:
             return ev.UNKNOWN
-        aru = (
-            receive_state.aru
-            if receive_state.ring_id == ring_id or receive_state.previous is None
-            else receive_state.previous[1]
-        )
+        if receive_state.ring_id == ring_id:
+            aru = receive_state.aru
+        else:
+            previous_ring_id, aru = receive_state.previous
+            if previous_ring_id != ring_id:
+                return ev.UNKNOWN
         aru = max(aru, at_least, self.safe.get(ring_id, ev.UNKNOWN))
         while (next_message := self.messages.get((ring_id, aru + 1))) is not None and nodeid in next_message.received:
             aru += 1
@@ -203,13 +201,14 @@ class MulticastTracker:
     def find_gaps(self, nodeid: int) -> tuple[tuple[int, ...], tuple[int, ...]]:
         """Return the sequence numbers of the messages that a node has missed, and of those that wait behind them."""
         receive_state = self.receive_states.get(nodeid)
-        aru = ev.UNKNOWN if receive_state is None else self.get_aru(nodeid, receive_state.ring_id)
-        if receive_state is None or aru < 0:
+        own_ring_id = receive_state.ring_id if receive_state else None
+        aru = self.get_aru(nodeid, own_ring_id)
+        if aru < 0:
             return (), ()
         missing = []
         waiting = []
         for (ring_id, seq), message in self.messages.items():
-            if ring_id != receive_state.ring_id or seq <= aru or nodeid in message.delivered:
+            if ring_id != own_ring_id or seq <= aru or nodeid in message.delivered:
                 continue
             is_resent = len(message.send_event_ids) > 1 and nodeid in message.in_flight
             if nodeid in message.received:
@@ -229,7 +228,7 @@ class MulticastTracker:
             return
         if self.simulated:  # A ring ID can be reused after a power failure, and the new ring must start empty.
             self._forget_old_rings()
-        previous = (old.ring_id, old.aru) if old is not None else None
+        previous = (old.ring_id, old.aru) if old is not None else (None, ev.UNKNOWN)
         for message in self.messages.values():
             message.provisional -= {nodeid}
         self.receive_states[nodeid] = ReceiveState(ring_id, aru, previous)
@@ -291,16 +290,16 @@ class MulticastTracker:
         """Forget the messages of rings that no longer exist, except those that recovery resent."""
         receive_states = self.receive_states.values()
         rings = {receive_state.ring_id for receive_state in receive_states}
-        previous_rings = {
-            receive_state.previous[0] for receive_state in receive_states if receive_state.previous is not None
-        }
+        previous_rings = {receive_state.previous[0] for receive_state in receive_states}
         for message in [*self.messages.values()]:
             if message.ring_id not in rings and not (message.recovery_seq and message.ring_id in previous_rings):
                 self._forget(message)
         self.hops = {ring_id: hops for ring_id, hops in self.hops.items() if ring_id in rings}
         self.safe = {ring_id: safe for ring_id, safe in self.safe.items() if ring_id in rings}
 
-    def add_message(self, event: ev.Event, key: MessageKey, members: Collection[int], is_user_write: bool) -> None:
+    def add_message(
+        self, event: ev.Event, key: tuple[RingId, int], members: Collection[int], is_user_write: bool
+    ) -> None:
         """Start tracking a message that was just given its sequence number.
 
         An existing message with the same key is replaced, because a ring ID can be reused after a power failure.
@@ -426,13 +425,13 @@ class MulticastTracker:
         If `ring_id` is None, nothing is recorded.
         """
         for seq in seqs:
-            if ring_id is not None and (message := self.messages.get((ring_id, seq))) is not None:
+            if (message := self.messages.get((ring_id, seq))) is not None:
                 message.requested_by |= {nodeid}
                 message.missed_by |= {nodeid}
 
     def record_gap(self, nodeid: int, ring_id: RingId | None, seq: int) -> None:
         """Record that a node in a capture has detected a missing message whose loss wasn't captured."""
-        if ring_id is not None and (message := self.messages.get((ring_id, seq))) is not None:
+        if (message := self.messages.get((ring_id, seq))) is not None:
             message.missed_by |= {nodeid}
 
     def record_delivered(self, nodeid: int, ring_id: RingId, seq: int, *, is_ordered: bool = True) -> None:

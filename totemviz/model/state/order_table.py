@@ -194,14 +194,13 @@ class OrderTable:
         """Return the items that are recent enough to be covered by every node's delivery log."""
         # Before these places, a node might have delivered an item that it no longer remembers.
         full = [log for log in logs.values() if log and log[-1].number > MAX_RECENT_DELIVERIES]
-        recent = max((self._places[log[-MAX_RECENT_DELIVERIES].item] for log in full), default=None)
-        notable = max(filter(None, map(self._find_notable_horizon, logs)), default=None)
+        recent = max((self._places[log[-MAX_RECENT_DELIVERIES].item] for log in full), default=())
+        oldest = filter(None, map(self._state.deliveries.find_oldest_notable, logs))
+        notable = max((self._places[delivery.item] for delivery in oldest), default=())
         return {
             item
             for item, place in self._places.items()
-            if item.membership is not None
-            and (notable is None or place >= notable)
-            and (recent is None or place >= recent or _is_notable(item))
+            if item.membership is not None and place >= notable and (place >= recent or _is_notable(item))
         }
 
     def _align_transitional_columns(self, logs: Mapping[int, Sequence[Delivery]], columns: set[Item]) -> set[Item]:
@@ -220,10 +219,6 @@ class OrderTable:
                 self._cells[nodeid][largest] = self._cells[nodeid].pop(item)
             unused |= set(items.values()) - {largest}
         return unused - {column for cells in self._cells.values() for column in cells}
-
-    def _find_notable_horizon(self, nodeid: int) -> _Place | None:
-        oldest = self._state.deliveries.find_oldest_notable(nodeid)
-        return None if oldest is None else self._places[oldest.item]
 
     def _fill_cells(self, log: Sequence[Delivery]) -> dict[Item, Delivery]:
         deliveries = [delivery for delivery in log if delivery.item.membership is not None]

@@ -40,14 +40,14 @@ def on_token_received(state: ClusterData, event: ev.Event, body: totem.TokenRece
 
 
 def _measure_hop_ns(previous: TokenVisit | None, event: ev.Event, body: totem.TokenReceived) -> int:
-    if previous is None or previous.received is None or previous.passed is None or previous.passed.held:
+    if previous is None or previous.passed is None or previous.passed.held:
         return 0
     is_same_token = (previous.received.ring_id, previous.passed.token_seq) == (body.ring_id, body.token_seq)
     return event.time_ns - previous.started_ns if is_same_token else 0
 
 
 def _count_stuck_hops(previous: TokenVisit | None, token: totem.TokenReceived) -> int:
-    if previous is None or previous.received is None:
+    if previous is None:
         return 0
     if (previous.received.ring_id, previous.received.aru) != (token.ring_id, token.aru):
         return 0

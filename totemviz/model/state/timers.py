@@ -60,13 +60,12 @@ def list_running_timers(node: NodeSnapshot, state: ClusterState, timeline: Timel
 
     The result is empty if the node is down or its state is unknown.
     """
-    run = state.run
-    if run is None or not node.corosync_alive or node.state in (DaemonState.UNKNOWN, DaemonState.DOWN):
+    if not node.corosync_alive or node.state in (DaemonState.UNKNOWN, DaemonState.DOWN):
         return ()
     if node.state == DaemonState.STARTING:
         delay_ns = STARTUP_DELAY_MS * MS
         startup_timer = RunningTimer(totem.TotemTimer.STARTUP.value, delay_ns, node.state_since_ns + delay_ns)
-        return (startup_timer,) if run.world == "simulated" else ()
+        return (startup_timer,) if state.is_simulated else ()
     timers: list[RunningTimer] = []
 
     def add(name: str, key: str, since_ns: int) -> None:

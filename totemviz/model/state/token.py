@@ -30,12 +30,12 @@ class AruReadings(NamedTuple):
 class TokenVisit(msgspec.Struct):
     """One visit of the token at a node, with the result of each of the four stages.
 
-    The four results are None until the node has completed the stage.
+    The results of stages 2 to 4 are None until the node has completed the stage.
 
     Attributes:
         node: The ID of the node.
         started_ns: The virtual time at which the node received the token.
-        stage: The last stage that was reached, from 1 to 4, or 0 before the first stage.
+        stage: The last stage that was reached, from 1 to 4.
         received: Stage 1, in which the token arrives.
         checked: Stage 2, in which the node handles retransmit requests.
         multicast: Stage 3, in which the node sends new messages.
@@ -47,8 +47,8 @@ class TokenVisit(msgspec.Struct):
 
     node: int
     started_ns: int
-    stage: int = 0
-    received: totem.TokenReceived | None = None
+    stage: int
+    received: totem.TokenReceived
     checked: totem.RetransmitChecked | None = None
     multicast: totem.MessagesMulticast | None = None
     passed: totem.TokenPassed | None = None

@@ -99,7 +99,7 @@ def find_sent_message(state: ClusterState) -> MulticastProgress | None:
     if not isinstance(event.body, totem.MessagesMulticast):
         return state.multicasts.find_by_event(event.id)
     ring_id = state.nodes[event.node].ring_id
-    return state.multicasts.messages.get((ring_id, event.body.seqs[0])) if ring_id and event.body.count else None
+    return state.multicasts.messages.get((ring_id, event.body.seqs[0])) if event.body.count else None
 
 
 def _has_message(state: ClusterState, nodeid: int, message: MulticastProgress) -> bool:
@@ -116,7 +116,7 @@ def _list_messages_of_finished_visit(state: ClusterState) -> list[MulticastProgr
     """If the token has just left a node, return the messages that the node has sent or resent during the visit."""
     event = state.last_event
     visit = state.visit
-    if event is None or visit is None or not visit.sent_count or not (visit.received and visit.passed):
+    if event is None or visit is None or not visit.sent_count or not visit.passed:
         return []
     is_token = isinstance(event.body, ev.DatagramSent) and event.body.kind == "orf_token"
     if not is_token or (event.node, event.time_ns) != (visit.node, state.nodes[visit.node].last_token_ns):
@@ -209,7 +209,7 @@ class RecordedStages:
         return stage if _repairs_loss(visit, check) and not self._has_repeated_losses() else None
 
     def _has_sent(self, visit: TokenVisit) -> bool:
-        if visit.received is None or visit.multicast is None or not visit.multicast.count:
+        if visit.multicast is None:
             return False
         return any(self._follows_seq(visit.received.ring_id, seq) for seq in visit.multicast.seqs)
 
@@ -218,7 +218,7 @@ class RecordedStages:
         if not isinstance(body, ev.DatagramSent) or body.kind != "mcast":
             return False
         visit = self.state.visit
-        assert visit is not None and visit.received is not None
+        assert visit is not None
         message = wire.decode(body.data)
         is_new = isinstance(message, wire.Mcast) and seq_lt(visit.received.seq, message.seq)
         return is_new and self._follows(self.state.deliveries.read_packet(body.data))
@@ -313,7 +313,7 @@ def _create_step(event: ev.Event, kind: StepKind) -> Step:
 
 def _shows_new_gap(visit: TokenVisit, check: totem.RetransmitChecked | None) -> bool:
     """Return whether a node is missing a message, and the incoming token's aru doesn't reflect that yet."""
-    if check is None or not check.missing or visit.received is None:
+    if check is None or not check.missing:
         return False
     seq, _ = check.missing[0]
     return (visit.received.aru_addr, visit.received.aru + 1) != (visit.node, seq)
