@@ -118,21 +118,23 @@ def decode_if_valid(datagram: bytes) -> wire.TotemMessage | None:
         return None
 
 
+def decode_multicast(datagram: bytes) -> wire.Mcast | None:
+    """Decode a multicast. Return None for an invalid message or a message of another type."""
+    message = decode_if_valid(datagram)
+    return message if isinstance(message, wire.Mcast) else None
+
+
 def extract_recovered_message(datagram: bytes) -> wire.Mcast | None:
     """Return the message of an old ring that an encoded multicast resends during recovery, or None if it has none."""
-    with suppress(wire.WireError):
-        message = wire.decode(datagram)
-        if isinstance(message, wire.Mcast) and message.encapsulated == wire.ENCAPSULATED:
-            old = wire.decode(message.payload)
-            return old if isinstance(old, wire.Mcast) else None
-    return None
+    message = decode_multicast(datagram)
+    return decode_multicast(message.payload) if message and message.encapsulated == wire.ENCAPSULATED else None
 
 
 @lru_cache(1 << 10)
 def extract_file_change(datagram: bytes) -> FileChange | None:
     """Return the first operation on /etc/pve in an encoded totemsrp message, or None if it has none or is invalid."""
-    message = decode_if_valid(datagram)
-    return next(iter_file_changes(message), None) if isinstance(message, wire.Mcast) else None
+    message = decode_multicast(datagram)
+    return next(iter_file_changes(message), None) if message else None
 
 
 def extract_file_path(datagram: bytes) -> str:

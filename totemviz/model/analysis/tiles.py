@@ -265,8 +265,7 @@ def _iter_notable_edges(spans: SpanLog, now_ns: int) -> Iterator[tuple[int, Even
     """Yield (time, event ID, edge, span ID) for the moments at which a span became notable or its part recovered."""
     notable = [span for span in spans if span.is_notable(now_ns)]
     for span in list(filterfalse(_is_ordinary_use, notable)) or notable:
-        remaining_ns = max(0, span.row.after - span.get_duration_ns(span.start_ns))
-        yield span.start_ns + remaining_ns, span.id, Edge.START, span.id
+        yield span.notable_ns, span.id, Edge.START, span.id
         if span.has_recovered:
             yield *locate(span, Edge.END), Edge.END, span.id
 

@@ -9,7 +9,7 @@ from __future__ import annotations
 import msgspec
 
 from totemviz.errors import UserError
-from totemviz.events.events import Event, RunStarted
+from totemviz.events.events import Event
 from totemviz.events.timeline import Timeline
 from totemviz.model.debugger.conditions import Condition, ConditionError, compile_condition
 from totemviz.model.debugger.cursor import Cursor
@@ -105,8 +105,7 @@ def get_wall_time_range(timeline: Timeline, event_ids: range) -> tuple[int, int]
 
     `event_ids` must not be empty.
     """
-    started = timeline[0].body
-    start_ns = started.effective_epoch_ns if isinstance(started, RunStarted) else 0
+    start_ns = timeline.start.effective_epoch_ns
     return start_ns + timeline[event_ids.start].time_ns, start_ns + timeline[event_ids.stop - 1].time_ns
 
 

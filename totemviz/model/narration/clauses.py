@@ -35,7 +35,7 @@ class Phraser:
     @classmethod
     def with_labels(cls, state: ClusterState, now_ns: int) -> Self:
         """Return a phraser that names nodes as the views do."""
-        labels = {nodeid: node.info.letter or node.info.name for nodeid, node in state.nodes.items()}
+        labels = {nodeid: node.info.label for nodeid, node in state.nodes.items()}
         return cls(labels, now_ns, state.is_recorded)
 
     @classmethod

@@ -11,7 +11,6 @@ writer waits only for its own node.
 from __future__ import annotations
 
 from collections.abc import Callable
-from contextlib import suppress
 from functools import cache, partial
 from posixpath import basename
 from typing import Any, Literal, NamedTuple, TypeAlias
@@ -23,6 +22,7 @@ from totemviz.events.message_contents import Purpose, has_purpose, read_cpg_cont
 from totemviz.events.multicast_dissector import (
     PVE_PATH_PREFIX,
     FileChange,
+    decode_if_valid,
     extract_file_change,
     extract_recovered_message,
     iter_file_changes,
@@ -182,9 +182,9 @@ def _describe_intervened(body: ev.Intervened, _node: str, state: ClusterState) -
 
 def _describe_datagram_sent(body: ev.DatagramSent, node: str, state: ClusterState) -> str:
     target = formatting.format_node(state, body.target)
-    with suppress(wire.WireError):
-        if body.kind == "memb_join" and isinstance(join := wire.decode(body.data), wire.Join) and join.is_leave:
-            return f"{node} sends a leave message to {target}"
+    packet = decode_if_valid(body.data)
+    if isinstance(packet, wire.Join) and packet.is_leave:
+        return f"{node} sends a leave message to {target}"
     if body.kind != "mcast":
         return f"{node} sends {PACKET_LABELS.get(body.kind, f'a packet of type {body.kind}')} to {target}"
     return _describe_multicast_sent(body.data, node, target, state)

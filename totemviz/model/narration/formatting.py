@@ -19,10 +19,8 @@ from totemviz.model.state.multicasts import NO_ARU
 from totemviz.model.state.node import NodeSnapshot
 from totemviz.protocols.corosync.effects import QuorumChanged
 from totemviz.protocols.pmxcfs.linux_errno import get_errno_name, strerror
-from totemviz.protocols.totem.config import TOTEM_KEYS, ProtocolRule
+from totemviz.protocols.totem.config import ProtocolRule
 
-DEFAULT_MISS_COUNT = TOTEM_KEYS["miss_count_const"].default or 5
-DEFAULT_WINDOW_SIZE = TOTEM_KEYS["window_size"].default or 50
 ALL_NODES = 0
 MAX_LISTED_NODES = 5
 """Maximum number of nodes that are listed individually. Longer lists use ranges."""
@@ -72,7 +70,7 @@ def format_node(state: ClusterState, nodeid: int) -> str:
     node = state.nodes.get(nodeid)
     if node is None:
         return f"node {nodeid}" if nodeid > 0 else "an unknown node"
-    return node.info.letter or node.info.name
+    return node.info.label
 
 
 def format_guest(guest: str) -> str:
@@ -189,12 +187,12 @@ def get_miss_count(state: ClusterState) -> int:
 
     This is the number of token visits for which a node must lack a message before it requests a retransmission.
     """
-    return state.limits.get("miss_count_const", DEFAULT_MISS_COUNT)
+    return state.get_limit("miss_count_const")
 
 
 def get_window_size(state: ClusterState) -> int:
     """Return `window_size`: the maximum number of messages that all nodes can send in one rotation."""
-    return state.limits.get("window_size", DEFAULT_WINDOW_SIZE)
+    return state.get_limit("window_size")
 
 
 def format_pmxcfs_mode(node: NodeSnapshot) -> str:

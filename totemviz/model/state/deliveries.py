@@ -18,7 +18,7 @@ from typing import NamedTuple
 import msgspec
 
 from totemviz.events.message_contents import FOREGROUND_PURPOSES, ContentReader, MessageContent, Purpose, has_purpose
-from totemviz.events.multicast_dissector import decode_if_valid
+from totemviz.events.multicast_dissector import decode_multicast
 from totemviz.model.state.multicasts import MessageKey
 from totemviz.protocols.totem import wire
 from totemviz.protocols.totem.effects import ConfigurationChange, PacketDelivered, RingId
@@ -189,7 +189,7 @@ class DeliveryLog:
 
     def read_packet(self, datagram: bytes) -> tuple[MessageContent, ...]:
         """Return the contents of an encoded multicast, or of the old message that it resends in recovery."""
-        packet = _decode_multicast(datagram)
+        packet = _decode_original(datagram)
         if packet is None:
             return (MessageContent(Purpose.UNREADABLE),)
         message = self.find_message(packet.ring_id, packet.seq, packet.system_from)
@@ -197,7 +197,7 @@ class DeliveryLog:
 
     def record_sent(self, datagram: bytes) -> Message | None:
         """Remember an encoded multicast, and return it as a `Message`. If it is invalid or resent, return None."""
-        packet = _decode_multicast(datagram)
+        packet = _decode_original(datagram)
         if packet is None or self.find_message(packet.ring_id, packet.seq, packet.system_from) is not None:
             return None
         ring_id = packet.ring_id
@@ -309,9 +309,7 @@ class DeliveryLog:
         return messages
 
 
-def _decode_multicast(datagram: bytes) -> wire.Mcast | None:
+def _decode_original(datagram: bytes) -> wire.Mcast | None:
     """Return the multicast in a packet. If recovery has wrapped a message of the old ring, return that message."""
-    packet = decode_if_valid(datagram)
-    if isinstance(packet, wire.Mcast) and packet.encapsulated == wire.ENCAPSULATED:
-        packet = decode_if_valid(packet.payload)
-    return packet if isinstance(packet, wire.Mcast) else None
+    packet = decode_multicast(datagram)
+    return decode_multicast(packet.payload) if packet and packet.encapsulated == wire.ENCAPSULATED else packet

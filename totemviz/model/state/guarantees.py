@@ -13,7 +13,6 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from totemviz.events.status import Part, State
 from totemviz.model.state.files import StoredWrite
-from totemviz.protocols.totem.config import TOTEM_KEYS
 from totemviz.protocols.totem.states import OPERATIONAL
 
 if TYPE_CHECKING:
@@ -70,12 +69,13 @@ _UNKNOWN = Verdict(Status.UNKNOWN)
 
 def check_guarantees(state: ClusterData) -> dict[Guarantee, Verdict]:
     """Return the verdict on each guarantee, in the order in which they are displayed."""
-    return {
-        Guarantee.SAME_ORDER: _check_order(state) if state.is_simulated else _UNKNOWN,
-        Guarantee.SAME_FILES: _check_files(state) if state.is_simulated else _UNKNOWN,
-        Guarantee.NOTHING_LOST: _check_writes(state) if state.is_simulated else _UNKNOWN,
-        Guarantee.ONE_OWNER: _check_guests(state),
-    }
+    verdicts = dict.fromkeys(Guarantee, _UNKNOWN)
+    if state.is_simulated:
+        verdicts[Guarantee.SAME_ORDER] = _check_order(state)
+        verdicts[Guarantee.SAME_FILES] = _check_files(state)
+        verdicts[Guarantee.NOTHING_LOST] = _check_writes(state)
+    verdicts[Guarantee.ONE_OWNER] = _check_guests(state)
+    return verdicts
 
 
 def _check_order(state: ClusterData) -> Verdict:
@@ -250,7 +250,7 @@ def _can_still_deliver(state: ClusterData, membership: Membership) -> bool:
     """Return whether a member lacks a message that is in flight or that it has requested, or has yet to request."""
     if any(state.deliveries.get_membership(nodeid) is not membership for nodeid in membership.members):
         return True  # A member is still in recovery.
-    laps_until_requested = state.limits.get("miss_count_const", TOTEM_KEYS["miss_count_const"].default or 0) + 2
+    laps_until_requested = state.get_limit("miss_count_const") + 2
     for message in state.multicasts.messages.values():
         if message.ring_id == membership.ring_id and len(message.delivered) < len(membership.members):
             is_young = state.multicasts.count_hops_since_sent(message) <= laps_until_requested * len(membership.members)

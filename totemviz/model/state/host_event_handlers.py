@@ -20,6 +20,10 @@ def on_run_started(state: ClusterData, event: ev.Event, body: ev.RunStarted) -> 
     """Store the settings of the run, and add the nodes that it starts with."""
     state.run = body
     state.are_timeouts_assumed = event.inferred
+    state.epoch_ns = body.epoch_ns
+    state.has_pmxcfs = body.has_pmxcfs
+    state.is_article_model = body.host_model == "article"
+    state.is_recorded = body.world == "recorded"
     state.is_simulated = body.world == "simulated"
     state.is_from_logs = not state.is_simulated and not body.transport
     state.multicasts = MulticastTracker(state.is_simulated)

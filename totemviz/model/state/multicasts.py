@@ -12,6 +12,7 @@ from collections.abc import Collection
 import msgspec
 
 from totemviz.events import events as ev
+from totemviz.events.multicast_dissector import decode_multicast
 from totemviz.protocols.totem import wire
 from totemviz.protocols.totem.effects import RingId
 from totemviz.protocols.totem.states import GATHER, OPERATIONAL, RECOVERY
@@ -330,15 +331,12 @@ class MulticastTracker:
         """
         recovery_seq = 0
         recovery_ring = None
-        try:
-            packet = wire.decode(body.data)
-            if isinstance(packet, wire.Mcast) and packet.encapsulated == wire.ENCAPSULATED:
-                recovery_seq = packet.seq
-                recovery_ring = packet.ring_id
-                packet = wire.decode(packet.payload)
-        except wire.WireError:
-            return  # A timeline that was loaded from a file can contain invalid packets.
-        if not isinstance(packet, wire.Mcast):
+        packet = decode_multicast(body.data)
+        if packet and packet.encapsulated == wire.ENCAPSULATED:
+            recovery_seq = packet.seq
+            recovery_ring = packet.ring_id
+            packet = decode_multicast(packet.payload)
+        if packet is None:
             return
         key = packet.ring_id, packet.seq
         if key not in self.messages:  # A recording has no `MessageOrdered` events.

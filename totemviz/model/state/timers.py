@@ -8,6 +8,7 @@ timers with which corosync monitors itself aren't included.
 from __future__ import annotations
 
 from collections.abc import Iterator
+from itertools import islice
 from typing import NamedTuple
 
 from totemviz.events import events as ev
@@ -100,9 +101,7 @@ def list_running_timers(node: NodeSnapshot, state: ClusterState, timeline: Timel
 
 def _find_first_token_ns(node: NodeSnapshot, state: ClusterState, timeline: Timeline) -> int:
     """Return when a node in recovery last created a ring's first token, which restarts the token timers, or -1."""
-    for event in _iter_events_backward(node, state, timeline) if node.state == RECOVERY else ():
-        if event.time_ns < node.token_armed_ns:
-            break
+    for event in _iter_events_backward(node, state, timeline, node.token_armed_ns) if node.state == RECOVERY else ():
         if isinstance(event.body, ev.DatagramSent) and event.body.kind == "orf_token" and event.cause >= 0:
             cause = timeline[event.cause].body
             if isinstance(cause, ev.DatagramReceived) and cause.kind == "memb_commit_token":
@@ -112,9 +111,7 @@ def _find_first_token_ns(node: NodeSnapshot, state: ClusterState, timeline: Time
 
 def _find_warning_timer_start(node: NodeSnapshot, state: ClusterState, timeline: Timeline, token_since_ns: int) -> int:
     """Return when the token warning timer last started: with the token timer, or at its last expiry."""
-    for event in _iter_events_backward(node, state, timeline):
-        if event.time_ns < token_since_ns:
-            break
+    for event in _iter_events_backward(node, state, timeline, token_since_ns):
         if isinstance(event.body, ev.TimerExpired) and event.body.timer == totem.TotemTimer.TOKEN_WARNING:
             return event.time_ns
     return token_since_ns
@@ -156,8 +153,12 @@ def _find_token_timer_starts(node: NodeSnapshot, state: ClusterState, timeline: 
     return -1, -1
 
 
-def _iter_events_backward(node: NodeSnapshot, state: ClusterState, timeline: Timeline) -> Iterator[ev.Event]:
-    """Yield the node's recent events, newest first."""
-    for index in range(state.event_id, max(-1, state.event_id - MAX_LOOKBACK_EVENTS), -1):
-        if timeline[index].node == node.info.nodeid:
-            yield timeline[index]
+def _iter_events_backward(
+    node: NodeSnapshot, state: ClusterState, timeline: Timeline, since_ns: int = 0
+) -> Iterator[ev.Event]:
+    """Yield the node's recent events from `since_ns` on, newest first."""
+    for event in islice(timeline.iter_before(state.event_id + 1), MAX_LOOKBACK_EVENTS):
+        if event.time_ns < since_ns:
+            break
+        if event.node == node.info.nodeid:
+            yield event

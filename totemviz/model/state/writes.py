@@ -9,12 +9,13 @@ A run can contain thousands of writes, and a cursor keeps many snapshots. The tr
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Sequence
 from enum import StrEnum
 
 import msgspec
 
 from totemviz.events import events as ev
+from totemviz.model.state.file_trees import Replica
 from totemviz.protocols.pmxcfs import effects as pmxcfs
 from totemviz.protocols.pmxcfs.tree_entry import TreeEntry
 from totemviz.protocols.totem import effects as totem
@@ -395,10 +396,10 @@ class WriteTracker:
 
         `rows` has all entries of the new tree.
         """
-        entries = {entry.inode: entry for entry in rows}
+        entries = Replica(rows).entries
         for write in self.writes.values():
             if write.changes and write.changes[-1].version >= 0 and (write.changes[-1].result or 0) >= 0:
-                self._compare_with_entry(event, write, _find_entry(write.path, entries))
+                self._compare_with_entry(event, write, entries.get(write.path))
 
     def _compare_with_entry(self, event: ev.Event, write: WriteProgress, entry: TreeEntry | None) -> None:
         """Record whether the event's node has a write, given the `entry` that its new tree has at the write's path."""
@@ -459,19 +460,3 @@ class WriteTracker:
             write.finished_ns = event.time_ns
             write.result = body.result
             self._record_stage(event, WriteStage.FINISHED, [(body.write, -1)])
-
-
-def _find_entry(path: str, entries: Mapping[int, TreeEntry]) -> TreeEntry | None:
-    """Return the entry at a path relative to /etc/pve, or None. `entries` is keyed by inode."""
-    *directories, name = path.split("/")
-    for entry in entries.values():
-        if entry.name != name:
-            continue
-        parent = entries.get(entry.parent)
-        names = list(directories)
-        while names and parent is not None and parent.name == names[-1]:
-            names.pop()
-            parent = entries.get(parent.parent)
-        if not names:
-            return entry
-    return None

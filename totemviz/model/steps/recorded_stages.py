@@ -28,8 +28,8 @@ from totemviz.model.state.token import TokenVisit
 from totemviz.model.steps.focus import Focus
 from totemviz.model.steps.layers import Layer
 from totemviz.model.steps.recorded_phases import PHASE_TYPES, is_phase_step
-from totemviz.model.steps.stages import find_stage
-from totemviz.model.steps.step import Moment, Step, StepKind
+from totemviz.model.steps.stages import create_step, find_stage
+from totemviz.model.steps.step import Step, StepKind
 from totemviz.protocols.totem import effects as totem
 from totemviz.protocols.totem import wire
 from totemviz.protocols.totem.seq import seq_lt
@@ -147,13 +147,13 @@ class RecordedStages:
         assert event is not None
         if isinstance(event.body, PHASE_TYPES) and Layer.MEMBERSHIP not in self.focus.layers:
             is_step = self.focus.has_phases and is_phase_step(self.state, event)
-            return _create_step(event, StepKind.MEMBERSHIP) if is_step else None
+            return create_step(event, StepKind.MEMBERSHIP) if is_step else None
         if isinstance(event.body, ev.StallEnded):
             is_step = self.focus.has_token_resends and event.body.lasted_ns > STALL_FACTOR * self.state.earlier_stall_ns
-            return _create_step(event, StepKind.STALL) if is_step else None
+            return create_step(event, StepKind.STALL) if is_step else None
         if isinstance(event.body, ev.CaptureGap):
             is_step = self.focus.has_visits and event.body.lasted_ns != ev.UNKNOWN
-            return _create_step(event, StepKind.EVENT) if is_step else None
+            return create_step(event, StepKind.EVENT) if is_step else None
         stage = find_stage(self.state, self.focus)
         if self._tells_cascade():
             return stage if stage is not None and stage.kind in (StepKind.SYNC, StepKind.MEMBERSHIP) else None
@@ -167,7 +167,7 @@ class RecordedStages:
         if stage is not None:
             return self._filter_visit_stage(stage)
         kind = self._classify_packet(event)
-        return None if kind is None else _create_step(event, kind)
+        return None if kind is None else create_step(event, kind)
 
     def _tells_cascade(self) -> bool:
         """Return whether the rack is showing a fault, in which case stepping skips writes."""
@@ -257,12 +257,12 @@ class RecordedStages:
     def _classify_multicast(self, message: MulticastProgress) -> StepKind | None:
         if self._is_sending(message.source) or not message.recipients:
             return None
-        is_resent = len(message.send_event_ids) > 1 or self.state.nodes[message.source].state == RECOVERY
+        is_in_recovery = self.state.nodes[message.source].state == RECOVERY
+        is_resent = len(message.send_event_ids) > 1 or is_in_recovery
         if not is_resent and not self._follows_seq(message.ring_id, message.seq):
             return StepKind.BACKGROUND if self._begins_run(message) else None
         if not self._begins_burst(message):
             return None
-        is_in_recovery = self.state.nodes[message.source].state == RECOVERY
         return StepKind.MEMBERSHIP if is_in_recovery else StepKind.MULTICAST
 
     def _is_sending(self, nodeid: int) -> bool:
@@ -305,10 +305,6 @@ class RecordedStages:
             return False
         missing, waiting = multicasts.find_gaps(event.node)
         return waiting == (message.seq,) and multicasts.get_aru(event.node, message.ring_id) + 1 in missing
-
-
-def _create_step(event: ev.Event, kind: StepKind) -> Step:
-    return Step(Moment(event.time_ns, event.id), kind)
 
 
 def _shows_new_gap(visit: TokenVisit, check: totem.RetransmitChecked | None) -> bool:
