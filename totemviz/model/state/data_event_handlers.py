@@ -210,6 +210,7 @@ on_tree_loaded = on_change_committed
 def on_intervened(state: ClusterData, event: ev.Event, body: ev.Intervened) -> None:
     """Record that a power loss with torn writes can leave any unsynced write on the disk of the event's node."""
     if body.action == "power_loss" and body.arguments.get("torn_writes"):
+        state.databases.on_disk.pop(event.node, None)
         state.files.unknown_disks.add(event.node)
 
 

@@ -10,7 +10,7 @@ from totemviz.protocols.pmxcfs.tree_entry import TreeEntry
 
 
 class DatabaseTracker:
-    """Tracks config.db on every node. `database_event_handlers` calls its methods.
+    """Tracks config.db on every node. `storage_event_handlers` calls its methods.
 
     Attributes:
         cached: The tree that a restarted pmxcfs would load, by node ID. A node without power has none.

@@ -19,15 +19,27 @@ def on_dfsm_mode_changed(state: ClusterData, event: ev.Event, body: pmxcfs.DfsmM
     node.dcdb_mode = body.mode
     if body.mode == "ERROR":
         state.write_tracker.record_commit_failed(event, node.committed_version)
+        state.databases.record_rolled_back(event.node)
 
 
 def on_change_applied(state: ClusterData, event: ev.Event, body: pmxcfs.ChangeApplied) -> None:
     """Record that pmxcfs has applied a change to its replica in memory."""
     state.get_or_add_node(event).version = body.version
     state.write_tracker.record_applied(event, body)
+    if body.entry is not None or body.gone:
+        state.databases.record_applied(event.node, body)
 
 
-def on_tree_loaded(state: ClusterData, event: ev.Event, body: pmxcfs.TreeLoaded | pmxcfs.ChangeCommitted) -> None:
+def on_tree_loaded(state: ClusterData, event: ev.Event, body: pmxcfs.TreeLoaded) -> None:
+    """Record the tree that pmxcfs loaded. After a boot, the page cache is empty, so the same tree is on the disk."""
+    has_booted = event.node not in state.databases.cached
+    _record_database(state, event, body)
+    state.databases.record_tree(event.node, body.rows)
+    if has_booted:
+        state.databases.record_flushed(event.node)
+
+
+def _record_database(state: ClusterData, event: ev.Event, body: pmxcfs.TreeLoaded | pmxcfs.ChangeCommitted) -> None:
     """Record the version in config.db. If the event has a whole tree, also record which writes were gained or lost."""
     node = state.get_or_add_node(event)
     node.version = body.version
@@ -41,9 +53,14 @@ def on_change_committed(state: ClusterData, event: ev.Event, body: pmxcfs.Change
     node = state.get_or_add_node(event)
     if body.version != node.durable_version:
         state.write_tracker.record_committed(event, body)
-    on_tree_loaded(state, event, body)
-    if body.rows and state.syncs_every_commit(event.node):
+    _record_database(state, event, body)
+    if not body.rows:
+        state.databases.record_committed(event.node)
+        return
+    state.databases.record_tree(event.node, body.rows)
+    if state.syncs_every_commit(event.node):
         _mark_durable(state, event, node)  # The sync of this update came before its version was known.
+        state.databases.record_flushed(event.node)
 
 
 # The page cache
@@ -64,6 +81,8 @@ def on_fsync_started(state: ClusterData, event: ev.Event, body: ev.FsyncStarted)
     state.get_or_add_node(event).fsync_since_ns = event.time_ns
     if body.process == "pmxcfs":
         state.write_tracker.record_sync_started(event)
+    if body.file.endswith("-wal") and not state.nodes[event.node].only_wal_header_written:
+        state.databases.record_committed(event.node)  # SQLite writes the transaction before it calls fsync.
 
 
 def on_fsync_finished(state: ClusterData, event: ev.Event, body: ev.FsyncFinished) -> None:
@@ -71,9 +90,12 @@ def on_fsync_finished(state: ClusterData, event: ev.Event, body: ev.FsyncFinishe
     node = state.get_or_add_node(event)
     node.fsync_since_ns = -1
     node.last_fsync_ns = body.took_ns
-    covers_changes = body.process == "pmxcfs" and not node.only_wal_header_written
-    if covers_changes and not node.ignores_fsync:
+    if node.ignores_fsync or node.only_wal_header_written:
+        return
+    if body.process == "pmxcfs":
         _mark_durable(state, event, node)
+    if body.file.endswith("-wal"):
+        state.databases.record_flushed(event.node)
 
 
 def on_disk_written_back(state: ClusterData, event: ev.Event, body: ev.DiskWrittenBack) -> None:
@@ -82,6 +104,7 @@ def on_disk_written_back(state: ClusterData, event: ev.Event, body: ev.DiskWritt
         return
     node = state.get_or_add_node(event)
     node.durable_version = node.committed_version  # SQLite might still be writing a later change.
+    state.databases.record_flushed(event.node)
     state.write_tracker.record_synced(event, node.durable_version)
 
 
@@ -89,6 +112,13 @@ def _mark_durable(state: ClusterData, event: ev.Event, node: NodeSnapshot) -> No
     node.durable_version = node.committed_version if node.dcdb_mode == "ERROR" else node.version
     state.write_tracker.record_synced(event, node.durable_version)
 
+
+def on_node_powered_off(state: ClusterData, event: ev.Event, body: ev.Body) -> None:
+    """Erase the page cache."""
+    state.databases.record_power_lost(event.node)
+
+
+on_node_fenced = on_node_powered_off
 
 # The disk
 
