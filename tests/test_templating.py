@@ -36,6 +36,7 @@ def test_narration_templates_compile_and_use_only_attributes_of_their_subject():
         *(
             (BODY_BY_KIND[kind], table["template"])
             for kind, table in read_toml("model/narration/event_text.toml").items()
+            if "template" in table
         ),
         *(
             (INTERVENTION_TYPES[action], source)

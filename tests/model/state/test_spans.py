@@ -12,7 +12,7 @@ from totemviz.events.membership_status import MembershipStatuses
 from totemviz.events.status import Part, State, Status
 from totemviz.events.timeline import Timeline
 from totemviz.model.debugger.cursor import Cursor
-from totemviz.model.state.causes import CauseGraph, trace_wait
+from totemviz.model.state.causes import list_ancestors, trace_wait
 from totemviz.model.state.spans import SpanLog
 from totemviz.sim.interventions import INTERVENTION_TYPES
 from totemviz.units import SECOND
@@ -38,10 +38,9 @@ def make_spans(reports):
 @given(REPORTS)
 def test_the_ancestors_of_a_span_begin_at_its_roots(reports):
     spans = make_spans(reports)
-    graph = CauseGraph(spans)
     for span in spans:
         if not span.is_neutral:
-            chain = [*graph.list_ancestors(span), span]
+            chain = [*list_ancestors(spans, span), span]
             assert tuple(each.id for each in chain if not each.causes) == span.roots
 
 

@@ -22,7 +22,6 @@ from totemviz.events.state_table import Severity, load_table
 from totemviz.events.status import Part, State
 from totemviz.events.wordings import NodeFormatter
 from totemviz.model.narration.status_text import SAME_TIME_NS, fill_wording
-from totemviz.model.state.causes import import_networkx
 from totemviz.model.state.periods import skip_transition
 from totemviz.model.state.spans import Span, SpanLog
 from totemviz.units import SECOND
@@ -169,7 +168,7 @@ class Incident:
     @cached_property
     def _closure(self) -> Any:
         """A graph with an edge from each tile to all its direct and indirect effects."""
-        networkx = import_networkx()
+        networkx = _import_networkx()
         graph = networkx.DiGraph()
         graph.add_nodes_from(self.tiles)
         graph.add_edges_from((cause, tile) for tile in self.tiles for cause in tile.causes)
@@ -181,7 +180,7 @@ class Incident:
 
     def list_arrows(self, tiles: Iterable[Tile]) -> list[tuple[Tile, Tile]]:
         """Return the (cause, effect) pairs among `tiles`, including those that are linked through omitted tiles."""
-        reduced = import_networkx().transitive_reduction(self._closure.subgraph(tiles))
+        reduced = _import_networkx().transitive_reduction(self._closure.subgraph(tiles))
         return sorted(reduced.edges, key=lambda arrow: (arrow[1].number, -arrow[0].number))
 
     @cached_property
@@ -221,6 +220,12 @@ class Incident:
     def main_chain(self, limit: int = MAX_MAIN_TILES) -> list[Tile]:
         """Return at most `limit` tiles that lead from the root cause to the outcome, in numerical order."""
         return sorted(self.ranking[:limit], key=lambda tile: tile.number)
+
+
+def _import_networkx() -> Any:
+    import networkx  # noqa: PLC0415 - The import is slow, and a healthy cluster doesn't need it.
+
+    return networkx
 
 
 def _prefer_early_faults(tile: Tile) -> tuple[bool, int]:

@@ -25,7 +25,7 @@ from totemviz.model.narration.clauses import Phraser
 from totemviz.model.narration.event_text import describe_event, is_milestone
 from totemviz.model.narration.formatting import format_collapsed_steps
 from totemviz.model.narration.status_text import SAME_TIME_NS
-from totemviz.model.state.causes import CauseGraph
+from totemviz.model.state.causes import list_ancestors
 from totemviz.model.state.periods import skip_transition
 from totemviz.model.state.spans import Span
 from totemviz.model.steps.step import Step, StepKind
@@ -282,11 +282,10 @@ def _list_causes(history: History, topic: Change) -> list[Span]:
     A cause that ended before it became notable is omitted.
     """
     targets = [topic.span, *topic.related]
-    graph = CauseGraph(history.spans)
     if topic.edge is Edge.END:
-        for span in (topic.span, *graph.list_ancestors(topic.span)):
+        for span in (topic.span, *list_ancestors(history.spans, topic.span)):
             targets += [history.spans[repair] for repair in span.ended_by if repair < topic.event_id]
-    causes = (cause for target in targets for cause in graph.list_ancestors(target))
+    causes = (cause for target in targets for cause in list_ancestors(history.spans, target))
     return [*targets, *(cause for cause in causes if cause.end_ns is None or cause.is_notable(cause.end_ns))]
 
 

@@ -1,7 +1,7 @@
 """The description, style, and importance of each type of event.
 
 Most descriptions are templates in `event_text.toml`. The more complex ones are functions in this module.
-`describe_event` explains a single event, whereas `totemviz.model.narration.situation` explains the whole cluster.
+`describe_event` explains a single event, whereas `totemviz.model.steps.situation` explains the whole cluster.
 
 The descriptions follow the source code rather than popular articles. For example, aru means that every corosync has
 received a message into memory, not that it is delivered or on disk. A lost token doesn't show which node failed, and a
@@ -11,7 +11,7 @@ writer waits only for its own node.
 from __future__ import annotations
 
 from collections.abc import Callable
-from functools import cache, partial
+from functools import partial
 from posixpath import basename
 from typing import Any, Literal, NamedTuple, TypeAlias
 
@@ -66,23 +66,6 @@ class EventStyle(NamedTuple):
     is_token: bool = False
 
 
-class EventDisplaySpec(NamedTuple):
-    """The entry of `load_event_texts` that says how one type of event is described and displayed.
-
-    `is_milestone` and `style` can also be functions that compute the value from the event's body.
-
-    Attributes:
-        description: A Jinja2 template, or a function that takes the body, the node's label, and the cluster state, and
-            returns the text.
-        is_milestone: Whether the event stays visible when routine steps of a causal chain are collapsed.
-        style: How the event list draws the event.
-    """
-
-    description: str | Callable[[Any, str, ClusterState], str]
-    is_milestone: bool | Callable[[Any], bool] = False
-    style: EventStyle | Callable[[Any], EventStyle] = EventStyle()
-
-
 def describe_event(event: ev.Event, state: ClusterState, timeline: Timeline | None = None) -> str:
     """Return a one-line description of an event, such as `B has quorum`, without a final period.
 
@@ -95,13 +78,12 @@ def describe_event(event: ev.Event, state: ClusterState, timeline: Timeline | No
         timeline: The event's timeline, which is needed to say what a received or lost message was for, and
             whether a received token is a duplicate.
     """
-    description = load_event_texts()[type(event.body)].description
     node = formatting.format_node(state, event.node)
-    if callable(description):
-        text = description(event.body, node, state)
+    if describe := _DESCRIBERS.get(type(event.body)):
+        text = describe(event.body, node, state)
     else:
         text = ENGINE.describe(
-            description,
+            _get_table(event)["template"],
             event.body,
             cluster=state,
             node=node,
@@ -147,14 +129,21 @@ def describe_intervention(event: ev.Event, state: ClusterState) -> str:
 
 def is_milestone(event: ev.Event) -> bool:
     """Return whether an event is important enough to stay visible when a chain of causes is shortened."""
-    milestone = load_event_texts()[type(event.body)].is_milestone
-    return milestone if isinstance(milestone, bool) else milestone(event.body)
+    if test := _MILESTONE_TESTS.get(type(event.body)):
+        return test(event.body)
+    return bool(_get_table(event).get("milestone"))
 
 
 def get_event_style(event: ev.Event) -> EventStyle:
     """Return the style in which the event list draws an event."""
-    style = load_event_texts()[type(event.body)].style
-    return style if isinstance(style, EventStyle) else style(event.body)
+    if choose_tone := _TONE_CHOICES.get(type(event.body)):
+        return EventStyle(choose_tone(event.body))
+    row = _get_table(event)
+    return EventStyle(row.get("style", "text"), row.get("is_token", False))
+
+
+def _get_table(event: ev.Event) -> dict[str, Any]:
+    return load_templates().get(ev.get_event_kind(event.body), {})
 
 
 def _describe_status(body: Status, node: str, state: ClusterState) -> str:
@@ -267,10 +256,6 @@ def _describe_retransmit_checked(body: totem.RetransmitChecked, node: str, state
     return f"{node} {' and '.join(parts) or 'finds no retransmit request to answer'}"
 
 
-def _get_state_entered_style(body: totem.StateEntered) -> EventStyle:
-    return EventStyle("text" if body.state == OPERATIONAL else "membership")
-
-
 def _describe_membership_installed(body: totem.MembershipInstalled, node: str, state: ClusterState) -> str:
     if body.is_preexisting:
         return f"{node} is already in membership {body.ring_id} with {formatting.format_nodes(state, body.members)}"
@@ -330,49 +315,31 @@ def _describe_lock_expired(body: pmxcfs.LockExpired, node: str, state: ClusterSt
     return f"{node} finds that {lock} has expired"
 
 
-_DESCRIBED_IN_CODE: dict[type, EventDisplaySpec] = {
-    ev.Intervened: EventDisplaySpec(
-        _describe_intervened, is_milestone=True, style=lambda body: EventStyle("text" if body.is_scripted else "data")
-    ),
-    Status: EventDisplaySpec(_describe_status),
-    ev.TimeoutsChanged: EventDisplaySpec(_describe_timeouts_changed),
-    ev.DatagramSent: EventDisplaySpec(_describe_datagram_sent),
-    ev.WriteFinished: EventDisplaySpec(_describe_write_finished),
-    totem.RetransmitChecked: EventDisplaySpec(
-        _describe_retransmit_checked, is_milestone=lambda body: bool(body.resent or body.requested)
-    ),
-    totem.MembershipInstalled: EventDisplaySpec(
-        _describe_membership_installed, is_milestone=True, style=EventStyle("head")
-    ),
-    corosync.CpgConfchg: EventDisplaySpec(_describe_cpg_confchg),
-    corosync.CpgDelivered: EventDisplaySpec(_describe_cpg_delivered),
-    corosync.QuorumChanged: EventDisplaySpec(_describe_quorum_changed, is_milestone=True),
-    pmxcfs.ChangeApplied: EventDisplaySpec(_describe_change_applied),
-    pmxcfs.LockExpired: EventDisplaySpec(_describe_lock_expired, is_milestone=True),
+_DESCRIBERS: dict[type, Callable[[Any, str, ClusterState], str]] = {
+    ev.Intervened: _describe_intervened,
+    Status: _describe_status,
+    ev.TimeoutsChanged: _describe_timeouts_changed,
+    ev.DatagramSent: _describe_datagram_sent,
+    ev.WriteFinished: _describe_write_finished,
+    totem.RetransmitChecked: _describe_retransmit_checked,
+    totem.MembershipInstalled: _describe_membership_installed,
+    corosync.CpgConfchg: _describe_cpg_confchg,
+    corosync.CpgDelivered: _describe_cpg_delivered,
+    corosync.QuorumChanged: _describe_quorum_changed,
+    pmxcfs.ChangeApplied: _describe_change_applied,
+    pmxcfs.LockExpired: _describe_lock_expired,
 }
+"""The functions for events without a template. Each takes the body, the node's label, and the cluster state."""
 
 _MILESTONE_TESTS: dict[type, Callable[[Any], bool]] = {
     ev.DatagramQueued: lambda body: body.kind == "orf_token",
     ev.TimerExpired: lambda body: body.timer in MILESTONE_TIMERS,
     ev.WriteStarted: lambda body: body.write > 0,
+    totem.RetransmitChecked: lambda body: bool(body.resent or body.requested),
 }
 
-_STYLE_CHOICES: dict[type, Callable[[Any], EventStyle]] = {
-    ev.DatagramQueued: lambda body: EventStyle("problem" if body.kind == "orf_token" else "dim"),
-    totem.StateEntered: _get_state_entered_style,
+_TONE_CHOICES: dict[type, Callable[[Any], ToneName]] = {
+    ev.Intervened: lambda body: "text" if body.is_scripted else "data",
+    ev.DatagramQueued: lambda body: "problem" if body.kind == "orf_token" else "dim",
+    totem.StateEntered: lambda body: "text" if body.state == OPERATIONAL else "membership",
 }
-
-
-@cache
-def load_event_texts() -> dict[type, EventDisplaySpec]:
-    """Return the description and style of each type of event, from this module and from `event_text.toml`."""
-    specs = dict(_DESCRIBED_IN_CODE)
-    for kind, row in load_templates().items():
-        body_type = ev.BODY_BY_KIND[kind]
-        style = EventStyle(row.get("style", "text"), row.get("is_token", False))
-        specs[body_type] = EventDisplaySpec(
-            row["template"],
-            _MILESTONE_TESTS.get(body_type, row.get("milestone", False)),
-            _STYLE_CHOICES.get(body_type, style),
-        )
-    return specs

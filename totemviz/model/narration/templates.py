@@ -29,6 +29,7 @@ from __future__ import annotations
 
 import tomllib
 from collections.abc import Callable, Sized
+from functools import cache
 from pathlib import Path
 from typing import Any
 
@@ -42,8 +43,9 @@ from totemviz.templating import TemplateEngine
 from totemviz.units import MS
 
 
+@cache
 def load_templates() -> dict[str, dict[str, Any]]:
-    """Return the tables of `event_text.toml` by name. Each one has a Jinja2 `template` and optional other keys."""
+    """Return the tables of `event_text.toml` by name. The top of that file explains their keys."""
     return tomllib.loads(Path(__file__).with_name("event_text.toml").read_text(encoding="utf-8"))
 
 

@@ -6,41 +6,19 @@ likely if there are several faults.
 
 from __future__ import annotations
 
-from functools import cache
-from typing import Any
-
+from totemviz.events.events import EventId
 from totemviz.model.state.spans import Span, SpanLog
 
 
-@cache
-def import_networkx() -> Any:
-    """Return the `networkx` module."""
-    import networkx  # noqa: PLC0415 - The import is slow, and a healthy cluster doesn't need it.
-
-    return networkx
-
-
-class CauseGraph:
-    """The causes of the spans that a log has when the graph is created.
-
-    Attributes:
-        graph: A `networkx.DiGraph` of span IDs, with an edge from each cause to its effect. It has no cycles, because a
-            cause always has a lower ID.
-    """
-
-    def __init__(self, spans: SpanLog) -> None:
-        self._spans = spans
-        self._nx = import_networkx()
-        self.graph = self._nx.DiGraph()
-        for span in spans:
-            if not span.is_neutral:
-                self.graph.add_node(span.id)
-                self.graph.add_edges_from((cause, span.id) for cause in span.causes)
-
-    def list_ancestors(self, span: Span) -> list[Span]:
-        """Return all spans that lie between `span` and its roots, including the roots, oldest first."""
-        ancestors = (self._spans[span_id] for span_id in sorted(self._nx.ancestors(self.graph, span.id)))
-        return list(filter(span.shares_root_with, ancestors))
+def list_ancestors(spans: SpanLog, span: Span) -> list[Span]:
+    """Return all spans that lie between `span` and its roots, including the roots, oldest first."""
+    found: set[EventId] = set()
+    pending = set(span.causes)
+    while pending:
+        cause = spans[pending.pop()]
+        found.add(cause.id)
+        pending |= set(cause.causes) - found
+    return [spans[span_id] for span_id in sorted(found) if span.shares_root_with(spans[span_id])]
 
 
 def trace_wait(spans: SpanLog, span: Span, now_ns: int) -> list[Span]:

@@ -7,7 +7,6 @@ that, the healthy ring.
 from __future__ import annotations
 
 from functools import lru_cache
-from typing import NamedTuple
 
 from totemviz.events import events as ev
 from totemviz.events.status import Part, State
@@ -19,53 +18,31 @@ from totemviz.model.state.cluster import ClusterState
 from totemviz.model.state.node import FORMING_STATES
 from totemviz.model.state.periods import collect_roots, group_by_state, list_periods
 from totemviz.model.state.spans import Span, SpanLog
+from totemviz.model.steps.focus import Focus
+from totemviz.model.steps.layers import Layer
 from totemviz.units import SECOND
 
 REPLY_NS = 3 * SECOND
 """How long the headline reports a failed write or command."""
 
 
-class Topics(NamedTuple):
-    """The topics that the headline can mention. A lesson disables the topics that it hasn't introduced yet.
-
-    Attributes:
-        steps: Details that change too quickly to read during playback, such as the position of the token.
-        stages: The four stages of a token visit, and the fields of the token.
-        sync: How pmxcfs brings an outdated node up to date.
-        writes: The stages of a write to /etc/pve.
-        parts: The parts whose states count as problems.
-    """
-
-    steps: bool
-    stages: bool
-    sync: bool
-    writes: bool
-    parts: frozenset[Part]
-
-
-def describe_situation(state: ClusterState, now_ns: int, topics: Topics, latest: list[str]) -> list[str]:
-    """Return sentences about the cluster, with the most important one first.
-
-    Args:
-        state: The cluster state to describe.
-        now_ns: The current time, which can be later than the last event.
-        topics: What the sentences can mention.
-        latest: Any sentences about the event at the cursor. They come first, followed only by the worst problem.
-    """
-    return _Situation(state, now_ns, topics).describe(latest)
-
-
-class _Situation:
+class Situation:
     """Chooses the sentences for one moment. Each `describe` method returns an empty list if it has nothing to say."""
 
-    def __init__(self, state: ClusterState, now_ns: int, topics: Topics) -> None:
+    def __init__(self, state: ClusterState, now_ns: int, focus: Focus, *, has_details: bool) -> None:
         self._state = state
         self._now_ns = now_ns
-        self._topics = topics
+        self._focus = focus
+        self._has_details = has_details
+        """Whether to mention what changes too quickly to read during playback, such as the token's position."""
         self._phraser = Phraser.with_labels(state, now_ns)
-        self._write = next(reversed(state.writes.values()), None) if topics.writes else None
+        self._write = next(reversed(state.writes.values()), None) if Layer.FILE in focus.layers else None
 
     def describe(self, latest: list[str]) -> list[str]:
+        """Return sentences about the cluster, with the most important one first.
+
+        `latest` has any sentences about the event at the cursor. They come first, followed only by the worst problem.
+        """
         problems = [span for span in self._state.spans.list_problems(self._now_ns) if self._can_mention(span)]
         sentences = describe_problems(self._state.spans, problems, self._phraser) if problems else []
         if news := latest or self._describe_refusal():
@@ -75,7 +52,7 @@ class _Situation:
         return sentences or self._describe_activity() or self._describe_outcome() or self._describe_ring()
 
     def _can_mention(self, span: Span) -> bool:
-        return span.status.part in self._topics.parts
+        return span.status.part in self._focus.parts
 
     def _describe_refusal(self) -> list[str]:
         """Describe a request that has just failed, because the user is waiting for that answer."""
@@ -93,7 +70,7 @@ class _Situation:
         if not problems or any(span.status.deadline_ns and span.row.timer for span in problems):
             return []
         roots = collect_roots(problems)
-        incident = _list_last_incident(self._state, self._state.spans.event_id, self._topics.parts)
+        incident = _list_last_incident(self._state, self._state.spans.event_id, self._focus.parts)
         worse = [span for span in incident if span.rank < problems[0].rank and not roots.isdisjoint(span.roots)]
         # The recovery of the guests is what ends an incident.
         guests = [span for span in worse if span.state is State.GUEST_DOWN]
@@ -101,7 +78,7 @@ class _Situation:
 
     def _describe_outcome(self) -> list[str]:
         """Summarize the last incident, unless the user has moved on to a new write."""
-        arguments = (self._state, self._state.spans.event_id, self._topics.parts)
+        arguments = (self._state, self._state.spans.event_id, self._focus.parts)
         end_ns = max((span.end_ns or 0 for span in _list_last_incident(*arguments)), default=0)
         action = self._state.last_intervention
         is_user_action = action is not None and isinstance(action.body, ev.Intervened) and not action.body.is_scripted
@@ -121,7 +98,7 @@ class _Situation:
             return membership_text.describe_membership_step(state, latest.info.nodeid)
         if state.token.status == "lost":
             return token_text.describe_token_position(state, explains_holding=False)
-        if self._topics.sync and (sync := membership_text.describe_file_sync(state, self._now_ns)):
+        if Layer.SYNC in self._focus.layers and (sync := membership_text.describe_file_sync(state, self._now_ns)):
             return sync
         if self._write is not None and self._write.finished_ns < 0:
             return write_text.describe_pending_write(state, self._write)
@@ -129,8 +106,8 @@ class _Situation:
 
     def _describe_ring(self) -> list[str]:
         state = self._state
-        sentences = token_text.describe_token_position(state, explains_holding=self._topics.stages)
-        if sentences and not self._topics.steps:
+        sentences = token_text.describe_token_position(state, explains_holding=Layer.STAGES in self._focus.layers)
+        if sentences and not self._has_details:
             sentences = ["The token is circulating."]
         if self._write is not None:
             sentences += write_text.describe_pending_write(state, self._write)
