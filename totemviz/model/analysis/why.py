@@ -15,7 +15,7 @@ from totemviz.events import events as ev
 from totemviz.events.actions import ActionTopic, get_action_row
 from totemviz.events.status import Part, State, Status
 from totemviz.events.timeline import Timeline
-from totemviz.formatting import format_duration
+from totemviz.formatting import format_count, format_duration
 from totemviz.model.analysis.counterfactuals import ActionEffect
 from totemviz.model.analysis.history import History
 from totemviz.model.analysis.packet_causes import trace_causes
@@ -23,7 +23,6 @@ from totemviz.model.analysis.tiles import Edge, Tile, list_outcomes, locate, mea
 from totemviz.model.debugger.cursor import Cursor
 from totemviz.model.narration.clauses import Phraser
 from totemviz.model.narration.event_text import describe_event, is_milestone
-from totemviz.model.narration.formatting import format_collapsed_steps
 from totemviz.model.narration.status_text import SAME_TIME_NS
 from totemviz.model.state.causes import list_ancestors
 from totemviz.model.state.periods import skip_transition
@@ -327,7 +326,7 @@ def _explain_event(cursor: Cursor, event: ev.Event) -> Iterator[Reason]:
             collapsed += 1
             continue
         if collapsed:
-            yield Reason(f"⋮ {format_collapsed_steps(collapsed)}")
+            yield Reason(f"⋮ {format_count(collapsed, 'routine step')}")
             collapsed = 0
         past.move_to(step.id)
         yield Reason(describe_event(step, past.state, cursor.timeline), step)

@@ -25,7 +25,6 @@ from totemviz.events.multicast_dissector import (
     decode_if_valid,
     extract_file_change,
     extract_recovered_message,
-    iter_file_changes,
 )
 from totemviz.events.state_table import get_row, load_table
 from totemviz.events.status import Part, Status
@@ -46,7 +45,6 @@ from totemviz.protocols.totem import effects as totem
 from totemviz.protocols.totem import wire
 from totemviz.protocols.totem.config import ProtocolRule
 from totemviz.protocols.totem.states import OPERATIONAL
-from totemviz.sanitize import escape_controls
 
 MILESTONE_TIMERS = ("token loss", "consensus", "token warning", "token retransmit")
 
@@ -182,9 +180,8 @@ def _describe_datagram_sent(body: ev.DatagramSent, node: str, state: ClusterStat
 def _describe_multicast_sent(data: bytes, node: str, target: str, state: ClusterState) -> str:
     contents = state.deliveries.read_packet(data)
     if (old := extract_recovered_message(data)) is not None:
-        change = next(iter_file_changes(old), None)
         resent = f"{node} resends message {old.seq} of the old membership {old.ring_id} to {target}"
-        return f"{resent}: {describe_message(contents) if change is None else _describe_file_change(change)}"
+        return f"{resent}: {describe_message(contents)}"
     has_file_change = has_purpose(contents, Purpose.FILE_CHANGE)
     if has_file_change and (change := extract_file_change(data)) is not None:
         return f"{node} sends a change to {target}: {_describe_file_change(change)}"
@@ -286,10 +283,7 @@ def _describe_cpg_confchg(body: corosync.CpgConfchg, node: str, state: ClusterSt
 
 
 def _describe_cpg_delivered(body: corosync.CpgDelivered, node: str, state: ClusterState) -> str:
-    message = read_cpg_content(body.group, body.payload)
-    content = describe_message([message])
-    if message.purpose is Purpose.HA_LOCK:  # One packet often has the updates of two locks.
-        content = f"an update of {escape_controls(message.path.rpartition('/')[2])}"
+    content = describe_message([read_cpg_content(body.group, body.payload)])
     sender = formatting.format_node(state, body.nodeid)
     return f"{node} delivers {content} from {sender} to group {body.group} (seq {body.seq})"
 

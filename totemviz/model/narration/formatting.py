@@ -206,11 +206,6 @@ def format_node_state(node: NodeSnapshot) -> str:
     return node.state.lower() if node.state else "?"
 
 
-def format_collapsed_steps(steps: int) -> str:
-    """Return the label for a number of hidden events in a chain of causes, such as `12 routine steps`."""
-    return "one routine step" if steps == 1 else f"{steps:,} routine steps"
-
-
 def add_notes(clause: str, notes: Sequence[str]) -> str:
     """Append parenthesized notes to a clause. If the clause already ends in parentheses, add the notes inside them."""
     if not notes:

@@ -1,4 +1,4 @@
-"""The sentences about the steps of a membership change, and about the synchronization of /etc/pve that follows it."""
+"""The sentences about the steps of a membership change."""
 
 from __future__ import annotations
 
@@ -90,27 +90,9 @@ def _name_membership(state: ClusterState, members: tuple[int, ...]) -> str:
     return f"a membership of {format_nodes(state, sorted(members))}"
 
 
-def describe_file_sync(state: ClusterState, now_ns: int) -> list[str]:
-    """Say how pmxcfs brings a node up to date. The list is empty unless it is doing that, or has just done so."""
-    sync = state.find_resync(now_ns)
-    if sync is None:
-        return []
-    if not sync.leader:
-        return ["The nodes compare their versions of /etc/pve."]
-    leader = f"pmxcfs on {format_node(state, sync.leader)} is the leader"
-    if ProtocolRule.STATE_TRANSFER in state.missing_rules:
-        return [f"{leader}, but it sends nothing, because state transfer is off."]
-    outdated = sync.list_outdated()
-    receivers = f" to {format_nodes(state, outdated)}" if outdated else ""
-    verb = "has sent" if sync.finished_ns >= 0 else "sends"
-    return [f"{leader}, and {verb} what differs{receivers}."]
-
-
 def describe_latest_membership(state: ClusterState) -> list[str]:
     """Name the members of the newest membership. This is all that logs show of a healthy ring."""
     nodes = [node for node in state.nodes.values() if node.members]
-    if not nodes and state.is_recorded and not state.is_from_logs:
-        return ["The recording doesn't show the token at this point."]
     if not nodes:
         return ["No membership is known at this point."]
     latest = max(nodes, key=lambda node: node.state_since_ns)

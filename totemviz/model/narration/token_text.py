@@ -185,7 +185,7 @@ def describe_token_position(state: ClusterState, *, explains_holding: bool) -> l
     target = _name_successor(state, token.target)
     match token.status:
         case "held" if explains_holding:
-            return [_describe_hold(state)]
+            return [f"The ring is idle, so {node} holds the token for a moment between laps."]
         case "at" | "held":
             return [f"{node} has the token, so {_describe_right_to_send(state, token.node)}."]
         case "waiting":
@@ -201,15 +201,6 @@ def describe_token_position(state: ClusterState, *, explains_holding: bool) -> l
         case "lost":
             return [f"The token was lost when corosync on {node} stopped."]
     return []
-
-
-def _describe_hold(state: ClusterState) -> str:
-    token = state.token
-    holder = format_node(state, token.node)
-    if senders := token.hold_cancelers:
-        have = pluralize(senders, "has", "have")
-        return f"{format_nodes(state, senders)} {have} something to send, so {holder} will release the token."
-    return f"The ring is idle, so {holder} holds the token for a moment between laps."
 
 
 def _describe_right_to_send(state: ClusterState, nodeid: int) -> str:

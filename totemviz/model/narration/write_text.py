@@ -14,7 +14,7 @@ from totemviz.formatting import format_duration, pluralize
 from totemviz.model.narration.formatting import format_errno, format_host, format_node, format_nodes
 from totemviz.model.narration.token_text import describe_full_window, name_peer
 from totemviz.model.state.cluster import ClusterState
-from totemviz.model.state.durability import is_only_cached, is_safe_everywhere
+from totemviz.model.state.durability import is_safe_everywhere
 from totemviz.model.state.node import NodeSnapshot
 from totemviz.model.state.stalls import find_stall
 from totemviz.model.state.writes import FileOperationProgress, WriteProgress, WriteStage
@@ -191,18 +191,9 @@ def describe_failed_write(state: ClusterState, write: WriteProgress) -> list[str
     return [failure]
 
 
-def describe_pending_write(state: ClusterState, write: WriteProgress) -> list[str]:
-    """Say what a write is waiting for. The list is empty if it has failed, is lost, or has reached a disk."""
-    if write.failed or not write.changes:
-        return []
-    subject = f"{_name_write(write)} on {format_node(state, write.node)}"
-    change = write.changes[-1]
-    if write.finished_ns < 0:
-        return [f"{subject} waits in the send queue." if change.is_queued else f"{subject} hasn't returned yet."]
-    is_cached = any(is_only_cached(change, node) for node in state.nodes.values())
-    if is_cached and not change.durable:
-        return [f"{subject} stays in RAM until Linux flushes it."]
-    return []
+def describe_pending_write(state: ClusterState, write: WriteProgress) -> str:
+    """Say that a write is in progress. The trail shows how far it has come."""
+    return f"{_name_write(write)} on {format_node(state, write.node)} hasn't returned yet."
 
 
 def _name_write(write: WriteProgress) -> str:

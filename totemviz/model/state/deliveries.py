@@ -17,7 +17,7 @@ from typing import NamedTuple
 
 import msgspec
 
-from totemviz.events.message_contents import FOREGROUND_PURPOSES, ContentReader, MessageContent, Purpose, has_purpose
+from totemviz.events.message_contents import ContentReader, MessageContent, Purpose
 from totemviz.events.multicast_dissector import decode_multicast
 from totemviz.model.state.multicasts import MessageKey
 from totemviz.protocols.totem import wire
@@ -131,12 +131,10 @@ class DeliveryLog:
         conflict: The first disagreement about the order of messages, or None if there has been none.
         latest_sent: The multicast that was sent last, not counting retransmissions, or None.
         sent_count: The number of multicasts so far, not counting retransmissions.
-        foreground_count: The number of those multicasts that were caused by a user or another program.
     """
 
     def __init__(self) -> None:
         self.sent_count = 0
-        self.foreground_count = 0
         self.conflict: OrderConflict | None = None
         self.latest_sent: Message | None = None
         self._logs: dict[int, _NodeLog] = {}
@@ -204,7 +202,6 @@ class DeliveryLog:
         seq = packet.seq
         self.latest_sent = self._add_message(ring_id, seq, packet.system_from, self._reader.read(packet))
         self.sent_count += 1
-        self.foreground_count += has_purpose(self.latest_sent.contents, *FOREGROUND_PURPOSES)
         return self.latest_sent
 
     def _add_message(self, ring_id: RingId, seq: int, sender: int, contents: tuple[MessageContent, ...]) -> Message:

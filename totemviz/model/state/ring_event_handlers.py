@@ -2,12 +2,9 @@
 
 from __future__ import annotations
 
-import msgspec
-
 from totemviz.events import events as ev
 from totemviz.model.state import kept_copies, membership_event_handlers
 from totemviz.model.state.cluster_data import ClusterData
-from totemviz.model.state.node import NodeSnapshot
 from totemviz.model.state.token import InFlightPacket, TokenPosition, TokenVisit
 from totemviz.protocols.totem import effects as totem
 from totemviz.protocols.totem.config import ProtocolRule
@@ -195,15 +192,6 @@ def on_datagram_sent(state: ClusterData, event: ev.Event, body: ev.DatagramSent)
             state.multicasts.record_sent(event, body, state.get_or_add_node(event).members)
         case "memb_join" | "memb_commit_token":
             membership_event_handlers.record_membership_packet(state, event, body)
-        case "token_hold_cancel":
-            _record_hold_cancel(state, state.get_or_add_node(event))
-
-
-def _record_hold_cancel(state: ClusterData, sender: NodeSnapshot) -> None:
-    token = state.token
-    if token.status == "held" and state.nodes[token.node].ring_id == sender.ring_id:
-        senders = sorted({*token.hold_cancelers, sender.info.nodeid})
-        state.token = msgspec.structs.replace(token, hold_cancelers=tuple(senders))
 
 
 def on_datagram_received(state: ClusterData, event: ev.Event, body: ev.DatagramReceived) -> None:

@@ -81,8 +81,6 @@ class TokenPosition(msgspec.Struct, frozen=True):
         node: The ID of the node that has the token or last sent it, or 0.
         target: The ID of the node to which the token goes next, or 0.
         since_ns: The virtual time at which this status began.
-        hold_cancelers: The nodes that have something to send and have sent a hold cancel message while the token is
-            held.
         resends: How often the token was sent again after it was lost on this hop.
     """
 
@@ -90,7 +88,6 @@ class TokenPosition(msgspec.Struct, frozen=True):
     node: int = 0
     target: int = 0
     since_ns: int = 0
-    hold_cancelers: tuple[int, ...] = ()
     resends: int = 0
 
     @property

@@ -98,10 +98,10 @@ class Situation:
             return membership_text.describe_membership_step(state, latest.info.nodeid)
         if state.token.status == "lost":
             return token_text.describe_token_position(state, explains_holding=False)
-        if Layer.SYNC in self._focus.layers and (sync := membership_text.describe_file_sync(state, self._now_ns)):
-            return sync
+        if Layer.SYNC in self._focus.layers and state.find_resync(self._now_ns):  # The trail shows its stages.
+            return ["A resync has found differences between the nodes' replicas of /etc/pve."]
         if self._write is not None and self._write.finished_ns < 0:
-            return write_text.describe_pending_write(state, self._write)
+            return [write_text.describe_pending_write(state, self._write)]
         return []
 
     def _describe_ring(self) -> list[str]:
@@ -109,8 +109,6 @@ class Situation:
         sentences = token_text.describe_token_position(state, explains_holding=Layer.STAGES in self._focus.layers)
         if sentences and not self._has_details:
             sentences = ["The token is circulating."]
-        if self._write is not None:
-            sentences += write_text.describe_pending_write(state, self._write)
         return sentences or membership_text.describe_latest_membership(state)
 
 
