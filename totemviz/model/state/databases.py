@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
+from totemviz.model.state.copying import copy_with_fields
 from totemviz.model.state.file_trees import Replica
 from totemviz.protocols.pmxcfs.effects import ChangeApplied
 from totemviz.protocols.pmxcfs.tree_entry import TreeEntry
@@ -25,10 +26,8 @@ class DatabaseTracker:
 
     def copy(self) -> DatabaseTracker:
         """Return an independent copy of the tracker."""
-        clone = DatabaseTracker()
+        clone = copy_with_fields(self)  # The trees in `on_disk` are never modified in place, so they can be shared.
         clone.cached = {nodeid: tree.copy() for nodeid, tree in self.cached.items()}
-        clone.on_disk = self.on_disk.copy()  # These trees are never modified in place, so they can be shared.
-        clone._uncommitted = self._uncommitted.copy()
         return clone
 
     def record_applied(self, nodeid: int, change: ChangeApplied) -> None:

@@ -10,8 +10,7 @@ burst of internal messages would otherwise push out.
 
 from __future__ import annotations
 
-import copy
-from collections import deque
+from collections import defaultdict, deque
 from collections.abc import Iterable
 from typing import NamedTuple
 
@@ -19,6 +18,7 @@ import msgspec
 
 from totemviz.events.message_contents import ContentReader, MessageContent, Purpose
 from totemviz.events.multicast_dissector import decode_multicast
+from totemviz.model.state.copying import copy_with_fields
 from totemviz.model.state.multicasts import MessageKey
 from totemviz.protocols.totem import wire
 from totemviz.protocols.totem.effects import ConfigurationChange, PacketDelivered, RingId
@@ -137,7 +137,7 @@ class DeliveryLog:
         self.sent_count = 0
         self.conflict: OrderConflict | None = None
         self.latest_sent: Message | None = None
-        self._logs: dict[int, _NodeLog] = {}
+        self._logs: dict[int, _NodeLog] = defaultdict(_NodeLog)
         self._memberships: dict[RingId, Membership] = {}
         self._sent: dict[MessageKey, tuple[Message, ...]] = {}
         """The messages by ring and sequence number. If a ring has two tokens, two messages can share a number."""
@@ -146,11 +146,8 @@ class DeliveryLog:
 
     def copy(self) -> DeliveryLog:
         """Return an independent copy of the log."""
-        clone = copy.copy(self)
-        clone._logs = {nodeid: log.copy() for nodeid, log in self._logs.items()}
-        clone._memberships = dict(self._memberships)
-        clone._sent = dict(self._sent)
-        clone._reader = self._reader.copy()
+        clone = copy_with_fields(self)
+        clone._logs |= {nodeid: log.copy() for nodeid, log in self._logs.items()}
         return clone
 
     def list_deliveries(self, nodeid: int) -> list[Delivery]:
@@ -212,11 +209,6 @@ class DeliveryLog:
         self._sent[ring_id, seq] = (*self._sent.get((ring_id, seq), ()), message)
         return message
 
-    def _find_or_add_log(self, nodeid: int) -> _NodeLog:
-        if nodeid not in self._logs:
-            self._logs[nodeid] = _NodeLog()
-        return self._logs[nodeid]
-
     def record_delivered(self, nodeid: int, body: PacketDelivered, *, has_receiver: bool) -> None:
         """Append a message to a node's log, and check its place against the logs of the other nodes.
 
@@ -225,7 +217,7 @@ class DeliveryLog:
         message = self.find_message(body.ring_id, body.seq, body.source) or self._add_message(
             body.ring_id, body.seq, body.source, (MessageContent(Purpose.UNREADABLE),)
         )
-        log = self._find_or_add_log(nodeid)
+        log = self._logs[nodeid]
         # As long as all nodes deliver unique numbers in ascending order, they can't disagree.
         if body.seq <= log.highest_seq or len(self._sent[body.ring_id, body.seq]) > 1:
             self._is_order_irregular = True
@@ -238,7 +230,7 @@ class DeliveryLog:
 
     def record_received(self, nodeid: int) -> None:
         """Record that a node's pmxcfs has received the latest message."""
-        log = self._find_or_add_log(nodeid)
+        log = self._logs[nodeid]
         log.last_received = log.count
 
     def record_discarded(self, nodeid: int, number: int) -> None:
@@ -270,7 +262,7 @@ class DeliveryLog:
 
     def record_configuration(self, event_id: int, nodeid: int, body: ConfigurationChange) -> None:
         """Append a configuration to a node's log. After a regular one, the node delivers the new ring's messages."""
-        log = self._find_or_add_log(nodeid)
+        log = self._logs[nodeid]
         if body.transitional:
             log.append(Configuration(log.membership, True, body.members, body.left), is_notable=True)
             return
@@ -295,7 +287,7 @@ class DeliveryLog:
 
     def infer_deliveries(self, nodeid: int, ring_id: RingId, aru: int) -> list[Message]:
         """Append to a node's log the captured messages of its ring up to the sequence number `aru`, and return them."""
-        log = self._find_or_add_log(nodeid)
+        log = self._logs[nodeid]
         if log.membership is None or log.membership.ring_id != ring_id or aru <= log.highest_seq:
             return []
         seqs = range(max(log.highest_seq, aru - MAX_SENT_MESSAGES) + 1, aru + 1)

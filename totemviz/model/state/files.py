@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import copy
 from collections.abc import Iterable
 
 import msgspec
@@ -10,6 +9,7 @@ from msgspec.structs import replace
 
 from totemviz.events import events as ev
 from totemviz.events.message_contents import MAX_KEPT_BYTES, Purpose, classify_path, has_purpose
+from totemviz.model.state.copying import copy_with_fields
 from totemviz.model.state.deliveries import Membership, Message
 from totemviz.model.state.file_trees import FileTree, Replica
 from totemviz.model.state.watched_line import DEFAULT_KEY, WatchedLine, choose_line
@@ -96,10 +96,7 @@ class FileTracker:
 
     def copy(self) -> FileTracker:
         """Return an independent copy of the tracker."""
-        clone = copy.copy(self)
-        for name, value in vars(self).items():
-            if isinstance(value, dict | set):
-                setattr(clone, name, value.copy())
+        clone = copy_with_fields(self)
         clone.replicas = {nodeid: replica.copy() for nodeid, replica in self.replicas.items()}
         clone._backlogs = {nodeid: backlog.copy() for nodeid, backlog in self._backlogs.items()}
         return clone

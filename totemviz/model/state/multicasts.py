@@ -13,6 +13,7 @@ import msgspec
 
 from totemviz.events import events as ev
 from totemviz.events.multicast_dissector import decode_multicast
+from totemviz.model.state.copying import copy_with_fields
 from totemviz.protocols.totem import wire
 from totemviz.protocols.totem.effects import RingId
 from totemviz.protocols.totem.states import GATHER, OPERATIONAL, RECOVERY
@@ -125,18 +126,14 @@ class MulticastTracker:
 
     def copy(self) -> MulticastTracker:
         """Return an independent copy of the tracker."""
-        clone = MulticastTracker(self.simulated)
+        clone = copy_with_fields(self)
         clone.messages = {key: copy.copy(message) for key, message in self.messages.items()}
-        clone.hops = dict(self.hops)
-        clone._prune_threshold = self._prune_threshold
-        clone.safe = dict(self.safe)
         clone.receive_states = {
             nodeid: copy.copy(receive_state) for nodeid, receive_state in self.receive_states.items()
         }
         clone._by_event = {
             event_id: clone.messages[message.ring_id, message.seq] for event_id, message in self._by_event.items()
         }
-        clone._recovery_resends = dict(self._recovery_resends)
         return clone
 
     def count_hops_since_sent(self, message: MulticastProgress) -> int:

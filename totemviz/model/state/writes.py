@@ -15,6 +15,7 @@ from enum import StrEnum
 import msgspec
 
 from totemviz.events import events as ev
+from totemviz.model.state.copying import copy_with_fields
 from totemviz.model.state.file_trees import Replica
 from totemviz.protocols.pmxcfs import effects as pmxcfs
 from totemviz.protocols.pmxcfs.tree_entry import TreeEntry
@@ -216,13 +217,8 @@ class WriteTracker:
 
     def copy(self) -> WriteTracker:
         """Return an independent copy. Both trackers share each write until one of them changes it."""
-        clone = WriteTracker()
-        clone.writes = dict(self.writes)
-        clone._refs = dict(self._refs)
-        clone.last_step = self.last_step
-        clone.latest_stages = dict(self.latest_stages)
         self._unshared_writes = set()
-        return clone
+        return copy_with_fields(self)
 
     def _get_mutable_write(self, number: int) -> WriteProgress:
         """Return a write that is safe to modify, copying it first if it is shared with another tracker."""

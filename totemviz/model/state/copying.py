@@ -1,0 +1,15 @@
+"""Copies the parts of the cluster state, for the checkpoints of a cursor."""
+
+import copy
+from typing import TypeVar
+
+_T = TypeVar("_T")
+
+
+def copy_with_fields(original: _T) -> _T:
+    """Copy an object, and each of its fields that has a `copy` method. The items in a collection stay shared."""
+    clone = copy.copy(original)
+    for name, value in vars(original).items():
+        if hasattr(value, "copy"):
+            setattr(clone, name, value.copy())
+    return clone
