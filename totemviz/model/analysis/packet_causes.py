@@ -9,7 +9,7 @@ from collections.abc import Iterator
 from itertools import islice
 
 from totemviz.events import events as ev
-from totemviz.events.multicast_dissector import decode_if_valid
+from totemviz.events.multicast_dissector import decode_multicast
 from totemviz.events.timeline import Timeline
 from totemviz.model.narration.event_text import is_milestone
 from totemviz.protocols.corosync.effects import CpgDelivered
@@ -123,13 +123,9 @@ def _iter_losses(timeline: Timeline, before: ev.Event, seqs: set[int]) -> Iterat
             case totem.StateEntered(state=MembershipState.RECOVERY) if event.node == before.node:
                 return  # Each membership numbers its messages from 1.
             case ev.DatagramDropped(kind="mcast", sent=sent) if sent >= 0:
-                if _read_seq(timeline[sent].body) in seqs:
+                message = decode_multicast(getattr(timeline[sent].body, "data", b""))
+                if message and message.seq in seqs:
                     yield event
-
-
-def _read_seq(sent: ev.Body) -> int | None:
-    """Return the sequence number of a multicast, or None if its data is invalid, as it might be in an edited file."""
-    return getattr(decode_if_valid(getattr(sent, "data", b"")), "seq", None)
 
 
 def find_last_event(timeline: Timeline, kind: str, node: int = 0, until: int | None = None) -> int | None:

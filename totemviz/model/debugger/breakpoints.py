@@ -132,7 +132,7 @@ def _find_timed_trigger(
 
     The exact time is found by bisection. Returns None if no condition becomes true.
     """
-    earliest: PauseReason | None = None
+    triggers = []
     for condition in conditions:
         if was_true[condition.text]:
             continue
@@ -146,6 +146,5 @@ def _find_timed_trigger(
                 high = middle
             else:
                 low = middle + 1
-        if earliest is None or low < earliest.time_ns:
-            earliest = PauseReason(condition.text, low)
-    return earliest
+        triggers.append(PauseReason(condition.text, low))
+    return min(triggers, key=lambda trigger: trigger.time_ns, default=None)

@@ -182,8 +182,7 @@ def _describe_multicast_sent(data: bytes, node: str, target: str, state: Cluster
     if (old := extract_recovered_message(data)) is not None:
         resent = f"{node} resends message {old.seq} of the old membership {old.ring_id} to {target}"
         return f"{resent}: {describe_message(contents)}"
-    has_file_change = has_purpose(contents, Purpose.FILE_CHANGE)
-    if has_file_change and (change := extract_file_change(data)) is not None:
+    if has_purpose(contents, Purpose.FILE_CHANGE) and (change := extract_file_change(data)):
         return f"{node} sends a change to {target}: {_describe_file_change(change)}"
     if updates := [content.path or "the version" for content in contents if content.purpose is Purpose.SYNC_UPDATE]:
         count = format_count(len(updates), "update")

@@ -28,9 +28,11 @@ def on_datagram_sent(state: ClusterData, event: ev.Event, body: ev.DatagramSent)
     if body.kind != "mcast":
         return
     message = state.deliveries.record_sent(body.data)
-    if message is not None and has_purpose(message.contents, *SYNC_PURPOSES):
+    if message is None:
+        return
+    if has_purpose(message.contents, *SYNC_PURPOSES):
         _record_sync_message(state, message)
-    if message is not None and not state.is_simulated:
+    if not state.is_simulated:
         state.files.record_captured_send(message)
         _infer_deliveries(state)
 
@@ -104,9 +106,9 @@ def _infer_configurations(state: ClusterData, nodeid: int, ring_id: totem.RingId
     """If a node has moved to another ring, record the rest of its old ring and the configurations that follow."""
     old = state.deliveries.get_membership(nodeid)
     installed = state.latest_membership
-    if old is not None and (old.ring_id == ring_id or ring_id.seq < old.ring_id.seq):
-        return  # A node's own log can still name its previous ring after another log has reported the new one.
     if old is not None:
+        if old.ring_id == ring_id or ring_id.seq < old.ring_id.seq:
+            return  # A node's own log can still name its previous ring after another log has reported the new one.
         _infer_node_deliveries(state, nodeid, old.ring_id)
     members = state.nodes[nodeid].members
     if installed is not None and installed.ring_id == ring_id:
@@ -222,13 +224,14 @@ def on_pmxcfs_exited(state: ClusterData, event: ev.Event, body: object) -> None:
         if state.nodes[event.node].is_powered_off
         and event.node not in state.writes[number].changes[stored.change].durable
     ]
-    for stored in (state.files.stored[number] for number in unsaved):
+    for number in unsaved:
+        stored = state.files.stored[number]
         # Linux can flush a change while pmxcfs writes a later one, which doesn't mark the change as durable.
         version = state.writes[stored.write].changes[stored.change].get_version(event.node)
         if event.node in stored.holders and version <= state.nodes[event.node].durable_version:
             state.files.unknown_disks.add(event.node)
-    if number := state.files.find_backlog_start(event.node):
-        state.deliveries.record_discarded(event.node, number)
+    if backlog_start := state.files.find_backlog_start(event.node):
+        state.deliveries.record_discarded(event.node, backlog_start)
     state.files.remove_replica(event.node, unsaved)
     check_writes_without_replicas(state)
     state.files.forget_captured(event.node)

@@ -92,8 +92,9 @@ class FileSync(NamedTuple):
     def list_updated(self, nodes: Mapping[int, NodeSnapshot], *, is_simulated: bool) -> list[int]:
         """Return the IDs of the nodes that are known to have adopted the leader's tree."""
         outdated = (nodes[nodeid] for nodeid in self.list_outdated() if nodeid in nodes)
-        updated = (node for node in outdated if self.find_role(node, is_simulated=is_simulated) is SyncRole.UPDATED)
-        return [node.info.nodeid for node in updated]
+        return [
+            node.info.nodeid for node in outdated if self.find_role(node, is_simulated=is_simulated) is SyncRole.UPDATED
+        ]
 
     def might_have_updated(self, node: NodeSnapshot) -> bool:
         """Return whether a node was sent a newer tree, but nothing shows whether it has adopted that tree."""

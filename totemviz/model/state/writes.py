@@ -347,14 +347,15 @@ class WriteTracker:
 
     def record_applied(self, event: ev.Event, body: pmxcfs.ChangeApplied) -> None:
         """Record the stage `APPLIED`, in which the event's node has applied an operation to its in-memory /etc/pve."""
+        refs = self._refs.get(("count", body.nodeid, body.count), ())
         for change in self._iter_mutable_changes("count", body.nodeid, body.count):
             change.applied[event.node] = event.time_ns
             change.lost.pop(event.node, None)  # The node might have loaded its tree before the operation reached it.
             change.version = change.versions[event.node] = body.version
             change.result = body.result
-        if body.result >= 0 and (refs := self._refs.get(("count", body.nodeid, body.count))):
+        if refs and body.result >= 0:
             self._set_refs((*self._refs.get(("unsynced", event.node), ()), *refs), "unsynced", event.node)
-        self._record_stage(event, WriteStage.APPLIED, self._refs.get(("count", body.nodeid, body.count)))
+        self._record_stage(event, WriteStage.APPLIED, refs)
 
     def record_committed(self, event: ev.Event, body: pmxcfs.ChangeCommitted) -> None:
         """Record the stage `CACHED` on the event's node, where SQLite has written an operation to the page cache."""

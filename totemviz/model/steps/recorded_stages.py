@@ -155,10 +155,10 @@ class RecordedStages:
             is_step = self.focus.has_visits and event.body.lasted_ns != ev.UNKNOWN
             return create_step(event, StepKind.EVENT) if is_step else None
         stage = find_stage(self.state, self.focus)
+        stage_kind = stage.kind if stage else None
         if self._tells_cascade():
-            return stage if stage is not None and stage.kind in (StepKind.SYNC, StepKind.MEMBERSHIP) else None
-        is_phase = stage is not None and stage.kind is StepKind.MEMBERSHIP
-        if self._is_repair_failing() and not is_phase:
+            return stage if stage_kind in (StepKind.SYNC, StepKind.MEMBERSHIP) else None
+        if self._is_repair_failing() and stage_kind is not StepKind.MEMBERSHIP:
             return None
         if stage is not None and not stage.is_routine:
             return stage
@@ -234,8 +234,7 @@ class RecordedStages:
         if visit.multicast is not None:
             return
         first = self.state.event_id + 1
-        for event_id in range(first, min(first + MAX_VISIT_EVENTS, len(self.timeline))):
-            event = self.timeline[event_id]
+        for event in self.timeline.iter_range(first, first + MAX_VISIT_EVENTS):
             if isinstance(event.body, totem.MessagesMulticast | totem.TokenReceived):
                 return
             if event.node == visit.node:
