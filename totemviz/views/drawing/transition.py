@@ -9,7 +9,7 @@ from __future__ import annotations
 import sys
 from collections import defaultdict
 from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping, Sequence
-from itertools import accumulate, groupby, pairwise, product
+from itertools import accumulate, chain, groupby, pairwise
 from typing import Any, NamedTuple
 
 from rich.cells import cell_len
@@ -17,7 +17,7 @@ from rich.cells import cell_len
 from totemviz.views.drawing.canvas import Canvas
 from totemviz.views.drawing.geometry import Offset, Region
 from totemviz.views.drawing.palette import Tone
-from totemviz.views.drawing.sprite import Cell, Leg, Patch, Sprite
+from totemviz.views.drawing.sprite import Leg, Sprite
 
 _MIN_CELLS = 3
 """A move with fewer cells has no position between its two ends."""
@@ -160,8 +160,7 @@ class Transition:
     def __init__(self, before: Still, after: Still) -> None:
         self.moves = list_moves(before, after)
         self._timetable = [(move, _pace(move.cells), start, end) for move, start, end in _schedule(self.moves)]
-        arrivals = (move for move in self.moves if move.has_arrived)
-        self._goals = {move.key: _read_goal(before.canvas, after.canvas, move.sprite) for move in arrivals}
+        self._old = _erase_departed(before.canvas, after.canvas) if self.moves else before.canvas
 
     def __bool__(self) -> bool:
         return bool(self.moves)
@@ -175,33 +174,39 @@ class Transition:
         smoothstep = share * share * (3 - 2 * share)
         eased = (share + smoothstep) / 2  # With full easing, the middle of a lap would be too fast to follow.
         frame = picture.copy()
-        goals: dict[tuple[int, int], Cell] = {}
+        arriving = []
         chips: dict[Hashable, tuple[Sprite, Offset]] = {}
         for move, track, start, end in self._timetable:
             if eased >= end:
                 continue
             ahead = track[int(max(0, eased - start) / (end - start) * len(track)) :]
             _erase(frame, move, ahead)
-            goals |= self._goals.get(move.key, {})
+            if move.has_arrived:
+                arriving.append(move.sprite)
             has_left = start <= eased or move.event_id != move.sprite.departure
             if move.sprite.text and has_left:
                 chips.setdefault(move.key, (move.sprite, ahead[0]))
-        frame.restore(goals)
+        self._hold_goals(frame, arriving)
         _draw_chips(frame, chips.values())
         return frame
 
+    def _hold_goals(self, frame: Canvas, arriving: Sequence[Sprite]) -> None:
+        """Give the goals of some sprites their previous content. The token and the red line stay visible in them."""
+        lasting = (each.covered for each in frame.sprites.values() if each.leg in (Leg.TOKEN, Leg.STALL))
+        visible = frame.read(chain(*lasting))
+        for sprite in sorted(arriving, key=lambda sprite: sprite.leg is Leg.TOKEN):
+            frame.restore_region(self._old, sprite.goal)
+            if sprite.leg is not Leg.TOKEN:
+                frame.restore(visible)
 
-def _read_goal(before: Canvas, after: Canvas, sprite: Sprite) -> Patch:
-    """Return the previous content of a sprite's goal, without the sprites that have since moved."""
-    places = set(product(sprite.goal.column_range, sprite.goal.line_range))
-    for other in () if sprite.leg is Leg.TOKEN else after.sprites.values():
-        if other.leg in (Leg.TOKEN, Leg.STALL):  # They must stay visible in the goal.
-            places -= other.covered.keys()
-    cells = dict(before.read(places))
+
+def _erase_departed(before: Canvas, after: Canvas) -> Canvas:
+    """Return the earlier picture without the sprites that have since moved."""
+    canvas = before.copy()
     for key, old in before.sprites.items():
         if key not in after.sprites or after.sprites[key].position != old.position:
-            cells |= {place: old.covered[place] for place in cells.keys() & old.covered.keys()}
-    return cells
+            canvas.restore(old.covered)
+    return canvas
 
 
 def _erase(frame: Canvas, move: Move, ahead: Sequence[Offset]) -> None:
