@@ -56,7 +56,7 @@ class Viewer:
         self.user.app.call_later(self.user.app.animator)
         await self.user.settle()
 
-    async def film(self, key: str) -> list[str]:
+    async def watch(self, key: str) -> list[str]:
         """Press a key, and return the distinct screens until the motion has ended."""
         await self.user.press(key)
         screens = [self.user.text]
@@ -89,14 +89,14 @@ def open_sandbox() -> TotemvizApp:
 
 @pytest.mark.parametrize("key", ["m", pytest.param("w", marks=pytest.mark.slow)])
 async def test_motion_ends_with_the_screen_that_the_setting_shows_at_once(viewer: Viewer, key: str) -> None:
-    async def film_steps() -> list[list[str]]:
+    async def watch_steps() -> list[list[str]]:
         async with viewer.open(open_sandbox()):
-            await viewer.film(key)
-            return [await viewer.film("right") for _ in range(4)]
+            await viewer.watch(key)
+            return [await viewer.watch("right") for _ in range(4)]
 
-    moving = await film_steps()
+    moving = await watch_steps()
     Path(os.environ["TOTEMVIZ_CONFIG"]).write_text("animations = false")
-    assert [screens[-1:] for screens in moving] == await film_steps()
+    assert [screens[-1:] for screens in moving] == await watch_steps()
     assert sum(len(screens) >= SAMPLES for screens in moving) == 3, "only the retransmit check moves nothing"
     for screens in moving:
         assert len({tuple(screen.splitlines()[:3]) for screen in screens}) == 1, "the headline changes at once"
@@ -163,9 +163,9 @@ async def test_circling_token_moves_between_two_frames(viewer: Viewer, monkeypat
 @pytest.mark.slow
 async def test_terminal_that_is_behind_gets_only_the_first_and_the_last_frame(viewer: Viewer) -> None:
     async with viewer.open(open_sandbox()) as user:
-        await viewer.film("m")
+        await viewer.watch("m")
         user.app.throttle.admit_optional_frame = lambda: False
-        assert len(await viewer.film("right")) == 2
+        assert len(await viewer.watch("right")) == 2
 
 
 @pytest.mark.slow
