@@ -373,6 +373,12 @@ PAUSE = "pause node=2 process=pmxcfs duration=40s"
         (["partition nodes=3", "heal at=20s"], "C avoided", True),
         (["partition nodes=3", "heal at=70s"], "too late", True),
         (["partition nodes=3", "expected_votes node=3 votes=1 at=70s"], "C was fenced", True),
+        (
+            ["partition nodes=3", "heal at=20s", "disk_fault node=2 fault=lies", "repair_disk node=2 at=60s"],
+            "avoided",
+            True,
+        ),
+        (["heal"], "recovered", False),
         (["mkdir node=1 path=nodes"], "File exists", True),
     ],
 )
