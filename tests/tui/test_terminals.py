@@ -67,16 +67,26 @@ async def test_frame_is_acknowledged_although_a_menu_closes_before_it_is_painted
         assert output == [frame_throttle.CURSOR_POSITION_REQUEST]
 
 
-async def test_last_frame_is_drawn_although_a_reply_is_lost(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(frame_throttle, "REPLY_TIMEOUT_S", 0.1)
-    frames: list[str] = []
-    async with drive(TotemvizApp(started())) as user:
-        monkeypatch.setattr(TotemvizApp, "is_headless", False)
-        throttle = frame_throttle.FrameThrottle(user.app, lambda _: None)
-        throttle.handle_ack()
-        throttle.draw_when_ready(lambda: frames.append("first"))
-        throttle.draw_when_ready(lambda: frames.append("last"))
-        await user.wait_until(lambda: frames == ["first", "last"])
+def test_last_frame_is_drawn_although_a_reply_is_lost(monkeypatch: pytest.MonkeyPatch) -> None:
+    now_s = 100.0
+    timers = []
+    after_refresh = []
+    frames = []
+    monkeypatch.setattr(frame_throttle, "time", SimpleNamespace(monotonic=lambda: now_s))
+    monkeypatch.setattr(
+        frame_throttle, "call_after_delay", lambda _, delay_s, call: timers.append((now_s + delay_s, call))
+    )
+    app = SimpleNamespace(is_headless=False, call_after_refresh=after_refresh.append)
+    throttle = frame_throttle.FrameThrottle(app, lambda _: None)
+    throttle.handle_ack()
+    throttle.draw_when_ready(lambda: frames.append("first"))
+    throttle.draw_when_ready(lambda: frames.append("last"))
+    now_s += 1  # The request is sent late, so the first timer expires before the request does.
+    after_refresh.pop()()
+    while timers:
+        now_s, call = timers.pop()
+        call()
+    assert frames == ["first", "last"]
 
 
 def test_linux_console_can_display_every_glyph() -> None:
