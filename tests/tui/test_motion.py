@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
+from itertools import pairwise
 from pathlib import Path
 from types import SimpleNamespace
 
@@ -12,10 +13,14 @@ import pytest
 from textual import constants
 from textual._animator import Animator
 
-from tests.exercises.samples import WRONG, check_quickly_in_child
+from tests.exercises.samples import WRONG, check_quickly, check_quickly_in_child
 from tests.tui.harness import User, drive
 from tests.tui.sessions import started
+from totemviz.build.attacks import FaultKind
+from totemviz.build.exercises import ORDER
+from totemviz.build.picture import RingPicture
 from totemviz.lessons.catalog import find_lesson, find_level
+from totemviz.sim.interventions import CutLinks, CutPower, DropMessage, InjectDiskFault, Intervention
 from totemviz.sim.scenario import make_default_scenario
 from totemviz.tui import animated_canvas
 from totemviz.tui.animated_canvas import TRANSITION_S, AnimatedCanvas
@@ -25,9 +30,12 @@ from totemviz.tui.pages import cluster
 from totemviz.tui.settings import load_settings
 from totemviz.tui.terminal import frame_throttle
 from totemviz.tui.workspace import playback
+from totemviz.views.drawing.canvas import Canvas
 from totemviz.views.drawing.sprite import Leg
+from totemviz.views.drawing.transition import list_moves
 
 SAMPLES = 5
+STALL = InjectDiskFault(node=3, fault="stuck")
 
 
 class Viewer:
@@ -100,6 +108,28 @@ async def test_motion_ends_with_the_screen_that_the_setting_shows_at_once(viewer
     assert sum(len(screens) >= SAMPLES for screens in moving) == 3, "only the retransmit check moves nothing"
     for screens in moving:
         assert len({tuple(screen.splitlines()[:3]) for screen in screens}) == 1, "the headline changes at once"
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("fault", "key"),
+    [(DropMessage(target=1), "m"), (CutLinks(nodes=(3,)), "m"), (CutPower(node=3), "w"), (STALL, "w")],
+    ids=["loss", "split", "power cut", "stall"],
+)
+async def test_last_frame_is_the_still_picture_during_a_fault(viewer: Viewer, fault: Intervention, key: str) -> None:
+    async with viewer.open(open_sandbox()) as user:
+        user.workspace.simulation.intervene(fault)
+        picture = user.simulator.query_one(AnimatedCanvas)
+        await viewer.watch(key)
+        slides = 0
+        for _ in range(12):
+            *earlier, last = await viewer.watch("right")
+            slides += bool(earlier)
+            assert not picture.transition
+            picture.request_redraw()
+            await user.settle()
+            assert user.text == last
+        assert slides >= 3
 
 
 @pytest.mark.slow
@@ -225,6 +255,14 @@ async def test_exercise_moves_and_a_lost_packet_does_not_land(viewer: Viewer, mo
             await viewer.wait(1)
         assert legs == {Leg.TOKEN, Leg.SEND, Leg.FLIGHT}
         assert any(packet.fault for packet in frame.packets)
+
+
+def test_delayed_packet_of_an_exercise_stays_in_place() -> None:
+    run = check_quickly(WRONG["delivers-on-arrival"].source, ORDER).failure
+    stills = [RingPicture(Canvas(60, 20), run, frame).draw() for frame in run.frames]
+    delayed = {packet for frame in run.frames for packet in frame.packets if packet.fault is FaultKind.DELAY}
+    moves = (move for pair in pairwise(stills) for move in list_moves(*pair))
+    assert delayed and all(move.has_arrived for move in moves if move.key in delayed)
 
 
 @pytest.mark.parametrize(("round_trip_ms", "frame_count"), [(0, 16), (90, 3), (500, 0)])

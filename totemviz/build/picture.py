@@ -194,10 +194,11 @@ class RingPicture:
             content = f"{len(packets)} messages"
         source = self._places[first.source]
         target = self._places[first.target]
-        route = self._tracks.trace_route(source, target)
+        point = find_point(self._tracks.trace_route(source, target), _PACKET_SHARE)
         with self._canvas.track_covered() as covered:
-            chip = self._put_near(find_point(route, _PACKET_SHARE), f"{content} → {first.target}{fate}", tone)
-        sprite = self._tracks.create_packet_sprite(source, target, chip, self._boxes[target])._replace(
+            self._put_near(point, f"{content} → {first.target}{fate}", tone)
+        # Other labels can displace this one, which must not look like a move.
+        sprite = self._tracks.create_packet_sprite(source, target, point.cell, self._boxes[target])._replace(
             tone=tone,
             departure=-1 if first.fault else ON_APPEARANCE,  # Faults affect only packets that are in flight.
             covered=covered,

@@ -91,7 +91,7 @@ class AnimatedCanvas(CanvasWidget):
             self._start_transition(before, monotonic() - self._stepped_at_s)
 
     def _start_transition(self, before: Still, interval_s: float) -> None:
-        """Start a new transition. It lasts at most `interval_s`, so that it ends before the next step."""
+        """Start a new transition. It lasts at most `interval_s`, which is how long the previous step lasted."""
         self.transition = Transition(before, self.still) if interval_s >= MIN_STEP_INTERVAL_S else None
         if self.transition:
             self.frame = 0

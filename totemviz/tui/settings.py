@@ -34,7 +34,7 @@ class Settings(msgspec.Struct, frozen=True):
     Attributes:
         theme: The name of the color theme.
         speed: The playback speed. At 1, an idle ring runs in real time.
-        animations: Whether the token and the messages slide from one step to the next.
+        animations: Whether the token and the messages slide, and puzzles and exercises play automatically.
         tour: Whether to begin with the start screen instead of the sandbox.
         page: The URL of the web version, which share links point to, or "".
         keys: Custom keys, by command ID.
@@ -53,7 +53,7 @@ class Settings(msgspec.Struct, frozen=True):
 SETTING_DESCRIPTIONS = {
     "theme": "The color theme.",
     "speed": "The playback speed. At 1, an idle ring runs in real time.",
-    "animations": "Whether the token and the messages slide from one step to the next.",
+    "animations": "Whether the token and the messages slide, and puzzles and exercises play automatically.",
     "tour": "Whether to begin with the start screen instead of the sandbox.",
     "page": "The URL of the web version. If it is set, a shared run is a link.",
 }

@@ -7,11 +7,12 @@ from itertools import groupby
 
 import pytest
 
-from tests.views.cluster.motion_audit import Press, audit, find_node, iter_presses, locate_nodes
+from tests.views.cluster.motion_audit import Press, audit, find_node, iter_presses, list_visited_nodes, locate_nodes
 from tests.views.cluster.situations import at, simulate
 from totemviz.lessons.recordings import find_recording
 from totemviz.model.steps.layers import PICTURE_LAYERS, Picture
 from totemviz.model.steps.step import StepKind
+from totemviz.protocols.totem import effects as totem
 from totemviz.session.actions import apply_actions_job, show_actions
 from totemviz.session.jobs import run_job
 from totemviz.session.stepper import Stepper
@@ -104,6 +105,25 @@ def test_token_does_not_pass_a_node_that_has_died_since_it_was_there() -> None:
     assert after.follows(before) and not Transition(before, after)
 
 
+def test_copy_does_not_leave_a_sender_that_the_token_has_left() -> None:
+    stepper = start(Picture.RING, 3, [MESSAGE])
+    before = find_press(stepper, Leg.SEND).before
+    run_job(apply_actions_job(stepper.session, [do.DelayPacket(target=2, kind="mcast", duration=at(1))]))
+    while stepper.session.cursor.state.token.node == MESSAGE.node:
+        stepper.forward()
+    after = next(iter_presses(stepper, [SIZE])).before
+    assert Leg.SEND in {sprite.leg for sprite in after.canvas.sprites.values()}
+    assert {move.sprite.leg for move in Transition(before, after).moves} == {Leg.TOKEN}
+
+
+def test_slide_does_not_add_a_token_to_a_picture_that_has_another_one() -> None:
+    press = find_press(start(Picture.RING, 3, [MESSAGE]), Leg.TOKEN)
+    later = press.after.canvas.copy()
+    later.sprites = {}
+    frame = press.transition.draw(later, 0.5)
+    assert all(frame.has_same_row(later, y) for y in range(frame.height))
+
+
 def test_copy_reaches_the_socket_of_a_paused_corosync() -> None:
     stepper = start(Picture.RING, 3, [MESSAGE])
     find_press(stepper, Leg.SEND)
@@ -193,3 +213,25 @@ def test_recorded_copies_land_on_the_step_that_delivers_them() -> None:
             assert press.before.canvas.get_cell(*slot)[1] != press.after.canvas.get_cell(*slot)[1]
         deliveries += is_delivery
     assert deliveries
+
+
+def test_recorded_message_slides_on_the_rack_when_it_names_another_file() -> None:
+    stepper = Stepper(find_recording("one-write").open_session(), PICTURE_LAYERS[Picture.RACK])
+    presses = iter_presses(stepper, [SIZE])
+    changes = [press for press in presses if press.before.canvas.subject != press.after.canvas.subject]
+    assert changes and all(press.list_moves(Leg.SEND) for press in changes)
+
+
+@pytest.mark.slow
+def test_recorded_token_jumps_if_its_visits_are_missing() -> None:
+    session = find_recording("corosync-paused").open_session()
+    jumps = 0
+    for press in iter_presses(Stepper(session, PICTURE_LAYERS[Picture.RING]), [SIZE]):
+        ring = press.scene.active_ring
+        hops = sum(isinstance(event.body, totem.TokenReceived) for event in press.events)
+        for move in press.list_moves(Leg.TOKEN):
+            if move.sprite.tone is Tone.TOKEN and move.event_id < 0:
+                visited = list_visited_nodes(press.after.canvas, move)
+                assert (hops - len(visited)) % len(ring.nodeids) == 0
+        jumps += bool(hops) and not press.list_moves(Leg.TOKEN)
+    assert jumps

@@ -119,9 +119,9 @@ class RingTracks:
         origin = lap * len(path) + sum(map(len, legs[:index]))
         return Sprite("◆", Tone.TOKEN, path, origin + _find_nearest(legs[index], cell), Leg.TOKEN, origin=origin)
 
-    def create_packet_sprite(self, source: int, target: int, chip: Region, slot: Region) -> Sprite:
-        """Return the sprite, without its text, of a packet that is drawn in `chip` and will land in `slot`."""
+    def create_packet_sprite(self, source: int, target: int, cell: Offset, slot: Region) -> Sprite:
+        """Return the sprite, without its text, of a packet that is at `cell` and will land in `slot`."""
         route = self.trace_route(source, target)
         path = _trace_path(route[0].cell, route, slot.middle)
-        position = _find_nearest(path, chip.middle)
+        position = _find_nearest(path, cell)
         return Sprite("", Tone.DATA, path, position, goal=self._boxes[target], route=self._route_cells[source, target])

@@ -22,7 +22,7 @@ ON_APPEARANCE = sys.maxsize
 
 
 class Leg(IntEnum):
-    """The types of movement. The legs of a message's journey are listed in chronological order.
+    """The types of movement. The legs of a message's journey are in chronological order, so they can be compared.
 
     Attributes:
         TOKEN: The token moves along its loop.
@@ -53,7 +53,7 @@ class Sprite(NamedTuple):
     """Something in a picture that travels along a path, such as the token or one copy of a packet.
 
     Attributes:
-        text: The text of the chip that stands for the sprite while it moves, or "" for a line that grows.
+        text: The text of the chip that represents the sprite while it moves, or "" for a line that grows.
         tone: The color of that chip.
         path: The cells from the origin to the destination. For the token, these are the cells of one lap.
         position: The sprite's index in `path`. Each completed lap adds the length of the path.

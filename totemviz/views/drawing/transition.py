@@ -79,6 +79,8 @@ def list_moves(before: Still, after: Still) -> list[Move]:
     if not after.follows(before):
         return []
     moves = [*_iter_advances(before, after), *_iter_landings(before, after)]
+    if before.canvas.subject != after.canvas.subject:  # Until the arrival, a box would show the wrong file's value.
+        moves = [move for move in moves if move.sprite.leg <= Leg.SEND]
     if any(move.sprite.leg is Leg.SEND for move in moves):
         moves = [part for move in moves for part in _pause_at_sender(move, before.event_id)]
     visible = (move for move in moves if move.end - move.start + 1 >= _MIN_CELLS)
@@ -168,8 +170,7 @@ class Transition:
     def draw(self, picture: Canvas, share: float) -> Canvas:
         """Return the frame at the fraction `share` (0 to 1) of the transition's time.
 
-        `picture` is the later picture, or one that follows it. Every frame has the hotspots of `picture`, and the
-        last frame equals `picture`.
+        `picture` is the later picture, or one that follows it. Every frame has the hotspots of `picture`.
         """
         smoothstep = share * share * (3 - 2 * share)
         eased = (share + smoothstep) / 2  # With full easing, the middle of a lap would be too fast to follow.
@@ -177,7 +178,8 @@ class Transition:
         arriving = []
         chips: dict[Hashable, tuple[Sprite, Offset]] = {}
         for move, track, start, end in self._timetable:
-            if eased >= end:
+            is_replaced = move.sprite.leg is Leg.TOKEN and move.key not in frame.sprites
+            if eased >= end or is_replaced:
                 continue
             ahead = track[int(max(0, eased - start) / (end - start) * len(track)) :]
             _erase(frame, move, ahead)
