@@ -346,6 +346,19 @@ def test_failed_start_is_one_step_per_node_and_a_useless_repair_says_so() -> Non
     assert "VM 130" in " ".join(tour.stepper.headline)
 
 
+@pytest.mark.slow
+def test_timer_that_an_action_has_stopped_is_not_announced() -> None:
+    tour = start(Picture.RACK)
+    tour.act(do.CutLinks(nodes=(3,)))
+    while tour.steps[-1].spans[0].state is not State.LOCK_LOST:
+        tour.forward()
+    tour.act(do.CutPower(node=3))
+    tour.forward()
+    (countdown,) = tour.steps[-1].spans
+    assert countdown.state is State.WATCHDOG_OVERDUE
+    assert tour.stepper.headline[1:] == [countdown.row.meaning]
+
+
 # Outcomes
 
 PAUSE = "pause node=2 process=pmxcfs duration=40s"
@@ -360,13 +373,13 @@ PAUSE = "pause node=2 process=pmxcfs duration=40s"
         (["break_watchdog node=3"], "could run twice", True),
         (["break_watchdog node=3", "partition nodes=3"], "could run twice", False),
         (["disk_fault node=3 fault=lies"], "lost power", True),
-        (["set_disk node=3 profile=usb-stick"], "no fsync", True),
-        (["disk_fault node=3 fault=slow factor=2"], "no fsync", False),
+        (["set_disk node=3 profile=usb-stick"], "No fsync", True),
+        (["disk_fault node=3 fault=slow factor=2"], "No fsync", False),
         (["disk_fault node=3 fault=stuck", "power_loss node=3"], "would reveal", False),
         (["expected_votes node=3 votes=1"], "recovered", False),
         (["partition nodes=3", "send node=1"], "A and B delivered", True),
         (["disk_fault node=3 fault=slow factor=10000", "power_loss node=3"], "now runs on", True),
-        (["disk_fault node=3 fault=slow factor=2", "repair_disk node=3 at=9s"], "no fsync", False),
+        (["disk_fault node=3 fault=slow factor=2", "repair_disk node=3 at=9s"], "No fsync", False),
         (["break_watchdog node=3", "pause node=3 duration=10s"], "could run twice", True),
         ([PAUSE], "watchdog on B", True),
         ([PAUSE, "disk_fault node=3 fault=slow factor=2", "repair_disk node=3 at=30s"], "avoided", False),
@@ -379,6 +392,15 @@ PAUSE = "pause node=2 process=pmxcfs duration=40s"
             True,
         ),
         (["heal"], "recovered", False),
+        (["disk_load node=3 duration=30s"], "No fsync", True),
+        (["power_loss node=2", "ha_manager node=1 command='crm-command migrate vm:110 pve2' at=20s"], "ignored", True),
+        (["disk_fault node=3 fault=lies", "pause node=3 duration=10s"], "lost power", True),
+        (
+            ["pause node=3 process=pmxcfs duration=1h", "write node=3 path=a at=6s", "write node=1 path=b at=7s"],
+            "last",
+            False,
+        ),
+        (["partition nodes=3", "expected_votes node=3 votes=1 at=15s"], "avoided", False),
         (["mkdir node=1 path=nodes"], "File exists", True),
     ],
 )

@@ -81,7 +81,8 @@ class Phraser:
 
     def describe_timer(self, group: Sequence[Span]) -> str:
         """Return a sentence about the group's running timer, or "" if it has none."""
-        return self.fill(group[0].row.timer, group)
+        running = [span for span in group if not span.has_ended(self.now_ns)]
+        return self.fill(group[0].row.timer, running) if running else ""
 
     def to_sentence(self, text: str) -> str:
         """Capitalize text, unless it starts with a name, and add a period."""

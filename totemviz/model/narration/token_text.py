@@ -185,7 +185,7 @@ def describe_token_position(state: ClusterState, *, explains_holding: bool) -> l
     target = _name_successor(state, token.target)
     match token.status:
         case "held" if explains_holding:
-            return [f"The ring is idle, so {node} holds the token for a moment between laps."]
+            return [f"The ring was idle, so {node} holds the token for a moment between laps."]
         case "at" | "held":
             return [f"{node} has the token, so {_describe_right_to_send(state, token.node)}."]
         case "waiting":
