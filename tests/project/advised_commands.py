@@ -1,7 +1,7 @@
 """The only commands that totemviz can recommend for a real cluster.
 
 Advice can recommend a command that only reads, or one small step that is easy to undo, together with its risk. For
-anything else, it says what has to be achieved and links to the Proxmox VE manual (`totemviz.report.pve_manual`).
+anything else, it says what has to be achieved and links to the Proxmox VE manual (`linked_sections.py`).
 
 An uppercase word is a placeholder for one argument. Options can be left out.
 """

@@ -18,6 +18,7 @@ import pytest
 
 from tests.paths import ROOT
 from tests.project.advised_commands import ADMIN_PROGRAMS, READ_ONLY_COMMANDS, SMALL_STEPS
+from tests.project.linked_sections import LINKED_SECTIONS
 from totemviz.report.pve_manual import MANUAL_SECTIONS
 
 OWN_PROGRAMS = {"totemviz", "python", "python3", "pip", "pipx", "pytest", "source", "cd", "git", "bash"}
@@ -159,7 +160,7 @@ def test_tips_for_real_clusters_have_no_exceptions() -> None:
 def test_links_to_the_proxmox_manual_are_those_of_the_table() -> None:
     texts = "\n".join(text for file, text in list_user_texts() if not file.endswith("pve_manual.py"))
     addresses = set(re.findall(r"https://pve\.proxmox\.com/[^\s)\"]+", texts))
-    assert addresses <= {section.url for section in MANUAL_SECTIONS.values()}
+    assert addresses <= {section.url for section in LINKED_SECTIONS}
     assert set(re.findall(r'manual\("(\w+)"\)', texts)) <= MANUAL_SECTIONS.keys()
 
 
