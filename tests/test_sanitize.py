@@ -32,7 +32,6 @@ ALLOWED_WRITERS = {
     "web/__main__.py",
     "web/textual_driver.py",
     "web/dependencies.py",
-    "web/paper_differences.py",
 }
 """The modules that can write to the terminal.
 

@@ -19,7 +19,7 @@ GENERATORS = {
     "pictures": (["-m", "tests.manual.pictures"], None),
     "states": (["-m", "tests.protocols.totem.diagram", "assets/docs/images/membership-states.svg"], None),
     "ha": (["-m", "tests.ha.states"], "assets/docs/reference/ha-states.md"),
-    "paper": (["-m", "totemviz.web.paper_differences"], "assets/docs/accuracy/totem-paper.md"),
+    "paper": (["-m", "tests.manual.paper_page"], "assets/docs/accuracy/totem-paper.md"),
     "manual": (["-m", "tests.manual.reference"], None),
     "real-and-simulated": (["-m", "tests.sim.real_and_simulated"], None),
     "packet-loss": (["-m", "tests.sim.packet_loss"], None),

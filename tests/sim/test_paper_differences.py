@@ -6,6 +6,7 @@ from pathlib import Path
 
 import pytest
 
+from tests.manual.paper_page import get_breakpoint, render_quirk_demo_commands
 from tests.paths import ROOT
 from totemviz.errors import UserError
 from totemviz.lessons.paper_scenarios import find_scenario_path, load_quirk_scenarios, simulate_difference_job
@@ -28,7 +29,7 @@ def test_breakpoint_is_hit_only_with_the_quirk(name: str) -> None:
         session, _ = prepare_session(scenario, conf, name)
         session.advance(int(scenario.stop_after))
         pause_reasons.append(session.pause_reason and session.pause_reason.text)
-    assert pause_reasons == [paper_differences.get_breakpoint(RUNS[name]), None]
+    assert pause_reasons == [get_breakpoint(RUNS[name]), None]
 
 
 @pytest.mark.slow
@@ -55,4 +56,4 @@ def test_all_quirks_are_enabled_by_default() -> None:
 def test_published_page_is_up_to_date() -> None:
     """Compare the page with its source. `python -m tests.update_golden paper` regenerates it."""
     page = (ROOT / "assets/docs/accuracy/totem-paper.md").read_text(encoding="utf-8")
-    assert page == paper_differences.render_markdown(paper_differences.render_quirk_demo_commands)
+    assert page == paper_differences.render_markdown(render_quirk_demo_commands)

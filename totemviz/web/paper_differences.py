@@ -1,7 +1,4 @@
-"""Generates the page that lists the differences between corosync and the Totem paper.
-
-`python -m totemviz.web.paper_differences` prints the page as Markdown, for `assets/docs/accuracy/totem-paper.md`.
-"""
+"""Generates the page that lists the differences between corosync and the Totem paper."""
 
 from __future__ import annotations
 
@@ -11,7 +8,7 @@ from textwrap import fill
 
 import msgspec
 
-from totemviz.lessons.paper_scenarios import PAPER_PREFIX, load_quirk_scenarios
+from totemviz.lessons.paper_scenarios import load_quirk_scenarios
 from totemviz.protocols.totem.config import Quirks
 from totemviz.session.serialize import SHARE_URL_FRAGMENT, encode_share_string
 from totemviz.sim.scenario import Scenario, build_cluster_conf, switch_off
@@ -36,16 +33,6 @@ def render_markdown(render_instructions: Callable[[str, Scenario], str]) -> str:
     return template.read_text(encoding="utf-8").replace("$sections", "\n".join(sections))
 
 
-def render_quirk_demo_commands(quirk: str, scenario: Scenario) -> str:
-    """Return Markdown with the shell commands that run a demonstration scenario with and without a corosync quirk.
-
-    `quirk` is a field name of `Quirks`, and `scenario` is its entry in `load_quirk_scenarios`.
-    """
-    command = f"totemviz run {PAPER_PREFIX}{quirk}"
-    pause = f"The simulation pauses when the condition `{get_breakpoint(scenario)}` becomes true."
-    return f"```\n{command}\n{command} --without {quirk}\n```\n\n{pause}"
-
-
 def render_quirk_demo_links(quirk: str, scenario: Scenario) -> str:
     """Return Markdown links that open a demonstration scenario in the browser, with and without a corosync quirk.
 
@@ -57,16 +44,3 @@ def render_quirk_demo_links(quirk: str, scenario: Scenario) -> str:
         f"Run the simulation [with this difference]({SHARE_URL_FRAGMENT}{encode_share_string(with_quirk)}) "
         f"or [without it]({SHARE_URL_FRAGMENT}{encode_share_string(without_quirk)})."
     )
-
-
-def get_breakpoint(scenario: Scenario) -> str:
-    """Return the text of the first breakpoint that is saved in a scenario from `load_quirk_scenarios`.
-
-    This condition becomes true only if the corosync quirk that the scenario demonstrates is enabled.
-    """
-    assert scenario.session is not None
-    return scenario.session.breakpoints[0]
-
-
-if __name__ == "__main__":
-    print(render_markdown(render_quirk_demo_commands), end="")

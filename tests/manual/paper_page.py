@@ -1,0 +1,30 @@
+"""Prints `assets/docs/accuracy/totem-paper.md`, which has commands where the website has links."""
+
+from __future__ import annotations
+
+from totemviz.lessons.paper_scenarios import PAPER_PREFIX
+from totemviz.sim.scenario import Scenario
+from totemviz.web.paper_differences import render_markdown
+
+
+def render_quirk_demo_commands(quirk: str, scenario: Scenario) -> str:
+    """Return Markdown with the shell commands that run a demonstration scenario with and without a corosync quirk.
+
+    `quirk` is a field name of `Quirks`, and `scenario` is its entry in `load_quirk_scenarios`.
+    """
+    command = f"totemviz run {PAPER_PREFIX}{quirk}"
+    pause = f"The simulation pauses when the condition `{get_breakpoint(scenario)}` becomes true."
+    return f"```\n{command}\n{command} --without {quirk}\n```\n\n{pause}"
+
+
+def get_breakpoint(scenario: Scenario) -> str:
+    """Return the text of the first breakpoint that is saved in a scenario from `load_quirk_scenarios`.
+
+    This condition becomes true only if the corosync quirk that the scenario demonstrates is enabled.
+    """
+    assert scenario.session is not None
+    return scenario.session.breakpoints[0]
+
+
+if __name__ == "__main__":
+    print(render_markdown(render_quirk_demo_commands), end="")
