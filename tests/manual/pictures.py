@@ -18,6 +18,7 @@ from unittest.mock import patch
 
 from tests.exercises.samples import check_quickly_in_child
 from tests.manual.figures.catalog import FIGURES, IMAGES, record_steps, render_figure_files
+from tests.tui.key_recorder import KeyRecorder, record_keys
 from totemviz.api.scenario_builder import READY_TIME, ClusterOptions, build_scenario
 from totemviz.build.exercises import ARU, DISCARD, EXERCISES, assemble_solution
 from totemviz.events.events import Event
@@ -38,7 +39,6 @@ from totemviz.sim.scenario import HaSpec, Scenario, build_cluster_conf
 from totemviz.sim.world import build_node_infos
 from totemviz.tui.animated_canvas import FRAME_COUNT, AnimatedCanvas
 from totemviz.tui.files.frame_capture import STEP_DURATION_S
-from totemviz.tui.headless.recorder import ScreenRecorder, record_app
 from totemviz.tui.pages.cluster import ClusterView
 from totemviz.units import SECOND
 from totemviz.views.drawing.canvas import Canvas
@@ -67,7 +67,7 @@ def start_ha_cluster() -> Simulation:
     return simulation
 
 
-class MotionRecorder(ScreenRecorder):
+class MotionRecorder(KeyRecorder):
     """A recorder that also captures how the sprites slide from the previous frame to the current one."""
 
     _previous = Still(Canvas(0, 0))
@@ -90,14 +90,14 @@ class MotionRecorder(ScreenRecorder):
         picture.refresh()
 
 
-def get_simulation(recorder: ScreenRecorder) -> Simulation:
+def get_simulation(recorder: KeyRecorder) -> Simulation:
     session = recorder.app.workspace.session
     assert isinstance(session, Simulation)
     return session
 
 
 async def step_until(
-    recorder: ScreenRecorder, condition: str, size: StepSize = StepSize.STEP, duration_s: float = 1.8
+    recorder: KeyRecorder, condition: str, size: StepSize = StepSize.STEP, duration_s: float = 1.8
 ) -> None:
     """Add a frame for each step until a condition is true."""
     simulation = get_simulation(recorder)
@@ -118,7 +118,7 @@ def start_sandbox() -> Session:
     return simulation
 
 
-async def step_to(recorder: ScreenRecorder, is_reached: Callable[[Event], object]) -> None:
+async def step_to(recorder: KeyRecorder, is_reached: Callable[[Event], object]) -> None:
     """Press → until the cursor is at some event."""
     for _ in range(40):
         await recorder.press("right")
@@ -127,7 +127,7 @@ async def step_to(recorder: ScreenRecorder, is_reached: Callable[[Event], object
     raise AssertionError("The steps don't reach the event")
 
 
-async def show_overview(recorder: ScreenRecorder) -> None:
+async def show_overview(recorder: KeyRecorder) -> None:
     """Send a message, drop one copy, and follow its repair, with the keys that the README names."""
     await recorder.press("m")
     await step_to(recorder, lambda event: isinstance(event.body, TokenReceived))
@@ -145,18 +145,18 @@ async def show_overview(recorder: ScreenRecorder) -> None:
     recorder.capture()
 
 
-async def show_hung_disk_timeline(recorder: ScreenRecorder) -> None:
+async def show_hung_disk_timeline(recorder: KeyRecorder) -> None:
     simulation = get_simulation(recorder)
     simulation.intervene(do.InjectDiskFault(node=3, fault="stuck"))
     simulation.advance(85 * SECOND)
     await recorder.press("2")
 
 
-async def show_recording(recorder: ScreenRecorder) -> None:
+async def show_recording(recorder: KeyRecorder) -> None:
     await recorder.press("end", "2")
 
 
-async def show_lesson(recorder: ScreenRecorder) -> None:
+async def show_lesson(recorder: KeyRecorder) -> None:
     """Play the first lesson up to its last question, which is about the copies that now disagree."""
     run = recorder.app.workspace.lesson
     assert run is not None
@@ -179,19 +179,19 @@ def finish_dial(name: str) -> Experiment:
     return experiment
 
 
-async def show_disks(recorder: ScreenRecorder) -> None:
+async def show_disks(recorder: KeyRecorder) -> None:
     recorder.app.call_later(recorder.app.dials.show, finish_dial("system-disk"))
     await recorder.refresh()
 
 
-def is_highlighted(recorder: ScreenRecorder, state: State, _event: Event) -> bool:
+def is_highlighted(recorder: KeyRecorder, state: State, _event: Event) -> bool:
     """Return whether the rack marks a state as the change of the current step."""
     scene = recorder.app.simulator.query_one(ClusterView).scene
     assert scene is not None
     return any(node.highlight.kind == state for node in scene.nodes.values())
 
 
-async def show_dominoes(recorder: ScreenRecorder) -> None:
+async def show_dominoes(recorder: KeyRecorder) -> None:
     """Turn the dial until the token times out, open that run, and follow the stall from the disk to the timeout."""
     experiment = finish_dial("fsync-stall")
     experiment.select(experiment.dial.file.values.index("1s"))
@@ -206,7 +206,7 @@ async def show_dominoes(recorder: ScreenRecorder) -> None:
         recorder.capture(2.5)
 
 
-async def show_build(recorder: ScreenRecorder) -> None:
+async def show_build(recorder: KeyRecorder) -> None:
     """Step through the test that catches code that trusts a single reading of the aru."""
     exercise = EXERCISES[DISCARD].solution
     mistake = exercise[exercise.index("def receive") : exercise.rindex("    node.last_aru")]
@@ -232,15 +232,15 @@ def simulate_what_if(**options: Any) -> Callable[[], Simulation]:
     return start
 
 
-def show_timeline_after(duration_s: int) -> Callable[[ScreenRecorder], Awaitable[None]]:
-    async def show(recorder: ScreenRecorder) -> None:
+def show_timeline_after(duration_s: int) -> Callable[[KeyRecorder], Awaitable[None]]:
+    async def show(recorder: KeyRecorder) -> None:
         get_simulation(recorder).advance(duration_s * SECOND)
         await recorder.press("2")
 
     return show
 
 
-async def show_distant_write(recorder: ScreenRecorder) -> None:
+async def show_distant_write(recorder: KeyRecorder) -> None:
     await recorder.press("w")
     recorder.capture(2)
     await step_until(recorder, "write(1).done and write(1).applied == 3", StepSize.HOP, duration_s=1.2)
@@ -251,7 +251,7 @@ class Picture(NamedTuple):
 
     title: str
     open_source: Callable[[], Session | Lesson | None]
-    show: Callable[[ScreenRecorder], Awaitable[None]]
+    show: Callable[[KeyRecorder], Awaitable[None]]
     size: tuple[int, int] = (100, 26)
     still_index: int = -1
 
@@ -299,8 +299,8 @@ PICTURES = {
 
 
 async def render_picture(picture: Picture, size: tuple[int, int]) -> str:
-    async with record_app(picture.open_source(), size) as plain:
-        recorder = MotionRecorder(plain.app, plain._pilot)
+    async with record_keys(picture.open_source(), size) as plain:
+        recorder = MotionRecorder(plain.app)
         await picture.show(recorder)
         steps = [index for index, frame in enumerate(recorder.frames) if frame.duration_s > MOTION_S] or [-1]
         return recorder.render(picture.title, still_index=steps[picture.still_index])

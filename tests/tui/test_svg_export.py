@@ -7,6 +7,7 @@ import pytest
 
 from tests.commands import run_totemviz
 from tests.tui.harness import drive
+from tests.tui.key_recorder import record_keys
 from tests.tui.sessions import started
 from tests.views.svg_text import read_visible_text
 from totemviz.cli.svg_export import VIEWS
@@ -17,7 +18,6 @@ from totemviz.session.stepper import Stepper
 from totemviz.sim.interventions import WriteFile
 from totemviz.tui.app import TotemvizApp
 from totemviz.tui.files.frame_capture import MAX_FRAMES, choose_keyframes
-from totemviz.tui.headless.recorder import record_app
 from totemviz.units import MS, SECOND
 from totemviz.views.names import Page
 
@@ -53,7 +53,7 @@ def test_frames_are_the_steps_in_the_range(duration_ns: int) -> None:
 @pytest.mark.slow
 async def test_replayed_frame_equals_the_screen_after_seeking() -> None:
     session, events = simulate_write(MS)
-    async with record_app(session) as recorder:
+    async with record_keys(session) as recorder:
         recorder.replay(events)
         assert session.cursor.position == events[-1]
         session.cursor.move_to(choose_keyframes(recorder.app.workspace.stepper, events)[5].moment.event_id)
@@ -65,7 +65,7 @@ async def test_replayed_frame_equals_the_screen_after_seeking() -> None:
 async def test_time_lapse_advances_the_clock_in_each_frame() -> None:
     session = started()
     start_ns = session.cursor_time_ns
-    async with record_app(session) as recorder:
+    async with record_keys(session) as recorder:
         for _ in range(3):
             session.advance(SECOND)
             await recorder.refresh()
@@ -76,7 +76,7 @@ async def test_time_lapse_advances_the_clock_in_each_frame() -> None:
 
 async def test_recording_a_lesson_leaves_no_progress() -> None:
     lesson = find_lesson("token")
-    async with record_app(lesson) as recorder:
+    async with record_keys(lesson) as recorder:
         recorder.capture()
         await recorder.step("right", count=2)
         recorder.app.workspace.save_all()

@@ -192,12 +192,12 @@ async def test_one_key_lists_the_steps_that_the_main_chain_omits():
 @pytest.mark.slow
 async def test_a_recorded_picture_waits_for_the_whole_run(monkeypatch: pytest.MonkeyPatch) -> None:
     from tests.manual.pictures import start_ha_cluster
-    from totemviz.tui.headless.recorder import record_app
+    from tests.tui.key_recorder import record_keys
     from totemviz.tui.pages import timeline
 
     simulation = start_ha_cluster()
     monkeypatch.setattr(timeline, "EVENTS_PER_FRAME", len(simulation.timeline) // 20)
-    async with record_app(simulation) as recorder:
+    async with record_keys(simulation) as recorder:
         await recorder.press("2")
         assert not recorder.app.screen.query(timeline.TimelineView).first().scene.is_behind
 

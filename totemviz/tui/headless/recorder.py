@@ -13,18 +13,13 @@ import os
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from tempfile import TemporaryDirectory
-from typing import TYPE_CHECKING
 from unittest.mock import patch
-
-from textual.pilot import Pilot
 
 from totemviz.session.jobs import run_job
 from totemviz.session.session import Session
 from totemviz.tui.app import TotemvizApp
 from totemviz.tui.files.frame_capture import (
     FINAL_DURATION_S,
-    MAX_FRAMES,
-    STEP_DURATION_S,
     capture_keyframes_job,
     capture_screen,
     choose_keyframes,
@@ -32,9 +27,6 @@ from totemviz.tui.files.frame_capture import (
 from totemviz.tui.headless.idle_wait import wait_until_settled
 from totemviz.tui.settings import Settings
 from totemviz.views.svg.renderer import Frame, render_svg
-
-if TYPE_CHECKING:
-    from totemviz.lessons.schema import Lesson
 
 
 class ScreenRecorder:
@@ -47,40 +39,23 @@ class ScreenRecorder:
         frames: The frames so far.
     """
 
-    def __init__(self, app: TotemvizApp, pilot: Pilot[None]) -> None:
+    def __init__(self, app: TotemvizApp) -> None:
         self.app = app
         self.frames: list[Frame] = []
-        self._pilot = pilot
-
-    def capture(self, duration_s: float = STEP_DURATION_S) -> None:
-        """Add the current screen as a frame that the animation shows for `duration_s` seconds."""
-        self.frames.append(Frame(capture_screen(self.app.screen), duration_s))
 
     async def refresh(self) -> None:
         """Redraw the screen, without adding a frame."""
         self.app.workspace.refresh()
         await wait_until_settled(self.app)
 
-    async def press(self, *keys: str) -> None:
-        """Press keys, given as characters or Textual key names, without adding a frame."""
-        for key in keys:
-            await self._pilot.press(key)
-            await wait_until_settled(self.app)
-
-    async def step(self, key: str = "right", count: int = 1, duration_s: float = STEP_DURATION_S) -> None:
-        """Press a key `count` times, and after each press add a frame that is shown for `duration_s` seconds."""
-        for _ in range(count):
-            await self.press(key)
-            self.capture(duration_s)
-
-    def replay(self, events: range, max_frames: int = MAX_FRAMES) -> None:
-        """Add up to `max_frames` frames that show the existing events with the IDs in `events`.
+    def replay(self, events: range) -> None:
+        """Add up to `MAX_FRAMES` frames that show the existing events with the IDs in `events`.
 
         Each step gets one frame. The cursor is restored afterward.
         """
         screen = self.app.simulator
         workspace = self.app.workspace
-        keyframes = choose_keyframes(workspace.stepper, events, max_frames)
+        keyframes = choose_keyframes(workspace.stepper, events)
         self.frames += run_job(capture_keyframes_job(screen, workspace, keyframes, screen.redraw_for_export))
 
     def render(self, title: str, *, still_index: int = -1) -> str:
@@ -97,23 +72,20 @@ class ScreenRecorder:
 
 @asynccontextmanager
 async def record_app(
-    source: Session | Lesson | None, size: tuple[int, int] = (100, 30), settings: Settings | None = None
+    session: Session | None, size: tuple[int, int] = (100, 30), settings: Settings | None = None
 ) -> AsyncIterator[ScreenRecorder]:
     """Return an async context manager that runs the app without a terminal, and provides a recorder for its screen.
 
     The user's lesson progress and autosaves are neither read nor changed.
 
     Args:
-        source: The session or the lesson to open, or None for the start screen.
+        session: The session to open, or None for the start screen.
         size: The (columns, rows) of the screen.
         settings: The settings, or None for the defaults.
     """
     with TemporaryDirectory(prefix="totemviz-") as directory, patch.dict(os.environ, TOTEMVIZ_STATE_DIR=directory):
-        if source is None or isinstance(source, Session):
-            app = TotemvizApp(source, settings, start_screen=source is None)
-        else:
-            app = TotemvizApp(None, settings, on_start=lambda app: app.simulator.lessons.start(source))
+        app = TotemvizApp(session, settings, start_screen=session is None)
         app.animation_level = "none"
-        async with app.run_test(size=size) as pilot:
+        async with app.run_test(size=size):
             await wait_until_settled(app)
-            yield ScreenRecorder(app, pilot)
+            yield ScreenRecorder(app)
