@@ -29,7 +29,7 @@ from totemviz.session.serialize import extract_current_branch
 from totemviz.session.simulation import Simulation
 from totemviz.sim.interventions import INTERVENTION_TYPES, Intervention
 from totemviz.sim.scenario import Scenario, dump_scenario, resolve_scenario
-from totemviz.sim.strict_toml import TomlError, find_line_number, parse_toml
+from totemviz.sim.strict_toml import find_line_number, parse_toml
 from totemviz.sim.world import build_node_infos
 
 MAX_WORK = 400_000
@@ -140,10 +140,7 @@ def load_assignment(path: Path) -> Assignment:
         OSError: The file can't be read.
     """
     text = read_small_text(path)
-    try:
-        assignment = parse_toml(text, Assignment, lambda _: '; see "Write an assignment" in the manual')
-    except TomlError as error:
-        raise UserError(f"{path}:{error}") from None
+    assignment = parse_toml(text, path, Assignment, UserError, lambda _: '; see "Write an assignment" in the manual')
     if problem := next(_iter_assignment_errors(assignment, resolve_scenario(assignment.scenario, str(path))[1]), None):
         raise UserError(f"{path}:{find_line_number(text, problem[0])}: {problem[1]}")
     return assignment

@@ -10,7 +10,7 @@ such as `"12s"`.
 from __future__ import annotations
 
 import operator
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from typing import Any
 
 import msgspec
@@ -37,14 +37,14 @@ COMPARISONS: dict[str, Callable[[Any, Any], bool]] = {
 
 
 class LessonFieldError(UserError):
-    """An invalid value in a lesson file.
+    """An invalid value in a lesson file or a dial file.
 
     Args:
         key_path: The TOML keys and array indexes that lead to the value, such as ("steps", "0", "goal").
         message: A sentence that states the problem and the fix, without the file name or the line number.
     """
 
-    def __init__(self, key_path: tuple[str, ...], message: str) -> None:
+    def __init__(self, key_path: Sequence[str], message: str) -> None:
         super().__init__(message)
         self.key_path = key_path
 

@@ -35,7 +35,7 @@ from totemviz.sim.scenario import (
     ScenarioError,
     resolve_scenario,
 )
-from totemviz.sim.strict_toml import TomlError, find_line_number, parse_toml
+from totemviz.sim.strict_toml import find_line_number, parse_toml
 from totemviz.sim.world import build_node_infos
 from totemviz.units import SECOND, Duration
 
@@ -312,10 +312,7 @@ def parse_lesson(text: str, path: Path) -> Lesson:
 
     `path` is used in error messages, and to locate the variants file.
     """
-    try:
-        file = parse_toml(text, _LessonFile, _get_error_hint)
-    except TomlError as error:
-        raise LessonError(f"{path}:{error}") from None
+    file = parse_toml(text, path, _LessonFile, LessonError, _get_error_hint)
     scenario, conf = _resolve_lesson_scenario(file, text, path)
     variants = _load_variants(path.parent / file.variants_file) if file.variants_file else ()
     fields: dict[str, Any] = msgspec.structs.asdict(file) | {
@@ -398,10 +395,7 @@ def _load_variants(path: Path) -> tuple[LessonVariant, ...]:
     The interventions of a variant are validated later, when the variant is selected.
     """
     text = read_small_text(path)
-    try:
-        variants = parse_toml(text, _VariantsFile, _get_error_hint).variants
-    except TomlError as error:
-        raise LessonError(f"{path}:{error}") from None
+    variants = parse_toml(text, path, _VariantsFile, LessonError, _get_error_hint).variants
     names = [variant.name for variant in variants]
     try:
         _check_run_times(variants, ("variants",))

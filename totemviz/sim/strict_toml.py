@@ -27,10 +27,6 @@ _LONG_KEY = re.compile(r"(?:^|[\[{,])[ \t]*(?:[\w\"'-]+[ \t]*\.[ \t]*){16}", re.
 """Matches a dotted key with so many parts that the parser's quadratic running time matters."""
 
 
-class TomlError(UserError):
-    """An invalid TOML file. The message has the form `LINE: description`."""
-
-
 def find_line_number(text: str, key_path: list[str]) -> int:
     """Return the line number of a key path, such as `["interventions", "1", "node"]`, in TOML text.
 
@@ -60,21 +56,27 @@ def find_line_number(text: str, key_path: list[str]) -> int:
 
 
 def parse_toml(
-    text: str, struct_type: type[T], get_hint: Callable[[str], str], prepare: Callable[[Any], Any] | None = None
+    text: str,
+    path: object,
+    struct_type: type[T],
+    error_type: type[UserError],
+    get_hint: Callable[[str], str],
+    prepare: Callable[[Any], Any] | None = None,
 ) -> T:
-    """Parse TOML text into a struct. Durations are written as strings with a unit.
+    """Parse the TOML text of the file `path` into a struct. Durations are written as strings with a unit.
 
     `get_hint` receives the message of a schema error, and returns text to append to it. `prepare` converts the
     parsed document before it is validated.
 
     Raises:
-        TomlError: The text is malformed, doesn't fit the schema, or exceeds a limit.
+        UserError: The text is malformed, doesn't fit the schema, or exceeds a limit. The error is an `error_type`, and
+            its message has the form `FILE:LINE: description`.
     """
     if len(text) > MAX_SCENARIO_BYTES:
-        raise TomlError(f"1: the file is larger than {MAX_SCENARIO_BYTES // MIB} MiB; reduce its size")
+        raise error_type(f"{path}:1: the file is larger than {MAX_SCENARIO_BYTES // MIB} MiB; reduce its size")
     if long_key := _LONG_KEY.search(text):
         number = text.count("\n", 0, long_key.start()) + 1
-        raise TomlError(f"{number}: this dotted key has too many parts; remove it")
+        raise error_type(f"{path}:{number}: this dotted key has too many parts; remove it")
     try:
         tree = tomllib.loads(text)
         if prepare is not None:
@@ -83,18 +85,20 @@ def parse_toml(
         match = re.search(r"\(at line (\d+), column (\d+)\)", str(error))
         line = match[1] if match else str(text.count("\n") + 1)
         message = re.sub(r"\s*\(at .*\)", "", str(error))
-        raise TomlError(f"{line}: {_truncate(message)}; fix the TOML syntax") from None
+        raise error_type(f"{path}:{line}: {_truncate(message)}; fix the TOML syntax") from None
     except ValueError:
-        raise TomlError("1: a number has too many digits; use a smaller number") from None
+        raise error_type(f"{path}:1: a number has too many digits; use a smaller number") from None
     except RecursionError:
-        raise TomlError("1: arrays or tables are nested too deeply; remove some brackets") from None
+        raise error_type(f"{path}:1: arrays or tables are nested too deeply; remove some brackets") from None
     try:
         result = msgspec.convert(tree, struct_type, dec_hook=decode_duration)
     except msgspec.ValidationError as error:
         message, key_path = parse_validation_error(str(error))
-        raise TomlError(f"{find_line_number(text, key_path)}: {_truncate(message)}{get_hint(message)}") from None
+        raise error_type(
+            f"{path}:{find_line_number(text, key_path)}: {_truncate(message)}{get_hint(message)}"
+        ) from None
     if violation := find_limit_violation(result):
-        raise TomlError(f"{find_line_number(text, violation[0])}: {violation[1]}")
+        raise error_type(f"{path}:{find_line_number(text, violation[0])}: {violation[1]}")
     return result
 
 

@@ -19,13 +19,17 @@ import msgspec
 from totemviz.errors import UserError, suggest_names
 from totemviz.fileio.input_streams import read_small_text
 from totemviz.session.storage_paths import get_settings_path
-from totemviz.sim.strict_toml import TomlError, parse_toml, parse_validation_error
+from totemviz.sim.strict_toml import parse_toml, parse_validation_error
 from totemviz.tui.commands.table import COMMANDS, Keymap, parse_key
 
 MIN_SPEED = 0.0001
 MAX_SPEED = 1000.0
 MAX_WARNINGS = 20
 """Maximum number of ignored settings that are reported."""
+
+
+class _SettingsError(UserError):
+    """The settings file isn't valid TOML."""
 
 
 class Settings(msgspec.Struct, frozen=True):
@@ -84,13 +88,13 @@ def load_settings(path: Path | None = None, environment: Mapping[str, str] = os.
 def _read_settings_file(path: Path, ignored: list[str]) -> dict[str, Any]:
     """Return the content of the file, or {} if it can't be read. Problems are appended to `ignored`."""
     try:
-        return parse_toml(read_small_text(path), dict[str, Any], lambda _: "")
+        return parse_toml(read_small_text(path), path, dict[str, Any], _SettingsError, lambda _: "")
     except FileNotFoundError:
         pass
     except OSError as error:
         ignored.append(f"{path}: {error.strerror}")
-    except TomlError as error:
-        ignored.append(f"{path}:{error} (the whole file is ignored)")
+    except _SettingsError as error:
+        ignored.append(f"{error} (the whole file is ignored)")
     except UserError as error:
         ignored.append(str(error))
     return {}

@@ -15,6 +15,7 @@ from totemviz.errors import UserError, suggest_names
 from totemviz.events.state_table import NEUTRAL_STATES
 from totemviz.events.status import State
 from totemviz.fileio.input_streams import read_small_text
+from totemviz.lessons.event_patterns import LessonFieldError
 from totemviz.lessons.lessons_directory import find_lessons_dir
 from totemviz.protocols.corosync.conf import CorosyncConf
 from totemviz.session.settling import find_faults_end_ns
@@ -33,7 +34,7 @@ from totemviz.sim.scenario import (
 )
 from totemviz.sim.scenario_limits import find_limit_violation
 from totemviz.sim.storage.disk_profiles import get_profile
-from totemviz.sim.strict_toml import TomlError, decode_duration, find_line_number, parse_toml, parse_validation_error
+from totemviz.sim.strict_toml import decode_duration, find_line_number, parse_toml, parse_validation_error
 from totemviz.sim.world import build_node_infos
 from totemviz.units import SECOND, Duration
 
@@ -140,7 +141,7 @@ class Dial:
         """Return the position for any value of the dial's field.
 
         Raises:
-            DialError: The value doesn't result in a valid scenario.
+            UserError: The value doesn't result in a valid scenario.
         """
         scenario = _set_field(self.file.scenario, self.file.field, value)
         conf = _validate_scenario(scenario)
@@ -192,10 +193,7 @@ def find_dial(name: str, conf: CorosyncConf | None = None, *, allows_ha: bool = 
         advice = suggest_names(list_dial_names(), name)
         raise DialError(f"There is no dial {name!r}; {advice}, or the path of a .toml file.")
     text = read_small_text(path)
-    try:
-        file = parse_toml(text, DialFile, lambda _: _GUIDE_HINT)
-    except TomlError as error:
-        raise DialError(f"{path}:{error}") from None
+    file = parse_toml(text, path, DialFile, DialError, lambda _: _GUIDE_HINT)
     dial = Dial(path.stem, file, conf, allows_ha)
     for key_path, message in _iter_errors(dial):
         raise DialError(f"{path}:{find_line_number(text, key_path)}: {message}")
@@ -203,14 +201,6 @@ def find_dial(name: str, conf: CorosyncConf | None = None, *, allows_ha: bool = 
 
 
 # Validation
-
-
-class _InvalidScenarioError(DialError):
-    """An error in a position's scenario, at the keys `key_path` of that scenario."""
-
-    def __init__(self, key_path: list[str], message: str) -> None:
-        super().__init__(message)
-        self.key_path = key_path
 
 
 def _iter_errors(dial: Dial) -> Iterator[tuple[list[str], str]]:
@@ -249,14 +239,14 @@ def _iter_domino_errors(file: DialFile) -> Iterator[tuple[list[str], str]]:
 def _iter_position_errors(dial: Dial) -> Iterator[tuple[list[str], str]]:
     try:
         _validate_scenario(dial.file.scenario)
-    except _InvalidScenarioError as error:
+    except LessonFieldError as error:
         yield ["scenario", *error.key_path], str(error)
     if message := _find_key_error(dial.file):
         yield ["field"], message
     for value in dial.file.values:
         try:
             dial.create_position(value)
-        except _InvalidScenarioError as error:
+        except LessonFieldError as error:
             yield ["values"], f"can't use the value {value!r}: {error}"
         except DialError as error:
             yield ["field"], str(error)
@@ -273,28 +263,28 @@ def _find_key_error(file: DialFile) -> str | None:
 
 
 def _validate_scenario(scenario: Scenario) -> CorosyncConf:
-    """Return the configuration of a scenario's cluster, or raise `_InvalidScenarioError`."""
+    """Return the configuration of a scenario's cluster, or raise `LessonFieldError`."""
     if violation := find_limit_violation(scenario):
-        raise _InvalidScenarioError(*violation)
+        raise LessonFieldError(*violation)
     if scenario.cluster.conf:
-        raise _InvalidScenarioError(["cluster", "conf"], "a dial can't open other files; use conf_text or --conf")
+        raise LessonFieldError(["cluster", "conf"], "a dial can't open other files; use conf_text or --conf")
     if scenario.start.database:
-        raise _InvalidScenarioError(["start", "database"], "a dial can't open other files; remove database")
+        raise LessonFieldError(["start", "database"], "a dial can't open other files; remove database")
     for key in scenario.cluster.totem:
         if message := find_totem_key_error(key):
-            raise _InvalidScenarioError(["cluster", "totem", key], message)
+            raise LessonFieldError(["cluster", "totem", key], message)
     try:
         conf = build_cluster_conf(scenario)
     except ScenarioError as error:
-        raise _InvalidScenarioError(["cluster"], str(error).partition(": ")[2]) from None
+        raise LessonFieldError(["cluster"], str(error).partition(": ")[2]) from None
     for key_path, message in iter_scenario_errors(scenario, conf):
-        raise _InvalidScenarioError(key_path, message)
+        raise LessonFieldError(key_path, message)
     if not any(action.at for action in scenario.interventions):
-        raise _InvalidScenarioError([], 'nothing happens in the scenario; add an intervention with at = "12s"')
+        raise LessonFieldError([], 'nothing happens in the scenario; add an intervention with at = "12s"')
     if max(scenario.stop_after, find_faults_end_ns(scenario.interventions)) > MAX_SCRIPT_TIME:
-        raise _InvalidScenarioError([], f"the scenario takes too long; let it end within {MAX_SCRIPT_TIME}")
+        raise LessonFieldError([], f"the scenario takes too long; let it end within {MAX_SCRIPT_TIME}")
     if scenario.has_stop_time and scenario.stop_after <= find_first_fault(scenario).at:
-        raise _InvalidScenarioError(["stop_after"], "the run ends before the first fault; remove stop_after")
+        raise LessonFieldError(["stop_after"], "the run ends before the first fault; remove stop_after")
     return conf
 
 
@@ -323,7 +313,7 @@ def _set_field(scenario: Scenario, field: str, value: Value) -> Scenario:
         message, key_path = parse_validation_error(str(error))
         if "unknown field" in message:
             raise no_such_field from None
-        raise _InvalidScenarioError(key_path, message) from None
+        raise LessonFieldError(key_path, message) from None
 
 
 def _move_to_cluster(scenario: Scenario, old: CorosyncConf, new: CorosyncConf) -> Scenario:

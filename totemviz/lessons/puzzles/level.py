@@ -23,7 +23,7 @@ from totemviz.model.narration.formatting import RULE_NAMES
 from totemviz.protocols.totem.config import Quirks, Rules
 from totemviz.sanitize import escape_controls
 from totemviz.sim.scenario import HaSpec, Scenario, WatchSpec
-from totemviz.sim.strict_toml import TomlError, find_line_number, parse_toml
+from totemviz.sim.strict_toml import find_line_number, parse_toml
 from totemviz.units import SECOND, Duration
 
 SAFE_DELIVERY = "safe_delivery"
@@ -164,10 +164,9 @@ def load_level(path: Path) -> Level:
 
 def parse_level(text: str, path: Path) -> Level:
     """Parse and validate the TOML of a level. Raise `LevelError` if it is invalid."""
-    try:
-        file = parse_toml(text, _LevelFile, lambda _: ". The guide “Write a level” describes all fields.", _clean_texts)
-    except TomlError as error:
-        raise LevelError(f"{path}:{error}") from None
+    file = parse_toml(
+        text, path, _LevelFile, LevelError, lambda _: ". The guide “Write a level” describes all fields.", _clean_texts
+    )
     if problem := next(_iter_errors(file), None):
         raise LevelError(f"{path}:{find_line_number(text, [problem[0]])}: {problem[1]}")
     return Level(**msgspec.structs.asdict(file), path=path)
