@@ -20,7 +20,7 @@ def render_markdown(render_instructions: Callable[[str, Scenario], str]) -> str:
 
     Args:
         render_instructions: Receives the name of a quirk and its scenario, and returns Markdown that tells the reader
-            how to run the scenario. Pass `render_quirk_demo_commands` or `render_quirk_demo_links`.
+            how to run the scenario. The site passes `render_quirk_demo_links`.
     """
     quirk_docs = dict(extract_field_docs(Quirks))
     sections = []
