@@ -59,8 +59,8 @@ def remove_footer(frames: list[Frame]) -> list[Frame]:
     return [frame._replace(rows=frame.rows[:-1]) for frame in frames]
 
 
-def choose_keyframes(stepper: Stepper, events: range, max_frames: int = MAX_FRAMES) -> list[Keyframe]:
-    """Return the keyframes of an animation, based on the steps in a timeline.
+def choose_keyframes(stepper: Stepper, events: range) -> list[Keyframe]:
+    """Return up to `MAX_FRAMES` keyframes of an animation, based on the steps in a timeline.
 
     If there are too many steps, the steps in which the ring is idle are left out first, and then the rest are sampled
     evenly.
@@ -68,14 +68,13 @@ def choose_keyframes(stepper: Stepper, events: range, max_frames: int = MAX_FRAM
     Args:
         stepper: Provides the session and the visible layers. The session's cursor isn't moved.
         events: The IDs of the events to cover. The range must not be empty.
-        max_frames: The maximum number of frames, which must be at least 2.
     """
     timeline = stepper.session.timeline
     first = Keyframe(Moment(timeline[events.start].time_ns, events.start), STEP_DURATION_S)
     last = Keyframe(Moment(timeline[events[-1]].time_ns, events[-1]), FINAL_DURATION_S)
     if len(events) == 1:
         return [last]
-    room = max_frames - 2
+    room = MAX_FRAMES - 2
     steps = list(islice(_iter_steps(stepper, first.moment, last.moment), room + 1))
     if len(steps) > room:
         steps = list(_iter_steps(replace(stepper, skips_idle_ring=True), first.moment, last.moment)) or steps[:room]

@@ -2,8 +2,7 @@
 
 Example:
     async with record_app(restore_session(*load_scenario(path)), size=(100, 30)) as recorder:
-        await recorder.press("w", "enter")
-        await recorder.step("right", count=12)
+        recorder.replay(events)
         svg = recorder.render("A write travels to all nodes")
 """
 
