@@ -32,14 +32,13 @@ class TemplateEngine:
     """A lazily created Jinja2 environment for plain text, with a cache of compiled templates.
 
     Pass any of the attributes as keyword arguments, and call `render`. Using an undefined variable raises
-    `jinja2.UndefinedError`.
+    `jinja2.UndefinedError`. Each line break in a template, with its indentation, counts as one space.
 
     Attributes:
         filters: Filters that are called with the value and the filter's arguments.
         context_filters: Filters that receive the template's variables as an additional first argument.
         globals: Constants and functions that every template can use.
         finalize: Converts the result of each `{{ ... }}` expression. It receives the variables and the result.
-        join_lines: Whether each line break in the source, with its indentation, counts as one space.
         load_include: Returns the source of the template that `{% include "name" %}` inserts.
     """
 
@@ -47,7 +46,6 @@ class TemplateEngine:
     context_filters: Mapping[str, Callable[..., object]] = field(default_factory=dict)
     globals: Mapping[str, object] = field(default_factory=dict)
     finalize: Callable[[Any, Any], object] | None = None
-    join_lines: bool = True
     load_include: Callable[[str], str] | None = None
 
     def render(self, source: str, variables: Mapping[str, object] | None = None) -> str:
@@ -99,7 +97,7 @@ class TemplateEngine:
         return trees
 
     def _prepare(self, source: str) -> str:
-        return _LINE_BREAK.sub(" ", source.strip()) if self.join_lines else source
+        return _LINE_BREAK.sub(" ", source.strip())
 
     @cached_property
     def _environment(self) -> Environment:
