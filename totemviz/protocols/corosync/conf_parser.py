@@ -45,7 +45,6 @@ class ConfError(UserError):
     def __init__(self, file: str, line: int, message: str) -> None:
         message = "".join(letter if letter.isprintable() else f"\\x{ord(letter):02x}" for letter in message)
         super().__init__(f"{file}:{line}: {message}")
-        self.file = file
         self.line = line
         self.message = message
 

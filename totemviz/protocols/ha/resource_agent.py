@@ -88,7 +88,7 @@ def _stop(host: DaemonProcessApi, command: ServiceCommand) -> HaCoroutine[int]:
     timeout_s = command.timeout_s
     limit = "" if timeout_s is None else f" (timeout={timeout_s})"
     host.log("info", f"stopping service {sid}{limit}")
-    yield GuestOperationCall("stop", sid, timeout_s=timeout_s)
+    yield GuestOperationCall("stop", sid)
     if (yield GuestOperationCall("running", sid)):
         host.log("info", f"unable to stop service {sid} (still running)")
         return AgentExitCode.ERROR

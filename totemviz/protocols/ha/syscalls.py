@@ -173,14 +173,12 @@ class GuestOperationCall(NamedTuple):
         service: The service ID of the guest, such as `vm:100`.
         target: For "move", the name of the node to move the guest to.
         live: For "move", whether to migrate the guest without stopping it.
-        timeout_s: For "stop", the time that it can take, or None for the default. The simulator ignores it.
     """
 
     action: Literal["running", "start", "stop", "move"]
     service: str
     target: str = ""
     live: bool = False
-    timeout_s: int | None = None
 
 
 class ForkProcess(NamedTuple):
