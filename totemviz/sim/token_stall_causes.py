@@ -5,7 +5,7 @@ from __future__ import annotations
 from totemviz.events.events import EventId
 from totemviz.protocols.totem.effects import RingId, TokenIgnored, TokenReceived
 from totemviz.protocols.totem.seq import seq_lte
-from totemviz.protocols.totem.wire import ORF_TOKEN, Token, decode
+from totemviz.protocols.totem.wire import ORF_TOKEN, decode_token
 
 
 class TokenStallCauses:
@@ -34,8 +34,7 @@ class TokenStallCauses:
 
     def has_arrived(self, datagram: bytes) -> bool:
         """Return whether a node has already read the encoded token `datagram`, or a newer token of its ring."""
-        token = decode(datagram)
-        assert isinstance(token, Token)
+        token = decode_token(datagram)
         newest = self._arrived_seqs.get(token.ring_id)
         return newest is not None and seq_lte(token.token_seq, newest)
 
@@ -54,8 +53,7 @@ class TokenStallCauses:
         Other packets are ignored. `queued_on` is the ID of the node in whose socket the packet waits, if any.
         """
         if datagram[3] == ORF_TOKEN:
-            token = decode(datagram)
-            assert isinstance(token, Token)
+            token = decode_token(datagram)
             self._events.setdefault(token.ring_id, event)
             if queued_on:
                 self._held[queued_on] = token.ring_id

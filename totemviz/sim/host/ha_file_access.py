@@ -54,11 +54,6 @@ class HaFileAccess:
         self._resume = resume
         self._pending_lookups: list[Callable[[], None]] = []
 
-    @property
-    def has_quorum(self) -> bool:
-        """Whether pmxcfs is running on this host and is quorate."""
-        return self._processes.is_quorate
-
     def handle_call(self, task: HaTask, call: syscalls.Syscall) -> Any:
         """Execute a file, quorum, or cluster status call that an HA daemon's `task` has yielded.
 
@@ -68,7 +63,7 @@ class HaFileAccess:
         """
         match call:
             case syscalls.CheckQuorumCall():
-                return self._when_responsive(task, lambda: self.has_quorum)
+                return self._when_responsive(task, lambda: self._processes.is_quorate)
             case syscalls.ReadFileCall():
                 return self._when_responsive(task, partial(self._read_file, call.path))
             case syscalls.WriteFileCall():

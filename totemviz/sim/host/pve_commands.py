@@ -396,7 +396,7 @@ def format_write_error(pid: int, path: str, result: int) -> str:
         path: The file, relative to /etc/pve.
         result: The negative errno.
     """
-    return f"unable to open file '/etc/pve/{path}.tmp.{pid}' - {_format_errno(result)}"
+    return f"unable to open file '/etc/pve/{path}.tmp.{pid}' - {strerror(result)}"
 
 
 def format_lock_error(lock: str, result: int) -> str:
@@ -407,10 +407,6 @@ def format_lock_error(lock: str, result: int) -> str:
     """
     timeout = result == -Errno.ETIMEDOUT
     return f"cfs-lock '{lock}' error: {'got lock request timeout' if timeout else 'no quorum!'}"
-
-
-def _format_errno(result: int) -> str:
-    return strerror(result) if result < 0 else ""
 
 
 def _end_task(task: str, result: int, error_text: str) -> ClientProgram:
