@@ -142,7 +142,7 @@ def split_log_line(line: str) -> SplitLogLine | None:
 def _split_without_timestamp(line: str) -> SplitLogLine | None:
     """Split a line that doesn't begin with a timestamp, although one can follow a prefix."""
     if file_header := _COROSYNC_FILE_HEADER.match(line):
-        return _split_corosync_file_line(file_header, line[file_header.end() :])
+        return _split_corosync_file_line(file_header)
     if container := _CONTAINER_PREFIX.match(line):
         parsed = split_log_line(line[container.end() :])
         if parsed is None or parsed.node:
@@ -161,14 +161,12 @@ def _split_without_timestamp(line: str) -> SplitLogLine | None:
 def _split_after_timestamp(line: str) -> SplitLogLine:
     """Split the part of a line after its timestamp. This is cached, because long logs are repetitive."""
     if (match := _SYSLOG.match(line)) is not None and not match["node"].endswith(":"):
-        return _split_program_line(match, line[match.end() :])
+        return _split_program_line(match)
     if (file_header := _COROSYNC_FILE_HEADER.match(line)) is not None:
-        return _split_corosync_file_line(file_header, line[file_header.end() :])
-    if (match := _RFC5424.match(line)) is not None:
-        return _split_program_line(match, line[match.end() :])
-    pacemaker = _PACEMAKER.match(line) or _OLD_PACEMAKER.match(line)
-    if (named := pacemaker or _KNOWN_DAEMON_HEADER.match(line) or _REDACTED_NODE_HEADER.match(line)) is not None:
-        return _split_program_line(named, line[named.end() :])
+        return _split_corosync_file_line(file_header)
+    for header in (_RFC5424, _PACEMAKER, _OLD_PACEMAKER, _KNOWN_DAEMON_HEADER, _REDACTED_NODE_HEADER):
+        if match := header.match(line):
+            return _split_program_line(match)
     direct = _NESTED_HEADER.match(line) or _LEVEL_BEFORE_TAG.match(line)
     if direct is not None and (tag := _COROSYNC_MESSAGE.fullmatch(line, direct.end())) is not None:
         return SplitLogLine("", "", "", COROSYNC, 0, direct["level"] or "", tag["tag"], tag["text"], "stderr")
@@ -214,12 +212,13 @@ def build_split_log_line(
     return SplitLogLine(stamp_format, stamp, node, program, pid, "", program, text, "syslog")
 
 
-def _split_program_line(match: re.Match[str], text: str) -> SplitLogLine:
+def _split_program_line(match: re.Match[str]) -> SplitLogLine:
     node = (match["node"] or "").strip(_COLUMN_SEPARATORS)
-    return build_split_log_line("", "", node, match["program"], match["pid"] or "", text)
+    return build_split_log_line("", "", node, match["program"], match["pid"] or "", match.string[match.end() :])
 
 
-def _split_corosync_file_line(header: re.Match[str], text: str) -> SplitLogLine:
+def _split_corosync_file_line(header: re.Match[str]) -> SplitLogLine:
+    text = header.string[header.end() :]
     tag = _COROSYNC_MESSAGE.fullmatch(text)
     name, message = (tag["tag"], tag["text"]) if tag is not None else ("", text)
     return SplitLogLine(
@@ -233,11 +232,11 @@ def _split_fragment(line: str) -> SplitLogLine | None:
     The tag must be a known one, because ordinary text also contains brackets.
     """
     if (named := _KNOWN_DAEMON_HEADER.match(line)) is not None:
-        return _split_program_line(named, line[named.end() :])
+        return _split_program_line(named)
     if (other := _ANY_PROGRAM_HEADER.match(line)) is not None and (
         other["pid"] or might_be_library_message(line[other.end() :])
     ):
-        return _split_program_line(other, line[other.end() :])
+        return _split_program_line(other)
     direct = _LEVEL_BEFORE_TAG.match(line)
     if (
         direct is not None
