@@ -111,12 +111,10 @@ class Dial:
     """A dial for one cluster. Get one from `find_dial`.
 
     Attributes:
-        name: The file name without its extension.
         conf: The user's own cluster, or None for that of the scenario.
         allows_ha: False to turn HA off even if the scenario uses it.
     """
 
-    name: str
     file: DialFile
     conf: CorosyncConf | None = None
     allows_ha: bool = True
@@ -194,7 +192,7 @@ def find_dial(name: str, conf: CorosyncConf | None = None, *, allows_ha: bool = 
         raise DialError(f"There is no dial {name!r}; {advice}, or the path of a .toml file.")
     text = read_small_text(path)
     file = parse_toml(text, path, DialFile, DialError, lambda _: _GUIDE_HINT)
-    dial = Dial(path.stem, file, conf, allows_ha)
+    dial = Dial(file, conf, allows_ha)
     for key_path, message in _iter_errors(dial):
         raise DialError(f"{path}:{find_line_number(text, key_path)}: {message}")
     return dial

@@ -18,7 +18,6 @@ from totemviz.events.events import (
     NodeAdded,
     ProcessBlocked,
     RunStarted,
-    WatchdogChanged,
     WriteStarted,
     get_event_kind,
 )
@@ -37,7 +36,7 @@ MAX_DISPLAYED_BYTES = 16
 OMITTED_FIELDS = {
     *((ChangeApplied, "entry"), (ChangeApplied, "gone"), (ChangeCommitted, "rows"), (TreeLoaded, "rows")),
     *((WriteStarted, "content"), (ProcessBlocked, "disk"), (DaemonExited, "old_conf")),
-    *((WatchdogChanged, "timeout_ns"), (MembershipInstalled, "is_preexisting")),
+    (MembershipInstalled, "is_preexisting"),
 }
 """The (body type, field) pairs that transcripts omit.
 
