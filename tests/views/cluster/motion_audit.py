@@ -114,6 +114,7 @@ def check_packet(press: Press, move: Move) -> None:
     if move.has_arrived:
         receipts = ((each.body.sent, each.node) for each in press.events if isinstance(each.body, ARRIVALS))
         assert move.key in receipts, "a packet lands, but didn't arrive"
+        assert press.scene.state.nodes[target].corosync_alive, "a packet lands in a dead node"
 
 
 def check_write(press: Press, move: Move) -> None:

@@ -19,7 +19,10 @@ from totemviz.session.stepper import Stepper
 from totemviz.sim import interventions as do
 from totemviz.sim.host.threads import HostModel
 from totemviz.tui.faults.suggested_write import suggest_write
+from totemviz.views.cluster.scene import TokenMotion
+from totemviz.views.cluster.scene_builder import build_scene
 from totemviz.views.drawing.canvas import Canvas
+from totemviz.views.drawing.context import RenderContext
 from totemviz.views.drawing.palette import Tone
 from totemviz.views.drawing.sprite import Leg
 from totemviz.views.drawing.transition import Transition
@@ -145,6 +148,37 @@ def test_copies_leave_without_overlapping() -> None:
         rows = ([frame.get_cell(x, y)[1] for x in range(frame.width)] for y in range(frame.height))
         widths = {len(list(cells)) for row in rows for paint, cells in groupby(row) if paint is sprite.tone}
         assert widths == {len(sprite.text) + 2}
+
+
+@pytest.mark.slow
+def test_commit_token_and_copies_stop_in_time_during_a_one_way_cut() -> None:
+    stepper = start(Picture.RING, 5, [do.CutLinkOneWay(source=1, target=2)])
+    for press in iter_presses(stepper, [(100, 25)]):
+        audit(press)
+
+
+def test_token_does_not_circle_past_a_dead_node() -> None:
+    session = start(Picture.RING, 4, [do.CutPower(node=3)]).session
+    scene = build_scene(RenderContext(session, session.cursor_time_ns, is_time_lapse=True))
+    assert scene.active_ring.token.motion is not TokenMotion.CIRCLING
+
+
+def test_copies_leave_the_rack_together_behind_the_token_and_a_lost_one_is_not_red_yet() -> None:
+    press = find_press(start(Picture.RACK, 3, [WRITE, 2, do.CutLinks(nodes=(3,))]), Leg.SEND)
+    moves = press.list_moves(Leg.SEND)
+    assert [move.sprite.is_lost for move in moves] == [False, True]
+    assert Tone.PROBLEM not in {move.sprite.tone for move in moves}
+    y = moves[0].cells[0].y
+    assert all("◆" in frame.get_text(y) for frame in press.list_frames())
+    rows = [frame.get_text(y) + frame.get_text(y + 1) for frame in press.list_frames()]
+    assert not any(moves[1].sprite.text in row for row in rows)
+
+
+def test_applied_value_stays_while_the_red_line_grows() -> None:
+    stepper = start(Picture.RACK, 3, [do.InjectDiskFault(node=2, fault="full"), WRITE])
+    press = find_press(stepper, Leg.STALL)
+    (applied,) = press.list_moves(Leg.APPLY)
+    assert applied.sprite.text in press.list_frames()[-1].get_text(applied.cells[-1].y)
 
 
 def test_copy_keeps_its_route_and_fills_its_slot_when_it_lands() -> None:

@@ -17,15 +17,21 @@ _ARRIVALS = ev.DatagramReceived, ev.DatagramQueued
 def list_arrivals(state: ClusterState, timeline: Timeline, since_id: int) -> dict[tuple[int, int], int]:
     """Return the event ID of each arrival after the event `since_id`, keyed by (send event ID, node ID).
 
-    In a simulation, only the next `MAX_SEARCHED_EVENTS` events are searched. In a recording, the time of an arrival can
-    be unknown, so every known arrival is returned, with `since_id` as its event ID.
+    In a simulation, only the next `MAX_SEARCHED_EVENTS` events are searched, and a node that has since stopped is
+    omitted. In a recording, the time of an arrival can be unknown, so every known arrival is returned, with `since_id`
+    as its event ID.
     """
     if not state.is_simulated:
         messages = state.multicasts.messages.values()
         copies = (product(each.send_event_ids[-1:], _find_holders(state, each)) for each in messages)
         return dict.fromkeys(chain(*copies), since_id)
     events = timeline.iter_range(since_id + 1, min(state.event_id, since_id + MAX_SEARCHED_EVENTS) + 1)
-    return {(event.body.sent, event.node): event.id for event in events if isinstance(event.body, _ARRIVALS)}
+    arrivals = (event for event in events if isinstance(event.body, _ARRIVALS))
+    return {(event.body.sent, event.node): event.id for event in arrivals if _is_running(state, event.node)}
+
+
+def _is_running(state: ClusterState, nodeid: int) -> bool:
+    return nodeid in state.nodes and state.nodes[nodeid].corosync_alive
 
 
 def find_awaiting_nodes(state: ClusterState, message: MulticastProgress, now_ns: int) -> NodeSet:

@@ -77,3 +77,7 @@ class Sprite(NamedTuple):
     covered: Patch = MappingProxyType({})
     route: Patch = MappingProxyType({})
     is_lost: bool = False
+
+    def lose(self, tone: Tone) -> Sprite:
+        """Return the sprite of a lost packet. Its last move shows a plain chip, because it was intact when it left."""
+        return self._replace(text="■", tone=tone, is_lost=True)

@@ -9,7 +9,7 @@ from __future__ import annotations
 import sys
 from collections import defaultdict
 from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping, Sequence
-from itertools import accumulate, chain, groupby, pairwise
+from itertools import accumulate, chain, groupby, pairwise, starmap
 from typing import Any, NamedTuple
 
 from rich.cells import cell_len
@@ -21,6 +21,9 @@ from totemviz.views.drawing.sprite import Leg, Sprite
 
 _MIN_CELLS = 3
 """A move with fewer cells has no position between its two ends."""
+
+_LASTING_LEGS = Leg.TOKEN, Leg.STALL
+"""The legs of the sprites that stay visible at their goals."""
 
 
 class Still(NamedTuple):
@@ -83,8 +86,15 @@ def list_moves(before: Still, after: Still) -> list[Move]:
         moves = [move for move in moves if move.sprite.leg <= Leg.SEND]
     if any(move.sprite.leg is Leg.SEND for move in moves):
         moves = [part for move in moves for part in _pause_at_sender(move, before.event_id)]
-    visible = (move for move in moves if move.end - move.start + 1 >= _MIN_CELLS)
-    return sorted(visible, key=lambda move: move.event_id)
+    visible = [move for move in moves if move.end - move.start + 1 >= _MIN_CELLS]
+    crossed = [cell for move in visible if move.sprite.leg not in _LASTING_LEGS for cell in move.cells]
+    return sorted((_release_goal(move, crossed) for move in visible), key=lambda move: move.event_id)
+
+
+def _release_goal(move: Move, crossed: Sequence[Offset]) -> Move:
+    """Remove the goal of a token or a red line if a message passes through it, which outdates its old content."""
+    is_outdated = move.sprite.leg in _LASTING_LEGS and any(starmap(move.sprite.goal.contains, crossed))
+    return move._replace(sprite=move.sprite._replace(goal=Region())) if is_outdated else move
 
 
 def _pause_at_sender(move: Move, since_id: int) -> list[Move]:
@@ -149,7 +159,10 @@ def _schedule(moves: Sequence[Move]) -> Iterator[tuple[Move, float, float]]:
     lengths = (max(len(_pace(move.cells)) for move in phase) for phase in phases)
     times = list(accumulate(lengths, initial=0))
     for phase, (start, end) in zip(phases, pairwise(times), strict=True):
-        yield from ((move, start / times[-1], end / times[-1]) for move in phase)
+        for move in phase:
+            # The copies of a packet have the same speed, so that they stay together until their paths separate.
+            arrival = start + len(_pace(move.cells)) if move.sprite.leg is Leg.SEND else end
+            yield move, start / times[-1], arrival / times[-1]
 
 
 class Transition:
@@ -189,12 +202,16 @@ class Transition:
             if move.sprite.text and has_left:
                 chips.setdefault(move.key, (move.sprite, ahead[0]))
         self._hold_goals(frame, arriving)
+        # Messages pass behind a token that is at rest, so that it doesn't seem to carry them.
+        resting = (each.covered for key, each in frame.sprites.items() if each.leg is Leg.TOKEN and key not in chips)
+        foreground = frame.read(chain(*resting))
         _draw_chips(frame, chips.values())
+        frame.restore(foreground)
         return frame
 
     def _hold_goals(self, frame: Canvas, arriving: Sequence[Sprite]) -> None:
         """Give the goals of some sprites their previous content. The token and the red line stay visible in them."""
-        lasting = (each.covered for each in frame.sprites.values() if each.leg in (Leg.TOKEN, Leg.STALL))
+        lasting = (each.covered for each in frame.sprites.values() if each.leg in _LASTING_LEGS)
         visible = frame.read(chain(*lasting))
         for sprite in sorted(arriving, key=lambda sprite: sprite.leg is Leg.TOKEN):
             frame.restore_region(self._old, sprite.goal)
