@@ -395,11 +395,6 @@ PAUSE = "pause node=2 process=pmxcfs duration=40s"
         (["disk_load node=3 duration=30s"], "No fsync", True),
         (["power_loss node=2", "ha_manager node=1 command='crm-command migrate vm:110 pve2' at=20s"], "ignored", True),
         (["disk_fault node=3 fault=lies", "pause node=3 duration=10s"], "lost power", True),
-        (
-            ["pause node=3 process=pmxcfs duration=1h", "write node=3 path=a at=6s", "write node=1 path=b at=7s"],
-            "last",
-            False,
-        ),
         (["partition nodes=3", "expected_votes node=3 votes=1 at=15s"], "avoided", False),
         (["mkdir node=1 path=nodes"], "File exists", True),
     ],
@@ -408,6 +403,15 @@ def test_outcome_says_what_was_and_was_not_tested(faults: list[str], words: str,
     tour = start(Picture.RACK, fault=tuple(fault if " at=" in fault else f"{fault} at=5s" for fault in faults))
     tour.finish(40)
     assert (words in " ".join(tour.stepper.headline)) == is_said, tour.stepper.headline
+
+
+@pytest.mark.slow
+def test_hanging_write_is_reported_first_and_only_once() -> None:
+    faults = "disk_fault node=3 fault=stuck at=5s", "write node=3 path=a at=20s", "write node=1 path=b at=21s"
+    tour = start(Picture.RACK, ha=False, fault=faults)
+    tour.finish(60)
+    first, *others = tour.stepper.headline
+    assert "write on C" in first and "write on C" not in " ".join(others)
 
 
 # Any two actions

@@ -259,7 +259,7 @@ async def test_exercise_moves_and_a_lost_packet_does_not_land(viewer: Viewer, mo
 
 def test_delayed_packet_of_an_exercise_stays_in_place() -> None:
     run = check_quickly(WRONG["delivers-on-arrival"].source, ORDER).failure
-    stills = [RingPicture(Canvas(60, 20), run, frame).draw() for frame in run.frames]
+    stills = [RingPicture(Canvas(58, 20), run, frame).draw() for frame in run.frames]
     delayed = {packet for frame in run.frames for packet in frame.packets if packet.fault is FaultKind.DELAY}
     moves = (move for pair in pairwise(stills) for move in list_moves(*pair))
     assert delayed and all(move.has_arrived for move in moves if move.key in delayed)

@@ -161,7 +161,7 @@ def _format_endpoints(fields: Any, endpoints: int | str | Sequence[int | str], q
 
 
 def _choose_number(nodes: int | Sequence[int], singular: str, plural: str) -> str:
-    """Return the words that agree with one node or with several."""
+    """Return `plural` for several nodes, or else `singular`."""
     return plural if isinstance(nodes, Sequence) and len(nodes) > 1 else singular
 
 

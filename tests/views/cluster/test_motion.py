@@ -215,6 +215,12 @@ def test_value_reaches_the_boxes_in_order() -> None:
     assert rightmost[0] < locate_nodes(press.after.canvas)[2].x
 
 
+def test_no_box_keeps_the_value_of_another_file() -> None:
+    press = find_press(start(Picture.RACK, 3, [WRITE]), Leg.CACHE)
+    press.before.canvas.subject = "another file"
+    assert all(move.sprite.leg <= Leg.SEND for move in Transition(press.before, press.after).moves)
+
+
 def test_copy_stops_in_front_of_a_blocked_pmxcfs() -> None:
     legs = Counter[Leg]()
     for press in iter_presses(start(Picture.RACK, 3, [STALL, 2, WRITE]), [SIZE], limit=13):

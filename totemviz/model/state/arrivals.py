@@ -1,4 +1,4 @@
-"""Which copies of packets have reached their targets."""
+"""Finds the copies of packets that have arrived."""
 
 from __future__ import annotations
 

@@ -9,7 +9,7 @@ from totemviz.model.state.multicasts import MessageKey
 from totemviz.units import SECOND
 
 PAUSE_NS = SECOND
-"""The repeats get their step when none has occurred for this long."""
+"""The time without a repeat after which the repeats are reported."""
 
 
 class Series(NamedTuple):

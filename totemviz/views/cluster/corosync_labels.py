@@ -238,7 +238,7 @@ def label_ring(state: ClusterState, ring: RingGroup, layers: Collection[Layer], 
 
 
 def count_unreported_messages(state: ClusterState, nodeids: Collection[int]) -> int:
-    """Return how many messages one of these nodes has just sent, but adds to the token only in the next stage."""
+    """Return the number of messages that one of these nodes has sent but not yet recorded in the token."""
     visit = state.visit
     return visit.sent_count if visit and visit.node in nodeids and visit.multicast and not visit.passed else 0
 

@@ -79,5 +79,5 @@ class Sprite(NamedTuple):
     is_lost: bool = False
 
     def lose(self, tone: Tone) -> Sprite:
-        """Return the sprite of a lost packet. Its last move shows a plain chip, because it was intact when it left."""
+        """Return a lost packet's sprite. It moves as a plain chip, because the packet was intact when sent."""
         return self._replace(text="■", tone=tone, is_lost=True)
