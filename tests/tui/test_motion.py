@@ -10,7 +10,7 @@ from pathlib import Path
 from types import SimpleNamespace
 
 import pytest
-from textual import constants
+from textual import constants, message
 from textual._animator import Animator
 
 from tests.exercises.samples import WRONG, check_quickly, check_quickly_in_child
@@ -88,6 +88,8 @@ def viewer(monkeypatch: pytest.MonkeyPatch) -> Viewer:
     monkeypatch.setattr(constants, "TEXTUAL_ANIMATIONS", "full")
     monkeypatch.setattr(animated_canvas, "monotonic", lambda: viewer.now_s)
     monkeypatch.setattr(Animator, "_get_time", lambda _: viewer.now_s)
+    # The times of key events decide whether a key counts as held.
+    monkeypatch.setattr(message, "_time", SimpleNamespace(get_time=lambda: viewer.now_s))
     return viewer
 
 

@@ -26,12 +26,12 @@ def list_arrivals(state: ClusterState, timeline: Timeline, since_id: int) -> dic
         copies = (product(each.send_event_ids[-1:], _find_holders(state, each)) for each in messages)
         return dict.fromkeys(chain(*copies), since_id)
     events = timeline.iter_range(since_id + 1, min(state.event_id, since_id + MAX_SEARCHED_EVENTS) + 1)
-    arrivals = (event for event in events if isinstance(event.body, _ARRIVALS))
-    return {(event.body.sent, event.node): event.id for event in arrivals if _is_running(state, event.node)}
-
-
-def _is_running(state: ClusterState, nodeid: int) -> bool:
-    return nodeid in state.nodes and state.nodes[nodeid].corosync_alive
+    running = {nodeid for nodeid, node in state.nodes.items() if node.corosync_alive}
+    return {
+        (event.body.sent, event.node): event.id
+        for event in events
+        if isinstance(event.body, _ARRIVALS) and event.node in running
+    }
 
 
 def find_awaiting_nodes(state: ClusterState, message: MulticastProgress, now_ns: int) -> NodeSet:
