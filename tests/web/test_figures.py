@@ -16,6 +16,10 @@ PAGE = "manual/how-it-works/totem.html"
 MEASURE_TEXT_HEIGHT_JS = "text => parseFloat(getComputedStyle(text).fontSize) * text.getScreenCTM().d"
 MEASURE_TEXT_STRETCH_JS = "text => text.getScreenCTM().a / text.getScreenCTM().d"
 LIST_PLAY_STATES_JS = "svg => svg.getAnimations({ subtree: true }).map(animation => animation.playState)"
+AWAIT_FADES_JS = """async svg => {
+    const listFades = () => svg.getAnimations({ subtree: true }).filter(each => each instanceof CSSTransition);
+    while (listFades().length) await Promise.allSettled(listFades().map(fade => fade.finished));
+}"""
 
 
 def expect_step(figure: Any, number: int, caption: str, memory: list[int]) -> None:
@@ -28,6 +32,7 @@ def expect_step(figure: Any, number: int, caption: str, memory: list[int]) -> No
     expect(figure.locator("text:visible", has_text="Step")).to_have_text([f"Step {number} of 6"])
     expect(figure.get_by_role("slider")).to_have_value(str(number))
     expect(figure.locator("p")).to_contain_text(caption)
+    figure.locator("svg").evaluate(AWAIT_FADES_JS)  # The texts of earlier steps stay visible while they fade out.
     texts = figure.locator("text:visible", has_text=re.compile(r"^([AB] )?(memory: )?\d{4}$")).all()
     in_reading_order = sorted(texts, key=lambda text: [int(text.get_attribute(axis)) for axis in "yx"])
     assert [int(text.text_content()[-4:]) for text in in_reading_order] == memory
