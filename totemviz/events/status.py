@@ -79,6 +79,7 @@ class State(StrEnum):
     PMXCFS_FAILED = auto()
     HA_DIED = auto()
     JOIN_STORM = auto()
+    RECEIVE_FAILED = auto()
     TOKEN_TIMEOUT = auto()
     PMXCFS_BLOCKED = auto()
     TOKEN_STUCK = auto()

@@ -29,6 +29,7 @@ from totemviz.recording.node_labels import label_nodes
 from totemviz.recording.observers.blocked_corosync import find_blocked_corosync
 from totemviz.recording.observers.blocked_pmxcfs import PMXCFS_GROUPS, find_blocked_pmxcfs
 from totemviz.recording.observers.coverage import Coverage
+from totemviz.recording.observers.cuts import find_cuts, report_cuts
 from totemviz.recording.observers.event_builder import EventBuilder
 from totemviz.recording.observers.isolation import find_isolations
 from totemviz.recording.observers.links import find_link_changes
@@ -317,6 +318,9 @@ def _list_scans(traffic: Traffic, coverage: Coverage) -> list[Iterable[Inference
 def _find_losses(traffic: Traffic, coverage: Coverage, reload_ns: int) -> Iterator[Inference | Drop]:
     losses = [*find_lost_messages(traffic, coverage), *find_token_stalls(traffic, coverage, reload_ns)]
     reports = [loss for loss in losses if isinstance(loss, Inference)]
+    cuts = find_cuts(traffic, coverage)
+    unexplained = [each for each in reports if not any(cut.since_ns <= each.time_ns <= cut.until_ns for cut in cuts)]
     yield from (loss for loss in losses if isinstance(loss, Drop))
-    yield from find_lossy_periods(reports)  # A cause must be reported before its effects.
+    yield from report_cuts(cuts, traffic)  # A cause must be reported before its effects.
+    yield from find_lossy_periods(unexplained)
     yield from reports

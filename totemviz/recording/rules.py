@@ -104,7 +104,8 @@ class Rule(Enum):
     )
     SILENCE = (
         "C4",
-        "Unanswered pings or tokens show a failed link or a silent node, but not the reason.",
+        "Unanswered pings or tokens show a failed link or a silent node, but not the reason. Without pings, a link "
+        "is cut if both ends were captured, and at least 20 packets in a row don't arrive during a token timeout.",
         "knet's `threads_heartbeat.c`",
     )
     BLOCKED_PMXCFS = (
@@ -122,7 +123,7 @@ class Rule(Enum):
     BLOCKED_COROSYNC = (
         "C7",
         "If a node passes on a commit token, and then answers only pings for a whole token timeout, its corosync is "
-        "blocked. At that point, corosync writes its ring ID file.",
+        "blocked, unless the network is losing pings. At that point, corosync writes its ring ID file.",
         "The `disk-stops-token` recording",
     )
     CAPTURED_SYNC = (

@@ -21,7 +21,7 @@ from totemviz.events.status import Part, State, Status
 from totemviz.events.timeline import Timeline
 from totemviz.protocols.corosync.effects import DaemonExited, QuorumChanged
 from totemviz.protocols.totem.effects import MembershipInstalled, StateEntered
-from totemviz.protocols.totem.states import GATHER, OPERATIONAL, TOKEN_LOSS_REASONS
+from totemviz.protocols.totem.states import GATHER, OPERATIONAL, TOKEN_LOSS_REASONS, GatherReason
 from totemviz.recording.rules import Rule
 from totemviz.units import SECOND
 
@@ -159,6 +159,8 @@ class StatusWriter:
         """Whether each (host, link number) is up, by node ID."""
         self._unreachable: defaultdict[int, set[int]] = defaultdict(set)
         """The hosts to which each node has lost its last link."""
+        self._isolated: set[int] = set()
+        """The IDs of the nodes whose own logs show that they are isolated."""
         self._missed_by: defaultdict[int, set[tuple[int, _Source]]] = defaultdict(set)
         """For each node, the (witness, source) pairs that have reported its departure since it was last seen."""
         self._stalls: dict[int, Status] = {}
@@ -304,6 +306,8 @@ class StatusWriter:
         board = self._board
         if board.get_state(node, Part.COROSYNC) is State.UNKNOWN:
             board.report(node, Status(Part.COROSYNC, State.OK))
+        if body.reason == GatherReason.FAILED_TO_RECEIVE:
+            board.report(node, Status(Part.TOKEN, State.RECEIVE_FAILED))
         has_timed_out = board.get_state(node, Part.TOKEN) is State.TOKEN_TIMEOUT
         if body.state == OPERATIONAL:
             board.report(node, self._stalls.get(node, _TOKEN_OK))
@@ -436,7 +440,9 @@ class StatusWriter:
         has_no_links = self._unreachable[node].issuperset(peers)
         if has_no_links and board.get_state(node, Part.COROSYNC) is State.SILENT:
             board.infer(node, Status(Part.NETWORK, State.ISOLATED, peers=tuple(peers)), Rule.ISOLATION)
-        elif not has_no_links and board.get_state(node, Part.NETWORK) is State.ISOLATED:
+            self._isolated.add(node)
+        elif not has_no_links and node in self._isolated:
+            self._isolated.remove(node)
             board.infer(node, Status(Part.NETWORK, State.OK), Rule.ISOLATION)
 
     def _forget_links(self, node: int) -> None:

@@ -14,6 +14,7 @@ _FINDS_OTHER_MEMBERSHIP = "{node} heard from {sender} in another membership"
 
 _GATHER_CLAUSES: dict[int, str] = {
     GatherReason.TOKEN_LOST_OPERATIONAL: "the token timed out, so {node} starts to form a new membership",
+    GatherReason.FAILED_TO_RECEIVE: "{node} excludes itself from the next membership",
     GatherReason.INTERFACE_CHANGE: "{node} has just started and is looking for other nodes",
     GatherReason.JOIN_OPERATIONAL: _ANSWERS_JOIN,
     GatherReason.JOIN_COMMIT: _ANSWERS_JOIN,
@@ -48,7 +49,7 @@ def describe_membership_step(state: ClusterState, nodeid: int) -> list[str]:
 
 def _explain_gather(state: ClusterState, node: NodeSnapshot) -> str:
     name = format_node(state, node.info.nodeid)
-    excluded = sorted(node.added_to_sets.intersection(node.failed))
+    excluded = sorted(node.added_to_sets.intersection(node.failed) - {node.info.nodeid})
     if excluded and node.gather_reason == GatherReason.CONSENSUS_TIMEOUT:
         return f"the consensus timeout expired, so {name} excludes {format_nodes(state, excluded)}"
     if excluded:

@@ -9,7 +9,7 @@
 | C2 | `ring_facts`, `token_visits`, `token_runs`, `node_state`, `isolation`, `token_timeout` |
 | C2 (losses) | `retransmits`, `token_stalls` |
 | C3 | `quorum` |
-| C4 | `links`, `silences` |
+| C4 | `links`, `silences`, `cuts` |
 | C5 | `blocked_pmxcfs` |
 | C6 | `writes` |
 | C7 | `blocked_corosync` |

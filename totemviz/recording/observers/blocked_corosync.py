@@ -37,5 +37,13 @@ def find_blocked_corosync(traffic: Traffic) -> Iterator[Inference]:
             if has_missed_ping:
                 del committed_ns[node]
             elif time_ns - committed_ns[node] > traffic.token_ns:
-                blocked.add(node)
-                yield Inference(committed_ns.pop(node) + 1, node, _BLOCKED, Rule.BLOCKED_COROSYNC)
+                since_ns = committed_ns.pop(node)
+                if not _has_random_loss(traffic, since_ns - traffic.token_ns, time_ns):
+                    blocked.add(node)
+                    yield Inference(since_ns + 1, node, _BLOCKED, Rule.BLOCKED_COROSYNC)
+
+
+def _has_random_loss(traffic: Traffic, since_ns: int, until_ns: int) -> bool:
+    """Return whether no single node explains the lost pings in a period. A node without links can't send either."""
+    ends = [{route.source, route.target} for time_ns, route in traffic.lost_pings if since_ns <= time_ns <= until_ns]
+    return bool(ends) and not set.intersection(*ends)

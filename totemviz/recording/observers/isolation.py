@@ -2,46 +2,103 @@
 
 from __future__ import annotations
 
+from bisect import bisect_right
 from collections.abc import Iterator
+from itertools import zip_longest
+from operator import attrgetter
 
 from totemviz.events.status import Part, State, Status
-from totemviz.protocols.totem.config import RING_SEQ_STEP
+from totemviz.protocols.totem import wire
 from totemviz.protocols.totem.effects import MembershipInstalled, RingId
 from totemviz.recording.observers.coverage import Coverage
+from totemviz.recording.observers.ring_facts import Proposal
 from totemviz.recording.observers.traffic import FOREVER_NS, Inference, Traffic
 from totemviz.recording.rules import Rule
 from totemviz.units import SECOND
 
+RECOVERY_LAPS = 4
+"""The number of laps that a new ring needs at least, before it becomes operational."""
+
+_UNKNOWN = Status(Part.COROSYNC, State.UNKNOWN)
+
 
 def find_isolations(traffic: Traffic, coverage: Coverage, until_ns: int) -> Iterator[Inference]:
-    """Yield the events of each captured node whose token stops without being followed by a join message.
+    """Yield the events of each captured node that stops sending, either in a ring or during a membership change.
 
-    After the token timeout, the node's state is unknown. If a later message shows that the node formed a ring of its
-    own next, that happened one consensus timeout later. Only the time before the Unix time `until_ns` is considered.
+    If a later message shows that the node formed a ring of its own next, that happened at its consensus timeout.
+    Otherwise, its state is unknown. Only the time before the Unix time `until_ns` is considered.
     """
+    observer = _IsolationObserver(traffic, coverage)
     for ring_id, ring in traffic.rings.by_id.items():
         if ring.stopped_ns + traffic.token_ns <= until_ns:
             for node in ring.members:
-                yield from _follow_member(traffic, coverage, ring_id, node)
+                yield from observer.follow_member(node, ring_id)
+    for node, proposals in traffic.rings.proposals.items():
+        for proposal, following in zip_longest(proposals, proposals[1:]):
+            if proposal.last_ns + traffic.consensus_ns <= until_ns:
+                yield from observer.follow_proposal(node, proposal, following)
 
 
-def _follow_member(traffic: Traffic, coverage: Coverage, ring_id: RingId, node: int) -> Iterator[Inference]:
-    rings = traffic.rings
-    ring = rings.by_id[ring_id]
-    visited_ns = ring.forwarded_ns.get(node, ring.stopped_ns)
-    if node == ring_id.rep:  # Its timeout also runs while it holds the token of an idle ring.
-        visited_ns = min(visited_ns, ring.forwarded_ns.get(ring.members[-1], visited_ns))
-    timeout_ns = visited_ns + traffic.token_ns
-    join_due_ns = timeout_ns + traffic.hold_ns + SECOND
-    first_join_ns = rings.first_joins_ns.get((node, ring_id.seq), FOREVER_NS)
-    if first_join_ns < join_due_ns or not coverage.covers(node, visited_ns, join_due_ns):
-        return
-    yield Inference(timeout_ns, node, Status(Part.COROSYNC, State.UNKNOWN), Rule.RING)
+class _IsolationObserver:
+    def __init__(self, traffic: Traffic, coverage: Coverage) -> None:
+        self._traffic = traffic
+        self._rings = traffic.rings
+        self._coverage = coverage
 
-    alone_ns = timeout_ns + traffic.consensus_ns
-    own_ring = RingId(node, ring_id.seq + RING_SEQ_STEP)
-    is_proven = rings.was_operational_alone(own_ring) and alone_ns < rings.named_ns[own_ring]
-    if is_proven and first_join_ns == FOREVER_NS and coverage.covers(node, timeout_ns, alone_ns):
-        left = tuple(member for member in ring.members if member != node)
-        yield Inference(timeout_ns, node, Status(Part.TOKEN, State.TOKEN_TIMEOUT, peers=ring.members), Rule.RING)
-        yield Inference(alone_ns, node, MembershipInstalled(own_ring, (node,), (), left, left), Rule.RING)
+    def follow_member(self, node: int, ring_id: RingId) -> Iterator[Inference]:
+        """Follow a node whose token stops without being followed by a join message."""
+        traffic = self._traffic
+        ring = self._rings.by_id[ring_id]
+        if ring.committed and node not in ring.forwarded_ns:  # The node is still forming a membership.
+            return
+        visited_ns = ring.forwarded_ns.get(node, ring.stopped_ns)
+        if node == ring_id.rep:  # Its timeout also runs while it holds the token of an idle ring.
+            visited_ns = min(visited_ns, ring.forwarded_ns.get(ring.members[-1], visited_ns))
+        timeout_ns = visited_ns + traffic.token_ns
+        join_due_ns = timeout_ns + traffic.hold_ns + SECOND
+        proposals = self._rings.proposals.get(node, [])
+        following = next(iter(proposals[bisect_right(proposals, visited_ns, key=attrgetter("first_ns")) :]), None)
+        if (following and following.first_ns < join_due_ns) or not self._coverage.covers(node, visited_ns, join_due_ns):
+            return
+        alone = list(self._install_own_ring(node, ring_id.seq, timeout_ns + traffic.consensus_ns, following))
+        is_recovering = ring.committed and max(ring.last_token_seqs.values()) < RECOVERY_LAPS * len(ring.members)
+        if not (is_recovering and following):
+            yield Inference(timeout_ns, node, _UNKNOWN, Rule.RING)
+        if alone:
+            yield Inference(timeout_ns, node, Status(Part.TOKEN, State.TOKEN_TIMEOUT, peers=ring.members), Rule.RING)
+            yield from alone
+
+    def follow_proposal(self, node: int, proposal: Proposal, following: Proposal | None) -> Iterator[Inference]:
+        """Follow a node from a join message or a commit token, if it doesn't get any further in that change."""
+        traffic = self._traffic
+        match proposal.message:
+            case wire.Join(is_leave=False):
+                rounds = (proposal.last_ns - proposal.first_ns) // traffic.consensus_ns + 1
+                due_ns = proposal.first_ns + rounds * traffic.consensus_ns
+            case wire.CommitToken(ring_id=ring_id) if node not in self._rings.by_id[ring_id].forwarded_ns:
+                due_ns = proposal.first_ns + traffic.token_ns + traffic.consensus_ns
+            case _:
+                return
+        if following is not None and following.first_ns <= due_ns:
+            return
+        yield from self._install_own_ring(node, proposal.ring_seq, due_ns, following)
+        is_last_sign = following is None and self._find_own_ring(node, proposal.ring_seq) is None
+        if is_last_sign and self._coverage.covers(node, proposal.last_ns, due_ns):
+            yield Inference(due_ns, node, _UNKNOWN, Rule.RING)
+
+    def _find_own_ring(self, node: int, after_seq: int) -> RingId | None:
+        later = (ring_id for ring_id in self._rings.named_ns if ring_id.rep == node and ring_id.seq > after_seq)
+        return min(filter(self._rings.was_operational_alone, later), key=attrgetter("seq"), default=None)
+
+    def _install_own_ring(
+        self, node: int, after_seq: int, due_ns: int, following: Proposal | None
+    ) -> Iterator[Inference]:
+        """Yield the node's next single-node membership, if it formed unseen and before the node's next proposal."""
+        own_ring = self._find_own_ring(node, after_seq)
+        if own_ring is None or (following is not None and following.ring_seq < own_ring.seq):
+            return
+        seen_ns = min(self._rings.named_ns[own_ring], following.first_ns if following else FOREVER_NS)
+        if due_ns < seen_ns and self._coverage.covers(node, due_ns - self._traffic.consensus_ns, due_ns):
+            members = self._rings.get_members(self._rings.find_ring(node, after_seq))
+            left = tuple(member for member in members if member != node)
+            yield Inference(due_ns, node, MembershipInstalled(own_ring, (node,), (), left, left), Rule.RING)

@@ -2,7 +2,7 @@
 
 A retransmit request is usually on the token for only one hop, so most captures miss it. However, a node that lacks a
 message also keeps its ID in the token's `aru_addr`, and every node receives the retransmission. A loss is recorded at
-the time when the message was sent, although it becomes evident only several laps later.
+the end of the token visit in which the message was sent, although it becomes evident only several laps later.
 """
 
 from __future__ import annotations
@@ -44,6 +44,14 @@ _TOKEN_FIELDS = struct.Struct("<13xII4xI12s")
 """The token fields seq, token_seq, aru_addr, and ring ID."""
 
 
+class _Burst(msgspec.Struct, gc=False):
+    """The multicasts of one token visit. `end_ns` is the Unix time of the last one."""
+
+    source: int
+    token_seq: int
+    end_ns: int = 0
+
+
 class _Transmission(msgspec.Struct, gc=False):
     """The latest multicast of one message.
 
@@ -57,6 +65,7 @@ class _Transmission(msgspec.Struct, gc=False):
         lagging_node: The ID of the last node whose aru stayed just below the message, or 0.
         requesters: The IDs of the nodes that have requested the message since then.
         is_requested: Whether a token has had a request for it, even if the requesting node is unknown.
+        burst: All messages that the sender sent in the same token visit, or None if this one wasn't captured.
     """
 
     time_ns: int
@@ -69,6 +78,7 @@ class _Transmission(msgspec.Struct, gc=False):
     lagging_node: int = 0
     requesters: tuple[int, ...] = ()
     is_requested: bool = False
+    burst: _Burst | None = None
 
 
 def find_lost_messages(traffic: Traffic, coverage: Coverage) -> Iterator[Inference | Drop]:
@@ -178,6 +188,7 @@ class _RingObserver:
         self._highest_seq = 0
         self._transmissions: OrderedDict[int, _Transmission] = OrderedDict()
         self._last_resend = (0, 0)
+        self._burst = _Burst(0, 0)
 
     def read_token(self, time_ns: int, token: wire.Token, follows_quiet_hops: bool) -> None:
         previous = self._token
@@ -246,6 +257,7 @@ class _RingObserver:
         if latest is None or is_resend or not latest.source:
             sent = _Transmission(time_ns, self._token.token_seq, route.source, packets.seqs[row], packets.data[row])
             sent.has_message = (message.system_from, route.source)
+            sent.burst = self._extend_burst(sent)
             if latest is not None and is_resend:
                 self._read_resend(latest, sent, message.system_from)
             self._store(message.seq, sent)
@@ -253,6 +265,12 @@ class _RingObserver:
         latest.routes.append(route)
         if not route.is_on_wire:
             latest.has_message += route.reached
+
+    def _extend_burst(self, sent: _Transmission) -> _Burst:
+        if (self._burst.source, self._burst.token_seq) != (sent.source, sent.token_seq):
+            self._burst = _Burst(sent.source, sent.token_seq)
+        self._burst.end_ns = sent.time_ns
+        return self._burst
 
     def _is_resend(self, latest: _Transmission, route: Route, knet_seq: int, message: wire.Mcast) -> bool:
         """Return whether a packet begins another transmission, as opposed to being a late or parallel copy."""
@@ -296,10 +314,11 @@ class _RingObserver:
         if not lost.is_requested:
             return
         status = Status(Part.TOKEN, State.MESSAGE_LOST, peers=(lost.source,) if lost.source else ())
+        sent_ns = lost.burst.end_ns if lost.burst else lost.time_ns
         for node in sorted({*lost.requesters, lost.lagging_node} - {0, lost.source}):
             if lost.data:
                 self.drops.append(Drop(lost.time_ns, lost.source, node, lost.knet_seq, lost.data))
-            self.reports.append(Inference(lost.time_ns + 1, node, status, Rule.RING))
+            self.reports.append(Inference(sent_ns + 1, node, status, Rule.RING))
 
     def read_end(self) -> None:
         """Report the messages that were requested, but never resent."""

@@ -70,12 +70,26 @@ class ObservedRing(msgspec.Struct):
         return origins
 
 
+class Proposal(msgspec.Struct, gc=False):
+    """A join message or a commit token, and the Unix times at which a node first and last sent it."""
+
+    message: wire.Join | wire.CommitToken
+    first_ns: int
+    last_ns: int
+
+    @property
+    def ring_seq(self) -> int:
+        """The sequence number of the ring that the sender has last been in, or is forming."""
+        return self.message.ring_seq if isinstance(self.message, wire.Join) else self.message.ring_id.seq
+
+
 class RingFacts:
     """The rings in a capture. Pass the messages to `add_message`, and then call `resolve`.
 
     Attributes:
         by_id: The rings that sent messages, in the order in which they appeared.
         first_joins_ns: The Unix time of the first join message, by (sender, sequence number of its ring).
+        proposals: The join messages and commit tokens of each node in order, by node ID.
         named_ns: The Unix time at which a ring's representative first showed that the ring had been operational.
         is_truncated: Whether large packets are missing from the capture, so that a missing token proves nothing.
     """
@@ -83,6 +97,7 @@ class RingFacts:
     def __init__(self) -> None:
         self.by_id: dict[RingId, ObservedRing] = {}
         self.first_joins_ns: dict[tuple[int, int], int] = {}
+        self.proposals: defaultdict[int, list[Proposal]] = defaultdict(list)
         self.named_ns: dict[RingId, int] = {}
         self.is_truncated = False
         self._startup_seqs: dict[int, int] = {}
@@ -114,13 +129,22 @@ class RingFacts:
                 self.named_ns.setdefault(message.ring_id, time_ns)
         return ring
 
+    def _add_proposal(self, time_ns: int, node: int, message: wire.Join | wire.CommitToken) -> None:
+        proposals = self.proposals[node]
+        if proposals and proposals[-1].message == message:
+            proposals[-1].last_ns = time_ns
+        else:
+            proposals.append(Proposal(message, time_ns, time_ns))
+
     def _add_join(self, time_ns: int, join: wire.Join) -> None:
         self._join_sets[join.ring_seq].add(frozenset(join.proc))
         self.first_joins_ns.setdefault((join.system_from, join.ring_seq), time_ns)
+        self._add_proposal(time_ns, join.system_from, join)
         if join.proc == (join.system_from,):
             self._startup_seqs[join.system_from] = join.ring_seq
 
     def _add_commit_token(self, time_ns: int, commit: wire.CommitToken, ring: ObservedRing) -> None:
+        self._add_proposal(time_ns, commit.nodeid, commit)
         ring.is_reused |= ring.committed not in ((), commit.addr)
         ring.committed = commit.addr
         ring.has_token = True

@@ -7,7 +7,6 @@ has any packet from it, although it was asked repeatedly. Packets don't show whe
 from __future__ import annotations
 
 from bisect import bisect_left
-from collections import Counter
 from collections.abc import Iterator
 from operator import itemgetter
 
@@ -65,25 +64,10 @@ def _report(time_ns: int, node: int, state: State) -> Inference:
     return Inference(time_ns, node, Status(Part.COROSYNC, state), Rule.SILENCE)
 
 
-def _find_lost_pings(traffic: Traffic) -> list[tuple[int, Route]]:
-    """Return the (Unix time, route) of each pong that follows a ping without a pong, in order."""
-    lost = []
-    unanswered: Counter[tuple[int, int, int, int]] = Counter()
-    for time_ns, route, data in traffic:
-        if data[1] == knet.PING:
-            unanswered[route.capture_point, route.link, route.source, route.target] += 1
-        elif data[1] == knet.PONG:
-            pings = unanswered.pop((route.capture_point, route.link, route.target, route.source), 0)
-            if pings > 1:
-                lost.append((time_ns, route))
-    return lost
-
-
 class _SilenceObserver:
     def __init__(self, traffic: Traffic) -> None:
         self._traffic = traffic
         self._requests: dict[int, _Requests] = {}
-        self._lost_pings = _find_lost_pings(traffic)
         self._heard_ns: dict[int, int] = {}
         self._last_arrival_ns = 0
         self._token_moved_ns = 0
@@ -141,9 +125,9 @@ class _SilenceObserver:
         token_ns = self._traffic.token_ns
         if requests.last_ns - requests.first_ns >= token_ns:
             return False
-        first = bisect_left(self._lost_pings, requests.first_ns - 2 * token_ns, key=itemgetter(0))
-        end = bisect_left(self._lost_pings, requests.last_ns + 2 * token_ns, key=itemgetter(0))
-        return any(node not in (route.source, route.target) for _, route in self._lost_pings[first:end])
+        first = bisect_left(self._traffic.lost_pings, requests.first_ns - 2 * token_ns, key=itemgetter(0))
+        end = bisect_left(self._traffic.lost_pings, requests.last_ns + 2 * token_ns, key=itemgetter(0))
+        return any(node not in (route.source, route.target) for _, route in self._traffic.lost_pings[first:end])
 
     def _close_all(self) -> Iterator[Inference]:
         for node in list(self._requests):

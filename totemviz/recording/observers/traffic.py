@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from array import array
 from bisect import bisect_right
+from collections import Counter
 from collections.abc import Iterator, Sequence
 from functools import cached_property
 from ipaddress import ip_address
@@ -141,6 +142,20 @@ class Traffic:
                 message = wire.decode(data)
                 assert isinstance(message, wire.Mcast)
                 yield self.messages.times_ns[row], message
+
+    @cached_property
+    def lost_pings(self) -> list[tuple[int, Route]]:
+        """The (Unix time, route) of each pong that follows a ping without a pong, in order."""
+        lost = []
+        unanswered: Counter[tuple[int, int, int, int]] = Counter()
+        for time_ns, route, data in self:
+            if data[1] == knet.PING:
+                unanswered[route.capture_point, route.link, route.source, route.target] += 1
+            elif data[1] == knet.PONG:
+                pings = unanswered.pop((route.capture_point, route.link, route.target, route.source), 0)
+                if pings > 1:
+                    lost.append((time_ns, route))
+        return lost
 
     @cached_property
     def _multicast_rows(self) -> Sequence[int]:

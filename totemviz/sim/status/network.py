@@ -3,16 +3,16 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import TypeAlias
+
+from msgspec.structs import replace
 
 from totemviz.events import events as ev
+from totemviz.events.link_status import blame_links, classify_cuts
 from totemviz.events.status import Part, State, Status
 from totemviz.sim.net.links import QNETD_ID, Link
 from totemviz.sim.status.board import Reporter, StatusBoard
 from totemviz.sim.status.hosts import LIFECYCLE_EVENTS
 from totemviz.units import MS
-
-_Peers: TypeAlias = dict[int, tuple[int, ...]]
 
 SLOW_LINK_NS = MS
 """The minimum one-way delay at which a link is reported as slow."""
@@ -36,39 +36,27 @@ class NetworkReporter(Reporter):
             board.listen(self._on_vote, ev.QdeviceVoted)
 
     def _report_cables(self, _: int) -> None:
-        cut = self._blame(lambda there, back: there.cut and back.cut)
+        cuts = classify_cuts(self._world.hosts, {pair for pair, link in self._world.network.links.items() if link.cut})
         lossy = self._blame(lambda there, back: max(there.loss_percent, back.loss_percent) > 0)
         slow = self._blame(lambda there, back: max(_get_delay_ns(there), _get_delay_ns(back)) >= SLOW_LINK_NS)
         for node in self._world.hosts:
-            status = self._read_cuts(node, cut[node]) or self._read_quality(node, lossy[node], slow[node])
-            self._board.report(node, status)
+            if node in cuts:
+                self._board.report(node, self._add_action(node, cuts[node]))
+            else:
+                self._board.report(node, self._read_quality(node, lossy[node], slow[node]))
 
     def _find_peers(self, node: int, is_faulty: Callable[[Link, Link], bool]) -> tuple[int, ...]:
         links = self._world.network.links
         peers = (peer for peer in self._world.hosts if peer != node)
         return tuple(peer for peer in peers if is_faulty(links[node, peer], links[peer, node]))
 
-    def _blame(self, is_faulty: Callable[[Link, Link], bool]) -> _Peers:
-        """Return the peers to which each node has a faulty link.
-
-        Each link is attributed to the node that has more faulty links, or to both nodes in a tie.
-        """
-        faulty = {node: self._find_peers(node, is_faulty) for node in self._world.hosts}
-        blamed = {}
-        for node, peers in faulty.items():
-            blamed[node] = tuple(peer for peer in peers if len(faulty[peer]) <= len(peers))
-        return blamed
-
-    def _read_cuts(self, node: int, peers: tuple[int, ...]) -> Status | None:
-        state = State.ISOLATED if len(peers) == len(self._world.hosts) - 1 else State.CUT
-        if not peers:
-            state = State.CUT_ONE_WAY
-            peers = self._find_peers(node, lambda there, back: there.cut and not back.cut)
-        if not peers:
-            return None
+    def _blame(self, is_faulty: Callable[[Link, Link], bool]) -> dict[int, tuple[int, ...]]:
         links = self._world.network.links
-        action = max(links[node, peer].cut_by[0].cause for peer in peers)
-        return Status(Part.NETWORK, state, peers=peers, action=action)
+        return blame_links(self._world.hosts, lambda node, peer: is_faulty(links[node, peer], links[peer, node]))
+
+    def _add_action(self, node: int, cut: Status) -> Status:
+        links = self._world.network.links
+        return replace(cut, action=max(links[node, peer].cut_by[0].cause for peer in cut.peers))
 
     def _read_quality(self, node: int, lossy: tuple[int, ...], slow: tuple[int, ...]) -> Status:
         if lossy:

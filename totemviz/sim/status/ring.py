@@ -10,7 +10,7 @@ from totemviz.events.membership_status import MembershipStatuses
 from totemviz.events.status import Part, State, Status
 from totemviz.protocols.corosync.effects import DaemonExited, QuorumChanged, SyncCompleted, VotesChanged
 from totemviz.protocols.totem import effects as totem
-from totemviz.protocols.totem.states import OPERATIONAL, TOKEN_LOSS_REASONS
+from totemviz.protocols.totem.states import OPERATIONAL, TOKEN_LOSS_REASONS, GatherReason
 from totemviz.sim.host.host import Host
 from totemviz.sim.host.threads import COROSYNC
 from totemviz.sim.status.board import Reporter, StatusBoard
@@ -110,6 +110,8 @@ class RingReporter(Reporter):
         elif body.reason in TOKEN_LOSS_REASONS:
             observed.awaited = frozenset()
             observed.timeout_peers = _list_ring_nodes(self._world.hosts[node])
+        elif body.reason == GatherReason.FAILED_TO_RECEIVE:
+            self._board.report_moment(node, Status(Part.TOKEN, State.RECEIVE_FAILED))
 
     def _on_timer(self, node: int, body: ev.TimerExpired) -> None:
         if body.timer in (totem.TotemTimer.TOKEN_WARNING, totem.TotemTimer.TOKEN_LOSS):

@@ -1,0 +1,30 @@
+"""Attributes faulty links to nodes, so that simulations and captures report the same fault in the same way."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Iterable
+
+from totemviz.events.status import Part, State, Status
+
+
+def blame_links(nodeids: Iterable[int], is_faulty: Callable[[int, int], bool]) -> dict[int, tuple[int, ...]]:
+    """Return the peers to which each node has a faulty link. `is_faulty` takes the IDs of a node and a peer.
+
+    Each link is attributed to the node that has more faulty links, or to both nodes in a tie.
+    """
+    nodeids = list(nodeids)
+    faulty = {node: [peer for peer in nodeids if peer != node and is_faulty(node, peer)] for node in nodeids}
+    return {node: tuple(peer for peer in peers if len(faulty[peer]) <= len(peers)) for node, peers in faulty.items()}
+
+
+def classify_cuts(nodeids: Collection[int], cuts: Collection[tuple[int, int]]) -> dict[int, Status]:
+    """Return the status of each node that has a cut link. `cuts` has the (source, target) pairs that pass no packet."""
+    statuses = {}
+    blamed = blame_links(nodeids, lambda node, peer: (node, peer) in cuts and (peer, node) in cuts)
+    for node, peers in blamed.items():
+        if peers:
+            state = State.ISOLATED if len(peers) == len(nodeids) - 1 else State.CUT
+            statuses[node] = Status(Part.NETWORK, state, peers=peers)
+        elif peers := tuple(peer for peer in nodeids if (node, peer) in cuts and (peer, node) not in cuts):
+            statuses[node] = Status(Part.NETWORK, State.CUT_ONE_WAY, peers=peers)
+    return statuses
