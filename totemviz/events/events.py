@@ -102,6 +102,11 @@ class RunStarted(Observation, frozen=True, tag="run_started"):
         return self.title or format_cluster_size(len(self.nodes))
 
     @property
+    def is_capture(self) -> bool:
+        """Whether the run is a recording that includes packets. Logs don't name the transport."""
+        return self.world == "recorded" and bool(self.transport)
+
+    @property
     def effective_epoch_ns(self) -> int:
         """The Unix time at the start of the run. A simulation without a date uses the fixed date `EPOCH_S`."""
         return self.epoch_ns or EPOCH_S * SECOND

@@ -118,6 +118,7 @@ def decode_if_valid(datagram: bytes) -> wire.TotemMessage | None:
         return None
 
 
+@lru_cache(64)  # Several trackers read each packet, and retransmissions repeat it.
 def decode_multicast(datagram: bytes) -> wire.Mcast | None:
     """Decode a multicast. Return None for an invalid message or a message of another type."""
     message = decode_if_valid(datagram)

@@ -57,6 +57,7 @@ class CapturePreviewSession(Session):
         self._is_complete = False
         self.cursor.move_to(find_start_of_loss(partial.timeline, _find_first_problem(partial)))
         self._opened_at = self.cursor.position
+        self.opening_ns = self.cursor_time_ns
         loader.on_progress = ignore_progress  # Disable progress reports, because the progress bar is gone.
         self._reader = Thread(target=self._read_rest, name="reading", daemon=True)
 
@@ -80,6 +81,7 @@ class CapturePreviewSession(Session):
             has_moved = self.cursor.position != self._opened_at
             self.timeline = full_session.timeline
             self.cursor = full_session.cursor
+            self.opening_ns = full_session.opening_ns
             self.build_report = full_session.build_report
             self._is_complete = True
             self._full_session = None

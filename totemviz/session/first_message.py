@@ -37,19 +37,14 @@ def find_start_of_traffic(timeline: CompressedTimeline) -> int:
     return first_pass if sent is None else _find_start_of_visit(timeline, sent)
 
 
-def has_foreground_messages(timeline: Timeline) -> bool:
-    """Return whether there is a write, or an early message that came from a user action or another program."""
-    has_early_message = any(purposes & FOREGROUND_PURPOSES for _, _, purposes in _iter_purposes(timeline, 0))
-    return has_early_message or _find_first_write(timeline) is not None
-
-
 def find_start_of_loss(timeline: Timeline, problem_id: int) -> int:
     """Return the ID of the event at which to start replaying the problem that the event `problem_id` reports.
 
     If the problem begins with a lost message, this is just before the message is sent. Otherwise, it is `problem_id`.
     """
-    time_ns = timeline[problem_id].time_ns
-    for event in timeline.iter_range(timeline.position_at(time_ns - 1) + 1, timeline.position_at(time_ns) + 1):
+    problem = timeline[problem_id]
+    end = timeline.position_at(problem.time_ns) + 1
+    for event in timeline.iter_range(max(0, problem_id - MAX_VISIT_EVENTS), end):
         if isinstance(event.body, DatagramDropped) and event.body.kind == "mcast":
             return _find_start_of_visit(timeline, timeline[event.body.sent])
     return problem_id

@@ -70,11 +70,12 @@ def _open_recording(inputs: Inputs, capture: Recording | None) -> Session:
         session.cursor.move_to(find_start_of_traffic(session.timeline))
         if not any(warning.is_damage for warning in inputs.warnings):
             session.panel = Picture.RING
-        return session
-    session.cursor.move_to(find_start_of_loss(session.timeline, problem_id))
-    steps = (step for step in session.cascade.steps if step.is_about(session.cursor.position))
-    if step := next(steps, None):
-        session.show(step)
+    else:
+        session.cursor.move_to(find_start_of_loss(session.timeline, problem_id))
+        steps = (step for step in session.cascade.steps if step.is_about(session.cursor.position))
+        if step := next(steps, None):
+            session.show(step)
+    session.opening_ns = session.cursor_time_ns
     return session
 
 

@@ -21,14 +21,14 @@ from totemviz.model.state.settling import SETTLING_CHECK_NS, find_next_check_ns
 from totemviz.model.steps.cascade import REPORT_TYPES
 from totemviz.model.steps.focus import Focus, get_focus
 from totemviz.model.steps.layers import PICTURE_LAYERS, Layer, Picture
-from totemviz.model.steps.recorded_stages import RecordedStages, choose_followed_purposes
+from totemviz.model.steps.recorded_stages import RecordedStages
 from totemviz.model.steps.sizes import StepSize
 from totemviz.model.steps.stages import find_stage, has_work
 from totemviz.model.steps.step import Moment, Step, StepKind
 from totemviz.model.steps.text import narrate
 from totemviz.protocols.totem.effects import TokenReceived
 from totemviz.protocols.totem.states import RECOVERY
-from totemviz.session.idle_laps import skip_idle_visits
+from totemviz.session.folded_traffic import skip_folded_visits
 from totemviz.session.jobs import Job, run_job
 from totemviz.session.session import Session
 from totemviz.session.settling import is_settled
@@ -193,7 +193,7 @@ class Stepper:
             if event is None and session.cursor_time_ns >= limit_ns:
                 return MoveResult.LIMIT
             if can_skip and event is not None and type(event.body) is TokenReceived:
-                skip_idle_visits(session, min(limit_ns, *self._list_wake_times_ns(), end_ns))
+                skip_folded_visits(session, min(limit_ns, *self._list_wake_times_ns(), end_ns))
                 yield 0.0
         return MoveResult.IDLE
 
@@ -367,8 +367,7 @@ class Stepper:
         session = self.session
         state = session.cursor.state
         if state.is_recorded:
-            followed = choose_followed_purposes(self.layers, has_foreground=session.has_foreground)
-            return RecordedStages(state, session.timeline, self.focus, followed).find()
+            return RecordedStages(state, session.cascade, self.focus, session.selection).find()
         stage = find_stage(state, self.focus)
         if stage is None:
             return None

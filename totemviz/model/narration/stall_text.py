@@ -3,16 +3,20 @@
 from __future__ import annotations
 
 from totemviz.events.events import WORLD
+from totemviz.events.state_table import Severity
 from totemviz.model.state.cluster import ClusterState
+from totemviz.model.state.outages import list_outages
+from totemviz.model.state.periods import list_periods
 from totemviz.units import MS
 
 
 def describe_longest_stall(state: ClusterState) -> str:
-    """Return a sentence about the longest stall so far that didn't end in a new membership, or "" if there was none.
+    """Return a sentence about the longest stall so far that didn't end in a new membership.
 
-    The sentence includes the time that was left only if the token timeout is known. For a simulation, the result is "".
+    The sentence includes the time that was left only if the token timeout is known. The result is "" for a simulation,
+    and if there was no stall, or something worse has happened.
     """
-    if not state.longest_stall_ns:
+    if not state.longest_stall_ns or _has_worse_problem(state):
         return ""
     stall_ms = round(state.longest_stall_ns / MS)  # Corosync states its timeouts in milliseconds too.
     stall = f"The longest stall that the ring survived lasted {stall_ms} ms (inferred)"
@@ -20,3 +24,12 @@ def describe_longest_stall(state: ClusterState) -> str:
     if timeout_ms <= stall_ms:
         return f"{stall}."
     return f"{stall}, which is {timeout_ms - stall_ms} ms less than the token timeout of {timeout_ms} ms."
+
+
+def _has_worse_problem(state: ClusterState) -> bool:
+    """Return whether there was a fault, a longer outage, or a new membership that no node has joined."""
+    return (
+        any(span.row.severity is Severity.FAULT for span in list_periods(state.spans, state.time_ns))
+        or any(outage.duration_ns > state.longest_stall_ns for outage in list_outages(state.spans, state.time_ns))
+        or any(not membership.joined for membership in state.new_memberships.values())
+    )

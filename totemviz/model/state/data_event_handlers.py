@@ -23,6 +23,9 @@ from totemviz.protocols.totem.states import OPERATIONAL
 
 def on_datagram_sent(state: ClusterData, event: ev.Event, body: ev.DatagramSent) -> None:
     """Remember the content of a multicast. In a capture, also watch the file that it writes."""
+    progress = state.multicasts.find_by_event(event.id)
+    if state.is_recorded and progress is not None and len(progress.send_event_ids) > 1:
+        return  # A retransmission changes nothing until it arrives.
     if state.has_uninferred_deliveries and body.kind in ("mcast", "orf_token"):
         _infer_deliveries(state)  # The token's aru might have confirmed a message, or a new membership has begun.
     if body.kind != "mcast":
@@ -39,7 +42,8 @@ def on_datagram_sent(state: ClusterData, event: ev.Event, body: ev.DatagramSent)
 
 def on_datagram_received(state: ClusterData, event: ev.Event, body: ev.DatagramReceived) -> None:
     """In a capture, infer the delivery of a multicast that the event's node received in order."""
-    if state.has_uninferred_deliveries and body.kind == "mcast":
+    progress = state.multicasts.find_by_event(body.sent) if state.has_uninferred_deliveries else None
+    if progress is not None and event.node in progress.recipients:
         _infer_deliveries(state)
 
 

@@ -79,6 +79,8 @@ def on_membership_installed(state: ClusterData, event: ev.Event, body: totem.Mem
     _install(node, body)
     if state.is_simulated:
         return
+    if body.ring_id.seq and not body.is_preexisting:  # A log might not show the ring ID.
+        state.new_memberships.setdefault(body.ring_id, body)
     if len(body.members) == 1:  # The token of a single-node ring never appears in a capture.
         node.token_deadline_ns = -1
     if state.token.node in body.left or state.token.target in body.left or body.members == (state.token.node,):

@@ -25,6 +25,9 @@ NO_NODES: NodeSet = frozenset()
 PRUNE_MARGIN = 8
 """The number of extra messages that can accumulate before old messages are pruned."""
 
+MAX_RECORDED_SENDS = 16
+"""How many transmissions of a captured message are remembered. A failing repair can take thousands."""
+
 NO_ARU = 0xFFFFFFFF
 """The placeholder aru in the first token of a ring (`totemsrp.c: orf_token_send_initial`)."""
 
@@ -41,7 +44,7 @@ class MulticastProgress(msgspec.Struct):
         seq: The message's sequence number in that ring.
         origin: The node that first sent the message.
         source: The node that sent the message most recently.
-        send_event_ids: The IDs of all events that sent the message.
+        send_event_ids: The IDs of the events that sent the message. For a recording, see `MAX_RECORDED_SENDS`.
         sent_ns: The time of the latest transmission.
         hop: The ring's count of token hops at the latest transmission.
         recipients: The nodes that lacked the message when it was last sent.
@@ -350,6 +353,11 @@ class MulticastTracker:
             if not message.recovery_seq:
                 message.recipients = lacking
                 message.recovery_seq = recovery_seq
+        if len(message.send_event_ids) == MAX_RECORDED_SENDS and not self.simulated:
+            first_id, forgotten_id, *later_ids = message.send_event_ids
+            message.send_event_ids = (first_id, *later_ids)
+            del self._by_event[forgotten_id]
+            self._recovery_resends.pop(forgotten_id, None)
         message.send_event_ids = (*message.send_event_ids, event.id)
         self._by_event[event.id] = message
         if recovery_ring is not None:

@@ -6,7 +6,7 @@ The visible `layers` determine which steps are available. There are three kinds 
 - Protocol stages, which `stages` and `writes` detect in the cluster state after an event.
 - Outcomes, which end the experiments in the cluster state.
 
-No step depends on later times or on the cursor's previous positions. Therefore, the simulation doesn't have to run
-ahead of the cursor, and the steps are the same in both directions. `totemviz.session.stepper` moves the cursor, and
-`text.narrate` writes every headline.
+No step depends on the cursor's previous positions, so the steps are the same in both directions. Only the steps of a
+recording depend on later times, so the simulation doesn't have to run ahead of the cursor. `totemviz.session.stepper`
+moves the cursor, and `text.narrate` writes every headline.
 """

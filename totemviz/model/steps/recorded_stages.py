@@ -1,38 +1,27 @@
 """Detects the protocol stages in a recording. They match those of a simulation wherever the packets show them.
 
-A capture has no user actions, so the contents of a message determine whether it is *followed*, which means that its
-progress is shown in steps. Token visits are known only for nodes on which a capture was made. For any other node, only
-its packets and its changes to the token can be steps.
+Only the *followed* messages have steps, and `recorded_messages` chooses them. Token visits are known only for nodes on
+which a capture was made. For any other node, only its packets and its changes to the token can be steps.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, replace
 from typing import NamedTuple
 
 from totemviz.events import events as ev
-from totemviz.events.message_contents import (
-    BACKGROUND_PURPOSES,
-    FOREGROUND_PURPOSES,
-    MessageContent,
-    Purpose,
-    has_purpose,
-)
 from totemviz.events.state_table import Severity
-from totemviz.events.status import State
-from totemviz.events.timeline import Timeline
 from totemviz.model.state.cluster import ClusterState
 from totemviz.model.state.multicasts import MulticastProgress
 from totemviz.model.state.token import TokenVisit
+from totemviz.model.steps.cascade import Cascade
 from totemviz.model.steps.focus import Focus
 from totemviz.model.steps.layers import Layer
+from totemviz.model.steps.recorded_messages import MessageSelection
 from totemviz.model.steps.recorded_phases import PHASE_TYPES, is_phase_step
-from totemviz.model.steps.stages import create_step, find_stage
+from totemviz.model.steps.stages import VISIT_STAGE_TYPES, create_step, find_stage
 from totemviz.model.steps.step import Step, StepKind
 from totemviz.protocols.totem import effects as totem
-from totemviz.protocols.totem import wire
-from totemviz.protocols.totem.seq import seq_lt
 from totemviz.protocols.totem.states import RECOVERY
 
 MAX_VISIT_EVENTS = 500
@@ -46,16 +35,6 @@ By default, a node waits five laps before it requests a retransmission.
 
 STALL_FACTOR = 1.25
 """The factor by which a stall must exceed the longest earlier stall for its end to be a step."""
-
-
-def choose_followed_purposes(layers: frozenset[Layer], *, has_foreground: bool) -> frozenset[Purpose]:
-    """Return the purposes of the messages to show in steps.
-
-    Background messages are included only if the recording has no foreground messages.
-    """
-    if Layer.FILE in layers:  # The rack shows only messages that change a file.
-        return frozenset({Purpose.FILE_CHANGE})
-    return FOREGROUND_PURPOSES if has_foreground else FOREGROUND_PURPOSES | BACKGROUND_PURPOSES
 
 
 class Delivery(NamedTuple):
@@ -102,6 +81,20 @@ def find_sent_message(state: ClusterState) -> MulticastProgress | None:
     return state.multicasts.messages.get((ring_id, event.body.seqs[0])) if event.body.count else None
 
 
+def is_repair_failing(state: ClusterState) -> bool:
+    """Return whether the aru has been stuck for so long that further laps only repeat the request."""
+    return state.visit is not None and state.visit.stuck_hops > MAX_REPAIR_LAPS * len(state.nodes)
+
+
+def awaits_delivery(state: ClusterState, selection: MessageSelection) -> bool:
+    """Return whether a node hasn't delivered a followed message that was sent before the current token visit."""
+    assert state.visit is not None
+    token = state.visit.received
+    seq = max((seq for ring_id, seq in selection.followed if ring_id == token.ring_id and seq <= token.seq), default=0)
+    members = (nodeid for nodeid, each in state.multicasts.receive_states.items() if each.ring_id == token.ring_id)
+    return any(state.deliveries.get_highest_seq(nodeid) < seq for nodeid in members)
+
+
 def _has_message(state: ClusterState, nodeid: int, message: MulticastProgress) -> bool:
     return state.multicasts.get_aru(nodeid, message.ring_id) >= message.seq
 
@@ -131,15 +124,15 @@ class RecordedStages:
 
     Attributes:
         state: The cluster state at the cursor.
-        timeline: All events, which are used to look ahead to the rest of a token visit.
+        cascade: The cascade steps up to the cursor, and the timeline in which to look ahead.
         focus: The visible contents of the picture.
-        followed: The result of `choose_followed_purposes`.
+        selection: The messages that have steps, read up to the cursor.
     """
 
     state: ClusterState
-    timeline: Timeline
+    cascade: Cascade
     focus: Focus
-    followed: frozenset[Purpose]
+    selection: MessageSelection
 
     def find(self) -> Step | None:
         """Return the step at the cursor, or None if there is no stage or it is skipped."""
@@ -158,14 +151,14 @@ class RecordedStages:
         stage_kind = stage.kind if stage else None
         if self._tells_cascade():
             return stage if stage_kind in (StepKind.SYNC, StepKind.MEMBERSHIP) else None
-        if self._is_repair_failing() and stage_kind is not StepKind.MEMBERSHIP:
-            return None
-        if stage is not None and not stage.is_routine:
+        if stage is not None and stage.kind is not StepKind.VISIT:
             return stage
-        if not self.focus.has_visits or Layer.MESSAGES not in self.focus.layers:
+        if not self.focus.has_visits:
             return None
+        if isinstance(event.body, VISIT_STAGE_TYPES):
+            return self._find_fold(event) or (stage and self._filter_visit_stage(stage))
         if stage is not None:
-            return self._filter_visit_stage(stage)
+            return stage if self._answers_shown_loss(stage, event.node) else None
         kind = self._classify_packet(event)
         return None if kind is None else create_step(event, kind)
 
@@ -176,134 +169,143 @@ class RecordedStages:
         problems = self.state.spans.list_problems(self.state.time_ns)
         return any(span.row.severity is Severity.FAULT for span in problems)
 
-    def _is_repair_failing(self) -> bool:
-        """Return whether the aru has been stuck for so long that further laps only repeat the request."""
-        visit = self.state.visit
-        return visit is not None and visit.stuck_hops > MAX_REPAIR_LAPS * len(self.state.nodes)
+    def _answers_shown_loss(self, resend: Step, sender: int) -> bool:
+        """Return whether a token is resent for the first time, and its loss has had a step."""
+        latest = next(self.cascade.iter_before(resend.moment), None)
+        has_step = latest is not None and latest.moment.time_ns >= self.state.nodes[sender].last_token_ns
+        return has_step and self.state.token.resends == 1
 
-    def _follows(self, contents: Iterable[MessageContent]) -> bool:
-        return has_purpose(contents, *self.followed)
+    def _find_fold(self, event: ev.Event) -> Step | None:
+        folded = self.selection.folds.get(event.time_ns) if isinstance(event.body, totem.TokenPassed) else None
+        if folded is None or (Layer.FILE in self.focus.layers and not folded.file_changes):
+            return None
+        return replace(create_step(event, StepKind.REPEATS), folded=folded)
 
-    def _follows_seq(self, ring_id: totem.RingId, seq: int) -> bool:
-        message = self.state.deliveries.find_message(ring_id, seq)
-        return message is not None and self._follows(message.contents)
+    @property
+    def _shows_messages(self) -> bool:
+        return Layer.MESSAGES in self.focus.layers and not is_repair_failing(self.state)
+
+    def _follows(self, ring_id: totem.RingId, seq: int) -> bool:
+        """Return whether a message has steps. The rack shows only messages that change a file."""
+        if (ring_id, seq) not in self.selection.followed:
+            return False
+        return Layer.FILE not in self.focus.layers or self.selection.followed[ring_id, seq].changes_file
+
+    def _is_first_loss(self, ring_id: totem.RingId, *seqs: int) -> bool:
+        is_evident = self.state.time_ns >= self.selection.lost_ns
+        return is_evident and any((ring_id, seq) == self.selection.lost for seq in seqs)
 
     # The token visits of captured nodes
 
     def _filter_visit_stage(self, stage: Step) -> Step | None:
-        """Return the step for a routine stage of a token visit, or None if the visit has nothing to show."""
+        """Return the step for a stage of a token visit, or None if the visit has nothing to show."""
         visit = self.state.visit
         assert visit is not None
-        has_sent = self._has_sent(visit)
-        is_gap = _shows_new_gap(visit, visit.checked)
-        if (visit.stage == 1 and visit.lowered_by) or (visit.stage == 2 and is_gap) or (visit.stage == 3 and has_sent):
+        if not self._shows_messages:
+            return None
+        ring_id = visit.received.ring_id
+        check, multicast = self._look_ahead(visit)
+        sent = [seq for seq in (multicast.seqs if multicast else ()) if self._follows(ring_id, seq)]
+        repairs = check is not None and self._repairs_first_loss(visit, check)
+        match visit.stage:
+            case 1:
+                is_eventful = bool(visit.lowered_by) and self._is_first_loss(ring_id, visit.received.aru + 1)
+            case 3:
+                is_eventful = bool(sent)
+            case _:
+                is_eventful = repairs and (not stage.is_routine or (visit.stage == 2 and _shows_new_gap(visit, check)))
+        if is_eventful:
             return replace(stage, is_routine=False)
-        if visit.stage == 3 and (first := find_sent_message(self.state)) and self._begins_run(first):
-            return replace(stage, kind=StepKind.BACKGROUND, is_routine=False)
         if Layer.STAGES not in self.focus.layers or Layer.FILE in self.focus.layers:
             return None
-        rest = list(self._iter_rest_of_visit(visit))
-        if has_sent or any(map(self._sends_followed_message, rest)):
-            return stage
-        check = visit.checked or next((body for body in rest if isinstance(body, totem.RetransmitChecked)), None)
-        return stage if _repairs_loss(visit, check) and not self._has_repeated_losses() else None
+        has_all_stages = repairs or any(self.selection.followed[ring_id, seq].has_all_stages for seq in sent)
+        return stage if has_all_stages else None
 
-    def _has_sent(self, visit: TokenVisit) -> bool:
-        if visit.multicast is None:
+    def _repairs_first_loss(self, visit: TokenVisit, check: totem.RetransmitChecked) -> bool:
+        """Return whether a visit notices the first loss, or is part of the first attempt to repair it."""
+        gap = [check.missing[0][0]] if _shows_new_gap(visit, check) else []
+        if not self._is_first_loss(visit.received.ring_id, *check.resent, *check.requested, *gap):
             return False
-        return any(self._follows_seq(visit.received.ring_id, seq) for seq in visit.multicast.seqs)
+        assert self.selection.lost is not None
+        return not self.state.multicasts.was_resent_earlier(self.selection.lost)
 
-    def _sends_followed_message(self, body: ev.Body) -> bool:
-        """Return whether a later event sends a followed message for the first time."""
-        if not isinstance(body, ev.DatagramSent) or body.kind != "mcast":
-            return False
-        visit = self.state.visit
-        assert visit is not None
-        message = wire.decode(body.data)
-        is_new = isinstance(message, wire.Mcast) and seq_lt(visit.received.seq, message.seq)
-        return is_new and self._follows(self.state.deliveries.read_packet(body.data))
-
-    def _has_repeated_losses(self) -> bool:
-        """Return whether messages were lost more than once. If so, only the key stages of a resend are shown."""
-        times_ns = (span.start_ns for span in self.state.spans if span.state is State.MESSAGE_LOST)
-        first_ns = next(times_ns, None)
-        return any(time_ns != first_ns for time_ns in times_ns)
-
-    def _iter_rest_of_visit(self, visit: TokenVisit) -> Iterator[ev.Body]:
-        """Yield the bodies of the visited node's events from the cursor to the end of stage 3."""
+    def _look_ahead(self, visit: TokenVisit) -> tuple[totem.RetransmitChecked | None, totem.MessagesMulticast | None]:
+        """Return the results of stages 2 and 3 of a visit, even if the cursor hasn't reached them."""
+        check = visit.checked
         if visit.multicast is not None:
-            return
+            return check, visit.multicast
         first = self.state.event_id + 1
-        for event in self.timeline.iter_range(first, first + MAX_VISIT_EVENTS):
-            if isinstance(event.body, totem.MessagesMulticast | totem.TokenReceived):
-                return
-            if event.node == visit.node:
-                yield event.body
+        for event in self.cascade.timeline.iter_range(first, first + MAX_VISIT_EVENTS):
+            match event.body:
+                case totem.RetransmitChecked():
+                    check = event.body
+                case totem.MessagesMulticast():
+                    return check, event.body
+                case totem.TokenReceived():
+                    break
+        return check, None
 
     # Packets
 
     def _classify_packet(self, event: ev.Event) -> StepKind | None:
         state = self.state
-        if not isinstance(event.body, ev.DatagramSent | ev.DatagramReceived):
+        if not isinstance(event.body, ev.DatagramSent | ev.DatagramReceived) or not self._shows_messages:
             return None
         sent = find_sent_message(state)
         if sent is not None and (kind := self._classify_multicast(sent)):
             return kind
-        if any(each.closes_gap or self._completes_message(each) for each in list_deliveries(state)):
-            return StepKind.ARRIVAL
-        return StepKind.ARRIVAL if self._is_held_back(event) else None
+        is_arrival = any(map(self._is_notable_delivery, list_deliveries(state))) or self._is_held_back(event)
+        return StepKind.ARRIVAL if is_arrival else None
 
     def _classify_multicast(self, message: MulticastProgress) -> StepKind | None:
         if self._is_sending(message.source) or not message.recipients:
             return None
-        is_in_recovery = self.state.nodes[message.source].state == RECOVERY
-        is_resent = len(message.send_event_ids) > 1 or is_in_recovery
-        if not is_resent and not self._follows_seq(message.ring_id, message.seq):
-            return StepKind.BACKGROUND if self._begins_run(message) else None
-        if not self._begins_burst(message):
-            return None
-        return StepKind.MEMBERSHIP if is_in_recovery else StepKind.MULTICAST
+        if self.state.nodes[message.source].state == RECOVERY:
+            return StepKind.MEMBERSHIP if self._begins_burst(message) else None
+        match len(message.send_event_ids):
+            case 1 if self._follows(message.ring_id, message.seq):
+                return StepKind.MULTICAST
+            case 2 if self._is_first_loss(message.ring_id, message.seq):
+                return StepKind.MULTICAST
+        return None
 
     def _is_sending(self, nodeid: int) -> bool:
         """Return whether a node is in a captured token visit whose stage 3 isn't over."""
         visit = self.state.visit
         return visit is not None and visit.node == nodeid and visit.stage < 3
 
-    def _begins_run(self, message: MulticastProgress) -> bool:
-        """Return whether a message is the first of a series of messages that aren't followed."""
-        if Layer.FILE in self.focus.layers or not message.recipients:
-            return False
-        previous = self.state.deliveries.find_message(message.ring_id, message.seq - 1)
-        return previous is None or self._follows(previous.contents)
-
     def _begins_burst(self, message: MulticastProgress) -> bool:
-        """Return whether `message` is the first retransmission, or the first followed message, of its token visit."""
-        is_resent = len(message.send_event_ids) > 1
+        """Return whether `message` is the first one that its sender resends during a token visit."""
         return not any(
             (other.ring_id, other.source, other.hop) == (message.ring_id, message.source, message.hop)
-            and (len(other.send_event_ids) > 1) == is_resent
-            and (is_resent or self._follows_seq(other.ring_id, other.seq))
+            and other.recovery_seq
             for other in self.state.multicasts.messages.values()
             if other is not message
         )
 
-    def _completes_message(self, delivery: Delivery) -> bool:
-        """Return whether the latest of the followed messages has reached every member whose copy wasn't lost."""
+    def _is_notable_delivery(self, delivery: Delivery) -> bool:
+        """Return whether the first loss is repaired, or a followed message has reached all who didn't lose it."""
         message = delivery.progress
-        if delivery.node == message.origin or not self._follows_seq(message.ring_id, message.seq):
+        if delivery.closes_gap:
+            return self._is_first_loss(message.ring_id, message.seq) or bool(message.recovery_seq)
+        if delivery.node == message.origin or not self._follows(message.ring_id, message.seq):
             return False
         awaited = set(self.state.nodes[delivery.node].members) - message.lost
-        is_complete = all(_has_message(self.state, nodeid, message) for nodeid in awaited)
-        return is_complete and not self._follows_seq(message.ring_id, message.seq + 1)
+        return all(_has_message(self.state, nodeid, message) for nodeid in awaited)
 
     def _is_held_back(self, event: ev.Event) -> bool:
-        """Return whether `event` is the arrival of the first message that a node must hold back because of a gap."""
+        """Return whether `event` is the arrival of the first message that a node holds back after the first loss.
+
+        If the step that sends this message is still to come, its arrival isn't a step.
+        """
         multicasts = self.state.multicasts
         message = multicasts.find_by_event(event.body.sent) if isinstance(event.body, ev.DatagramReceived) else None
-        if message is None or Layer.FILE in self.focus.layers or not self._follows_seq(message.ring_id, message.seq):
+        if message is None or Layer.FILE in self.focus.layers or self._is_sending(message.source):
             return False
-        missing, waiting = multicasts.find_gaps(event.node)
-        return waiting == (message.seq,) and multicasts.get_aru(event.node, message.ring_id) + 1 in missing
+        missing_seq = multicasts.get_aru(event.node, message.ring_id) + 1
+        if not self._follows(message.ring_id, message.seq) or not self._is_first_loss(message.ring_id, missing_seq):
+            return False
+        return multicasts.find_gaps(event.node)[1] == (message.seq,)
 
 
 def _shows_new_gap(visit: TokenVisit, check: totem.RetransmitChecked | None) -> bool:
@@ -312,7 +314,3 @@ def _shows_new_gap(visit: TokenVisit, check: totem.RetransmitChecked | None) -> 
         return False
     seq, _ = check.missing[0]
     return (visit.received.aru_addr, visit.received.aru + 1) != (visit.node, seq)
-
-
-def _repairs_loss(visit: TokenVisit, check: totem.RetransmitChecked | None) -> bool:
-    return check is not None and bool(check.resent or check.requested or _shows_new_gap(visit, check))

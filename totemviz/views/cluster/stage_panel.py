@@ -86,6 +86,10 @@ def _describe(scene: ClusterScene, ring: RingScene) -> _Contents:
     is_moving = token.motion in (TokenMotion.VISITING, TokenMotion.IN_FLIGHT)
     if visit is None or visit.node != token.node or not is_moving or state.token.resends:  # A resend isn't a visit.
         return _Contents(title, ring.token_fields)
+    sent = state.multicasts.find_by_event(state.event_id)
+    if sent is not None and sent.source != visit.node:  # The capture doesn't show the visit of the sender.
+        text = _TOKEN_TITLES[TokenMotion.VISITING].format(format_node(state, sent.source))
+        return _Contents(create_label("token", token.tone, text))
     if token.motion is TokenMotion.VISITING and visit.passed and not visit.passed.held:
         title = create_label("token", token.tone, f"◆ token leaves {format_node(state, token.node)}")
     results = label_stages(state, visit, scene.layers)
