@@ -91,7 +91,7 @@ def choose_footer_hints(
         hints += [KeyHint("back", "close", priority=1), KeyHint("compare.next", "switch")]
         page_keys = tuple(hint for hint in page_keys if hint.command_id != "compare.next")
     if not session.can_intervene:
-        return *hints, *page_keys
+        return *hints, KeyHint("problem.next", priority=1), *page_keys
     if page is Page.CLUSTER and picture is Picture.RACK:
         hints += [KeyHint("write", priority=0 if suggested_model else 1), KeyHint("fault", priority=1)]
         return *hints, *page_keys, KeyHint("packets")
