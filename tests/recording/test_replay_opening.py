@@ -79,7 +79,6 @@ def test_capture_opens_at_a_write_that_follows_many_routine_messages(monkeypatch
     session = open_paths([SHIPPED / "one-write" / "pve2.pcap.gz", SHIPPED / "one-write" / "authkey"])
     write = next(span for span in collect_spans(session.timeline) if span.state is State.FILE_WRITTEN)
     assert 0 <= write.start_ns - session.cursor_time_ns < 5 * MS
-    assert session.has_foreground
 
 
 @pytest.mark.parametrize("node", [1, 2, 3])

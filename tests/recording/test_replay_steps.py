@@ -49,15 +49,14 @@ def list_links(steps: list[Step], state: State) -> list[Step]:
     mark_all_but([SUBSETS[0]], SUBSETS, pytest.mark.slow),
     ids=lambda paths: "+".join(path.name[:4] for path in paths),
 )
-def test_three_losses_and_their_repairs_take_few_presses(captures: tuple[Path, ...]) -> None:
+def test_first_of_three_losses_is_shown_with_its_repair(captures: tuple[Path, ...]) -> None:
     tour = Tour(Stepper(open_paths([*captures, *SETTINGS])))
     tour.finish(MAX_PRESSES)
-    assert [step.kind for step in list_links(tour.steps, State.MESSAGE_LOST)] == [StepKind.BEGINS] * 3
+    assert [step.kind for step in list_links(tour.steps, State.MESSAGE_LOST)] == [StepKind.BEGINS, StepKind.RECURS]
     story = " ".join(frame.headline[0] for frame in tour.frames)
-    for seq in 29, 31, 33:
-        assert re.search(rf"pve1 multicasts message {seq}.*resends message {seq}.*pve3 now has message {seq}", story)
-    for seq in 30, 32, 34:
-        assert re.search(rf"pve2 multicasts message {seq}.*delivered message {seq}", story)
+    assert re.search("pve1 multicasts message 29.*resends message 29.*pve3 now has message 29", story)
+    folded = tour.steps[-2].folded
+    assert (folded.messages, folded.retransmissions) == (5, 2)
     tour.check_way_back()
 
 
@@ -83,7 +82,7 @@ def test_playback_stops_at_every_step_and_hops_stop_at_every_visit() -> None:
 
 def list_kinds(session: Session) -> list[tuple[StepKind, bool]]:
     """Return the (kind, whether it is routine) of the steps that both a simulation and a capture can have."""
-    hidden = (StepKind.ACTION, StepKind.QUEUED, StepKind.BACKGROUND, StepKind.OUTCOME)
+    hidden = (StepKind.ACTION, StepKind.QUEUED, StepKind.REPEATS, StepKind.OUTCOME)
     steps = [step for step in Stepper(session, skips_idle_ring=True).iter_steps(20 * SECOND) if step.kind not in hidden]
     return [(step.kind, step.is_routine) for step in steps]
 
@@ -100,12 +99,13 @@ def test_exported_simulation_has_the_same_steps(tmp_path: Path) -> None:
     write_capture(export, iter_packet_blocks(simulation.timeline, range(first_id, len(simulation.timeline))))
     replay = open_paths([export])
     replay.seek(0, 0)
-    assert list_kinds(replay) == expected
+    first_status_update = expected[:5]
+    assert list_kinds(replay) == [*expected, *first_status_update]
 
 
-def capture_node(tmp_path: Path, nodeid: int, *faults: str, ha: bool = False) -> Session:
+def capture_node(tmp_path: Path, nodeid: int, *faults: str) -> Session:
     """Return a replay of one node's packets after the start of a simulated cluster."""
-    world = World(*build_scenario(ClusterOptions(nodes=3, ha=ha, fault=faults)))
+    world = World(*build_scenario(ClusterOptions(nodes=3, ha=False, fault=faults)))
     tap = WireTap(world)
     tap.run_until(18 * SECOND)
     packets = [packet for packet in tap.packets if packet.seen_by == nodeid and packet.time_ns > 6 * SECOND]
@@ -113,14 +113,6 @@ def capture_node(tmp_path: Path, nodeid: int, *faults: str, ha: bool = False) ->
     session = Session(load_recording([path], conf=world.conf).timeline)
     session.seek(0, 0)
     return session
-
-
-def test_background_messages_are_followed_only_if_there_are_no_others(tmp_path: Path) -> None:
-    kinds = Counter(step.kind for step in Stepper(capture_node(tmp_path, 1, ha=True)).iter_steps())
-    assert kinds[StepKind.VISIT] and kinds[StepKind.MULTICAST] and not kinds[StepKind.BACKGROUND]
-    steps = Stepper(capture_node(tmp_path, 1, "send node=2 at=12s", ha=True)).iter_steps()
-    kinds = [step.kind for step in steps if step.kind not in (StepKind.ARRIVAL, StepKind.OUTCOME)]
-    assert kinds == [StepKind.BACKGROUND, StepKind.MULTICAST, StepKind.BACKGROUND]
 
 
 def test_token_that_is_lost_out_of_sight_has_a_step_when_it_is_resent(tmp_path: Path) -> None:
@@ -211,7 +203,7 @@ def test_each_sent_message_is_drawn_and_each_phase_has_one_step(recording: Examp
             messages = [session.cursor.state.multicasts.find_by_event(packet.event_id) for packet in drawn]
             assert int(named[1]) in {message.seq for message in messages if message}, named.string
         else:
-            assert step.kind not in (StepKind.MULTICAST, StepKind.BACKGROUND), stepper.headline
+            assert step.kind is not StepKind.MULTICAST, stepper.headline
         if list_links([step], State.WRITE_RECOVERED):
             assert build_scene(RenderContext(session, session.cursor_time_ns, step=step), stepper.layers).packets
         is_phase = not isinstance(event.body, MessagesMulticast | DatagramSent)

@@ -63,7 +63,8 @@ def look(stepper: Stepper) -> Frame:
     highlighted = sorted(nodeid for nodeid, node in scene.nodes.items() if node.highlight)
     frame = Frame(session.moment, step, stepper.headline, highlighted, pictures, scene.trail)
     assert frame.headline and not any(map(PLACEHOLDER.search, frame.headline)), frame.headline
-    assert frame.headline[0].count("(") <= 1 and not re.search(r"\([^)]*;", frame.headline[0]), frame.headline
+    main = frame.headline[0].replace("(inferred), and", "and")  # A recording's outcome can have two inferred facts.
+    assert main.count("(") <= 1 and not re.search(r"\([^)]*;", main), frame.headline
     assert all((MARKER.strip() in picture) == bool(step and step.spans) for picture in pictures), frame.headline
     if step is not None and step.spans and step.kind is not StepKind.ACTION:
         _check_change(stepper, frame, step)

@@ -14,13 +14,13 @@ from tests.session.explain.reading import open_logs
 from totemviz.api.scenario_builder import ClusterOptions, build_scenario
 from totemviz.events.status import Part, State, Status
 from totemviz.model.narration.clauses import Phraser
+from totemviz.model.state.outages import list_outages
 from totemviz.model.state.periods import list_periods
 from totemviz.model.state.spans import Span
 from totemviz.protocols.totem.effects import MembershipInstalled, RingId
 from totemviz.recording.inputs import Inputs
 from totemviz.session.explain.incidents import RecordedIncidents
 from totemviz.session.explain.report import build_explain_report
-from totemviz.session.explain.stalls import iter_waits
 from totemviz.session.export.logfiles import LogLine, format_log_line, iter_log_lines
 from totemviz.sim.world import World
 from totemviz.units import SECOND
@@ -186,8 +186,8 @@ def iter_reported_waits(inputs: Inputs) -> Iterator[tuple[str, int, Collection[S
     incidents = RecordedIncidents(inputs.merged)
     names = {nodeid: node.info.name for nodeid, node in incidents.state.nodes.items()}
     spans = list(incidents.state.spans)
-    for wait_ns, node, _ in iter_waits(spans, incidents.end_ns):
-        yield names[node], wait_ns, RING_WAITS
+    for outage in list_outages(spans, incidents.end_ns):
+        yield names[outage.node], outage.duration_ns, RING_WAITS
     phraser = Phraser.with_host_names(incidents.state, incidents.end_ns)
     for span in (*spans, *list_periods(incidents.state.spans, incidents.end_ns)):
         states = RING_WAITS if span.state in RING_WAITS else OTHER_WAITS.get(span.state)

@@ -1,0 +1,327 @@
+"""The steps and the ending of a capture depend on what happens in it, and not on the amount of traffic."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator, Sequence
+from pathlib import Path
+from typing import NamedTuple
+
+import pytest
+from hypothesis import example, given, settings
+from hypothesis import strategies as st
+
+from tests.recording.recordings import DATA
+from tests.recording.test_replay_opening import open_paths
+from tests.recording.wire_tap import WireTap, write_packets
+from tests.session.tour import Tour
+from tests.tiers import IS_NIGHTLY
+from totemviz.api.scenario_builder import ClusterOptions, build_scenario
+from totemviz.events.events import DatagramSent
+from totemviz.events.message_contents import Purpose
+from totemviz.events.multicast_dissector import decode_multicast
+from totemviz.events.state_table import Severity
+from totemviz.events.status import State
+from totemviz.lessons.recordings import find_recording
+from totemviz.model.state.periods import is_part_of, list_periods
+from totemviz.model.steps.layers import PICTURE_LAYERS, Picture
+from totemviz.model.steps.sizes import StepSize
+from totemviz.model.steps.step import Step, StepKind
+from totemviz.protocols.totem.config import Transport
+from totemviz.protocols.totem.effects import MembershipInstalled, MessagesMulticast, StateEntered
+from totemviz.protocols.totem.states import OPERATIONAL
+from totemviz.recording.packets.pcapng import iter_packet_blocks, write_capture
+from totemviz.session.session import Session
+from totemviz.session.stepper import MoveResult, Stepper
+from totemviz.sim.scenario import generate_proxmox_conf
+from totemviz.sim.world import World
+from totemviz.units import SECOND
+from totemviz.views.cluster.scene_builder import build_scene
+from totemviz.views.cluster.scene_renderer import draw_scene
+from totemviz.views.drawing.context import RenderContext
+
+START_NS = 6 * SECOND
+"""When the simulated captures begin, which is after the cluster has started."""
+
+
+class Replay(NamedTuple):
+    world: World
+    session: Session
+
+
+def open_real(name: str) -> Session:
+    """Open an example, or the captures of all three nodes of a real udpu cluster.
+
+    In `split-udpu`, a bridge separated pve3 from the other nodes for 15 s. In `loss-udpu`, it dropped up to 20% of the
+    packets, and the logs show no ring from 22:13:52.5 to 22:13:59.7.
+    """
+    directory = DATA / "all-nodes" / name
+    return open_paths(sorted(directory.iterdir())) if directory.exists() else find_recording(name).open_session()
+
+
+def capture_all_nodes(
+    directory: Path,
+    faults: Sequence[str],
+    end_s: int,
+    transport: Transport = Transport.KNET,
+    nodes: int = 3,
+    since_ns: int = START_NS,
+    **options,
+) -> Replay:
+    conf = directory / "corosync.conf"
+    conf.write_text(generate_proxmox_conf(nodes, transport=transport))
+    world = World(*build_scenario(ClusterOptions(conf=str(conf), ha=False, fault=tuple(faults), **options)))
+    tap = WireTap(world)
+    tap.run_until(end_s * SECOND)
+    paths = [conf]
+    for node in world.hosts:
+        packets = [packet for packet in tap.packets if packet.seen_by == node and packet.time_ns > since_ns]
+        paths.append(write_packets(directory / f"pve{node}.pcapng", packets, world.timeline.start.effective_epoch_ns))
+    return Replay(world, open_paths(paths))
+
+
+def read_ending(session: Session) -> str:
+    session.seek(len(session.timeline) - 1, session.end_ns)
+    return " ".join(Stepper(session).headline)
+
+
+def read_outage_s(ending: str) -> float:
+    match = re.search(r"no working ring for at least ([\d.]+) s", ending)
+    return float(match[1]) if match else 0
+
+
+def read_membership_count(ending: str) -> int:
+    match = re.search(r"(\d+) new membership", ending)
+    return int(match[1]) if match else 0
+
+
+def iter_steps_that_look_at_every_event(stepper: Stepper) -> Iterator[Step]:
+    stepper.session.add_breakpoint("time < 0s")  # A breakpoint turns off the skipping of traffic.
+    return stepper.iter_steps()
+
+
+# The number of presses
+
+
+@pytest.mark.parametrize(
+    ("name", "max_presses"),
+    [
+        ("packet-loss", 120),
+        pytest.param("hung-disk", 60, marks=pytest.mark.slow),
+        pytest.param("split-udpu", 60, marks=pytest.mark.slow),
+        pytest.param("loss-udpu", 120, marks=pytest.mark.slow),
+    ],
+)
+def test_real_capture_takes_few_presses_in_both_directions(name: str, max_presses: int) -> None:
+    tour = Tour(Stepper(open_real(name)))
+    start = tour.session.moment
+    tour.finish(max_presses)
+    assert any(step.kind is StepKind.REPEATS for step in tour.steps)
+    tour.check_way_back()
+    tour.session.seek(start.event_id, start.time_ns)
+    moments = [step.moment for step in iter_steps_that_look_at_every_event(tour.stepper)]
+    assert moments == [step.moment for step in tour.steps if step.kind is not StepKind.OUTCOME]
+
+
+def export_healthy_cluster(directory: Path, duration_s: int) -> Session:
+    world = World(*build_scenario(ClusterOptions(ha=True)))
+    world.run_until((20 + duration_s) * SECOND)
+    path = directory / f"{duration_s}.pcapng"
+    ids = range(world.timeline.position_at(20 * SECOND), len(world.timeline))
+    write_capture(path, iter_packet_blocks(world.timeline, ids))
+    return open_paths([path])
+
+
+@pytest.mark.slow
+def test_healthy_cluster_takes_as_many_presses_for_ten_minutes_as_for_two(tmp_path: Path) -> None:
+    short, long = (list(Stepper(export_healthy_cluster(tmp_path, length_s)).iter_steps()) for length_s in (120, 600))
+    assert abs(len(long) - len(short)) <= 5
+
+
+def test_each_purpose_is_shown_once_and_one_step_counts_all_other_messages(tmp_path: Path) -> None:
+    session = export_healthy_cluster(tmp_path, 20)
+    start = session.moment
+    shown = []
+    counted = []
+    stepper = Stepper(session)
+    for step in stepper.iter_steps():
+        state = session.cursor.state
+        if step.kind is StepKind.REPEATS:
+            counted.append(int(re.search(r"(\d+) more messages", stepper.headline[0])[1]))
+        elif isinstance(state.last_event.body, MessagesMulticast):
+            shown.append(state.deliveries.latest_sent.contents[-1].purpose)
+    assert len(shown) == len(set(shown))
+    assert {Purpose.HA_LOCK, Purpose.HA_STATUS} <= set(shown)
+
+    session.seek(start.event_id, start.time_ns)
+    events = Stepper(session, size=StepSize.EVENT)
+    seqs = set()
+    while events.forward() is MoveResult.STEP:
+        body = session.cursor.event.body
+        if isinstance(body, DatagramSent) and (message := decode_multicast(body.data)):
+            seqs.add(message.seq)
+    assert counted == [len(seqs) - len(shown)]
+
+
+def test_rack_shows_the_first_write_and_counts_the_others(tmp_path: Path) -> None:
+    session = capture_all_nodes(tmp_path, ["write node=1 count=8 interval=500ms at=8s"], 13).session
+    kinds = [step.kind for step in Stepper(session, PICTURE_LAYERS[Picture.RACK]).iter_steps()]
+    assert kinds == [StepKind.VISIT, StepKind.ARRIVAL] * 3 + [StepKind.REPEATS]
+
+
+# The order and the picture of the steps
+
+
+def test_burst_is_sent_before_it_is_lost_or_held_back(tmp_path: Path) -> None:
+    faults = ["drop_message target=3 at=8s", "write node=1 size_kib=20 at=8s", *["send node=1 at=8s"] * 3]
+    session = capture_all_nodes(tmp_path, faults, 10, Transport.UDPU).session
+    stepper = Stepper(session)
+    sent = []
+    for step in stepper.iter_steps():
+        body = session.cursor.event.body
+        if isinstance(body, MessagesMulticast):
+            sent.append(body.count)
+        assert sent or (step.is_routine and not step.spans), stepper.headline
+    assert sent[0] > 1
+
+
+def test_panel_does_not_show_another_visit_while_an_uncaptured_node_sends() -> None:
+    session = open_real("hung-disk")
+    stepper = Stepper(session)
+    step = next(step for step in stepper.iter_steps() if step.kind is StepKind.MULTICAST)
+    scene = build_scene(RenderContext(session, session.cursor_time_ns, step=step), stepper.layers)
+    picture = "\n".join(map("".join, draw_scene(scene, 120, 33)._characters))
+    assert "token at pve2" in picture
+    assert "nothing to send" not in picture
+
+
+# The ending
+
+
+@pytest.mark.slow
+def test_ending_gives_the_real_outage_instead_of_a_survived_stall() -> None:
+    session = open_real("loss-udpu")
+    ending = read_ending(session)
+    assert read_outage_s(ending) == pytest.approx(7.2, abs=0.1)
+    assert "survived" not in ending + session.build_report().headline
+
+
+def test_ending_counts_memberships_that_no_fault_explains(tmp_path: Path) -> None:
+    faults = [
+        "edit_conf node=1 key=totem.token value=20000 file=/etc/corosync/corosync.conf increment_version=false at=7s",
+        "restart_service node=1 process=corosync at=8s",
+    ]
+    world, session = capture_all_nodes(tmp_path, faults, 40, since_ns=25 * SECOND)
+    ending = read_ending(session)
+    assert read_membership_count(ending) == len(list_true_rings(world, 25 * SECOND)) > 1
+    assert "No problem" not in ending
+
+
+@pytest.mark.slow
+def test_real_partition_is_not_blamed_on_a_lost_token() -> None:
+    session = open_real("split-udpu")
+    for text in read_ending(session), session.build_report().headline:
+        assert re.search(r"because pve3 was isolated for 15\.\d s", text)
+
+
+@pytest.mark.parametrize("transport", [Transport.UDPU, pytest.param(Transport.KNET, marks=pytest.mark.slow)])
+@pytest.mark.parametrize("nodes", [3, pytest.param(4, marks=pytest.mark.slow)])
+def test_partition_has_a_cause_in_the_network(transport: Transport, nodes: int, tmp_path: Path) -> None:
+    faults = ["partition nodes=1,2 at=8s", "heal at=18s"]
+    session = capture_all_nodes(tmp_path, faults, 24, transport, nodes).session
+    read_ending(session)
+    spans = session.cursor.state.spans
+    roots = {spans[root].state for span in spans if span.state is State.NO_QUORUM for root in span.roots}
+    assert roots
+    assert roots <= {State.ISOLATED, State.CUT, State.KNET_DOWN}
+
+
+def test_node_that_never_gets_a_message_is_said_to_give_up(tmp_path: Path) -> None:
+    faults = ["partition_one_way source=1 target=3 at=8s", "send node=1 at=8s"]
+    world, session = capture_all_nodes(tmp_path, faults, 16, Transport.UDPU, totem=("fail_recv_const=50",))
+    assert [event.node for event in world.timeline if getattr(event.body, "state", "") == State.RECEIVE_FAILED] == [3]
+    steps = Stepper(session, PICTURE_LAYERS[Picture.RACK]).iter_steps()
+    facts = [(span.node, span.state) for step in steps for span in step.spans]
+    assert facts.index((3, State.RECEIVE_FAILED)) < facts.index((3, State.REMOVED))
+    assert "never arrived" in read_ending(session)
+
+
+# Simulated outages
+
+
+def list_true_rings(world: World, since_ns: int = START_NS) -> set[object]:
+    events = (event for event in world.timeline if event.time_ns > since_ns)
+    return {event.body.ring_id for event in events if isinstance(event.body, MembershipInstalled)}
+
+
+def measure_true_outage_s(world: World) -> float:
+    """Return the longest time for which the Totem of any node wasn't operational."""
+    left_ns: dict[int, int] = {}
+    durations_ns = [0]
+    for event in world.timeline:
+        if event.time_ns < START_NS or not isinstance(event.body, StateEntered):
+            continue
+        if event.body.state == OPERATIONAL:
+            durations_ns.append(event.time_ns - left_ns.pop(event.node))
+        else:
+            left_ns.setdefault(event.node, event.time_ns)
+    return max(*durations_ns, 0, *(world.now_ns - time_ns for time_ns in left_ns.values())) / SECOND
+
+
+@st.composite
+def draw_faults(draw: st.DrawFn) -> list[str]:
+    """Draw up to two periods of loss or of a split, which end by 45 s."""
+    faults = []
+    for start_s in draw(st.sampled_from([[8], [8, 27]])):
+        end_s = start_s + draw(st.integers(2, 18))
+        if draw(st.booleans()):
+            faults += [f"loss percent={draw(st.integers(5, 50))} at={start_s}s", f"loss percent=0 at={end_s}s"]
+        else:
+            side = draw(st.sampled_from(["1", "2", "3", "1,2", "1,3"]))
+            faults += [f"partition nodes={side} at={start_s}s", f"heal at={end_s}s"]
+    return faults
+
+
+HEAVY_LOSS = ["loss percent=20 at=10s", "loss percent=0 at=35s"]
+REPEATED_SPLIT = [
+    *(f"partition nodes=3 at={at_s}s" for at_s in range(8, 50, 10)),
+    *(f"heal at={at_s}s" for at_s in range(16, 58, 10)),
+]
+
+
+@pytest.mark.slow
+@settings(max_examples=100 if IS_NIGHTLY else 8)
+@given(
+    faults=draw_faults(),
+    transport=st.sampled_from([Transport.KNET, Transport.UDPU]),
+    nodes=st.integers(3, 4),
+    seed=st.integers(0, 99),
+)
+@example(faults=HEAVY_LOSS, transport=Transport.KNET, nodes=4, seed=10)
+@example(faults=REPEATED_SPLIT, transport=Transport.UDPU, nodes=3, seed=0)
+def test_replay_has_the_true_outage_and_a_step_for_every_fault_and_membership(
+    faults: list[str], transport: Transport, nodes: int, seed: int, tmp_path_factory: pytest.TempPathFactory
+) -> None:
+    world, session = capture_all_nodes(tmp_path_factory.mktemp("run"), faults, 60, transport, nodes, seed=seed)
+    session.seek(0, 0)
+    shown = []
+    rings = set()
+    moments = []
+    for step in Stepper(session).iter_steps():
+        moments.append(step.moment)
+        shown += step.spans
+        node = session.cursor.state.nodes.get(session.cursor.event.node)
+        if step.kind is StepKind.MEMBERSHIP and node.state == OPERATIONAL:
+            rings.add(node.ring_id)
+    session.seek(0, 0)
+    assert moments == [step.moment for step in iter_steps_that_look_at_every_event(Stepper(session))]
+    ending = read_ending(session)
+    state = session.cursor.state
+    assert read_outage_s(ending) == pytest.approx(measure_true_outage_s(world), abs=1)
+    assert read_membership_count(ending) == len(list_true_rings(world))
+    assert rings == {ring_id for ring_id, each in state.new_memberships.items() if len(each.members) > 1}
+    periods = list_periods(state.spans, state.time_ns)
+    assert not any(period.state is State.COROSYNC_BLOCKED for period in periods)
+    for period in periods:
+        if period.row.severity is Severity.FAULT and period.row.tile and not period.row.stage:
+            assert any(is_part_of(span, period) for span in shown), period
