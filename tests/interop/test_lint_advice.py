@@ -37,7 +37,11 @@ QUORUM = (
 )
 CASES = TESTS / "lint" / "cases"
 COROSYNC_1_FILE = CASES / "conf-multicast-token-215" / "corosync.conf"
-FILES = [*sorted(set(CASES.glob("*/corosync.conf")) - {COROSYNC_1_FILE}), *sorted(DATA.glob("*.conf"))]
+OVERFLOWING_FILE = CASES / "conf-token-overflows" / "corosync.conf"
+FILES = [
+    *sorted(set(CASES.glob("*/corosync.conf")) - {COROSYNC_1_FILE, OVERFLOWING_FILE}),
+    *sorted(DATA.glob("*.conf")),
+]
 HEAD = """
 totem {
     version: 2
@@ -140,6 +144,22 @@ def test_real_corosync_rejects_same_files_as_parser(tmp_path: Path) -> None:
     )
     assert len(ours) > 30
     assert rejected.keys() == ours, [rejected.get(name) for name in rejected.keys() ^ ours]
+
+
+@pytest.mark.needs("corosync")
+def test_real_corosync_rejects_same_overflows_as_parser(tmp_path: Path) -> None:
+    tokens_ms = [2**31, 2**32 - 1, *(2**32 - 650 + wrapped_ms for wrapped_ms in (-1, 0, 29, 30, 100, 200))]
+    settings = [*(f"token: {ms}" for ms in tokens_ms), f"token_coefficient: {2**32 - 3000}", f"token: {2**32}"]
+    ours = set()
+    for number, (node_count, totem) in enumerate(product((2, 3, 5), settings)):
+        text = make_conf_text([1] * node_count, totem)
+        (tmp_path / f"{number}.conf").write_text(text)
+        try:
+            parse(text, totem)
+        except ConfError:
+            ours.add(str(number))
+    rejected = run_in_namespaces("tests.interop.validate_confs", tmp_path).splitlines()
+    assert {line.split()[0] for line in rejected} == ours
 
 
 def build_test_conf(conf: CorosyncConf) -> str:

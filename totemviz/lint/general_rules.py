@@ -80,6 +80,9 @@ def _shorten_timeouts(conf: CorosyncConf) -> tuple[ConfEdit, ...]:
 
 def _check_effective_token_timeout(conf: CorosyncConf) -> LintWarning | None:
     totem = conf.totem
+    if totem.has_token_overflow:
+        line = _find_totem_line(conf, "token", "token_coefficient")
+        return make_warning(conf, "token.overflow", line, token_ms=totem.token_ms)
     entry = conf.tree.get_effective_entry("totem", "token")
     if entry is None or int(entry.value) == 0 or totem.token_ms == totem.token_base_ms:
         return None

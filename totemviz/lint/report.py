@@ -31,6 +31,7 @@ DEFAULT_PONG_COUNT = 2
 MAX_FORUM_WARNINGS = 4
 """Maximum number of warnings in the abridged report."""
 TABLE_CLUSTER_SIZES = (3, 5, 8, 12, 16, 20, 24, 32)
+_OVERFLOW_NOTE = ", which overflows"
 _FORMULA_INPUT_KEYS = ("token", "token_warning")
 """Keys whose configured value is an input to a formula rather than the effective value."""
 
@@ -244,16 +245,20 @@ def list_timeouts(conf: CorosyncConf) -> Iterator[tuple[str, int, str]]:
     token = totem.token_ms
     explanation = f"{totem.token_base_ms} + ({nodes} - 2) x {totem.token_coefficient_ms}"
     explanation = explanation if nodes > 2 else "no coefficient with 1 or 2 nodes"
+    if totem.has_token_overflow:
+        explanation += _OVERFLOW_NOTE
+    warning_note = _OVERFLOW_NOTE if totem.token_warning_ms < token * totem.token_warning_percent // 100 else ""
+    consensus_note = _OVERFLOW_NOTE if totem.consensus_ms < int(token * 1.2) else ""
     computed = {
         "token": (token, explanation if 0 in conf.links else "no coefficient without ring0_addr"),
-        "token_warning": (totem.token_warning_ms, f"{totem.token_warning_percent} % of {token}"),
+        "token_warning": (totem.token_warning_ms, f"{totem.token_warning_percent} % of {token}{warning_note}"),
         "token_retransmit": (
             totem.token_retransmit_ms,
             f"{token} / ({totem.token_retransmits_before_loss_const} + 0.2)",
         ),
         "hold": (totem.hold_ms, f"0.8 x {totem.token_retransmit_ms} - 10"),
         "join": (totem.join_ms, "default"),
-        "consensus": (totem.consensus_ms, f"1.2 x {token}"),
+        "consensus": (totem.consensus_ms, f"1.2 x {token}{consensus_note}"),
     }
     for key, (ms, formula) in computed.items():
         entry = conf.tree.get_effective_entry("totem", key)
@@ -297,7 +302,7 @@ def _format_recovery_table(sizes: dict[int, dict[int, int]]) -> Iterator[str]:
     yield f"{'nodes':<22}" + "".join(f"{nodes:>6}" for nodes in TABLE_CLUSTER_SIZES)
     for coefficient, times_ms in sizes.items():
         times = (f"{times_ms[nodes] / 1000:.1f}" if nodes in times_ms else "-" for nodes in TABLE_CLUSTER_SIZES)
-        yield f"token_coefficient {coefficient:<4}" + "".join(f"{time:>6}" for time in times)
+        yield f"token_coefficient {coefficient:<4}" + "".join(f" {time:>5}" for time in times)
     if any(ms >= WATCHDOG_MS for times_ms in sizes.values() for ms in times_ms.values()):
         yield f"At {WATCHDOG_MS // 1000} s or more, nodes with active HA are fenced before the cluster recovers."
 

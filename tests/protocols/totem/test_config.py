@@ -84,3 +84,9 @@ def test_invalid_values_are_rejected(settings: dict[str, int], message: str) -> 
 def test_packet_sizes() -> None:
     assert TotemConfig.derive(3).net_mtu == 65446
     assert TotemConfig.derive(3, transport=Transport.UDPU).net_mtu == 1410
+
+
+@pytest.mark.parametrize("wrapped_ms", [0, 29, 100])
+def test_token_timeout_that_wraps_around_to_a_tiny_value_is_rejected(wrapped_ms: int) -> None:
+    with pytest.raises(ValueError, match=f"wraps around to {wrapped_ms} ms"):
+        TotemConfig.derive(3, {"token": 2**32 - 650 + wrapped_ms})

@@ -14,6 +14,7 @@ from typing import Any
 
 import msgspec
 
+from totemviz.protocols.totem.seq import U32_MASK
 from totemviz.units import MS
 
 HZ = 100  # The value that corosync uses to compute the hold time.
@@ -160,7 +161,8 @@ class Quirks(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """If a ring fails in the last phase of CPG synchronization, the next synchronization reuses its member lists.
 
     A node that joined and then failed during the synchronization is therefore still listed as a group member. pmxcfs
-    waits indefinitely for that node to send its state (`sync.c: sync_abort`). This bug was fixed after corosync 3.1.10.
+    waits indefinitely for that node to send its state (`sync.c: sync_abort`). An old `config_version` can trigger this
+    bug, because it makes corosync exit during the synchronization. The bug was fixed after corosync 3.1.10.
     """
 
     join_list_outlives_leave: bool = True
@@ -225,7 +227,12 @@ class Rules(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defaul
 
 def get_default_consensus_ms(token_ms: int) -> int:
     """Return the consensus timeout that applies if corosync.conf doesn't set one: 1.2 times `token_ms`."""
-    return int(token_ms * 1.2)
+    return _cast_to_int(token_ms * 1.2)
+
+
+def _cast_to_int(value: float) -> int:
+    """Convert a positive value as corosync's casts to `int` do on x86, where an overflow results in 2**31."""
+    return min(int(value), 2**31)
 
 
 def get_pause_check_interval_ns(token_ms: int) -> int:
@@ -285,9 +292,14 @@ class TotemConfig(msgspec.Struct, frozen=True, kw_only=True):
         return (self.netmtu or frame) - 2 * MCAST_HEADER_SIZE
 
     @property
+    def has_token_overflow(self) -> bool:
+        """Whether the token timeout has wrapped around, because the sum with the coefficient exceeds 32 bits."""
+        return self.token_ms != self.token_base_ms + max(0, self.node_count - 2) * self.token_coefficient_ms
+
+    @property
     def token_warning_ms(self) -> int:
         """The time without a token after which corosync logs a warning, or 0 if warnings are disabled."""
-        return self.token_ms * self.token_warning_percent // 100
+        return (self.token_ms * self.token_warning_percent & U32_MASK) // 100
 
     @property
     def failure_detection_ms(self) -> int:
@@ -348,6 +360,7 @@ class TotemConfig(msgspec.Struct, frozen=True, kw_only=True):
             ValueError: Corosync would reject a value. The message names the key, the value, and the allowed range.
         """
         configured = dict(settings or {})
+        overflow = ""
 
         def resolve(name: str, default: int | None = None, added: int = 0) -> int:
             key = TOTEM_KEYS[name]
@@ -357,17 +370,26 @@ class TotemConfig(msgspec.Struct, frozen=True, kw_only=True):
             if effective == 0 and key.zero_is_default:
                 effective = fallback
             if key.minimum is not None and effective + added < key.minimum:
-                raise ValueError(f"totem.{name}: {effective} is too small; use {key.minimum} or more")
+                is_derived = default is not None and effective == default
+                problem = f"totem.{name}: {effective} is too small; use {key.minimum} or more"
+                raise ValueError(overflow if overflow and is_derived else problem)
             return effective
 
         retransmits = resolve("token_retransmits_before_loss_const")
         coefficient_ms = resolve("token_coefficient")
         added_ms = max(0, node_count - 2) * coefficient_ms
         token_base_ms = resolve("token", added=added_ms)
-        token_ms = token_base_ms + added_ms
+        token_ms = (token_base_ms + added_ms) & U32_MASK
+        if token_ms != token_base_ms + added_ms:
+            overflow = (
+                f"totem.token: with token_coefficient, the timeout of {token_base_ms + added_ms} ms exceeds 32 bits "
+                f"and wraps around to {token_ms} ms, so corosync refuses the file; lower token or token_coefficient"
+            )
+            if token_ms < (TOTEM_KEYS["token"].minimum or 0):
+                raise ValueError(overflow)
         if (warning := resolve("token_warning")) > 100:
             raise ValueError(f"totem.token_warning: {warning} is not a percentage; use 0 to 100")
-        retransmit_ms = resolve("token_retransmit", int(token_ms / (retransmits + 0.2)))
+        retransmit_ms = resolve("token_retransmit", _cast_to_int(token_ms / (retransmits + 0.2)))
         join_ms = resolve("join")
         consensus_ms = resolve("consensus", get_default_consensus_ms(token_ms))
         if consensus_ms < join_ms:
@@ -382,7 +404,7 @@ class TotemConfig(msgspec.Struct, frozen=True, kw_only=True):
             token_warning_percent=warning,
             token_retransmits_before_loss_const=retransmits,
             token_retransmit_ms=retransmit_ms,
-            hold_ms=resolve("hold", int(retransmit_ms * 0.8 - 1000 / HZ)),
+            hold_ms=resolve("hold", _cast_to_int(retransmit_ms * 0.8 - 1000 / HZ)),
             join_ms=join_ms,
             consensus_ms=consensus_ms,
             merge_ms=resolve("merge"),
