@@ -2,15 +2,19 @@
 
 import pytest
 
+from tests.paths import ROOT
 from tests.tui.harness import drive
 from totemviz.errors import UserError
 from totemviz.lessons.recordings import ExampleRecording, find_recording
 from totemviz.model.analysis.diff import compare_nodes
 from totemviz.recording.input_files import InputOpener
+from totemviz.session.input_loading import open_session
 from totemviz.session.session import Session
 from totemviz.tui.app import TotemvizApp
 from totemviz.tui.simulator.link_status import format_link_status
+from totemviz.tui.widgets.report_dialog import ReportDialog
 from totemviz.units import MS
+from totemviz.views.names import Page
 
 
 @pytest.mark.slow
@@ -29,6 +33,24 @@ async def test_recording_is_two_selections_from_the_start_screen() -> None:
         assert "HA isn't running." in user.text
         await user.press("escape")
         assert "18:52:18.00" in user.lines[0], "the cursor is just before the first write"
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("is_example", [True, False])
+async def test_keys_of_the_capture_guide_lead_to_the_cluster(is_example: bool) -> None:
+    guide = (ROOT / "assets" / "docs" / "guides" / "capture.md").read_text(encoding="utf-8")
+    assert "If a diagnosis is open, press `Esc`" in guide
+    session = find_recording("hung-disk").open_session()
+    if not is_example:
+        with InputOpener() as opener:
+            session = open_session(opener.open_inputs(map(str, find_recording("hung-disk").directory.glob("*.log"))))
+    async with drive(TotemvizApp(on_start=lambda app: app.session_opener.open_session(session))) as user:
+        assert isinstance(user.app.screen, ReportDialog) is not is_example
+        if not is_example:
+            await user.press("escape")
+        await user.press("1")
+        assert user.app.screen is user.simulator
+        assert user.simulator.page is Page.CLUSTER
 
 
 @pytest.mark.slow
