@@ -10,7 +10,20 @@ NodeFormatter: TypeAlias = Callable[[Collection[int]], str]
 """Returns the words for some node IDs, such as `A and B` or `pve1 and pve2`."""
 
 _PLACEHOLDERS = frozenset(
-    {"who", "peers", "next_peers", "links", "name", "detail", "left", "duration", "margin", "minimum", "others"}
+    {
+        "who",
+        "peers",
+        "next_peers",
+        "next_detail",
+        "links",
+        "name",
+        "detail",
+        "left",
+        "duration",
+        "margin",
+        "minimum",
+        "others",
+    }
 )
 _PLACEHOLDER = re.compile(r"\{([^{}]*)\}")
 _PLURAL = re.compile(r"\{([^{}|]*)\|([^{}|]*)\}")

@@ -54,7 +54,8 @@ class Rule(Enum):
     STALL = (
         "L7",
         "A ring makes no progress if, for at least 3 s, one message stays in the retransmit list, attempts to form a "
-        "membership keep failing, or a synchronization keeps starting over or holds up a client.",
+        "membership keep failing, or a synchronization keeps starting over or holds up a client. "
+        "A message that is in five retransmit lists in a row counts as missing, even if they cover less than 3 s.",
         "`totemsrp.c`, `sync.c`",
     )
     LOST_COMMIT_TOKEN = (

@@ -289,7 +289,8 @@ class StatusWriter:
         part = _DAEMON_PARTS.get(body.process)
         if part is None:
             return
-        self._apply(node, Status(part, State.OK))
+        was_silent = self._board.get_state(node, part) is State.SILENT
+        self._apply(node, Status(part, State.OK, detail="a restart of corosync" if was_silent else ""))
         if part is Part.COROSYNC:
             self._end_corosync(node, State.UNKNOWN)
             self._starting.add(node)

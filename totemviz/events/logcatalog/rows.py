@@ -83,6 +83,7 @@ class LogEvent(StrEnum):
     SYNC_COMPLETED = auto()
     QUORUM_LOST = auto()
     QUORUM_GAINED = auto()
+    COROSYNC_UNAVAILABLE = auto()
     PMXCFS_MEMBERS = auto()
     PMXCFS_MODE = auto()
     PMXCFS_STATE_REQUESTED = auto()

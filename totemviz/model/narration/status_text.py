@@ -33,6 +33,7 @@ def fill_wording(
     next_peers = sorted({peer for span in spans for peer in span.next_peers})
     names = sorted(set(map(_format_name, spans)))
     details = {span.status.detail for span in spans}
+    next_details = {span.next_detail for span in spans}
     durations_ns = [span.get_duration_ns(now_ns) for span in spans]
     values: dict[str, Callable[[], str]] = {
         "who": lambda: format_nodes(nodes) if nodes else "",
@@ -42,6 +43,7 @@ def fill_wording(
         "links": lambda: _format_links(spans, format_nodes),
         "name": lambda: f"{len(names)} guests" if len(names) > MAX_NAMED_GUESTS and not nodes else join_with_and(names),
         "detail": lambda: min(details) if len(details) == 1 else "",
+        "next_detail": lambda: min(next_details) if len(next_details) == 1 else "",
         "left": lambda: format_time_left(spans, now_ns),
         "duration": lambda: _format_range(durations_ns),
         "minimum": lambda: _format_range([min(durations_ns)]),

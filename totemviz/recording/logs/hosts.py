@@ -21,9 +21,10 @@ from totemviz.units import SECOND, US
 
 MAX_NODES = 128
 """The most nodes that the logs of one cluster can mention."""
+STARTUP_NS = 20 * SECOND
+"""How long a host or a daemon counts as starting."""
 
 _QUALIFIED_NAME = re.compile(r"[A-Za-z][\w-]*(?:\.[\w-]+)+")
-_STARTUP_NS = 20 * SECOND
 _SUNDAY = 7
 _CLOCK_CHANGE_MONTHS = (3, 4, 10, 11)
 
@@ -204,5 +205,5 @@ def _mark_startups(lines: list[LogLine]) -> None:
     until_ns = NO_TIME
     for line in lines:
         if line.event in (LogEvent.BOOTED, LogEvent.DAEMON_STARTED, LogEvent.INITIALIZING):
-            until_ns = line.time_ns + _STARTUP_NS
+            until_ns = line.time_ns + STARTUP_NS
         line.is_at_startup = line.time_ns <= until_ns

@@ -59,6 +59,7 @@ class LogLine(msgspec.Struct, gc=False):
         is_unknown_error: Whether the line isn't in the catalog, but looks like an error.
         is_at_startup: Whether the host or one of its daemons had just started.
         count: The number of similar lines that this line stands for.
+        has_other_values: Whether some of those lines have other values than this one.
     """
 
     number: int
@@ -73,6 +74,7 @@ class LogLine(msgspec.Struct, gc=False):
     is_unknown_error: bool = False
     is_at_startup: bool = False
     count: int = 1
+    has_other_values: bool = False
 
     @property
     def text(self) -> str:
@@ -226,6 +228,7 @@ class _LogParser:
         self._counts[key] += 1
         if self._counts[key] > _FLOOD_LINES and self._only_repeats(line, self._latest[key]):
             self._latest[key].count += line.count
+            self._latest[key].has_other_values |= line.values != self._latest[key].values
             return
         self._latest[key] = line
         if _is_statement(line):

@@ -22,11 +22,11 @@ from totemviz.units import MS, SECOND
 
 LATE_FRACTION = 0.75
 """The fraction of the token timeout after which corosync warns by default (`token_warning`)."""
+MAX_ATTEMPT_NS = 60 * SECOND
+"""The longest time between two attempts to form a membership. Each one can take two consensus timeouts."""
 
 _MIN_REPEATS = 3
 _MIN_STALL_NS = 3 * SECOND
-_MAX_ATTEMPT_NS = 60 * SECOND
-"""The longest time between two attempts to form a membership. Each one can take two consensus timeouts."""
 _MAX_SYNC_GAP_NS = 15 * SECOND
 """The longest gap between the lines of one synchronization.
 
@@ -47,7 +47,7 @@ def find_stalls(lines: list[LogLine], node: int) -> list[LoggedEvent]:
 
 
 def _iter_stalls(lines: list[LogLine], node: int) -> Iterator[LoggedEvent]:
-    for series in filter(_is_persistent, _list_retransmissions(lines)):
+    for series in filter(_is_persistent, list_retransmissions(lines)):
         yield from _report(series, node, Status(Part.NETWORK, State.MESSAGE_STUCK))
     for series in _iter_unfinished_syncs(lines):
         yield from _report(series, node, Status(Part.TOKEN, State.SERVICES_SYNCING))
@@ -77,14 +77,15 @@ def _is_persistent(series: list[LogLine]) -> bool:
     return len(series) >= _MIN_REPEATS and series[-1].time_ns - series[0].time_ns >= _MIN_STALL_NS
 
 
-def _list_retransmissions(lines: list[LogLine]) -> list[list[LogLine]]:
+def list_retransmissions(lines: list[LogLine]) -> list[list[LogLine]]:
     """Group consecutive retransmit lists that contain the same message. Sequence numbers restart in each membership."""
 
     def continues(series: list[LogLine], line: LogLine) -> bool:
-        is_recent = line.time_ns - series[-1].time_ns <= _MAX_ATTEMPT_NS
+        is_recent = line.time_ns - series[-1].time_ns <= MAX_ATTEMPT_NS
         return is_recent and "seq" in line.values and series[0].values.get("seq") in line.text.split()
 
-    return _split(select_lines(lines, LogEvent.RETRANSMIT, LogEvent.NEW_MEMBERSHIP), continues)
+    all_series = _split(select_lines(lines, LogEvent.RETRANSMIT, LogEvent.NEW_MEMBERSHIP), continues)
+    return [series for series in all_series if "seq" in series[0].values]
 
 
 def _list_attempts(lines: list[LogLine]) -> list[list[LogLine]]:
@@ -92,7 +93,7 @@ def _list_attempts(lines: list[LogLine]) -> list[list[LogLine]]:
 
     def continues(series: list[LogLine], line: LogLine) -> bool:
         has_failed_again = line.event is series[-1].event is LogEvent.FORMING_FAILED
-        return has_failed_again and line.time_ns - series[-1].time_ns <= _MAX_ATTEMPT_NS
+        return has_failed_again and line.time_ns - series[-1].time_ns <= MAX_ATTEMPT_NS
 
     return _split(select_lines(lines, LogEvent.NEW_MEMBERSHIP, LogEvent.FORMING_FAILED, *_STARTS), continues)
 

@@ -154,12 +154,29 @@ class RecordedIncidents:
         firsts = [tile for tile in firsts if not (tile.span.state is State.SILENT and tile.span.node in isolated)]
         hints: dict[str, str] = {}
         for tile in _select_steps(incident):
-            hint = tile.span.row.hint
+            hint = self._choose_hint(tile)
             # Include a stall even if its cause is known, because that cause might be a harmless restart.
             is_stall = tile.span.state is State.PMXCFS_SYNCING
             if hint and (tile in firsts or is_stall):
                 hints.setdefault(hint, f"Step {tile.number}: {self._phraser.fill(hint, tile.spans)}")
         return make_bullet_section("What to check next", list(hints.values())[:_MAX_HINTS], "hints")
+
+    def _choose_hint(self, tile: Tile) -> str:
+        row = tile.span.row
+        involved = ((node, span) for span in tile.spans for node in (span.node, *span.status.peers))
+        if row.hint_if_log_continues and all(self._has_later_line(node, span) for node, span in involved):
+            return row.hint_if_log_continues
+        return row.hint
+
+    def _has_later_line(self, node: int, span: Span) -> bool:
+        """Return whether a node logged something soon after a span began, without having restarted."""
+        host = self._phraser.names.get(node)
+        start_ns = self._epoch_ns + span.start_ns
+        if span.is_inferred:  # The start might be too early.
+            start_ns += SECOND
+        own_lines = (line for line in self._recording.lines.values() if line.host == host)
+        lines = [line for line in own_lines if 0 <= line.time_ns - start_ns <= _MARGIN_NS]
+        return bool(lines) and not any(line.is_at_startup for line in lines)
 
     def build_guests_section(self, incident: Incident) -> ReportSection:
         """Build the section that shows how long each guest was down and where HA moved it."""
@@ -221,6 +238,11 @@ def is_minor(incident: Incident) -> bool:
     The log lines of such an incident are more informative than its steps.
     """
     return all(tile.span.row.is_vague for tile in incident.tiles)
+
+
+def get_worst_state(incident: Incident) -> State:
+    """Return the state of an incident's worst step."""
+    return _find_worst_tile(incident).span.state
 
 
 def _find_worst_tile(incident: Incident) -> Tile:

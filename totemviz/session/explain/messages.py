@@ -9,10 +9,12 @@ from collections.abc import Iterable, Sequence
 from totemviz.events.logcatalog.rows import LogEvent, Message
 from totemviz.events.state_table import get_rank
 from totemviz.events.status import State
+from totemviz.recording.logs.hosts import Logs
 from totemviz.recording.logs.parser import LogLine
 from totemviz.recording.logs.timestamps import NO_TIME
 from totemviz.report.document import ReportItem, ReportSection
 from totemviz.session.explain.clock import describe_time, format_time
+from totemviz.session.explain.conclusions import explain_line
 
 MAX_MESSAGES = 8
 MAX_ERRORS = 5
@@ -76,7 +78,7 @@ def rank_line(line: LogLine) -> tuple[bool, int]:
     return True, min(map(get_rank, states))
 
 
-def describe_message(lines: Sequence[LogLine]) -> str:
+def describe_message(lines: Sequence[LogLine], logs: Logs) -> str:
     """Return sentences that quote the earliest occurrence of a known log message and explain its meaning."""
     line = min(lines, key=lambda each: each.time_ns)
     count = sum(each.count for each in lines)
@@ -84,16 +86,16 @@ def describe_message(lines: Sequence[LogLine]) -> str:
     time = "" if line.time_ns == NO_TIME else f" {describe_time(line.time_ns)}"
     quote = _quote_inline(_shorten(line.text).rstrip(". "))
     repeats = f" The input has {count:,} lines of this kind." if count > 1 else ""
-    assert line.message is not None
-    return f"{log} says {quote}{time}. {line.message.meaning}{repeats}"
+    return f"{log} says {quote}{time}. {explain_line(line, logs)}{repeats}"
 
 
-def build_meanings_section(groups: Sequence[list[LogLine]], focus_ns: int, limit: int = MAX_MESSAGES) -> ReportSection:
+def build_meanings_section(
+    groups: Sequence[list[LogLine]], logs: Logs, focus_ns: int, limit: int = MAX_MESSAGES
+) -> ReportSection:
     """Explain the messages that are closest to the time `focus_ns`. Each group has the lines of one message."""
     items = []
     for line, count in _select_examples(groups, focus_ns, limit):
-        assert line.message is not None
-        items.append(ReportItem(line.message.meaning, "-", (_quote_with_time(line, count),)))
+        items.append(ReportItem(explain_line(line, logs), "-", (_quote_with_time(line, count),)))
     title = _add_count("What the messages mean", len(items), len(groups))
     return ReportSection(title, tuple(items), key="log_messages")
 

@@ -12,17 +12,19 @@ import msgspec
 
 from totemviz.events.events import UNNAMED_NODE
 from totemviz.events.logcatalog.rows import LogEvent, Message
+from totemviz.events.status import State
 from totemviz.fileio.filetypes import FileType
 from totemviz.formatting import format_count, join_with_and
 from totemviz.model.analysis.outcome import Outcome, build_outcome
 from totemviz.model.narration.stall_text import describe_longest_stall
 from totemviz.recording.inputs import Inputs
 from totemviz.recording.logs.line_reader import JOURNALCTL_COMMAND
-from totemviz.recording.logs.parser import LogLine
+from totemviz.recording.logs.parser import LogLine, select_lines
 from totemviz.recording.logs.timestamps import has_date
 from totemviz.report.document import Report, ReportSection, make_bullet_section
 from totemviz.session.explain.clock import format_day, format_time, to_datetime
-from totemviz.session.explain.incidents import RecordedIncidents, is_minor
+from totemviz.session.explain.conclusions import describe_same_members, explain_line
+from totemviz.session.explain.incidents import RecordedIncidents, get_worst_state, is_minor
 from totemviz.session.explain.messages import (
     build_errors_section,
     build_meanings_section,
@@ -72,15 +74,15 @@ def _describe_incidents(inputs: Inputs, incidents: RecordedIncidents) -> tuple[s
     worst = incidents.ranked[0]
     focus_ns = incidents.get_time_ns(worst)
     notable = _list_unexplained(inputs, incidents)
-    opening = incidents.write_opening(worst)
+    opening = " ".join(filter(None, [incidents.write_opening(worst), _conclude(inputs, incidents)]))
     # These lines can give the reason for a failure, but no step shows them.
     reasons = [lines for lines in notable if lines[0].is_serious and not (lines[0].statuses or lines[0].event)]
     if notable and is_minor(worst):
         quoted = _find_most_serious(notable)
-        opening = describe_message(quoted)
+        opening = describe_message(quoted, inputs.logs)
         notable.remove(quoted)
     elif reasons and _is_excerpt(inputs):
-        opening += f" {describe_message(reasons[0])}"
+        opening += f" {describe_message(reasons[0], inputs.logs)}"
         notable.remove(reasons[0])
     # The start of a synchronization is routine, so its line produces a status only if the synchronization stalled.
     stalls = (line for line in inputs.merged.lines.values() if line.event is LogEvent.PMXCFS_MODE)
@@ -90,9 +92,21 @@ def _describe_incidents(inputs: Inputs, incidents: RecordedIncidents) -> tuple[s
         incidents.build_steps_section(worst),
         incidents.build_guests_section(worst),
         incidents.build_others_section(),
-        build_meanings_section(notable, focus_ns),
+        build_meanings_section(notable, inputs.logs, focus_ns),
         build_errors_section(inputs.logs.iter_lines(), focus_ns),
     ]
+
+
+def _conclude(inputs: Inputs, incidents: RecordedIncidents) -> str:
+    """Return what the logs show about the worst incident if it is a token timeout or has a stuck message, or ""."""
+    worst = incidents.ranked[0]
+    lines = [line for line in inputs.logs.iter_lines() if incidents.covers(worst, line.time_ns)]
+    if get_worst_state(worst) is State.TOKEN_TIMEOUT:
+        return describe_same_members(select_lines(lines, LogEvent.TOKEN_LOST), inputs.logs)
+    lists = select_lines(lines, LogEvent.RETRANSMIT)
+    if lists and any(tile.span.state is State.MESSAGE_STUCK for tile in worst.tiles):
+        return explain_line(lists[0], inputs.logs)
+    return ""
 
 
 def _list_unexplained(inputs: Inputs, incidents: RecordedIncidents) -> list[list[LogLine]]:
@@ -133,16 +147,16 @@ def _describe_lines(inputs: Inputs) -> tuple[str, list[ReportSection]]:
     hints = []
 
     if len(lines) == 1 and lines[0].message is not None:
-        return lines[0].message.meaning, []
+        return explain_line(lines[0], inputs.logs), []
     if notable:
         quoted = _find_most_serious([*notable.values()])
-        opening = describe_message(quoted)
+        opening = describe_message(quoted, inputs.logs)
         groups.remove(quoted)
     else:
         opening = "totemviz doesn't recognize an incident in this input. That doesn't rule one out."
         hints = [_UNEVENTFUL_LOG_HINT if lines else _UNEVENTFUL_CAPTURE_HINT]
     return opening, [
-        build_meanings_section(groups, end_ns, _MAX_LOOKUPS),
+        build_meanings_section(groups, inputs.logs, end_ns, _MAX_LOOKUPS),
         build_errors_section(lines, end_ns),
         make_bullet_section("What to check next", hints, "hints"),
     ]

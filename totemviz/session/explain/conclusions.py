@@ -1,0 +1,198 @@
+"""The conclusions that follow from several log lines together.
+
+The catalog explains one line at a time, so some of its meanings have a condition, such as "If the same numbers keep
+appearing". If the other lines settle that condition, a report states the conclusion instead.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Sequence
+from itertools import dropwhile, pairwise, takewhile
+
+from totemviz.events.logcatalog.rows import LogEvent
+from totemviz.formatting import format_duration
+from totemviz.recording.logs.hosts import STARTUP_NS, Logs
+from totemviz.recording.logs.memberships import parse_changes
+from totemviz.recording.logs.parser import LogLine, select_lines
+from totemviz.recording.logs.stalls import MAX_ATTEMPT_NS, list_retransmissions
+from totemviz.recording.logs.timestamps import NO_TIME
+from totemviz.units import MS, SECOND
+
+_MIN_STUCK_LISTS = 5
+"""The number of retransmit lists in a row that show a stuck message. Random loss can put a message in a few."""
+_MIN_CHANGING_LISTS = 3
+_STARTS = (LogEvent.BOOTED, LogEvent.DAEMON_STARTED)
+
+
+def explain_line(line: LogLine, logs: Logs) -> str:
+    """Return what a known line means, given the other lines in `logs`."""
+    assert line.message is not None
+    conclude = _CONCLUSIONS.get(line.event)
+    conclusion = conclude(line, logs) if conclude else ""
+    return conclusion or line.message.meaning
+
+
+def _list_own_lines(host: str, logs: Logs) -> list[LogLine]:
+    return [line for line in logs.iter_lines() if line.host == host]
+
+
+def _iter_later_lines(line: LogLine, logs: Logs, within_ns: int) -> Iterator[LogLine]:
+    """Iterate over the lines of the same host that follow `line` by at most `within_ns`."""
+    lines = logs.untimed if line.time_ns == NO_TIME else logs.by_host[line.host]
+    remaining = dropwhile(lambda other: other is not line, lines)
+    nearby = takewhile(lambda other: other.time_ns - line.time_ns <= within_ns, remaining)
+    return (other for other in nearby if other.host == line.host and other is not line)
+
+
+# Retransmit lists
+
+
+def _conclude_retransmissions(_: LogLine, logs: Logs) -> str:
+    """Say whether a message stays in the retransmit list, or return "" if there are too few lists to tell."""
+    hosts = sorted({line.host for line in select_lines(logs.iter_lines(), LogEvent.RETRANSMIT)})
+    by_host = {host: list_retransmissions(_list_own_lines(host, logs)) for host in hosts}
+    all_series = [series for host in hosts for series in by_host[host]]
+    longest = max(all_series, key=_count_lists, default=[])
+    if _count_lists(longest) >= _MIN_STUCK_LISTS:
+        is_last = longest is by_host[longest[0].host][-1] and not longest[-1].has_other_values
+        sentences = [_describe_stuck_message(longest, is_last=is_last)]
+        if len(hosts) == 1:
+            sentences.append(_name_suspect(hosts[0], logs))
+        return " ".join(sentences)
+    if all_series and all(map(_keeps_changing, by_host.values())):
+        return (
+            "A node has asked for these messages to be resent. The numbers keep changing, which suggests that packets "
+            "are lost or delayed, and that the resent messages arrive."
+        )
+    return ""
+
+
+def _count_lists(series: Sequence[LogLine]) -> int:
+    return sum(1 if line.has_other_values else line.count for line in series)
+
+
+def _parse_list(line: LogLine) -> set[str]:
+    return set(line.text.partition("List:")[2].split())
+
+
+def _keeps_changing(all_series: Sequence[list[LogLine]]) -> bool:
+    """Return whether a host has logged several lists, and none of its messages might be stuck."""
+    lines = [line for series in all_series for line in series]
+    first_seqs = {line.values["seq"] for line in lines}
+    if len(first_seqs) < _MIN_CHANGING_LISTS or any(line.has_other_values for line in lines):
+        return False
+    remaining = set.intersection(*map(_parse_list, lines[-_MIN_CHANGING_LISTS:]))
+    return not remaining and lines[-1].count == 1
+
+
+def _describe_stuck_message(series: Sequence[LogLine], *, is_last: bool) -> str:
+    finding = f"Message {series[0].values['seq']} is in at least {_count_lists(series):,} retransmit lists in a row"
+    if not is_last:
+        return f"{finding}. During that time, the token got through, but a node didn't receive this message."
+    lists = list(map(_parse_list, series))
+    only_grows = lists[0] < lists[-1] and all(earlier <= later for earlier, later in pairwise(lists))
+    growth = " The list only grows." if only_grows else ""
+    return (
+        f"{finding}, and is still missing in the last one.{growth} The token got through, but a node wasn't receiving "
+        "the listed messages, so it couldn't deliver any later message. Check the MTU and the firewall. "
+        "With the udp transport, also check that the switch forwards multicast packets."
+    )
+
+
+def _name_suspect(host: str, logs: Logs) -> str:
+    """Point to the predecessor of the only host that logs retransmit lists. The next node usually serves a request."""
+    listings = select_lines(logs.iter_lines(), LogEvent.MEMBERS_LISTED, LogEvent.MEMBERS_SYNCING)
+    member_count = max((int(line.values["count"]) for line in listings), default=0)
+    if 1 < member_count <= len(logs.by_host):
+        return f"Only the log of {host} has these lines, so suspect the node before it in the ring (by node ID)."
+    return "If only this node logs the line, suspect the node before it in the ring (by node ID)."
+
+
+# Token timeouts
+
+
+def describe_same_members(timeouts: Sequence[LogLine], logs: Logs) -> str:
+    """Return a sentence that says how the ring formed again after the lines about token timeouts.
+
+    Return "" unless each timeout is followed by a membership that no node joined or left.
+    """
+    waits_ns = []
+    is_in_time = True
+    for timeout in timeouts:
+        formed = _find_unchanged_membership(timeout, logs)
+        if formed is None:
+            return ""
+        wait_ns = formed.time_ns - timeout.time_ns
+        waits_ns.append(wait_ns)
+        # The consensus timeout starts over with each attempt, so a long wait can also end with the same members.
+        if consensus_ms := timeout.values.get("consensus_ms"):
+            is_in_time &= wait_ns < int(consensus_ms) * MS + SECOND
+    if not waits_ns:
+        return ""
+    reason = "Every member answered before the consensus timeout, so none" if is_in_time else "No node"
+    return f"The ring formed again with the same members{_describe_waits(waits_ns)}. {reason} was removed."
+
+
+def _find_unchanged_membership(timeout: LogLine, logs: Logs) -> LogLine | None:
+    later = _iter_later_lines(timeout, logs, MAX_ATTEMPT_NS)
+    for line in select_lines(later, LogEvent.NEW_MEMBERSHIP, *_STARTS):
+        is_unchanged = line.event is LogEvent.NEW_MEMBERSHIP and not any(parse_changes(line))
+        return line if is_unchanged else None
+    return None
+
+
+def _describe_waits(waits_ns: Sequence[int]) -> str:
+    """Return a phrase such as ` after about 2 s`, or "" if the timestamps are too coarse to show a wait."""
+    if not max(waits_ns):
+        return ""
+    bound = "about" if max(waits_ns) - min(waits_ns) < SECOND else "up to"
+    return f" after {bound} {format_duration(max(waits_ns))}"
+
+
+def _conclude_token_timeout(line: LogLine, logs: Logs) -> str:
+    ending = describe_same_members([line], logs)
+    return ending and f"No token arrived within the token timeout. {ending}"
+
+
+# Links and clients
+
+
+def _conclude_link_failure(line: LogLine, logs: Logs) -> str:
+    """Say whether another link took over, or return "" if knet's next lines are missing."""
+    peer = line.values["peer"]
+    later = [other for other in _iter_later_lines(line, logs, SECOND) if other.values.get("peer") == peer]
+    failure = "Pings on this link weren't answered in time, which can be due to either node or to the network."
+    if select_lines(later, LogEvent.NO_LINKS):
+        return f"{failure} No link to that node was left."
+    # knet also names a best link when all links are down.
+    failed = {other.values["link"] for other in select_lines([line, *later], LogEvent.LINK_DOWN)}
+    for best in select_lines(later, LogEvent.BEST_LINK):
+        if best.values["link"] not in failed:
+            return f"{failure} The traffic to that node continued on link {best.values['link']}."
+    return ""
+
+
+def _conclude_connection_failures(line: LogLine, logs: Logs) -> str:
+    """Say for how long pmxcfs kept failing to connect to corosync, or return "" if a normal boot can take that long."""
+    own_lines = logs.by_host.get(line.host, [])
+    times_ns = [other.time_ns for other in select_lines(own_lines, LogEvent.COROSYNC_UNAVAILABLE)]
+    longest_ns = 0
+    duration_ns = 0
+    for earlier_ns, later_ns in pairwise(times_ns):
+        gap_ns = later_ns - earlier_ns
+        duration_ns = duration_ns + gap_ns if gap_ns <= STARTUP_NS else 0
+        longest_ns = max(longest_ns, duration_ns)
+    if longest_ns <= STARTUP_NS:
+        return ""
+    return (
+        f"pmxcfs can't use corosync. The message kept appearing for at least {format_duration(longest_ns)}, which is "
+        "too long for a normal boot. Run `systemctl status corosync` to see whether corosync is running."
+    )
+
+
+_CONCLUSIONS: dict[LogEvent | None, Callable[[LogLine, Logs], str]] = {
+    LogEvent.RETRANSMIT: _conclude_retransmissions,
+    LogEvent.TOKEN_LOST: _conclude_token_timeout,
+    LogEvent.LINK_DOWN: _conclude_link_failure,
+    LogEvent.COROSYNC_UNAVAILABLE: _conclude_connection_failures,
+}
