@@ -116,8 +116,6 @@ class Referee:
         if token.aru > token.seq:
             text = f"{name} passes a token with aru {token.aru}, but the last message is {token.seq}."
             yield call.blame("token.aru", text)
-        if token.lowered_by not in (None, name, member.arrived_token.lowered_by):
-            yield call.blame("token.lowered_by", f"{name} puts the name of another node in token.lowered_by.")
         gap = self._find_gap(name)
         if gap and token.aru >= gap:
             text = f"{name} passes a token with aru {token.aru}, but hasn't received message {gap}."
@@ -131,11 +129,8 @@ class Referee:
             return
         reporter, gap = self._reported_gap
         if token.aru >= gap:
-            text = f"{name} raises the aru to {token.aru}, but {reporter} had lowered it and still lacks message {gap}."
-            yield call.blame("token.aru", text)
-        if token.lowered_by is None:
-            text = f"{reporter} has lowered the aru and still lacks message {gap}, but token.lowered_by is None."
-            yield call.blame("token.lowered_by", text)
+            text = f"{name} raises the aru to {token.aru}, which erases {reporter}'s warning."
+            yield call.blame("token.aru", f"{text} {reporter} still lacks message {gap}.")
 
     def _find_gap(self, name: str) -> int:
         """Return the number of the first message that a node lacks, or 0 if it has all of them."""
@@ -182,17 +177,13 @@ class Referee:
             yield Duty(first, "retransmit", text, len(stale))
         if self._exercise < ARU:
             return
-        owner = token.lowered_by
         if token.aru < token.seq and token.aru + 1 not in self._lacking:
             for name, member in self._members.items():
                 if member.node.aru == token.aru < member.delivered_seq:
                     text = f"{name} has delivered message {token.aru + 1}, but node.aru stays at {token.aru}."
                     yield Duty(name, "on_message", text)
             text = f"All nodes have message {token.aru + 1}, but token.aru doesn't catch up."
-            yield Duty(owner or first, "update_and_pass", text)
-        if token.aru == token.seq and owner:
-            text = f"The aru has caught up at {token.aru}, but token.lowered_by isn't reset to None."
-            yield Duty(owner, "update_and_pass", text)
+            yield Duty(token.lowered_by or first, "update_and_pass", text)
 
     def _iter_discard_duties(self, token: TokenState) -> Iterator[Duty]:
         if self._exercise < DISCARD:
