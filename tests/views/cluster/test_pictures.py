@@ -18,6 +18,7 @@ from tests.tui.snapshots import TextSnapshot
 from tests.views.cluster.rack_reader import DrawnRack
 from tests.views.cluster.situations import (
     CUT,
+    HANG,
     SITUATIONS,
     at,
     open_files,
@@ -239,6 +240,17 @@ def test_file_contents_cannot_control_the_terminal_or_shift_the_picture():
         lines = [canvas.get_text(y) for y in range(canvas.height)]
         assert all(line.isprintable() and cell_len(line) == canvas.width for line in lines)
         assert not any("\x07" in hotspot.tooltip for hotspot in canvas.hotspots)
+
+
+def test_bar_of_a_watchdog_does_not_refill_when_it_expires():
+    session = simulate(60, HANG, ha=True)
+    labels = []
+    for _ in range(5):
+        session.advance(at(3))
+        labels.append(build_scene(RenderContext(session, session.cursor_time_ns)).nodes[3].watchdog)
+    assert {label.kind for label in labels} == {State.WATCHDOG_OVERDUE, State.WATCHDOG_EXPIRED}
+    shares = [label.share for label in labels]
+    assert shares == sorted(shares)
 
 
 def test_surviving_nodes_stay_calm_while_a_new_membership_delays_their_locks():
