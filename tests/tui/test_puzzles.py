@@ -130,6 +130,13 @@ async def test_a_failed_attack_is_explained_and_can_be_undone() -> None:
         assert len(user.app.screen.game.attack.moves) == 2
 
 
+async def test_columns_without_total_order_are_headed_by_their_place() -> None:
+    async with drive(open_level("break-order"), (100, 30)) as user:
+        await solve(user, "break-order")
+        x, y = user.find("Order of delivery")
+        assert user.lines[y + 1][x:].split() == ["1st", "2nd"]
+
+
 @pytest.mark.slow
 async def test_a_shared_solution_is_not_the_viewers_progress() -> None:
     async with drive(open_level("break-order", is_shared=True)) as user:

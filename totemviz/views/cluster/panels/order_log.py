@@ -24,6 +24,7 @@ from totemviz.model.state.order_table import (
     summarize_order_inputs,
 )
 from totemviz.model.steps.layers import Layer
+from totemviz.protocols.totem.config import ProtocolRule
 from totemviz.sanitize import escape_controls
 from totemviz.views.cluster.panels.node_lines import draw_node_names, group_nodes
 from totemviz.views.cluster.panels.panel import Panel
@@ -38,6 +39,7 @@ _TITLE = "Order"
 _MAX_CONTENT_WIDTH = 15
 _MIN_CELL_WIDTH = 13
 _MAX_CHANGES = 6
+_ORDINALS = {1: "1st", 2: "2nd", 3: "3rd"}
 _SKIP = "⋯ "
 _SKIP_TO_NEW_MEMBERSHIP = "⋯ new membership "
 _SKIP_TO_OTHER_PARTITION = "⋯ other partition "
@@ -74,7 +76,7 @@ def _draw(canvas: Canvas, scene: ClusterScene, region: Region, rows: Mapping[int
     block = largest._replace(nodeids=tuple(sorted(scene.nodes)))
     # Most steps only move the token, and the log takes a third of the time of a frame, so its picture is reused.
     inputs = (
-        (block, region.size, own_rows, canvas.flat, scene.layers),
+        (block, region.size, own_rows, canvas.flat, scene.layers, scene.state.missing_rules),
         summarize_order_inputs(scene.state),
         (scene.watched, find_displayed_loss(scene.state), scene.sender_tones),
         [(node.short_name, node.is_offline) for node in scene.nodes.values()],
@@ -141,8 +143,9 @@ class _BlockPainter:
         self._draw_columns(columns, 0, rows)
 
     def _draw_columns(self, columns: list[_Column], heading_y: int, rows: Mapping[int, int]) -> None:
+        messages = [column.item for column in columns if isinstance(column.item, Message)]
         for column in columns:
-            self._draw_heading(column, heading_y)
+            self._draw_heading(column, heading_y, messages)
             for nodeid, y in rows.items():
                 self._draw_cell(column, y, nodeid)
 
@@ -242,13 +245,20 @@ class _BlockPainter:
         wordings = [f"{names} ({left} left)"] if left else []
         return choose_fitting_wording(width, *wordings, names, f"{len(item.members)} nodes") if names else "?"
 
-    def _draw_heading(self, column: _Column, y: int) -> None:
+    def _name_message(self, message: Message, shown: list[Message]) -> str:
+        """Return the heading of a message's column. Without total order, the column can contain other messages too."""
+        if ProtocolRule.TOTAL_ORDER not in self._state.missing_rules and not self._state.deliveries.conflict:
+            return shorten_seq(message.seq)
+        place = shown.index(message) + 1
+        return _ORDINALS.get(place, f"{place}th")
+
+    def _draw_heading(self, column: _Column, y: int, messages: list[Message]) -> None:
         canvas = self._canvas
         canvas.put(column.x - len(column.skip), y, column.skip, Tone.FAINT if column.skip == _SKIP else Tone.MEMBERSHIP)
         if isinstance(column.item, Message):
             self._explain_message(column.item, Region(column.x, y, column.width, canvas.height - y))
-            seq = shorten_seq(column.item.seq)
-            canvas.put(column.x + 1, y, seq, Tone.DIM if column.item.file_changes else Tone.FAINT)
+            name = self._name_message(column.item, messages)
+            canvas.put(column.x + 1, y, name, Tone.DIM if column.item.file_changes else Tone.FAINT)
             return
         name = fit_text(f" {self._name_configuration(column.item)}", column.width)
         canvas.put(column.x, y, name, Tone.MEMBERSHIP)
