@@ -16,6 +16,7 @@ from totemviz.build.finale import run_finale
 from totemviz.build.picture import RingPicture
 from totemviz.build.program import compile_source
 from totemviz.build.reports import Frame, Report, Request, Run
+from totemviz.build.slides import SourceFile, list_finale_slides
 from totemviz.build.story import Story
 from totemviz.build.trial import Trial
 from totemviz.lessons.catalog import find_lesson
@@ -65,7 +66,11 @@ def test_right_answer_survives_some_attacks(name: str) -> None:
 def test_right_answer_passes_the_quick_search_and_the_finale(name: str) -> None:
     report = check_quickly(RIGHT[name].source)
     assert report.failure is None
-    assert report.finale
+    slides = list_finale_slides(SourceFile("", RIGHT[name].source, tuple(report.definitions)), report.finale)
+    assert len(slides) == 15
+    assert all(slide.code.excerpts for slide in slides)
+    names = {highlight.name for highlight in report.finale.highlights}
+    assert ("late_ok" in names) == (name == "delivers-on-token")
 
 
 @pytest.mark.nightly

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import re
 import socket
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager, nullcontext
@@ -12,11 +13,12 @@ import pytest
 from syrupy.assertion import SnapshotAssertion
 
 from tests.exercises.samples import WRONG, check_quickly_in_child
+from tests.lessons.solutions import LEVELS
 from tests.tui.harness import TIMEOUT_S, User, drive
 from tests.tui.lesson_player import read_boxes
 from tests.tui.snapshots import matches
 from totemviz.build.course import Course, Phase
-from totemviz.build.exercises import EXERCISES, FINALE_TEXTS, STARTER, assemble_solution
+from totemviz.build.exercises import EXERCISES, STARTER, assemble_solution
 from totemviz.tui.app import TotemvizApp
 from totemviz.tui.build import screen
 
@@ -104,21 +106,32 @@ async def test_unrelated_file_that_replaces_the_watched_file_is_not_run() -> Non
         assert course.phase is Phase.PASSED
 
 
-async def test_finale_shows_the_write_the_failure_and_our_code() -> None:
-    async with build(assemble_solution()) as (user, course):
+async def test_finale_shows_the_code_beside_the_rack_and_ends_with_a_lesson() -> None:
+    async with build(assemble_solution(), (80, 24)) as (user, course):
         await user.press("enter")
-        for headline, value, count in (
-            ("C requests", 4096, 2),
-            ("pmxcfs on C applies", 4096, 3),
-            ("C rejoins", 6144, 2),
-            (FINALE_TEXTS.success, 6144, 3),
+        assert len(course.slides) <= 15
+        for code, values in (
+            ("def receive", "2048 2048 2048"),
+            ("token.seq += 1", "2048 2048 2048"),
+            ("node.deliver(", "4096 2048 2048"),
+            ("token.rtr.append(", "4096 4096 2048"),
+            ("token.rtr.remove(", "4096 4096 2048"),
+            ("node.deliver(", "4096 4096 4096"),
+            ("node.pass_token(", "4096 4096"),
+            ("node.deliver(", "6144 6144"),
+            ("node.pass_token(", "6144 6144 2048"),
+            ("node.deliver(", "6144 6144 6144"),
         ):
-            index = next(index for index, slide in enumerate(course.slides) if headline in slide.headline)
-            await user.press(*["right"] * (index - course.index))
-            assert headline in user.text
-            assert sum(f"memory: {value}" in box for box in read_boxes(user, "pmxcfs")) == count
-        await user.press("right")
+            assert code in user.text
+            assert ("client ✓ OK" in user.text) or values != "4096 2048 2048"  # The OK doesn't wait for B or C.
+            assert re.findall(r"memory: (\d+)", "".join(read_boxes(user, "pmxcfs"))) == values.split()
+            await user.press("right")
         assert "del node.copies[seq]" in user.text and "free_messages" in user.text
+
+        await user.press("end")
+        assert re.search(r"totemviz lesson (\S+)", user.text)[1] in LEVELS
+        await user.press("l")
+        assert user.workspace.lesson is not None
 
 
 @pytest.mark.slow
@@ -136,7 +149,7 @@ async def test_screens(size: tuple[int, int], snapshot: SnapshotAssertion) -> No
         await save(user, WRONG["one-reading"].source)
         assert matches(user, snapshot, "failure"), user.text
         await save(user, assemble_solution())
-        await user.press("enter", *["right"] * 8)
+        await user.press("enter", *["right"] * 2)
         assert matches(user, snapshot, "finale"), user.text
 
 

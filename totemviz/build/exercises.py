@@ -40,20 +40,21 @@ class Exercise(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     attribute: str = ""
 
 
+class Caption(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+    """The texts of one step of the finale. If `headline` is "", the headline says what the learner's code has done."""
+
+    text: str
+    headline: str = ""
+
+
 class FinaleTexts(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """The texts of the finale, in the order in which they appear. `additions` has one entry for each of `STAGES`."""
+    """The texts of the finale. `captions` has an entry for each highlight, and `additions` for each of `STAGES`."""
 
     title: str
     lesson: str
-    opening: str
-    introduction: str
-    write: str
-    failure: str
-    recovery: str
-    success: str
+    captions: dict[str, Caption]
     additions: dict[str, str]
-    ending: str
-    outlook: str
+    ending: Caption
     next_lesson: str
 
 

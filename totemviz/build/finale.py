@@ -1,23 +1,27 @@
 """The finale, which simulates pmxcfs on top of the learner's code.
 
-The scenario includes a lost packet, a power failure on one node, and that node's restart.
+The scenario includes a lost packet, a power failure on one node, and that node's restart. Only a fixed set of
+highlights is shown, so the number of steps doesn't depend on how the code works.
 """
 
 from __future__ import annotations
 
 import random
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from itertools import islice
 from types import CodeType
 
 from msgspec import Raw
+from msgspec.structs import replace
 
 from totemviz.build.exercises import FINALE
 from totemviz.build.member import Call
-from totemviz.build.reports import Finale, Frame, Mistake, MistakeError, Run
+from totemviz.build.reports import Finale, Frame, Highlight, Mistake, MistakeError, Run
 from totemviz.build.story import Story
-from totemviz.build.totem import CallEnded, create_totem_type
-from totemviz.events.events import Body, EventId
+from totemviz.build.totem import NODE_NAMES, CallEnded, create_totem_type
+from totemviz.events.events import Body, DatagramSent, EventId, WriteFinished
 from totemviz.events.timeline import encode_event
+from totemviz.protocols.pmxcfs.effects import ChangeApplied, ChangeCommitted, ChangeQueued
 from totemviz.sim import interventions as do
 from totemviz.sim.scenario import HaSpec, Scenario, WatchSpec, build_cluster_conf
 from totemviz.sim.world import World
@@ -27,6 +31,7 @@ PATH = "nodes/pve1/qemu-server/100.conf"
 
 _SCENARIO = Scenario(ha=HaSpec(guests={"100": 1}, managed=False), watch=WatchSpec(file="100.conf"))
 _WRITER = 1
+_BYSTANDER = 2
 _VICTIM = 3
 _MAX_FAILURE_FRAMES = 16
 _MAX_CALLS = 60_000
@@ -87,8 +92,28 @@ class _Cluster(World):
         if any(host.processes.read_file(PATH) != _format_content(memory).encode() for host in running):
             raise MistakeError(Mistake("The file that pmxcfs wrote hasn't reached every node in time."))
 
-    def select_calls(self, start: EventId, is_wanted: Callable[[Call], object]) -> list[tuple[EventId, Frame]]:
-        return [(event, frame) for event, call, frame in self.calls if event >= start and is_wanted(call)]
+    def find_event(self, start: EventId, node: int, kind: type[Body]) -> EventId:
+        """Return the ID of a node's first event of one kind, from the event `start` on."""
+        events = self.timeline.iter_range(start, self.event_count)
+        return next(event.id for event in events if event.node == node and isinstance(event.body, kind))
+
+    def show_call(self, name: str, start: EventId, is_wanted: Callable[[Call], object]) -> list[Highlight]:
+        """Return a highlight for the first wanted call from the event `start` on, or nothing if there is none."""
+        calls = ((event, frame) for event, call, frame in self.calls if event >= start and is_wanted(call))
+        return [Highlight(name, event, frame) for event, frame in islice(calls, 1)]
+
+    def show_next_pass(self, name: str) -> Iterator[Highlight]:
+        """Run for a second, and yield a highlight in which the token leaves B, whose successor depends on C."""
+        start = self.event_count
+        self.run_until(self.now_ns + SECOND)
+        for highlight in self.show_call(name, start, lambda call: call.node == "B" and call.successor):
+            yield replace(highlight, event_id=self.find_event(highlight.event_id, _BYSTANDER, DatagramSent))
+
+    def show_result(self, name: str, result: EventId) -> Highlight:
+        """Return a highlight for an event of pmxcfs, with the latest call that had delivered a message on its node."""
+        node = NODE_NAMES[self.timeline[result].node]
+        frames = [frame for event, call, frame in self.calls if event < result and call.node == node and call.delivered]
+        return Highlight(name, result, frames[-1])
 
 
 def _format_content(memory: int) -> str:
@@ -110,27 +135,42 @@ def run_finale(code: CodeType) -> Finale | Run:
 
 def _run_acts(cluster: _Cluster) -> Finale:
     cluster.run_until(2 * SECOND)
-
-    write_id = cluster.event_count
-    cluster.write(4096, loses_packet=True)
-    calls = cluster.select_calls(write_id, _moves_message)
-
-    failure_id = cluster.event_count
-    cluster.act(do.CutPower(node=_VICTIM), 9 * SECOND)
-    second_write_id = cluster.event_count
-    cluster.write(6144)
-    calls += cluster.select_calls(second_write_id, lambda call: call.sent)
-
-    recovery_id = cluster.event_count
-    cluster.act(do.StartNode(node=_VICTIM), 7 * SECOND)
-    cluster.check_file(6144)
-    calls += cluster.select_calls(recovery_id, lambda call: call.delivered and call.node == "C")[:1]
-
+    # The first write after a start syncs the header of the write-ahead log. That would delay the OK until the lost
+    # packet has been replaced, so another write comes first.
+    cluster.act(do.MakeDirectory(node=_WRITER, path="sdn"), 500 * MS)
+    highlights = [*_lose_packet(cluster), *_cut_power(cluster), *_restart_node(cluster)]
     events = [Raw(encode_event(event).rstrip()) for event in cluster.timeline]
-    return Finale(events, [write_id, failure_id, recovery_id], calls)
+    return Finale(events, sorted(highlights, key=lambda highlight: highlight.event_id))
 
 
-def _moves_message(call: Call) -> bool:
-    """Return whether a call sends, requests, resends, or delivers a message."""
-    before, after = call.snapshots
-    return bool(call.sent or call.resent or call.delivered) or before.token.rtr != after.token.rtr
+def _lose_packet(cluster: _Cluster) -> Iterator[Highlight]:
+    start = cluster.event_count
+    cluster.write(4096, loses_packet=True)
+    yield Highlight("opening", cluster.find_event(start, _WRITER, ChangeQueued))
+    yield from cluster.show_call("multicast", start, lambda call: call.sent)
+    yield from cluster.show_call("request", start, lambda call: call.snapshots[-1].token.rtr)
+    yield from cluster.show_call("resend", start, lambda call: call.resent)
+    yield cluster.show_result("repair", cluster.find_event(start, _VICTIM, ChangeApplied))
+
+    # Correct code can also postpone the delivery, and with it the OK.
+    ok = cluster.find_event(start, _WRITER, WriteFinished)
+    has_arrived = any(start <= event < ok and call.node == "C" and call.seq for event, call, _ in cluster.calls)
+    yield cluster.show_result("late_ok" if has_arrived else "ok", ok)
+
+
+def _cut_power(cluster: _Cluster) -> Iterator[Highlight]:
+    cluster.act(do.CutPower(node=_VICTIM), 8 * SECOND)
+    yield from cluster.show_next_pass("failure")
+
+    start = cluster.event_count
+    cluster.write(6144)
+    yield cluster.show_result("second_write", cluster.find_event(start, _BYSTANDER, ChangeApplied))
+
+
+def _restart_node(cluster: _Cluster) -> Iterator[Highlight]:
+    start = cluster.event_count
+    cluster.act(do.StartNode(node=_VICTIM), 4 * SECOND)
+    yield from cluster.show_next_pass("restart")
+    cluster.run_until(cluster.now_ns + 2 * SECOND)
+    cluster.check_file(6144)
+    yield cluster.show_result("resync", cluster.find_event(start, _VICTIM, ChangeCommitted))

@@ -108,18 +108,30 @@ class Run(Struct, frozen=True):
     mistake: Mistake | None = None
 
 
+class Highlight(Struct, frozen=True):
+    """One step of the finale.
+
+    Attributes:
+        name: The key of its caption in `FinaleTexts.captions`.
+        event_id: The last event that the picture includes.
+        frame: The call to the learner's code that has led to this event, or None.
+    """
+
+    name: str
+    event_id: int
+    frame: Frame | None = None
+
+
 class Finale(Struct, frozen=True):
     """The simulation in which pmxcfs runs on the learner's code.
 
     Attributes:
         events: The timeline, with each event as JSON.
-        act_ids: The IDs of the events that begin the write, the failure, and the recovery.
-        calls: The calls to show, each with the ID of the last event that it caused.
+        highlights: The steps to show, in time order.
     """
 
     events: list[Raw]
-    act_ids: list[int]
-    calls: list[tuple[int, Frame]]
+    highlights: list[Highlight]
 
 
 class Definition(Struct, frozen=True):

@@ -5,21 +5,18 @@ from __future__ import annotations
 import ast
 from collections.abc import Iterator
 from dataclasses import dataclass
-from itertools import chain, pairwise
+from itertools import chain
 from typing import NamedTuple
 
 import msgspec
 
 from totemviz.build.exercises import EXERCISES, FINALE_TEXTS, STAGES
-from totemviz.build.reports import Definition, Finale, Frame, Mistake, Run
+from totemviz.build.reports import Definition, Finale, Frame, Highlight, Mistake, Run
 from totemviz.events.events import Event
-from totemviz.events.status import State
 from totemviz.events.timeline import Timeline
-from totemviz.model.steps.layers import Layer, resolve_layers
-from totemviz.model.steps.step import Moment, Step
+from totemviz.model.steps.layers import resolve_layers
 from totemviz.protocols.totem import ordering, token
 from totemviz.session.session import Session
-from totemviz.session.stepper import Stepper
 from totemviz.views.drawing.palette import Tone
 from totemviz.views.listing import Excerpt, Listing, Value, read_function
 from totemviz.views.source.functions import Case, Function
@@ -33,16 +30,15 @@ _OUR_STAGES: tuple[tuple[Function, ...], ...] = (
 )
 """The built-in functions for each of `STAGES`, starting with the one that is most similar to the learner's."""
 
-FINALE_LAYERS = resolve_layers(["client", "disk", "messages", "seq", "sync"])
+FINALE_LAYERS = resolve_layers(["client", "messages", "seq"])
 """The layers of the finale's Cluster view. The stages are omitted, because their labels describe the built-in code."""
 
 
 class RackPosition(NamedTuple):
-    """A position in the finale to draw as the rack. `step` is the simulator's step at that position, or None."""
+    """A position in the finale to draw as the rack. `event_id` is the last event that has happened."""
 
     session: Session
-    moment: Moment
-    step: Step | None = None
+    event_id: int
 
 
 @dataclass(frozen=True)
@@ -152,50 +148,31 @@ def _quote_call(file: SourceFile, frame: Frame, faulty_line: int = 0) -> Listing
 def list_finale_slides(file: SourceFile, finale: Finale) -> list[Slide]:
     """Return the slides of the finale.
 
-    They show the write, the failure, and the recovery in the rack, and then compare each of the learner's stages with
-    the built-in code.
+    They show each highlight in the rack, compare each of the learner's stages with the built-in code, and then say
+    what to do next.
     """
-    texts = FINALE_TEXTS
     timeline = Timeline()
     for event in map(msgspec.json.Decoder(Event).decode, finale.events):
         timeline.append(event.time_ns, event.node, event.cause, event.body)
     session = Session(timeline)
-    slides = [Slide(texts.opening, rack=_locate(session, finale.act_ids[0] - 1), text=texts.introduction)]
-    acts = pairwise((*finale.act_ids, len(timeline)))
-    for (start, stop), text in zip(acts, (texts.write, texts.failure, texts.recovery), strict=True):
-        slides += _list_act_slides(file, finale, session, range(start, stop), text)
-    end = _locate(session, len(timeline) - 1)
-    return [
-        *slides,
-        Slide(texts.success, Tone.SUCCESS, rack=end, text=texts.recovery),
-        *_iter_comparisons(file),
-        Slide(texts.ending, Tone.SUCCESS, rack=end, text=texts.outlook),
-    ]
+    slides = [_create_highlight_slide(file, session, highlight) for highlight in finale.highlights]
+    ending = FINALE_TEXTS.ending
+    last = Slide(ending.headline, Tone.SUCCESS, _quote_stages(file), rack=slides[-1].rack, text=ending.text)
+    return [*slides, *_iter_comparisons(file), last]
 
 
-def _locate(session: Session, event_id: int) -> RackPosition:
-    return RackPosition(session, Moment(session.timeline[event_id].time_ns, event_id))
+def _create_highlight_slide(file: SourceFile, session: Session, highlight: Highlight) -> Slide:
+    caption = FINALE_TEXTS.captions[highlight.name]
+    position = RackPosition(session, highlight.event_id)
+    frame = highlight.frame
+    if frame is None:
+        return Slide(caption.headline, code=_quote_stages(file), rack=position, text=caption.text)
+    headline = caption.headline or f"Your code on {frame.headline}"
+    return Slide(headline, code=_quote_call(file, frame), rack=position, text=caption.text)
 
 
-def _list_act_slides(file: SourceFile, finale: Finale, session: Session, event_ids: range, text: str) -> list[Slide]:
-    """Return the slides for one part of the finale, with the learner's calls and the simulator's steps in time order.
-
-    Simulator steps that would duplicate one of the calls are omitted.
-    """
-    slides = {}
-    start = _locate(session, event_ids.start - 1).moment
-    session.seek(start.event_id, start.time_ns)
-    stepper = Stepper(session, FINALE_LAYERS - {Layer.MESSAGES, Layer.COROSYNC, Layer.DISK}, is_guided=True)
-    for step in stepper.iter_steps(session.timeline[event_ids[-1]].time_ns):
-        if any(span.state is State.MESSAGE_RESENT for span in step.spans):
-            continue
-        slides[step.moment] = Slide(stepper.headline[0], rack=RackPosition(session, step.moment, step), text=text)
-    for event_id, frame in finale.calls:
-        if event_id in event_ids:
-            position = _locate(session, event_id)
-            headline = f"Your code on {frame.headline}"
-            slides[position.moment] = Slide(headline, Tone.TOKEN, _quote_call(file, frame), rack=position, text=text)
-    return [slides[moment] for moment in sorted(slides)]
+def _quote_stages(file: SourceFile) -> Listing:
+    return Listing(f"Yours: {file.name}", tuple(chain.from_iterable(map(file.quote, STAGES))))
 
 
 def _iter_comparisons(file: SourceFile) -> Iterator[Slide]:

@@ -22,8 +22,8 @@ from totemviz.protocols.totem.sort_queue import StoredMessage
 from totemviz.protocols.totem.state_machine import TotemStateMachine
 from totemviz.protocols.totem.states import OPERATIONAL
 
-_NAMES = dict(enumerate(ascii_uppercase, 1))
-_NODE_IDS = {name: nodeid for nodeid, name in _NAMES.items()}
+NODE_NAMES = dict(enumerate(ascii_uppercase, 1))
+_NODE_IDS = {name: nodeid for nodeid, name in NODE_NAMES.items()}
 _WORD = "data"
 _MAX_LINES = 1_000_000
 
@@ -69,16 +69,16 @@ class _LearnerTotem(TotemStateMachine):
     def _start(self) -> None:
         """Start the learner's file, and hand it the messages that arrived during recovery."""
         self._member_ring_id = self.ring_id
-        members = "".join(_NAMES[nodeid] for nodeid in self.members)
+        members = "".join(NODE_NAMES[nodeid] for nodeid in self.members)
         start_seq = self.high_delivered
-        name = _NAMES[self.nodeid]
+        name = NODE_NAMES[self.nodeid]
         member = self._member = Member(self.code, name, members, start_seq, max_lines=_MAX_LINES, is_recorded=True)
         self._finish(member.start())
         for seq, stored in sorted(self.regular.slots.items()):
             if seq > start_seq:
                 self._receive_message(stored)
             else:
-                member.node.copies[seq] = member.get_message(seq, _NAMES[stored.mcast.nodeid], _WORD)
+                member.node.copies[seq] = member.get_message(seq, NODE_NAMES[stored.mcast.nodeid], _WORD)
 
     def _receive_message(self, stored: StoredMessage) -> None:
         seq = stored.mcast.seq
@@ -86,13 +86,13 @@ class _LearnerTotem(TotemStateMachine):
             self.regular.insert(seq, stored)
             self.high_seq_received = max(self.high_seq_received, seq)
         ordering.advance_aru(self)
-        self._finish(self._member.receive_message(seq, _NAMES[stored.mcast.nodeid], _WORD))
+        self._finish(self._member.receive_message(seq, NODE_NAMES[stored.mcast.nodeid], _WORD))
 
     def _handle_token(self, token: wire.Token) -> None:
         if not built_in.accept_token(self, token):
             return
         requests = tuple(seq for _, seq in token.rtr)
-        self._member.take_token(TokenState(token.seq, token.aru, _NAMES.get(token.aru_addr), requests))
+        self._member.take_token(TokenState(token.seq, token.aru, NODE_NAMES.get(token.aru_addr), requests))
 
         built_in.receive(self, token)
         self._finish(self._member.run_stage("receive"))

@@ -20,6 +20,7 @@ from totemviz.build.process import check_in_child
 from totemviz.build.reports import Frame, Progress, Report, Request, Run
 from totemviz.build.slides import FINALE_LAYERS, RackPosition
 from totemviz.errors import UserError
+from totemviz.session.stepper import Stepper
 from totemviz.tui.animated_canvas import AnimatedCanvas
 from totemviz.tui.build.text import draw_headline, draw_progress, draw_task, list_key_hints
 from totemviz.tui.commands.table import Command, Keymap
@@ -73,19 +74,19 @@ class BuildScreen(Screen[str]):
         #stage { height: 1fr; layout: horizontal; }
         #task { height: auto; min-height: 4; padding: 0 1; background: $secondary 15%; }
         RingView, ClusterView, #other-code { display: none; }
-        RingView { width: 1fr; height: 1fr; margin-right: 1; }
+        RingView, ClusterView { width: 1fr; height: 1fr; margin-right: 1; }
         CodePanel { width: 1fr; }
         &.-ring RingView, &.-rack ClusterView, &.-comparing #other-code { display: block; }
         &.-ring.-narrow #code { width: 54%; }
-        &.-ring.-wide #code { max-width: 92; }
+        &.-rack.-narrow ClusterView { min-width: 36; }
+        &.-rack.-phone.-short #code { display: none; }
+        &.-ring.-wide #code, &.-rack.-wide #code { max-width: 92; }
         &.-tall #headline { margin-top: 1; padding: 0 3; }
         &.-tall #task { min-height: 5; margin-top: 1; padding: 1 3; }
         &.-phone #task, &.-phone #headline { margin: 0; padding: 0 1; }
-        &.-phone.-tall RingView { height: 1.8fr; }
-        &.-rack #stage, &.-phone.-tall #stage, &.-stacked #stage { layout: vertical; }
-        &.-rack #task, &.-comparing #task { min-height: 2; }
-        &.-rack #code { height: 36%; margin: 0 3; }
-        &.-rack.-short #code { display: none; }
+        &.-phone.-tall RingView, &.-phone.-tall ClusterView { height: 1.8fr; }
+        &.-phone.-tall #stage, &.-stacked #stage { layout: vertical; }
+        &.-comparing #task { min-height: 2; }
         #other-code { min-width: 58%; min-height: 58%; }
     }
     """
@@ -289,9 +290,7 @@ def _run_editor(command: list[str]) -> str:
 
 
 def _seek(position: RackPosition) -> RenderContext:
-    session, moment, step = position
-    if step is None:
-        session.seek(moment.event_id, moment.time_ns)
-    else:
-        session.show(step)
+    session, event_id = position
+    session.seek(event_id, session.timeline[event_id].time_ns)
+    step = Stepper(session, FINALE_LAYERS, is_guided=True).step
     return RenderContext(session, session.cursor_time_ns, step=step, in_lesson=True)

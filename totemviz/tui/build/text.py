@@ -15,7 +15,7 @@ from totemviz.tui.widgets.footer import KeyHint
 from totemviz.views.drawing.palette import Tone
 
 _DIM = "$frame-title"
-_TONE_STYLES = {Tone.HEAD: "", Tone.PROBLEM: "$error", Tone.SUCCESS: "$success", Tone.TOKEN: "$accent"}
+_TONE_STYLES = {Tone.HEAD: "", Tone.PROBLEM: "$error", Tone.SUCCESS: "$success"}
 _MIN_WIDTH_FOR_TITLE = 100
 _HELP_CAPTIONS = ("hint", "next hint", "solution", "hide")
 """The caption of the hint key at each help level."""
@@ -67,7 +67,7 @@ def _iter_paragraphs(course: Course, keymap: Keymap) -> Iterator[Content]:
         case Phase.ERROR:
             yield render_inline_markup(f"{edit} your file. It is checked again when you save it.")
         case Phase.FINALE:
-            yield Content(course.slide.text)
+            yield from map(render_inline_markup, course.slide.text.splitlines())
         case Phase.PASSED if not course.is_stale:
             passed = f"Exercise {course.exercise} passed {course.progress.test_count:,} tests"
             yield Content.styled(f"{passed}{'' if course.progress.is_done else ' so far'}.", "bold $success")
