@@ -123,7 +123,7 @@ class Referee:
         if self._reported_gap and self._members[self._reported_gap[0]].has_received(self._reported_gap[1]):
             self._reported_gap = None
         holds_aru_down = token.aru < member.arrived_token.aru or member.arrived_token.lowered_by == name
-        if holds_aru_down and gap == token.aru + 1:
+        if holds_aru_down and gap:
             self._reported_gap = name, gap
         if self._reported_gap is None:
             return
