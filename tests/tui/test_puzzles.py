@@ -132,9 +132,10 @@ async def test_a_failed_attack_is_explained_and_can_be_undone() -> None:
 
 async def test_columns_without_total_order_are_headed_by_their_place() -> None:
     async with drive(open_level("break-order"), (100, 30)) as user:
-        await solve(user, "break-order")
+        await user.press("enter", "d", "enter")  # A delivers its own write while the earlier one is delayed.
         x, y = user.find("Order of delivery")
         assert user.lines[y + 1][x:].split() == ["1st", "2nd"]
+        assert re.search("4096 .* on its way", user.lines[y + 2][x:])
 
 
 @pytest.mark.slow

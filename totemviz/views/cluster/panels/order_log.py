@@ -114,6 +114,7 @@ class _BlockPainter:
         self._line_count = canvas.height - 1
         self._max_content_width = _MAX_CONTENT_WIDTH
         self._table = OrderTable(scene.state, block)
+        self._shows_places = ProtocolRule.TOTAL_ORDER in scene.state.missing_rules or scene.state.deliveries.conflict
         self._wordings: dict[Message, tuple[str, ...]] = {}
         self._rejected_packets = find_rejected_packets(scene.state)
         lost = find_displayed_loss(scene.state)
@@ -146,8 +147,12 @@ class _BlockPainter:
         messages = [column.item for column in columns if isinstance(column.item, Message)]
         for column in columns:
             self._draw_heading(column, heading_y, messages)
-            for nodeid, y in rows.items():
-                self._draw_cell(column, y, nodeid)
+        for nodeid, y in rows.items():
+            cells = [self._table.get_outcome(nodeid, column.item) for column in columns]
+            if self._shows_places:  # A message that is still to come has been overtaken by the delivered ones.
+                cells.sort(key=lambda cell: cell in (Absence.ON_ITS_WAY, Absence.MISSING))
+            for column, cell in zip(columns, cells, strict=True):
+                self._draw_cell(cell, column, y, nodeid)
 
     # Choosing the columns
 
@@ -247,7 +252,7 @@ class _BlockPainter:
 
     def _name_message(self, message: Message, shown: list[Message]) -> str:
         """Return the heading of a message's column. Without total order, the column can contain other messages too."""
-        if ProtocolRule.TOTAL_ORDER not in self._state.missing_rules and not self._state.deliveries.conflict:
+        if not self._shows_places:
             return shorten_seq(message.seq)
         place = shown.index(message) + 1
         return _ORDINALS.get(place, f"{place}th")
@@ -265,8 +270,7 @@ class _BlockPainter:
         term = "transitional configuration" if column.item.is_transitional else "membership"
         canvas.explain(column.x, y, column.width, term)
 
-    def _draw_cell(self, column: _Column, y: int, nodeid: int) -> None:
-        cell = self._table.get_outcome(nodeid, column.item)
+    def _draw_cell(self, cell: Item | Absence, column: _Column, y: int, nodeid: int) -> None:
         canvas = self._canvas
         x = column.x
         width = column.width
