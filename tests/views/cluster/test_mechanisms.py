@@ -23,7 +23,7 @@ from totemviz.views.drawing.context import RenderContext
 SITUATION_NAMES = [
     pytest.param(name, marks=pytest.mark.slow) if "12" in name or "recorded" in name else name for name in SITUATIONS
 ]
-MECHANISM_WORDS = "latest aru", "A B C D", "old ring", "A leads"
+MECHANISM_WORDS = "then aru", "A B C D", "old ring", "A leads"
 """Some text from each mechanism. The second is a proc set, whose box keeps its title while it is empty."""
 
 
@@ -63,6 +63,13 @@ def test_an_aru_that_covers_a_missing_message_is_labeled_as_a_reading():
     assert "read aru" in render(
         RenderContext(session, session.cursor.state.time_ns), (120, 30), resolve_layers(["copies"])
     )
+
+
+@pytest.mark.parametrize("size", [(80, 19), (100, 24), (160, 46)])
+def test_the_table_of_copies_names_its_message_and_marks_discarded_copies(size):
+    picture = draw("copy-discarded", size)
+    (seq,) = set(re.findall(r"(\d+) discarded", picture))
+    assert len(re.findall(f"┄ ?{seq}", picture)) == picture.count("discarded")
 
 
 def test_the_sets_show_why_the_nodes_cannot_leave_gather():

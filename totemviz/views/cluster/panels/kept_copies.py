@@ -19,7 +19,7 @@ from totemviz.views.drawing.geometry import Region
 from totemviz.views.drawing.palette import Blend, Tone
 from totemviz.views.drawing.text import choose_label
 
-_NAMES = ("previous aru", "prev aru", "prev"), ("latest aru", "last aru", "last"), ("copies", "copy")
+_NAMES = ("read aru", "aru"), ("then aru", "then"), ("copies", "copy")
 _MIN_FRAME_WIDTH = 13
 _HEIGHT = 1 + len(_NAMES)
 _GAP = 3
@@ -30,7 +30,7 @@ _STATUS_LABELS = {
     CopyStatus.KEPT: ("kept", Tone.DATA),
     CopyStatus.DISCARDED: ("discarded", Tone.DIM),
     CopyStatus.MISSING: ("missing", Tone.PROBLEM),
-    CopyStatus.NOT_YET: ("not yet", Tone.FAINT),
+    CopyStatus.NOT_YET: ("expected", Tone.FAINT),
 }
 
 
@@ -76,7 +76,9 @@ def _draw_node(canvas: Canvas, scene: ClusterScene, node: NodeScene, message: Mu
     inside = frame.shrink((0, canvas.flat, 0, canvas.flat))
     canvas.put_line(inside.x + 1, inside.y, [(node.short_name, Tone.HEAD)], inside.right)
     if status := _read_status(scene, node.nodeid, message, message.seq):
-        canvas.put_right(inside.right - 1, inside.y, *_STATUS_LABELS[status], bold=True)
+        word, tone = _STATUS_LABELS[status]
+        heading = choose_label([f"{message.seq} {word}"], inside.width - len(node.short_name) - 3) or word
+        canvas.put_right(inside.right - 1, inside.y, heading, tone, bold=True)
         _draw_readings(canvas, scene, node, message, inside.shrink((1, 0, 0, 0)))
 
 
@@ -87,7 +89,7 @@ def _draw_readings(
     readings = scene.state.nodes[nodeid].aru_readings
     assert readings is not None
     digits = len(str(message.seq))
-    name_width = next((width for width in (12, 8) if area.width - width >= 2 * digits + 14), 4)
+    name_width = 8 if area.width >= 2 * digits + 19 else 4
     left = area.x + name_width + 2
     cell_width = max(digits + 1, min(11, (area.right - left - _STUB_WIDTH) // 2))
     left = min(left, area.right - 2 * cell_width - 1)
@@ -103,8 +105,8 @@ def _draw_readings(
             covered = max(0, min(2, aru - message.seq + 2))
             columns = range(left, first_x + covered * cell_width - 1)
             # This is the aru that the node read from the token. Its own aru and the aru that it passes on can be lower.
-            labels = f" read aru {aru}", f" aru {aru}"
-            _draw_bar(canvas, y, columns, choose_label(labels, len(columns) - 1) or str(aru), is_acting=is_acting)
+            label = choose_label([f" {aru}"], len(columns) - 1) or str(aru)
+            _draw_bar(canvas, y, columns, label, is_acting=is_acting)
     for x, seq in (first_x, message.seq - 1), (first_x + cell_width, message.seq):
         is_subject = is_acting and seq == message.seq
         _draw_copy(
@@ -131,7 +133,7 @@ def _draw_copy(canvas: Canvas, line: Region, seq: int, status: CopyStatus | None
     elif status is CopyStatus.MISSING:
         canvas.put(x, y, choose_label((f"✕ {seq}", f"✕{seq}", "✕"), width).center(width), Tone.PROBLEM, bold=True)
     elif status is CopyStatus.DISCARDED:
-        canvas.put(x, y, choose_label((f" {seq} ", str(seq)), width).center(width, "┄"), Tone.FAINT)
+        canvas.put(x, y, choose_label((f"┄ {seq} ┄", f"┄{seq}┄", f"┄{seq}", "┄"), width).center(width), Tone.FAINT)
 
 
 COPIES = Panel({Layer.COPIES}, lambda _: _HEIGHT, _draw, _draw_beside)
