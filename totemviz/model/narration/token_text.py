@@ -18,34 +18,36 @@ from totemviz.protocols.totem import effects as totem
 from totemviz.protocols.totem.config import ProtocolRule
 
 
-def describe_visit(state: ClusterState, *, names_stage: bool, explains_copies: bool) -> list[str]:
+def describe_visit(state: ClusterState, *, names_stage: bool, explains_aru: bool, explains_copies: bool) -> list[str]:
     """Describe the token visit in which the latest event has completed a stage.
 
     Args:
         state: The cluster state.
         names_stage: Whether to describe the stage's result rather than just the token's position.
+        explains_aru: Whether to explain how the token's aru shows a missing message.
         explains_copies: Whether to explain why the node keeps or discards its copy of a lost message.
     """
     visit = state.visit
     if explains_copies and visit and visit.checked is None and (decision := describe_copy_decision(state, visit.node)):
         return decision
-    if names_stage and (stage := _describe_stage(state)):
+    if names_stage and (stage := _describe_stage(state, explains_aru=explains_aru)):
         return stage
     return describe_token_position(state, explains_holding=names_stage)
 
 
-def _describe_stage(state: ClusterState) -> list[str]:
+def _describe_stage(state: ClusterState, *, explains_aru: bool) -> list[str]:
     """Describe the stage that a node has just completed. The list is empty unless a node is processing the token."""
     visit = state.visit
     if state.token.status != "at" or visit is None:
         return []
     if visit.passed:
-        return _describe_pass(state, visit, visit.passed)
+        sentences = _describe_pass(state, visit, visit.passed)
+        return sentences if explains_aru else sentences[:1]
     if visit.multicast:
         return _describe_multicast(state, visit, visit.multicast)
     if visit.checked:
         return _describe_retransmit_check(state, visit.node, visit.checked)
-    if visit.lowered_by:
+    if visit.lowered_by and explains_aru:
         lagging = format_node(state, visit.lowered_by)
         return [
             f"{format_node(state, visit.node)} receives the token, whose aru shows a gap on {lagging}.",

@@ -14,7 +14,7 @@ from totemviz.formatting import format_duration, pluralize
 from totemviz.model.narration.formatting import format_errno, format_host, format_node, format_nodes
 from totemviz.model.narration.token_text import describe_full_window, name_peer
 from totemviz.model.state.cluster import ClusterState
-from totemviz.model.state.durability import is_safe_everywhere
+from totemviz.model.state.durability import is_background, is_safe_everywhere
 from totemviz.model.state.node import NodeSnapshot
 from totemviz.model.state.stalls import find_stall
 from totemviz.model.state.writes import FileOperationProgress, WriteProgress, WriteStage
@@ -194,6 +194,14 @@ def describe_failed_write(state: ClusterState, write: WriteProgress) -> list[str
 def describe_pending_write(state: ClusterState, write: WriteProgress) -> str:
     """Say that a write is in progress. The trail shows how far it has come."""
     return f"{_name_write(write)} on {format_node(state, write.node)} hasn't returned yet."
+
+
+def describe_write_series(state: ClusterState) -> str:
+    """Say how many writes the latest action has started, or return "" if no series of writes is the latest activity."""
+    series = [write for write in state.writes.values() if write.started_ns >= state.last_intervention_ns]
+    if len(series) < 2 or not is_background(state, series[-1]):
+        return ""
+    return f"This is write number {len(series)} of the series."
 
 
 def _name_write(write: WriteProgress) -> str:
