@@ -31,6 +31,7 @@ TECHNICAL_TERMS = [term for term in GLOSSARY if term not in EVERYDAY_WORDS]
 def find_terms(text: str) -> list[str]:
     """Return the technical terms that a text mentions, in the singular or the plural."""
     patterns = {term: term if term.isupper() else f"(?i:{re.escape(term)}s?)" for term in TECHNICAL_TERMS}
+    patterns["fencing"] = "(?i:fenc(?:ing|ed))"
     return [term for term, pattern in patterns.items() if re.search(rf"(?<![\w.-]){pattern}(?![\w-])", text)]
 
 

@@ -29,7 +29,7 @@ from totemviz.units import SECOND, Duration
 
 LESSONS = load_all_lessons()
 SLOW_LESSONS = (
-    *("domino", "dead-node", "ha-error", "expected-votes", "write-safety", "system-disk"),
+    *("domino", "hung-disk", "checkpoint", "dead-node", "ha-error", "expected-votes", "write-safety", "system-disk"),
     *("quorum", "maintenance", "partition", "failover", "watchdog"),
 )
 SOURCE = Path(__file__).parent / "data" / "stalled-disk.toml"
