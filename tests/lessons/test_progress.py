@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shutil
 from pathlib import Path
 
 import pytest
@@ -144,3 +145,42 @@ def test_resume_does_not_repeat_the_write_of_the_first_step(tmp_path: Path) -> N
     ProgressStore(tmp_path).save(old)
     new = ProgressStore(tmp_path).resume(old.lesson)
     assert len(new.session.world.applied) == len(old.session.world.applied)
+
+
+@pytest.fixture
+def old_state_dir(tmp_path: Path) -> Path:
+    """Return a state directory with the progress that version 2.2 saved in the first track."""
+    return shutil.copytree(Path(__file__).parent / "data" / "version-2.2", tmp_path / "state")
+
+
+def test_both_parts_of_a_split_lesson_stay_finished(old_state_dir: Path) -> None:
+    finished = {"domino", "hung-disk", "write-safety", "checkpoint"}
+    progress = ProgressStore(old_state_dir)
+    assert (progress.finished_names, progress.warning) == (finished, "")
+    assert progress.get_glyph(find_lesson("hung-disk")) == "✓"
+    progress.restart(find_lesson("domino"))
+    progress.save(progress.resume(find_lesson("domino")))
+    assert ProgressStore(old_state_dir).finished_names == finished
+
+
+@pytest.mark.slow
+def test_finishing_the_first_part_of_a_split_lesson_does_not_finish_the_second(tmp_path: Path) -> None:
+    run = LessonRun.open(find_lesson("domino"))
+    while not run.finished:
+        complete_phase(run)
+    progress = ProgressStore(tmp_path)
+    progress.save(run)
+    progress.restart(run.lesson)
+    progress.save(LessonRun.open(find_lesson("token")))
+    assert ProgressStore(tmp_path).finished_names == {"domino"}
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("name", "index"), [("aru", 0), ("write-path", 0), ("token", 3), ("real-recording", 2)])
+def test_old_position_is_kept_unless_the_steps_up_to_it_have_changed(
+    old_state_dir: Path, name: str, index: int
+) -> None:
+    run = ProgressStore(old_state_dir).resume(find_lesson(name))
+    assert run.index == index
+    while not run.finished:
+        complete_phase(run)

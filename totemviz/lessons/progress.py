@@ -42,6 +42,9 @@ _JSON_KEYS = {
 }
 """The key in a progress file for each field of `ProgressRecord` that is stored under another name."""
 
+_SPLIT_LESSONS = {"domino": (2, "hung-disk"), "write-safety": (2, "checkpoint")}
+"""For each lesson that was split, its last undivided revision, and the lesson that took over some of its steps."""
+
 
 class ProgressRecord(msgspec.Struct, frozen=True, omit_defaults=True, rename=_JSON_KEYS):
     """The saved progress of one lesson.
@@ -60,6 +63,7 @@ class ProgressRecord(msgspec.Struct, frozen=True, omit_defaults=True, rename=_JS
         step_titles: The titles of the steps, which show whether the lesson has been rewritten since.
         revision: The revision of the lesson that the saved run belongs to.
         fewest_moves: For a level of "Break the protocol," the length of the learner's shortest solution. Otherwise 0.
+        also_finished: The other lessons that count as finished, because the learner finished them as part of this one.
     """
 
     completed_steps: int
@@ -75,6 +79,7 @@ class ProgressRecord(msgspec.Struct, frozen=True, omit_defaults=True, rename=_JS
     step_titles: tuple[str, ...] = ()
     revision: int = 1
     fewest_moves: int = 0
+    also_finished: tuple[str, ...] = ()
 
     @property
     def finished(self) -> bool:
@@ -119,7 +124,8 @@ class ProgressStore:
     @property
     def finished_names(self) -> set[str]:
         """The names of the lessons and challenges that the learner has ever finished."""
-        return {name for name, record in self.records.items() if record.ever_finished}
+        names = {name for name, record in self.records.items() if record.ever_finished}
+        return names.union(*(record.also_finished for record in self.records.values()))
 
     def save(self, run: LessonRun) -> None:
         """Save the progress of a run if it has changed.
@@ -162,10 +168,9 @@ class ProgressStore:
 
     def get_glyph(self, lesson: Lesson | Level) -> str:
         """Return `✓` if the lesson was ever finished, `▸` if it was started, and `·` otherwise."""
-        record = self.records.get(lesson.name)
-        if record is None:
-            return GLYPH_NOT_STARTED
-        return GLYPH_FINISHED if record.ever_finished else GLYPH_STARTED
+        if lesson.name in self.finished_names:
+            return GLYPH_FINISHED
+        return GLYPH_STARTED if lesson.name in self.records else GLYPH_NOT_STARTED
 
     def restart(self, lesson: Lesson) -> None:
         """Make the next `resume` start the lesson from the beginning. A finished lesson keeps its `✓`.
@@ -174,7 +179,12 @@ class ProgressStore:
         """
         if (record := self.records.get(lesson.name)) is not None:
             self._unsaved[lesson.name] = ProgressRecord(
-                0, 0, ever_finished=record.ever_finished, times_finished=record.times_finished
+                0,
+                0,
+                ever_finished=record.ever_finished,
+                times_finished=record.times_finished,
+                revision=lesson.revision,
+                also_finished=record.also_finished,
             )
 
     def resume(self, lesson: Lesson) -> LessonRun:
@@ -184,15 +194,16 @@ class ProgressStore:
     def resume_job(self, lesson: Lesson) -> Job[LessonRun]:
         """Return a job that opens a lesson where the learner left off.
 
-        The lesson starts from the beginning if it is new or finished, or if the saved progress no longer fits the
-        lesson file. If only the lesson's `revision` has changed, the lesson resumes at the start of the same step in a
-        new run.
+        The lesson starts from the beginning if it is new or finished, or if the steps up to the saved one have
+        changed. If only the lesson's `revision` has changed, the lesson resumes at the start of the same step in a new
+        run.
         """
         self.reload()
         record = self.records.get(lesson.name, _NOT_STARTED)
         lesson = lesson.for_attempt(record.times_finished)
         run = None
-        if not record.finished and record.step_titles == _list_step_titles(lesson):
+        reached_titles = record.step_titles[: record.completed_steps + 1]
+        if not record.finished and reached_titles == _list_step_titles(lesson)[: record.completed_steps + 1]:
             if record.revision == lesson.revision:
                 run = _restore_run(lesson, record)
             else:
@@ -205,7 +216,7 @@ class ProgressStore:
         An unreadable file is renamed to `NAME.broken-N`, and `warning` is set.
         """
         try:
-            return msgspec.json.decode(path.read_bytes(), type=ProgressRecord)
+            return _credit_split_lesson(path.stem, msgspec.json.decode(path.read_bytes(), type=ProgressRecord))
         except FileNotFoundError:
             return None
         except (OSError, msgspec.MsgspecError) as error:
@@ -218,6 +229,14 @@ class ProgressStore:
             path.rename(backup)
             self.warning += f". The file was renamed to {backup.name}, and the progress in it was reset."
         return None
+
+
+def _credit_split_lesson(name: str, record: ProgressRecord) -> ProgressRecord:
+    """Return the record with `also_finished` filled in if the learner finished the lesson before it was split."""
+    last_revision, other_name = _SPLIT_LESSONS.get(name, (0, ""))
+    if record.ever_finished and record.revision <= last_revision:
+        return msgspec.structs.replace(record, also_finished=(other_name,))
+    return record
 
 
 def _get_mtime_ns(path: Path) -> int:
@@ -246,6 +265,7 @@ def _make_record(run: LessonRun, previous: ProgressRecord) -> ProgressRecord:
         times_finished=previous.times_finished + (run.finished and not previous.finished),
         step_titles=_list_step_titles(run.lesson),
         revision=run.lesson.revision,
+        also_finished=previous.also_finished,
     )
 
 
