@@ -9,6 +9,7 @@ from totemviz.lessons.runner import Phase
 from totemviz.lessons.task_solver import choose_answers
 from totemviz.tui.app import TotemvizApp
 from totemviz.tui.dial.screen import DialScreen
+from totemviz.tui.lesson.markup import render_inline_markup
 from totemviz.tui.pages.cluster import ClusterView
 from totemviz.views.cluster.rack.layout import lay_out_rack
 
@@ -64,3 +65,41 @@ async def finish_phase(user: User) -> None:
             if run.progress_key == before:
                 await user.press("h")
     assert run.progress_key != before, user.text
+
+
+class LessonClock:
+    """Estimates how long a learner needs for the texts that a `User` sees and the keys that it presses.
+
+    Attributes:
+        other_s: Any further time, such as that for playback, which the caller adds.
+    """
+
+    WORDS_PER_MINUTE = 200
+    PRESS_S = 1.5
+
+    def __init__(self, user: User) -> None:
+        self.other_s = 0.0
+        self._user = user
+        self._word_count = 0
+        self._press_count = 0
+        self._visible: set[str] = set()
+        self._send_keys = user.send_keys
+        user.send_keys = self._read_and_send_keys
+
+    def _read_and_send_keys(self, *keys: str) -> None:
+        self.read()
+        self._press_count += len(keys)
+        self._send_keys(*keys)
+
+    def read(self) -> None:
+        """Count the words of the headline and the lesson panel that have appeared since the last call."""
+        simulator = self._user.simulator
+        text = simulator.lessons.text
+        paragraphs = (render_inline_markup(paragraph.text).plain for paragraph in (*text.body, *text.prompt))
+        visible = {text.title, *paragraphs, *simulator.narration.sentences}
+        self._word_count += sum(len(each.split()) for each in visible - self._visible)
+        self._visible = visible
+
+    @property
+    def minutes(self) -> float:
+        return self._word_count / self.WORDS_PER_MINUTE + (self._press_count * self.PRESS_S + self.other_s) / 60

@@ -7,15 +7,17 @@ from itertools import pairwise
 from pathlib import Path
 
 import pytest
+from textual.containers import VerticalScroll
 from textual.widgets import OptionList
 
 from tests.lessons.course_terms import find_terms, list_defined_terms
 from tests.paths import TESTS
 from tests.session.tour import shows_direct_cause
 from tests.tui.harness import User, drive
-from tests.tui.lesson_player import finish_phase, locate_nodes, open_lesson, read_boxes
+from tests.tui.lesson_player import LessonClock, finish_phase, locate_nodes, open_lesson, read_boxes
 from totemviz.lessons.catalog import find_lesson
 from totemviz.lessons.challenges import CHALLENGE_LESSON
+from totemviz.lessons.pacing_validator import measure_playback_s
 from totemviz.lessons.progress import ProgressStore
 from totemviz.lessons.runner import LessonRun, Phase
 from totemviz.lessons.task_solver import wait_for_task_job
@@ -33,7 +35,10 @@ from totemviz.views.drawing.theme import LIGHT
 from totemviz.views.names import Page
 
 FIRST_TRACK = TRACKS["protocol"].lessons
+MAX_STEPS = 6
 MAX_PRESSES = 15
+DIAL_S = 60
+SUMMARY_S = 60
 MAX_WAIT_NS = 80 * SECOND
 
 
@@ -106,6 +111,14 @@ def assert_view_uses_only_defined_terms(user: User) -> None:
     assert [term for term in find_terms(read_view(user)) if term.lower() not in defined] == [], user.text
 
 
+async def assert_dial_uses_only_defined_terms(user: User) -> None:
+    run = user.workspace.lesson
+    defined = list_defined_terms(run.lesson.name, run.index)
+    await user.press("enter")
+    assert [term for term in find_terms(user.text) if term.lower() not in defined] == [], user.text
+    await user.press("escape")
+
+
 def assert_headline_names_a_result(user: User) -> None:
     """Check that a task doesn't end on the position of the token, unless that is what the task waits for."""
     run = user.workspace.lesson
@@ -124,9 +137,10 @@ async def step_without_waiting(user: User, key: str) -> None:
     await user.settle()
 
 
-async def follow_instruction(user: User) -> None:
-    """Press the keys that the open task names."""
+async def follow_instruction(user: User) -> float:
+    """Press the keys that the open task names, and return how many seconds any playback would have taken."""
     run = user.workspace.lesson
+    playback_s = 0.0
     task = next(text for text, is_done in run.tasks if not is_done)
     before = (run.progress_key, run.tasks)
     if "{key:write}" in task:
@@ -139,7 +153,11 @@ async def follow_instruction(user: User) -> None:
         await user.press("x")
     elif "{key:play}" in task:
         # Real playback would take as long as the simulated time.
+        start = run.session.moment
+        layers = run.layers
+        speed = run.step.speed
         run_job(wait_for_task_job(run, run.index, MAX_WAIT_NS))
+        playback_s = sum(measure_playback_s(Stepper(run.session.create_viewer(), layers, is_guided=True), start, speed))
         user.workspace.show_notice("")
         await user.settle()
     else:
@@ -148,17 +166,20 @@ async def follow_instruction(user: User) -> None:
             if (run.progress_key, run.tasks) == before:
                 await step_without_waiting(user, "down" if "{key:down}" in task else "right")
                 assert_picture_holds_still(user, places)
+                assert_view_uses_only_defined_terms(user)
         last_check = run.lesson.steps[before[0][0]].check[-1:]
         if run.is_paused and any(check.event == "status" for check in last_check):
             assert user.workspace.playback.step is not None, "a task that waits for a domino ends on it"
     assert (run.progress_key, run.tasks) != before, user.text
+    return playback_s
 
 
 @pytest.mark.parametrize("name", FIRST_TRACK)
 @pytest.mark.slow
-async def test_first_track_needs_no_hints_and_mentions_only_what_is_visible(name: str) -> None:
+async def test_first_track_needs_no_hints_mentions_only_what_is_visible_and_fits_its_time(name: str) -> None:
     async with drive(open_lesson(name), (80, 24)) as user:
         run = user.workspace.lesson
+        clock = LessonClock(user)
         checked = None
         places = {}
         while not run.finished:
@@ -174,7 +195,18 @@ async def test_first_track_needs_no_hints_and_mentions_only_what_is_visible(name
                     assert_labels_are_visible(user, labels)
                     assert_view_uses_only_defined_terms(user)
             checked = run.progress_key
-            await (follow_instruction(user) if run.phase is Phase.TASK else finish_phase(user))
+            if run.offers_dial:
+                await assert_dial_uses_only_defined_terms(user)
+                clock.other_s += DIAL_S
+            clock.read()
+            if run.phase is Phase.TASK and not run.needs_new_session:
+                clock.other_s += await follow_instruction(user)
+            else:
+                await finish_phase(user)
+        clock.read()
+        clock.other_s += SUMMARY_S if name == FIRST_TRACK[-1] else 0
+        assert clock.minutes <= run.lesson.minutes
+        assert len(run.lesson.steps) <= MAX_STEPS
 
 
 @pytest.mark.slow
@@ -214,19 +246,34 @@ async def test_request_to_test_a_prediction_is_next_to_the_task() -> None:
 
 
 @pytest.mark.slow
-async def test_last_lesson_shows_its_packet_and_announces_the_next_track() -> None:
-    async with drive(open_lesson(FIRST_TRACK[-1])) as user:
+async def test_recorded_lesson_shows_its_packet() -> None:
+    async with drive(open_lesson("real-recording")) as user:
         await follow_instruction(user)
         assert "46: " in read_view(user), user.text
         while not user.workspace.lesson.finished:
             assert user.simulator.lessons.text.position in user.text
             assert not re.search("Node +Node", user.text)
             await finish_phase(user)
-        prompt = " ".join(paragraph.text for paragraph in user.simulator.lessons.text.prompt)
-        assert TRACKS["failures"].title in prompt
 
 
-@pytest.mark.parametrize("name", ["four-stages", "aru", "write-path"])
+@pytest.mark.slow
+async def test_first_track_ends_with_its_claims_and_leads_to_the_next_track() -> None:
+    async with drive(open_lesson(FIRST_TRACK[-1]), (80, 24)) as user:
+        run = user.workspace.lesson
+        while not run.finished:
+            await finish_phase(user)
+        await user.press("enter")
+        assert re.findall(r"│ +(\d)\. ", user.text) == [*"123456", *"123"], user.text
+        assert user.app.screen.query_one(VerticalScroll).max_scroll_y == 0
+        assert TRACKS["failures"].title in user.text
+        await user.press("escape")
+        assert user.workspace.lesson is run
+        await user.press("enter")
+        await user.press("enter")
+        assert user.workspace.lesson.lesson.name == TRACKS["failures"].lessons[0]
+
+
+@pytest.mark.parametrize("name", ["four-stages", "lost-packet", "write-path"])
 @pytest.mark.slow
 def test_writer_is_the_next_node_to_get_the_token(name: str) -> None:
     run = LessonRun.open(find_lesson(name))
@@ -291,7 +338,7 @@ async def test_learner_can_look_back_during_a_question_and_answer_keys_do_nothin
     async with drive(open_lesson("write-safety"), (80, 24)) as user:
         run = user.workspace.lesson
         branch = run.session.branch
-        while (run.index, run.phase) != (2, Phase.TASK):  # The last of these questions has a text field.
+        while (run.index, run.phase) != (1, Phase.TASK):
             if run.is_paused:
                 position = run.session.cursor.position
                 await user.press("left")
@@ -301,9 +348,9 @@ async def test_learner_can_look_back_during_a_question_and_answer_keys_do_nothin
                 assert user.simulator.page is Page.CLUSTER
             await finish_phase(user)
         assert run.session.branch is branch
-        while run.index < 3:
+        while not run.finished:
             await finish_phase(user)
-        assert "lost" not in user.simulator.narration.text, "the write that was lost two steps ago is no longer news"
+        assert "lost" not in user.simulator.narration.text, "the write that was lost a step ago is no longer news"
 
 
 def count_values(user: User, value: str) -> dict[str, int]:
@@ -336,7 +383,7 @@ def locate_boxes(user: User) -> set[tuple[str, Region]]:
 async def test_picture_predicts_a_power_failure_that_the_learner_causes() -> None:
     async with drive(open_lesson("write-safety"), (80, 24)) as user:
         run = user.workspace.lesson
-        while (run.index, run.phase) != (1, Phase.TASK):
+        while (run.index, run.phase) != (2, Phase.TASK):
             await finish_phase(user)
         await user.press("right", "space")  # No time passes, because a flush would save the change.
         assert count_values(user, "cores: 4") == {"pmxcfs": 3, "page cache": 3, "disk": 0}
@@ -347,6 +394,19 @@ async def test_picture_predicts_a_power_failure_that_the_learner_causes() -> Non
         assert "test your prediction" not in user.text
         await user.press("x")
         assert count_values(user, "cores: 2") == {"pmxcfs": 3, "page cache": 3, "disk": 3}
+
+
+@pytest.mark.slow
+async def test_headline_counts_the_writes_until_the_checkpoint() -> None:
+    async with drive(open_lesson("checkpoint"), (80, 24)) as user:
+        run = user.workspace.lesson
+        await user.press("a", "w")
+        pacer = run.create_pacer()
+        while not re.search(r"\b\d{3}\b", pacer.headline) and run.phase is Phase.TASK:
+            run_job(pacer.play_job(run.stepper, 1))
+            run.update()
+        latest = next(reversed(run.session.cursor.state.writes.values()))
+        assert re.findall(r"\d+", pacer.headline) == re.findall(r"\d+", latest.content.decode())[:1]
         while not run.finished:
             await finish_phase(user)
         assert re.search("log █+ ", read_boxes(user, "disk")[0]), "the gauge is full"
@@ -357,6 +417,9 @@ async def test_picture_predicts_a_power_failure_that_the_learner_causes() -> Non
 async def test_values_that_diverged_end_up_equal_with_the_token() -> None:
     async with drive(open_lesson("token"), (80, 24)) as user:
         run = user.workspace.lesson
+        while (run.index, run.phase) != (2, Phase.PREDICT):
+            await finish_phase(user)
+        assert re.findall(r"queue: (\d+)", user.text) == ["4096", "8192"]
         while (run.index, run.phase) != (3, Phase.TASK):
             await finish_phase(user)
         await user.press("d")
@@ -370,11 +433,11 @@ async def test_values_that_diverged_end_up_equal_with_the_token() -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("index", [1, 5])
-async def test_hung_disk_is_shown_as_the_cause(index: int) -> None:
-    async with drive(open_lesson("domino"), (80, 24)) as user:
+@pytest.mark.parametrize("name", ["domino", "hung-disk"])
+async def test_hung_disk_is_shown_as_the_cause(name: str) -> None:
+    async with drive(open_lesson(name), (80, 24)) as user:
         run = user.workspace.lesson
-        while (run.index, run.phase) != (index, Phase.EXPLAIN):
+        while (run.index, run.phase) != (1, Phase.EXPLAIN):
             await finish_phase(user)
         assert "blocked" in read_boxes(user, "pmxcfs")[-1]
         assert re.search("━┿━+┿━+▶", read_view(user)), "one line leads through the page cache"

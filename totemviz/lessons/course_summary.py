@@ -1,9 +1,11 @@
-"""The summary that is shown after the last lesson: key facts and commands to try."""
+"""The summaries that are shown at the end of the first track and at the end of the course."""
 
 from __future__ import annotations
 
 import tomllib
+from itertools import zip_longest
 from pathlib import Path
+from textwrap import wrap
 
 from totemviz.lint.fault_tolerance import describe_fault_tolerance
 from totemviz.lint.quorum_rules import calculate_votes
@@ -12,6 +14,26 @@ from totemviz.recording.logs.line_reader import JOURNALCTL_COMMAND
 from totemviz.report.document import Report, ReportSection, make_bullet_section
 
 _TEXTS = tomllib.loads(Path(__file__).with_suffix(".toml").read_text(encoding="utf-8"))
+
+
+def format_first_track_summary(width: int) -> list[str]:
+    """Return a table of popular claims and what the learner saw, and what to do next, in lines of `width` cells."""
+    summary = _TEXTS["first_track"]
+    claim_width = width * 9 // 20
+    finding_width = width - claim_width - 2
+    lines = []
+    for number, (claim, finding) in enumerate([summary["headings"], *summary["claims"]]):
+        left = _wrap_item(claim, number, claim_width) if number else wrap(claim, claim_width)
+        for claim_line, finding_line in zip_longest(left, wrap(finding, finding_width), fillvalue=""):
+            lines.append(f"{claim_line:{claim_width}}  {finding_line}")
+    lines += ["", summary["next_heading"]]
+    for number, advice in enumerate(summary["next"], start=1):
+        lines += _wrap_item(advice, number, width)
+    return lines
+
+
+def _wrap_item(text: str, number: int, width: int) -> list[str]:
+    return wrap(text, width, initial_indent=f"{number}. ", subsequent_indent="   ")
 
 
 def build_course_summary(conf: CorosyncConf, is_own_cluster: bool) -> Report:

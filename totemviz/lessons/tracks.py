@@ -35,6 +35,9 @@ TRACKS = {table["name"]: Track(**table) for table in _COURSE["tracks"]}
 
 COURSE_ORDER = [name for track in TRACKS.values() for name in track.lessons]
 
+FIRST_TRACK = TRACKS["protocol"]
+"""The track for newcomers, which ends with a table of the claims that it tests."""
+
 PUZZLE_TRACK = Track(**_COURSE["puzzles"])
 """The track "Break the protocol." Its `lessons` are levels, which have their own format and screen."""
 

@@ -17,7 +17,7 @@ from totemviz.lessons.paper_scenarios import PAPER_LESSON
 from totemviz.lessons.runner import LessonRun, Phase
 from totemviz.lessons.schema import Lesson
 from totemviz.lessons.task_solver import solve_task_job
-from totemviz.lessons.tracks import COURSE_ORDER
+from totemviz.lessons.tracks import COURSE_ORDER, FIRST_TRACK
 from totemviz.model.steps.sizes import StepSize
 from totemviz.session.session import Session
 from totemviz.session.simulation import Simulation
@@ -98,6 +98,13 @@ class LessonController:
             self.start(lesson)
         else:
             self._show_course_summary()
+
+    def _show_first_track_summary(self) -> None:
+        from totemviz.lessons.course_summary import format_first_track_summary  # noqa: PLC0415 - slow to import
+
+        lines = format_first_track_summary(min(76, self.workspace.text_width))
+        dialog = TextDialog(FIRST_TRACK.title, lines, "continue the course")
+        self.workspace.show_dialog(dialog, lambda _: self.continue_course())
 
     def _show_course_summary(self) -> None:
         """Show the course summary, with the values of the user's own cluster if the user has opened one."""
@@ -229,6 +236,8 @@ class LessonController:
             self._close_challenge(run)
         elif run.finished and run.lesson.name == PAPER_LESSON:
             self.paper_differences.show_menu(self.continue_course)
+        elif run.finished and run.lesson.name == FIRST_TRACK.lessons[-1]:
+            self._show_first_track_summary()
         elif run.finished:
             self.continue_course()
         else:

@@ -12,7 +12,7 @@ from totemviz.lessons.progress import GLYPH_FINISHED, GLYPH_NOT_STARTED, GLYPH_S
 from totemviz.lessons.quiz import CHOICE_KEYS, Question
 from totemviz.lessons.runner import LessonRun, Phase
 from totemviz.lessons.schema import Lesson
-from totemviz.lessons.tracks import find_track
+from totemviz.lessons.tracks import FIRST_TRACK, find_track
 from totemviz.tui.commands.table import Keymap
 from totemviz.tui.lesson.placeholders import fill_ui_placeholders
 from totemviz.views.drawing.host_model_labels import list_model_labels
@@ -149,6 +149,8 @@ def _describe_what_follows(lesson: Lesson, next_lesson: Lesson | None) -> str:
         return "to replay the outage in the simulator"
     if lesson.name == PAPER_LESSON:
         return "for the list of differences, each of which you can run"
+    if lesson.name == FIRST_TRACK.lessons[-1]:
+        return "for a summary of the track"
     if next_lesson is None:
         return "for a summary of the course"
     track = find_track(lesson.name)

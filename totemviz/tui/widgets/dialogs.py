@@ -262,16 +262,17 @@ class MenuDialog(Dialog[MenuChoice[T] | None]):
             self.dismiss(MenuChoice(value, key))
 
 
-class TextDialog(Dialog[None]):
-    """A dialog that shows scrollable, read-only lines of text.
+class TextDialog(Dialog[bool | None]):
+    """A dialog that shows scrollable, read-only lines of text. Its result is True for Enter, and None for Escape.
 
     Args:
         heading: The title of the dialog.
         lines: The lines, as plain text. The dialog is as wide as the longest line.
+        verb: The caption of the Enter key, such as "continue", or "" if that key only closes the dialog.
     """
 
     AUTO_FOCUS = "VerticalScroll"
-    BINDINGS: ClassVar[list[BindingType]] = [Binding("enter,space", "cancel", "Close", show=False)]
+    BINDINGS: ClassVar[list[BindingType]] = [Binding("enter,space", "dismiss(True)", "Close", show=False)]
     CHROME_WIDTH = 7
     """The columns that the border, the padding, and the scrollbar need."""
 
@@ -282,8 +283,8 @@ class TextDialog(Dialog[None]):
         """Return the maximum width of a line on a screen with `screen_width` columns."""
         return max(24, min(cls.MAX_TEXT_WIDTH, screen_width - cls.CHROME_WIDTH))
 
-    def __init__(self, heading: str, lines: Iterable[str]) -> None:
-        super().__init__(heading, {"escape": "close"})
+    def __init__(self, heading: str, lines: Iterable[str], verb: str = "") -> None:
+        super().__init__(heading, {**({"enter": verb} if verb else {}), "escape": "close"})
         self._lines = tuple(lines)
 
     def compose_content(self) -> ComposeResult:
