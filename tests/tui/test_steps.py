@@ -164,6 +164,15 @@ def test_burst_after_a_single_press_is_not_a_held_key() -> None:
     assert not queue.is_key_held
 
 
+async def test_footer_of_a_recording_offers_the_next_problem() -> None:
+    async with drive(open_example("hung-disk"), (80, 24)) as user:
+        await user.press("1", "v")
+        assert "] next problem" in user.lines[-1]
+        await user.press("]")
+        problems = user.workspace.state.spans.list_problems(user.workspace.session.cursor_time_ns)
+        assert State.WATCHDOG_EXPIRED in {span.state for span in problems}
+
+
 async def test_recording_reaches_the_fence_and_the_timeline_has_the_same_steps() -> None:
     async with drive(open_example("hung-disk"), (80, 24)) as user:
         await user.press("1")
