@@ -256,7 +256,7 @@ def test_dial_is_recognized_by_its_content(example: Path) -> None:
 def test_bundled_dial_fits_a_cluster_without_its_nodes(name: str) -> None:
     text = generate_proxmox_conf(2, {"token": 9000}).replace("nodeid: ", "nodeid: 1")
     scenario = find_dial(name, parse(text, "own.conf")).positions[0].scenario
-    assert scenario.ha.nodes == (11, 12)
+    assert sorted(scenario.ha.get_placement(build_cluster_conf(scenario)).values()) == [11, 12]
     assert build_cluster_conf(scenario).totem == parse(text, "own.conf").totem
 
 

@@ -320,10 +320,12 @@ def _move_to_cluster(scenario: Scenario, old: CorosyncConf, new: CorosyncConf) -
     old_ids = sorted(node.nodeid for node in old.nodes)
     matches = {nodeid: new_ids[min(index, len(new_ids) - 1)] for index, nodeid in enumerate(old_ids)}
     disk_keys = {str(old_id): str(new_id) for old_id, new_id in matches.items()}
-    guest_nodes = tuple(new_ids) if scenario.ha.get_placement(old) else ()
+    guests = {name: matches[nodeid] for name, nodeid in scenario.ha.guests.items()}
+    other_ids = tuple(nodeid for nodeid in new_ids if nodeid not in guests.values())
+    guest_nodes = other_ids if scenario.ha.get_placement(old) else ()
     return msgspec.structs.replace(
         embed_conf(scenario, new),
-        ha=HaSpec(guest_nodes, scenario.ha.boot_time, managed=scenario.ha.managed),
+        ha=HaSpec(guest_nodes, scenario.ha.boot_time, guests, managed=scenario.ha.managed),
         disks={disk_keys.get(key, key): disk for key, disk in scenario.disks.items()},
         interventions=tuple(_replace_nodes(action, matches) for action in scenario.interventions),
     )

@@ -133,6 +133,11 @@ def _exceeds_dominoes(chain: Chain, run: DialRun) -> bool:
     return len(run.dominoes) > len(chain.states) or (has_lost_node and not shows_loss)
 
 
+def describe_progress(chain: Chain) -> str:
+    """Return a sentence that says how far the runs of an unfinished chain have come."""
+    return f"The result isn't final yet ({len(chain.runs)} of {chain.run_count} runs simulated)."
+
+
 def choose_note(experiment: Experiment) -> str:
     """Return the remarks about the selected position, starting with the most important one."""
     chain = experiment.chain
@@ -141,8 +146,8 @@ def choose_note(experiment: Experiment) -> str:
         sentences.insert(0, f"{chain.model.value.capitalize()} model:")
     if experiment.dial.file.disk_verdicts:
         sentences += iter_assumptions(chain)
-    elif not all(each.is_complete or each.error for each in experiment.chains):
-        sentences.append("More runs will follow, and they might end worse.")
+    elif unfinished := [each for each in experiment.chains if not each.is_final]:
+        sentences.append(describe_progress(unfinished[0]))
     elif not sentences and chain.next_limit and chain.next_limit.is_close_call:
         sentences.append("A close call means that the domino might fall with other timing.")
     if chain.runs and (omissions := chain.runs[0].outcome.not_modeled):

@@ -1,4 +1,4 @@
-"""The panel of one host model, with its dominoes and the plot of the token wait."""
+"""The panel of one host model, with its dominoes and a plot."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ from rich.cells import cell_len
 
 from totemviz.events.state_table import get_row
 from totemviz.formatting import format_duration
-from totemviz.lessons.dials.dominoes import Domino
+from totemviz.lessons.dials.dominoes import DialRun, Domino
 from totemviz.lessons.dials.experiment import Chain
 from totemviz.lessons.dials.text import (
     describe_result,
@@ -16,14 +16,15 @@ from totemviz.lessons.dials.text import (
     format_time_left,
     name_domino,
 )
+from totemviz.views.dial.plots import BlockedPlot, TokenWaitPlot, describe_token_wait
 from totemviz.views.dial.selectors import OWN_DISK_KEY
-from totemviz.views.dial.token_plot import TokenWaitPlot
 from totemviz.views.drawing.canvas import Canvas, Hotspot
 from totemviz.views.drawing.geometry import Region
 from totemviz.views.drawing.host_model_labels import MODEL_EXPLANATIONS
 from totemviz.views.drawing.palette import Tone
 from totemviz.views.drawing.text import choose_fitting_wording, choose_label, truncate, wrap_text
 from totemviz.views.drawing.wires import draw_border
+from totemviz.views.timeline.domino_row import FALLEN_SHARE, draw_fallen_domino
 from totemviz.views.timeline.run_canvas import choose_tone, tint
 
 MIN_ROW_HEIGHT = 9
@@ -35,8 +36,7 @@ _MAX_PADDING = 4
 _MIN_PLOT_HEIGHT = 3
 _MAX_PLOT_HEIGHT = 7
 _MIN_WIDTH_WITH_TIMES = 42
-_WRITE_TIME_WIDTH = len("  write on A: 100 ms")
-_FALLEN_SHARE = 0.42
+_SIDE_EFFECT_WIDTH = len("  write on A: 100 ms")
 
 
 class ChainPanel:
@@ -118,18 +118,20 @@ class ChainPanel:
         room = area.right - 1 - x
         caption = self._chain.dial.file.captions.get(self._chain.model, MODEL_EXPLANATIONS[model][0])
         captions = [caption, *MODEL_EXPLANATIONS[model]]
-        explanation = choose_label(captions, room - _WRITE_TIME_WIDTH)
+        explanation = choose_label(captions, room - _SIDE_EFFECT_WIDTH)
         canvas.put(x, area.y, explanation or choose_label(captions, room), Tone.DIM)
-        if explanation:
-            canvas.put_right(area.right - 1, area.y, self._describe_write(), Tone.DATA)
+        if explanation and self._run is not None:
+            canvas.put_right(area.right - 1, area.y, *self._describe_side_effect(self._run))
 
-    def _describe_write(self) -> str:
-        """Describe the duration of the slowest write. Return "" if there is none or the disk table already shows it."""
-        write_ns = None if self._run is None else self._run.slowest_write_ns
+    def _describe_side_effect(self, run: DialRun) -> tuple[str, Tone]:
+        """Return the figure that the rest of the picture lacks, which is the token wait or the slowest write."""
+        if self._chain.dial.file.disk_verdicts:
+            figure, tone = describe_token_wait(run)
+            return f"token wait: {figure}", tone
         writer = self._chain.position.writer
-        if write_ns is None or not writer or self._chain.dial.file.disk_verdicts:
-            return ""
-        return f"write on {writer}: {format_duration(write_ns)}"
+        if run.slowest_write_ns is None or not writer:
+            return "", Tone.DATA
+        return f"write on {writer}: {format_duration(run.slowest_write_ns)}", Tone.DATA
 
     def _draw_box(self, box: Region, domino: Domino) -> None:
         canvas = self._canvas
@@ -137,24 +139,20 @@ class ChainPanel:
         lines = [choose_fitting_wording(inside, line, line.split()[-1]) for line in filter(None, self._name(domino))]
         self._add_tooltip(box, domino)
         if domino.span is not None:
-            color = tint(choose_tone(domino.span), _FALLEN_SHARE)
-            canvas.put(box.x, box.y, "▄" * box.width, color)
-            for y, line in enumerate(lines, box.y + 1):
-                canvas.put(box.x, y, f"{line:^{box.width}}", Tone.INK if canvas.flat else Tone.HEAD, color, bold=True)
-            canvas.put(box.x, box.bottom - 1, "▀" * box.width, color)
+            draw_fallen_domino(canvas, box, lines, tint(choose_tone(domino.span), FALLEN_SHARE))
             return
-        is_limit = domino is self._limit
-        border = self._limit_tone if is_limit else Tone.LINE
-        draw_border(canvas, box, "╭┄╮┊╰╯" if self._run is None else "╭─╮│╰╯", border)
+        draw_border(canvas, box, "╭┄╮┊╰╯" if self._run is None else "╭─╮│╰╯", Tone.LINE)
         for y, line in enumerate(lines, box.y + 1):
-            canvas.put(box.x + 1, y, f"{line:^{inside}}", Tone.TEXT if is_limit else Tone.FAINT)
+            canvas.put(box.x + 1, y, f"{line:^{inside}}", Tone.FAINT)
 
     def _draw_caption(self, box: Region, domino: Domino, area: Region) -> None:
         """Write when a domino fell, or its margin. A margin can be wider than its box, but stays within `area`."""
         if self._run is None:
             return
         if domino is self._limit:
-            margin = choose_label([format_margin(domino)], area.right - box.x) or format_time_left(domino)
+            time_left = format_time_left(domino)
+            wordings = f"didn't happen ({time_left})", format_margin(domino)
+            margin = choose_label(wordings, area.right - box.x) or time_left
             x = box.x + max(0, (box.width - len(margin)) // 2)
             self._canvas.put(min(x, area.right - len(margin)), box.bottom, margin, self._limit_tone, bold=True)
         elif fall := format_fall(self._chain, self._run, domino):
@@ -170,11 +168,12 @@ class ChainPanel:
             return
         if domino.span is not None:
             tone = choose_tone(domino.span)
-            canvas.fill(line, tint(tone, _FALLEN_SHARE / 2))
+            canvas.fill(line, tint(tone, FALLEN_SHARE / 2))
             canvas.put(line.x, line.y, "■", tone)
             canvas.put(line.x + 2, line.y, text, Tone.HEAD, bold=True)
         elif domino is self._limit:
-            canvas.put(line.x, line.y, f"▸ {text}", self._limit_tone)
+            canvas.put(line.x, line.y, "▸", self._limit_tone)
+            canvas.put(line.x + 2, line.y, text, Tone.FAINT)
         else:
             canvas.put(line.x, line.y, f"□ {text}", Tone.FAINT)
         if line.width < _MIN_WIDTH_WITH_TIMES:
@@ -203,7 +202,8 @@ class ChainPanel:
             has_axis = area.height > _MIN_PLOT_HEIGHT
             height = min(_MAX_PLOT_HEIGHT, area.height - has_axis)
             bars = Region(area.x, area.bottom - has_axis - height, area.width, height)
-            plot = TokenWaitPlot(self._canvas, bars, self._run, self._duration_ns)
+            plot_type = BlockedPlot if self._chain.dial.file.disk_verdicts else TokenWaitPlot
+            plot = plot_type(self._canvas, bars, self._run, self._duration_ns)
             plot.draw()
             if has_axis:
                 plot.draw_axis()

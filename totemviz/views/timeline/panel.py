@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from functools import cache
+from functools import cache, partial
 from itertools import groupby
 from typing import NamedTuple
 
@@ -14,6 +14,7 @@ from totemviz.views.drawing.palette import Tone
 from totemviz.views.drawing.text import truncate
 from totemviz.views.timeline.connectors import Connector, draw_connectors
 from totemviz.views.timeline.detail_level import DetailLevel
+from totemviz.views.timeline.domino_row import DominoRow
 from totemviz.views.timeline.lane_painter import draw_lane, draw_lane_labels
 from totemviz.views.timeline.lanes import Lane, get_lane_key, list_lanes, list_marked_spans
 from totemviz.views.timeline.plots import TokenPlot, choose_plots, draw_plot
@@ -50,9 +51,10 @@ class Panel:
         edges_ns = surface.edges_ns
         is_visible = len(edges_ns) > 1
         self._has_token_plot = is_visible and surface.history.series.token_waits.get_peak(edges_ns[0], edges_ns[-1]) > 0
-        self._plots = choose_plots(surface)
-        self._lanes = list_lanes(surface, has_token_plot=self._has_token_plot)
-        self._get_tiles = cache(lambda height: TileRow(surface, height))
+        shows_lanes = surface.scene.shows_lanes
+        self._plots = choose_plots(surface) if shows_lanes else []
+        self._lanes = list_lanes(surface, has_token_plot=self._has_token_plot) if shows_lanes else []
+        self._get_tiles = cache(partial(TileRow if shows_lanes else DominoRow, surface))
         self._get_groups = cache(self._group_lanes)
 
     def measure(self, detail: DetailLevel) -> int:
@@ -114,7 +116,7 @@ class Panel:
             token_plot = TokenPlot(surface, rows.token_plot, detail.token_height)
             token_plot.draw()
 
-        connectors = self._draw_numbers(tiles, rows, token_plot)
+        connectors = self._draw_numbers(tiles, rows, token_plot) if surface.scene.shows_lanes else []
         for lane, y in rows.lanes.items():
             draw_lane_labels(surface, y, lane)
         if token_plot is not None:

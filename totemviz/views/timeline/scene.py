@@ -80,6 +80,7 @@ class TimelineScene:
         planned_end_ns: The time at which a scripted run ends, or 0 if no end is planned.
         explanation: If set, the first run shows the causes of one event instead of the whole incident.
         lists_all_steps: Whether all tiles of the first run's incident are listed below the axis.
+        shows_lanes: Whether the runs have lanes. Otherwise, they have only tiles and the token plot, as a dial does.
         scroll: The number of rows by which the text below the axis is scrolled down.
         in_lesson: Whether a lesson is running. If so, the axis reserves less room for future events.
         is_behind: Whether the first run's history has yet to read some events, as after a long jump.
@@ -92,6 +93,7 @@ class TimelineScene:
     planned_end_ns: int = 0
     explanation: Explanation | None = None
     lists_all_steps: bool = False
+    shows_lanes: bool = True
     scroll: int = 0
     in_lesson: bool = False
     is_behind: bool = False

@@ -7,7 +7,7 @@ from typing import NamedTuple
 from rich.cells import cell_len
 
 from totemviz.views.drawing.canvas import Canvas
-from totemviz.views.timeline.detail_level import FULL_DETAIL, DetailLevel, choose_detail
+from totemviz.views.timeline.detail_level import FULL_DETAIL, DetailLevel, choose_detail, choose_detail_without_lanes
 from totemviz.views.timeline.panel import NAME_WIDTH, Panel
 from totemviz.views.timeline.ruler import draw_ruler
 from totemviz.views.timeline.run_canvas import RunCanvas
@@ -83,7 +83,8 @@ def draw_timeline(
         max_text_rows = max(0, height - measure(_DETAIL_ABOVE_TEXT))
         lines = list_step_lines(surface, max_text_rows)
         text_rows = min(len(lines) or _count_log_rows(scene, height), max_text_rows)
-        detail = choose_detail(measure, height - text_rows)
+        choose = choose_detail if scene.shows_lanes else choose_detail_without_lanes
+        detail = choose(measure, height - text_rows)
 
     canvas = Canvas(width, height, flat=flat)
     y = 0

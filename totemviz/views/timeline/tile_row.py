@@ -17,9 +17,6 @@ FULL_HEIGHT = 3
 """The height of a tile that shows its time. A shorter tile shows only its text and number."""
 
 MAX_TEXT_WIDTH = 28
-_SPACINGS = ((2, 3), (2, 2), (2, 1), (1, 1), (0, 1))
-"""The possible (padding inside a tile, gap between tiles) pairs in columns, from widest to narrowest."""
-
 _ARROWS = {1: "▸", 2: "─▶", 3: " ▶"}
 
 
@@ -76,10 +73,11 @@ def draw_number(surface: RunCanvas, x: int, y: int, tile: Tile) -> None:
         end = surface.canvas.put(x, y, str(tile.number), tone, tint(tone, 0.2), bold=True)
     else:
         end = surface.canvas.put(x, y, str(tile.number), Tone.INK, tone, bold=True)
-    _add_hotspot(surface, Region(x, y, end - x, 1), tile)
+    add_hotspot(surface, Region(x, y, end - x, 1), tile)
 
 
-def _add_hotspot(surface: RunCanvas, region: Region, tile: Tile) -> None:
+def add_hotspot(surface: RunCanvas, region: Region, tile: Tile) -> None:
+    """Give a region the tooltip of a tile, and let a click on it select the tile."""
     lines = [f"{surface.history.describe(tile)} at {surface.format_time(tile.time_ns, tile.spread_ns)}"]
     if tile.edge is Edge.START:
         lines.append(tile.span.row.meaning)
@@ -96,9 +94,16 @@ class TileRow:
         arcs: A (cause, effect) pair for each arrow that passes over another tile, in the row above the tiles.
     """
 
+    box_type = TileBox
+    spacings: tuple[tuple[int, int], ...] = ((2, 3), (2, 2), (2, 1), (1, 1), (0, 1))
+    """The possible (padding inside a tile, gap between tiles) pairs in columns, from widest to narrowest."""
+    margin = 0
+    """The columns to keep free at the left edge."""
+
     def __init__(self, surface: RunCanvas, height: int) -> None:
         self._surface = surface
         self._height = height
+        self._room = surface.canvas.width - self.margin
         self.boxes = sorted(self._select(), key=lambda box: box.tile.number)
         self._arrange()
         by_tile = {box.tile: box for box in self.boxes}
@@ -111,7 +116,7 @@ class TileRow:
         ranking = self._surface.scene.rank_tiles(self._surface.run)
         ranking = sorted(ranking, key=lambda tile: tile is not self._surface.scene.selected_tile)
         boxes = [self._create_box(tile) for tile in ranking[:MAX_MAIN_TILES]]
-        while len(boxes) > 1 and _measure(boxes, gap=1) > self._surface.canvas.width:
+        while len(boxes) > 1 and _measure(boxes, gap=1) > self._room:
             boxes.pop()
         return boxes
 
@@ -121,27 +126,33 @@ class TileRow:
         if len(subject) == 1:
             subject = f"node {subject}"
         lines = [truncate(subject, MAX_TEXT_WIDTH), truncate(verb, MAX_TEXT_WIDTH) + format_repeats(tile)]
-        if self._height == FULL_HEIGHT:
+        if self._height >= FULL_HEIGHT:
             lines.append(format_tile_time(self._surface, tile, "at "))
-        return TileBox(tile, lines)
+        return self.box_type(tile, lines, padding=self.spacings[-1][0])
 
     def _arrange(self) -> None:
-        """Place the tiles side by side with the widest spacing that fits, starting near the first tile's time."""
-        surface = self._surface
+        """Place the tiles side by side with the widest spacing that fits."""
         if not self.boxes:
             return
-        for padding, gap in _SPACINGS:
+        for padding, gap in self.spacings:
             for box in self.boxes:
                 box.padding = padding
-            spare = surface.canvas.width - _measure(self.boxes, gap)
+            spare = self._room - _measure(self.boxes, gap)
             if spare >= 0:
                 break
-        first = self.boxes[0]
-        time_x = surface.left + surface.to_column(first.tile.time_ns)
-        x = max(0, min(time_x - first.width // 2, spare - 1))
+        x = self._choose_left(spare)
         for box in self.boxes:
             box.x = x
             x = box.right + gap
+
+    def _choose_left(self, spare: int) -> int:
+        """Return the first tile's column, which is as near to its time as the `spare` columns allow."""
+        first = self.boxes[0]
+        time_x = self._surface.left + self._surface.to_column(first.tile.time_ns)
+        return max(0, min(time_x - first.width // 2, spare - 1))
+
+    def _get_arrow_row(self) -> int:
+        return self._height - 2
 
     def _are_adjacent(self, cause: TileBox, effect: TileBox) -> bool:
         return self.boxes.index(effect) == self.boxes.index(cause) + 1
@@ -164,7 +175,7 @@ class TileRow:
         for cause, effect in self._arrows:
             if self._are_adjacent(cause, effect):
                 arrow = _ARROWS[effect.x - cause.right]
-                self._surface.canvas.put(cause.right, top + self._height - 2, arrow, Tone.DIM)
+                self._surface.canvas.put(cause.right, top + self._get_arrow_row(), arrow, Tone.DIM)
 
     def draw_arcs(self, y: int) -> None:
         """Draw the arrows that pass over other tiles in the canvas row `y`."""
@@ -184,7 +195,7 @@ class TileRow:
             share += 0.16
         region = Region(box.x, top, box.width, self._height)
         canvas.fill(region, tint(tone, share * FADED_SHARE if is_ahead else share))
-        _add_hotspot(surface, region, tile)
+        add_hotspot(surface, region, tile)
 
         *upper, last = box.lines
         indent = min(1, box.padding)

@@ -1,0 +1,144 @@
+"""The plots that can be below a chain of dominoes, and their time axis."""
+
+from __future__ import annotations
+
+import re
+from abc import ABC, abstractmethod
+from itertools import pairwise
+
+from totemviz.formatting import format_duration
+from totemviz.lessons.dials.dominoes import DialRun
+from totemviz.units import SECOND
+from totemviz.views.drawing.canvas import Canvas
+from totemviz.views.drawing.geometry import Region
+from totemviz.views.drawing.palette import Tone
+from totemviz.views.drawing.text import choose_label
+from totemviz.views.timeline.plots import TOKEN_SHARES, draw_bars, judge_token_wait
+from totemviz.views.timeline.run_canvas import tint
+
+_MIN_WIDTH_WITH_NAME = 50
+_LEAD_SHARE = 0.06
+"""The part of the plot that shows the time before the fault."""
+
+_TICK_STEPS_S = (1, 2, 5, 10, 20, 30, 60, 120, 300, 600)
+_TICK_WIDTH = 9
+
+
+def describe_token_wait(run: DialRun) -> tuple[str, Tone]:
+    """Return `normal` or the longest wait for the token, such as `max 5.0 s`, and its color."""
+    longest_ns = round(run.outcome.longest_token_wait_s * SECOND)
+    tone = _judge(run, longest_ns)
+    return "normal" if tone is Tone.SUCCESS else f"max {longest_ns / SECOND:.1f} s", tone
+
+
+def _judge(run: DialRun, wait_ns: int) -> Tone:
+    return judge_token_wait(wait_ns, run.timeouts.token_ns, run.timeouts.hold_ns)
+
+
+class Plot(ABC):
+    """A bar chart of a run over time.
+
+    Args:
+        canvas: Where to draw.
+        area: The cells for the bars and their labels.
+        run: The data.
+        duration_ns: The time from the first fault to the right edge.
+    """
+
+    name_width = 12
+
+    def __init__(self, canvas: Canvas, area: Region, run: DialRun, duration_ns: int) -> None:
+        self._canvas = canvas
+        self._area = area
+        self._run = run
+        self._duration_ns = duration_ns
+        self._has_name_column = area.width >= _MIN_WIDTH_WITH_NAME
+        self._bars = area.shrink((0, 0, 0, self.name_width) if self._has_name_column else (1, 0, 0, 0))
+        self._fault_x = self._bars.x + round(self._bars.width * _LEAD_SHARE)
+        self._column_ns = max(1, duration_ns // max(1, self._bars.right - self._fault_x))
+
+    @abstractmethod
+    def draw(self) -> None:
+        """Draw the bars and their labels."""
+
+    def draw_axis(self) -> None:
+        """Draw the time since the first fault in the row below the plot."""
+        y = self._area.bottom
+        fitting_s = (step_s for step_s in _TICK_STEPS_S if step_s * SECOND >= _TICK_WIDTH * self._column_ns)
+        step_s = next(fitting_s, _TICK_STEPS_S[-1])
+        end_s = (self._bars.right - self._fault_x) * self._column_ns // SECOND
+        for time_s in range(0, end_s + 1, step_s):
+            x = self._fault_x + time_s * SECOND // self._column_ns
+            label = f"└ {time_s} s"
+            if x + len(label) <= self._bars.right:
+                self._canvas.put(x, y, label, Tone.FAINT)
+
+    def _list_columns_ns(self) -> list[tuple[int, int]]:
+        """Return the start and the end of each column, up to the end of the run."""
+        offsets = range(self._bars.x - self._fault_x, self._bars.right + 1 - self._fault_x)
+        edges_ns = (self._run.start_ns + offset * self._column_ns for offset in offsets)
+        return [(start_ns, end_ns) for start_ns, end_ns in pairwise(edges_ns) if end_ns <= self._run.end_ns]
+
+    def _label(self, name: str, term: str, figure: str, tone: Tone) -> None:
+        """Write the plot's name, which links to the glossary entry `term`, and its most important figure."""
+        area = self._area
+        name_y = area.bottom - 2 if self._has_name_column else area.y
+        end = self._canvas.put(area.x, name_y, name, Tone.DIM)
+        self._canvas.explain(area.x, name_y, end - area.x, term)
+        place = (area.x, name_y + 1) if self._has_name_column else (end + 1, name_y)
+        self._canvas.put(*place, figure, tone, bold=True)
+
+
+class BlockedPlot(Plot):
+    """A bar chart of how long pmxcfs has been blocked. A bar is full if that is as long as the time axis."""
+
+    name_width = len("pmxcfs blocked ")
+
+    def draw(self) -> None:
+        """Draw the bars and the longest time for which pmxcfs was blocked."""
+        bars = self._bars
+        waits_ns = [self._measure_wait_ns(*column) for column in self._list_columns_ns()]
+        heights = [wait_ns / self._duration_ns * bars.height for wait_ns in waits_ns]
+        colors = [tint(Tone.PROBLEM, TOKEN_SHARES[Tone.PROBLEM])] * len(heights)
+        self._canvas.put(bars.x, bars.bottom - 1, "▁" * len(heights), tint(Tone.SUCCESS, TOKEN_SHARES[Tone.SUCCESS]))
+        draw_bars(self._canvas, bars.x, bars.line_range, heights, colors)
+        if longest_ns := self._measure_wait_ns(self._run.start_ns, self._run.end_ns):
+            self._label("pmxcfs blocked", "pmxcfs", f"max {format_duration(longest_ns)}", Tone.PROBLEM)
+        else:
+            self._label("pmxcfs blocked", "pmxcfs", "only briefly", Tone.SUCCESS)
+
+    def _measure_wait_ns(self, start_ns: int, end_ns: int) -> int:
+        """Return the longest time for which pmxcfs had been blocked at any moment of a period."""
+        periods = self._run.blocked_periods_ns
+        waits_ns = (min(until_ns, end_ns) - since_ns for since_ns, until_ns in periods if until_ns > start_ns)
+        return max([0, *waits_ns])
+
+
+class TokenWaitPlot(Plot):
+    """A bar chart of how long the nodes have waited for the token, with the token timeout as a line."""
+
+    def draw(self) -> None:
+        """Draw the bars, the timeout, and the longest wait."""
+        run = self._run
+        bars = self._bars
+        waits_ns = [run.token_waits.get_peak(*column) for column in self._list_columns_ns()]
+        tones = [_judge(run, wait_ns) for wait_ns in waits_ns]
+        timeout_level = max(1, (bars.height - 1) // 2)
+        timeout_y = bars.bottom - 1 - timeout_level
+        row_ns = run.timeouts.token_ns / (timeout_level + 0.5)
+
+        line_tone = Tone.PROBLEM if Tone.PROBLEM in tones else Tone.DIM
+        self._canvas.put(bars.x, timeout_y, "╌" * bars.width, tint(line_tone, 0.55))
+        heights = [wait_ns / row_ns for wait_ns in waits_ns]
+        colors = [tint(tone, TOKEN_SHARES[tone]) for tone in tones]
+        draw_bars(self._canvas, bars.x, bars.line_range, heights, colors)
+        self._label_timeout(timeout_y)
+        self._label("token wait", "token timeout", *describe_token_wait(run))
+
+    def _label_timeout(self, y: int) -> None:
+        """Label the timeout line at the right end of its longest visible segment."""
+        line = "".join(self._canvas.get_cell(x, y)[0] for x in self._bars.column_range)
+        room = max(re.findall("╌+", line), key=len, default="")
+        timeout = f"timeout {self._run.timeouts.token_ns / SECOND:g} s"
+        label = choose_label([f" token {timeout} ", f" {timeout} ", " timeout "], len(room) - 2)
+        self._canvas.put_right(self._bars.x + line.rfind(room) + len(room) - 1, y, label, Tone.DIM)

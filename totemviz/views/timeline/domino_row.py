@@ -1,0 +1,68 @@
+"""The row of tiles in a comparison without lanes, which look like the fallen dominoes of a dial."""
+
+from __future__ import annotations
+
+from rich.cells import cell_len
+
+from totemviz.views.drawing.canvas import Canvas
+from totemviz.views.drawing.geometry import Region
+from totemviz.views.drawing.palette import Blend, Tone
+from totemviz.views.timeline.run_canvas import FADED_SHARE, tint
+from totemviz.views.timeline.tile_row import FULL_HEIGHT, TileBox, TileRow, add_hotspot, choose_tile_tone
+
+FALLEN_SHARE = 0.42
+"""The strength of a fallen domino's color."""
+
+TALL_HEIGHT = 5
+"""The height of a domino with its edges and its time."""
+
+_LABEL_HEIGHT = 2
+_SELECTED_SHARE = 0.6
+
+
+def draw_fallen_domino(canvas: Canvas, box: Region, lines: list[str], color: Blend) -> None:
+    """Draw a block with one or two centered lines. In a taller `box`, the block fills half of the outer rows."""
+    has_edges = box.height > _LABEL_HEIGHT
+    if has_edges:
+        canvas.put(box.x, box.y, "▄" * box.width, color)
+        canvas.put(box.x, box.bottom - 1, "▀" * box.width, color)
+    for y, line in enumerate(lines, box.y + has_edges):
+        canvas.put(box.x, y, f"{line:^{box.width}}", Tone.INK if canvas.flat else Tone.HEAD, color, bold=True)
+
+
+class _DominoBox(TileBox):
+    """The layout of a tile without a number."""
+
+    @property
+    def width(self) -> int:
+        """The number of columns. The time is below the block, so it needs no padding."""
+        label_width = max(map(cell_len, self.lines[:_LABEL_HEIGHT])) + self.padding
+        return max(label_width, *map(cell_len, self.lines))
+
+
+class DominoRow(TileRow):
+    """A row of tiles with their times below them. They have no numbers, because there are no lanes to refer to."""
+
+    box_type = _DominoBox
+    spacings = ((4, 3), (2, 3), (2, 1))
+    margin = 1
+
+    def _choose_left(self, spare: int) -> int:
+        return self.margin
+
+    def _get_arrow_row(self) -> int:
+        return int(self._height == TALL_HEIGHT)
+
+    def _draw_tile(self, box: TileBox, top: int) -> None:
+        surface = self._surface
+        tile = box.tile
+        is_selected = tile is surface.scene.selected_tile
+        share = _SELECTED_SHARE if is_selected else FALLEN_SHARE
+        if tile.time_ns > surface.cursor_ns:
+            share *= FADED_SHARE
+        block = Region(box.x, top, box.width, TALL_HEIGHT - 1 if self._height == TALL_HEIGHT else _LABEL_HEIGHT)
+        draw_fallen_domino(surface.canvas, block, box.lines[:_LABEL_HEIGHT], tint(choose_tile_tone(tile), share))
+        if self._height >= FULL_HEIGHT:
+            time = f"{box.lines[-1]:^{box.width}}"
+            surface.canvas.put(box.x, block.bottom, time, Tone.HEAD if is_selected else Tone.DIM, bold=is_selected)
+        add_hotspot(surface, block, tile)
