@@ -203,7 +203,7 @@ def test_bundled_texts_fit_on_a_small_screen() -> None:
 )
 def test_text_that_does_not_fit_is_reported(text: str) -> None:
     assert not list(find_overflows(parse_lesson(SOURCE.read_text(), SOURCE)))
-    assert list(find_overflows(parse_lesson(SOURCE.read_text().replace(text, "word " * 100), SOURCE)))
+    assert list(find_overflows(parse_lesson(SOURCE.read_text().replace(text, "word " * 120), SOURCE)))
 
 
 @pytest.mark.slow

@@ -54,6 +54,10 @@ async def finish_phase(user: User) -> None:
     run = user.workspace.lesson
     before = run.progress_key
     if run.question is not None:
+        if run.awaits_dial_result:
+            await user.press("enter")
+            await user.wait_until(lambda: user.app.screen.experiment.chain.is_final)
+            await user.press("escape")
         await answer_question(user)
     elif user.simulator.lessons.can_advance:
         await user.press("enter")

@@ -3,19 +3,39 @@
 from __future__ import annotations
 
 from itertools import product
+from pathlib import Path
 
 import pytest
 
 from tests.tui.harness import drive
-from tests.tui.lesson_player import finish_phase, open_lesson
+from tests.tui.lesson_player import read_boxes
 from totemviz.lessons.dials.dial import find_dial
 from totemviz.lessons.dials.disks import describe_verdict
 from totemviz.lessons.dials.experiment import Experiment
 from totemviz.lessons.dials.text import format_time_left
+from totemviz.lessons.runner import Phase
+from totemviz.lessons.schema import parse_lesson
 from totemviz.sim.host.threads import HostModel
 from totemviz.tui.app import TotemvizApp
 from totemviz.tui.start_screen import StartScreen
 from totemviz.views.dial.picture import draw_dial
+from totemviz.views.drawing.palette import Tone
+
+DIAL_LESSON = """
+title = "A dial"
+summary = "For tests"
+scenario = { host_model = "article" }
+
+[[steps]]
+title = "Turn it"
+text = "The disk stalls."
+task = "Look."
+goal = "time > 0s"
+dial = "fsync-stall"
+why = "That is why."
+saw.question = "Does the token wait?"
+saw.choices = [{ text = "Certainly", right = true }, { text = "Never", because = "Look again." }]
+"""
 
 
 @pytest.fixture(autouse=True)
@@ -90,19 +110,28 @@ async def test_run_on_the_users_own_disk_ends_with_the_verdict() -> None:
 
 
 @pytest.mark.slow
-async def test_lesson_continues_after_a_run_of_its_dial() -> None:
-    async with drive(open_lesson("domino"), (80, 24)) as user:
+async def test_question_waits_for_the_result_of_its_dial(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(Experiment, "find_next_chain", lambda _: None)
+    lesson_file = parse_lesson(DIAL_LESSON, Path("dial.toml"))
+    async with drive(TotemvizApp(on_start=lambda app: app.simulator.lessons.start(lesson_file)), (80, 24)) as user:
         lesson = user.workspace.lesson
-        while not lesson.offers_dial:
-            await finish_phase(user)
+        await user.press("enter", "escape", "a", "b")
+        assert lesson.phase is Phase.OBSERVE
+        assert "Certainly" not in user.text
+
         await user.press("enter")
+        experiment = user.app.screen.experiment
+        while not experiment.chain.is_final:
+            assert experiment.list_waiting_chains()[0] is experiment.chain
+            experiment.chain.advance()
         assert [chain.model for chain in user.app.screen.experiment.chains] == [HostModel.ARTICLE]
         assert lesson.question.question in user.text
         await user.press("enter")
         assert user.workspace.lesson is None
         await user.press("escape", "escape")
         assert user.workspace.lesson is lesson
-        await finish_phase(user)
+        await user.click_text("Certainly")
+        assert lesson.phase is Phase.EXPLAIN
 
 
 def test_time_left_stays_in_its_column_on_a_phone() -> None:
@@ -113,3 +142,37 @@ def test_time_left_stays_in_its_column_on_a_phone() -> None:
     column = picture.chains[0]
     lines = [picture.canvas.get_text(y)[column.x : column.right] for y in column.line_range]
     assert format_time_left(experiment.chain.next_limit) in "\n".join(lines)
+
+
+def test_domino_that_did_not_fall_is_not_highlighted() -> None:
+    experiment = Experiment(find_dial("fsync-stall").limit_to(HostModel.ARTICLE), run_count=1)
+    while not experiment.chain.is_final:
+        experiment.chain.advance()
+    canvas = draw_dial(experiment, 100, 30).canvas
+    cells = canvas.read(product(range(100), range(30))).values()
+    assert experiment.chain.next_limit is not None
+    assert {color for character, color, *_ in cells if character == "╭"} == {Tone.LINE}
+
+
+@pytest.mark.slow
+def test_plot_of_the_disk_dial_grows_with_a_slower_disk() -> None:
+    experiment = Experiment(find_dial("system-disk"), run_count=1)
+    full_cells = []
+    for disk in ("ssd-plp", "usb-stick"):
+        experiment.select(experiment.dial.file.values.index(disk))
+        while not experiment.chain.is_final:
+            experiment.chain.advance()
+        canvas = draw_dial(experiment, 80, 23).canvas
+        full_cells.append(sum(canvas.get_text(y).count("█") for y in range(23)))
+    assert full_cells[0] == 0 < full_cells[1]
+
+
+@pytest.mark.slow
+async def test_run_of_the_fsync_dial_changes_a_file_and_shows_the_token_leaving() -> None:
+    async with drive(TotemvizApp(on_start=lambda app: app.dials.open("fsync-stall")), (100, 30)) as user:
+        await user.press("enter")
+        await user.wait_until(lambda: not user.workspace.playback.is_booting)
+        await user.press("right")
+        assert user.workspace.state.token.status == "held"
+        assert user.find("◆")[1] > user.find("create ")[1]
+        assert all("cores: 2" in box for box in read_boxes(user, "pmxcfs"))

@@ -59,7 +59,10 @@ def assert_picture_holds_still(user: User, places: dict[int, object]) -> None:
 def assert_prompt_is_visible(user: User) -> None:
     panel = user.simulator.lesson_panel
     prompt = panel.query_one("#lesson-prompt")
-    assert 0 < prompt.region.y < prompt.region.bottom <= user.simulator.footer.region.y, user.text
+    if prompt.display:
+        assert 0 < prompt.region.y < prompt.region.bottom <= user.simulator.footer.region.y, user.text
+    else:
+        assert "enter continue" in user.lines[-1], user.text
     assert panel.text.title in user.text, user.text
     assert user.simulator.views.size.height >= 5, user.text
 

@@ -13,15 +13,16 @@ import msgspec
 from totemviz.events.events import Event
 from totemviz.lessons.free_play_bookmark import Bookmark
 from totemviz.lessons.hints import find_performed_actions, list_hints
-from totemviz.lessons.learner_actions import TIMED_COMMANDS, LessonAction, get_command_id
+from totemviz.lessons.learner_actions import TIMED_COMMANDS, LessonAction, StepForwardAction, WaitAction, get_command_id
 from totemviz.lessons.placeholders import fill_placeholders
 from totemviz.lessons.quiz import Question, QuizAnswer
 from totemviz.lessons.recordings import find_recording
 from totemviz.lessons.schema import NEAR_MISS_EVENT_NAME, Lesson, LessonStep
-from totemviz.lessons.step_explanation import format_step_explanation, format_verdict
+from totemviz.lessons.step_explanation import format_correct_answer, format_step_explanation, format_verdict
 from totemviz.lessons.task_tracker import TaskTracker
 from totemviz.model.steps.layers import Layer, resolve_layers, resolve_step_layers
 from totemviz.model.steps.step import Moment
+from totemviz.session.branches import Branch
 from totemviz.session.jobs import Job, run_job
 from totemviz.session.pacer import Pacer
 from totemviz.session.session import Session
@@ -64,6 +65,26 @@ class LessonRunSnapshot(NamedTuple):
     start_event_id: int
 
 
+class LessonPage(NamedTuple):
+    """The introduction or the explanation of the step with the zero-based index `step_index`."""
+
+    step_index: int
+    is_explanation: bool
+
+
+class _Place(NamedTuple):
+    """What a run shows at one point of a lesson. The fields correspond to the attributes of `LessonRun`."""
+
+    step_index: int
+    session: Session
+    branch: Branch | None
+    moment: Moment
+    completed_at: dict[int, int]
+    pause_event_id: int
+    phase: Phase = Phase.EXPLAIN
+    tracker: TaskTracker | None = None
+
+
 def _open_recording(name: str) -> Session:
     """Return a session of an example recording, with the cursor just before its fault."""
     recording = find_recording(name)
@@ -86,6 +107,8 @@ class LessonRun:
         hints_shown: The number of hints that the learner has requested in the current step.
         phase: The phase of the current step.
         in_free_play: Whether the learner has left the lesson to experiment.
+        reread_page: The earlier page that the learner is rereading, or None. While it is set, `index` and `session`
+            belong to that page, and the lesson is paused as it is for an explanation.
         start_event_id: The ID of the event at which the lesson began.
     """
 
@@ -94,9 +117,11 @@ class LessonRun:
         self.index = 0
         self.phase = Phase.TASK
         self.in_free_play = False
+        self.reread_page: LessonPage | None = None
         self.hints_shown = 0
         self.predictions: dict[int, QuizAnswer] = {}
         """The learner's predictions, by step index."""
+        self._observations: dict[int, QuizAnswer] = {}
         self.partial_order: tuple[int, ...] = ()
         """The indexes of the choices that the learner has picked so far in an ordering question."""
         self._previous_order: tuple[int, ...] = ()
@@ -106,11 +131,15 @@ class LessonRun:
         """The event that met each named check, by check name."""
         self.retry_feedback = ""
         """The feedback for the last answer to an observation question if it was wrong, otherwise ""."""
+        self.has_dial_result = False
+        """Whether the step's dial has shown the learner a final result."""
         self._pause_event_id = -1
         self._asked_at: tuple[int, int] | None = None
         self._tracker: TaskTracker | None = None
         self._newly_completed: list[LessonStep] = []
         self._bookmark: Bookmark | None = None
+        self._pages: dict[LessonPage, _Place] = {}
+        self._place_before_rereading: _Place | None = None
         self._connect(session)
         if progress is not None:
             self.index = max(0, min(progress.step_index, len(lesson.steps)))
@@ -118,6 +147,8 @@ class LessonRun:
             self.predictions = dict(progress.predictions)
             self.completed_at = dict(progress.completed_at)
             self.named_events = dict(progress.named_events)
+            for index in range(min(self.completed_at, default=self.index), self.index):
+                self._remember_pages(index)
         self._enter_phase()
 
     @classmethod
@@ -238,6 +269,11 @@ class LessonRun:
         return self.step is not None and bool(self.step.dial) and self.phase is Phase.OBSERVE
 
     @property
+    def awaits_dial_result(self) -> bool:
+        """Whether the UI must withhold the choices of the open question, because the dial hasn't answered it yet."""
+        return self.offers_dial and not self.has_dial_result
+
+    @property
     def is_paused(self) -> bool:
         """Whether the lesson currently prevents the simulation from advancing."""
         return not self.in_free_play and not self.finished and (self.phase is not Phase.TASK or self.needs_new_session)
@@ -340,13 +376,19 @@ class LessonRun:
 
     @property
     def explanation(self) -> str:
-        """The feedback on the learner's prediction, followed by the explanation of the current step.
+        """The step's last question with the learner's answer, followed by the explanation of the current step.
 
         Placeholders aren't filled in, so pass the text to `render_text`. It is "" if there is nothing to explain.
         """
         if self.step is None:
             return ""
-        return format_step_explanation(self.step, self.verdict)
+        if self.step.saw is None:
+            return format_step_explanation(self.step, self.verdict)
+        # Only predictions are saved, but any accepted answer to the question after the task is correct.
+        answer = self._observations.get(self.index, self.step.saw.get_correct_answer(self.named_events))
+        return format_step_explanation(
+            self.step, "" if answer is None else format_correct_answer(self.step.saw, answer)
+        )
 
     @property
     def headline(self) -> str:
@@ -444,6 +486,7 @@ class LessonRun:
             self.retry_feedback = "" if question.grade(answer, self.named_events) else question.get_feedback(answer)
             if self.retry_feedback:
                 return
+            self._observations[self.index] = answer
         self._enter_next_phase()
 
     def _pick_in_order(self, question: Question, number: int) -> None:
@@ -460,8 +503,8 @@ class LessonRun:
             self.partial_order = (*self.partial_order, number)
 
     def next_step(self) -> None:
-        """Dismiss the explanation and start the next step. Raise `ValueError` in any other phase."""
-        if self.phase is not Phase.EXPLAIN:
+        """Dismiss the explanation and start the next step. Raise `ValueError` in any other phase, or when rereading."""
+        if self.phase is not Phase.EXPLAIN or self.reread_page is not None:
             raise ValueError("No explanation is being shown.")
         self._return_from_looking_back()
         self._enter_next_phase()
@@ -529,6 +572,12 @@ class LessonRun:
         return cursor.position >= since_id
 
     @property
+    def needs_only_time(self) -> bool:
+        """Whether the open task requires nothing more than to let the simulation or recording run."""
+        needs_action = any(not isinstance(action, WaitAction | StepForwardAction) for action in self.remaining_solution)
+        return self._tracker is not None and not self.has_failed and not needs_action
+
+    @property
     def remaining_solution(self) -> tuple[LessonAction, ...]:
         """The actions in the step's solution that the learner hasn't yet performed correctly."""
         remaining = self.step.solution if self.step is not None else ()
@@ -548,6 +597,63 @@ class LessonRun:
     def _list_task_interventions(self, session: Simulation) -> list[Intervention]:
         """Return the interventions that have been applied since the current task began."""
         return [each for each in session.world.applied if each.after_event >= self._task_start_id]
+
+    # Rereading
+
+    def list_earlier_pages(self) -> list[LessonPage]:
+        """Return the pages that the learner can reread, in order.
+
+        After `restore`, they begin at the last step that switched sessions or rewound, because earlier runs aren't
+        saved.
+        """
+        place = self._current_place
+        current = LessonPage(place.step_index, is_explanation=place.phase is Phase.EXPLAIN)
+        return sorted(page for page in self._pages if page < current)
+
+    def reread(self, page: LessonPage | None) -> None:
+        """Show one of the earlier pages with the cluster as it was then, or return to the current step if it is None.
+
+        No answer or completed task is lost.
+        """
+        current = self._current_place
+        self._place_before_rereading = None if page is None else current
+        self.reread_page = page
+        self._go_to(current if page is None else self._pages[page])
+
+    @property
+    def _current_place(self) -> _Place:
+        """The place at which the lesson continues, even while the learner is rereading."""
+        return self._place_before_rereading or _Place(
+            self.index,
+            self.session,
+            self.session.branch,
+            self.session.moment,
+            self.completed_at,
+            self._pause_event_id,
+            self.phase,
+            self._tracker,
+        )
+
+    def _go_to(self, place: _Place) -> None:
+        self.index = place.step_index
+        self.phase = place.phase
+        self.completed_at = place.completed_at
+        self._pause_event_id = place.pause_event_id
+        self._tracker = place.tracker
+        self.session = session = place.session
+        if isinstance(session, Simulation) and place.branch in session.branches:
+            session.switch_branch(place.branch)
+        session.seek(place.moment.event_id, place.moment.time_ns)
+
+    def _remember_pages(self, index: int) -> None:
+        """Note where the task of a step began and ended in the current session, so that the step can be reread."""
+        session = self.session
+        start_id = self._find_task_start_id(index)
+        end_id = self.completed_at.get(index, start_id)
+        place = _Place(index, session, session.branch, Moment(0, start_id), dict(self.completed_at), end_id)
+        self._pages[LessonPage(index, is_explanation=False)] = place
+        if self.lesson.steps[index].why:
+            self._pages[LessonPage(index, is_explanation=True)] = place._replace(moment=Moment(0, end_id))
 
     # Switching sessions
 
@@ -621,9 +727,11 @@ class LessonRun:
     @property
     def _task_start_id(self) -> int:
         """The ID of the last event that doesn't count toward the current task."""
-        return max(
-            (event for index, event in self.completed_at.items() if index < self.index), default=self.start_event_id
-        )
+        return self._find_task_start_id(self.index)
+
+    def _find_task_start_id(self, index: int) -> int:
+        earlier_ids = (event_id for earlier, event_id in self.completed_at.items() if earlier < index)
+        return max(earlier_ids, default=self.start_event_id)
 
     @property
     def _awaiting_since_id(self) -> int:
@@ -644,7 +752,7 @@ class LessonRun:
         )
 
     def _check_task(self) -> None:
-        if self.in_free_play:
+        if self.in_free_play or self.reread_page is not None:
             return
         self._handle_branch_change()
         while self._tracker is not None and self._tracker.update(self.session):
@@ -659,6 +767,7 @@ class LessonRun:
         step = self.step
         self.retry_feedback = ""
         self.partial_order = ()
+        self.has_dial_result = False
         self._tracker = self._asked_at = None
         if step is None:
             return
@@ -677,12 +786,14 @@ class LessonRun:
             self._seek_forward_to(self._pause_event_id)
             return
         self.phase = phase
+        self._remember_pages(self.index)
         self._pause_event_id = self.completed_at.get(self.index, self._task_start_id)
         if phase is Phase.TASK and not self.needs_new_session:
             self._apply_background_interventions(step)
             self._tracker = TaskTracker(step, self.session, self._task_start_id)
 
     def _enter_next_step(self) -> None:
+        self._remember_pages(self.index)
         previous_start_id = self._task_start_id
         self.index += 1
         self.hints_shown = 0

@@ -7,7 +7,7 @@ A glossary term becomes a button with a `data-definition` attribute, which works
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping
 from html import escape
 from itertools import pairwise
 from typing import TYPE_CHECKING, Any
@@ -116,14 +116,16 @@ def _render_lesson(simulator: SimulatorScreen) -> str:
     body, prompt = ("".join(_render_paragraph(each, keymap) for each in part) for part in (text.body, text.prompt))
     if text.asks_for_time:
         prompt += '<input id="field-time" aria-label="Time" placeholder="For example, 5 s" autocapitalize="off">'
-    buttons = _render_footer(footer, keymap)
+    buttons = _render_footer(footer, keymap, simulator.lessons.list_key_captions())
     kind = "challenge" if simulator.hides_cause else ""
     heading = f'<h2 class="{kind}"><small>{text.position}</small> {escape(text.title)}</h2>'
     return f"{heading}<div>{body}</div><div>{prompt}</div><p>{buttons}</p>"
 
 
-def _render_footer(footer: KeyFooter, keymap: Keymap) -> str:
-    hints = [hint for hint in footer.hints if hint.command_id not in COMMANDS_SHOWN_ELSEWHERE]
+def _render_footer(footer: KeyFooter, keymap: Keymap, required_ids: Collection[str] = ()) -> str:
+    """Return a button for each command of the footer that has none elsewhere, or that is in `required_ids`."""
+    omitted = set(COMMANDS_SHOWN_ELSEWHERE).difference(required_ids)
+    hints = [hint for hint in footer.hints if hint.command_id not in omitted]
     return "".join(_render_command(keymap, hint.command_id, footer.get_caption(hint)) for hint in hints)
 
 

@@ -129,6 +129,18 @@ async def test_the_second_run_gets_the_faults_that_are_injected_later():
         await user.wait_until(lambda: user.text.count("loses power") == 2)
 
 
+async def test_a_comparison_shows_lanes_only_on_request():
+    async with drive(TotemvizApp(run_demo_session(1, 15)), (80, 24)) as user:
+        await user.press("c")
+        await user.wait_until(lambda: "+7.9 s" in user.text)
+        assert "removed" in user.text
+        assert "membership" not in "".join(user.lines[3:])
+        await user.press("v")
+        assert "membership" in "".join(user.lines[3:])
+        await user.click_text("v tiles")
+        assert "membership" not in "".join(user.lines[3:])
+
+
 async def test_another_branch_can_be_the_second_run():
     session = run_demo_session(3, 13)
     session.rewind(9 * SECOND)

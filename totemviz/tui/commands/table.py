@@ -149,7 +149,14 @@ COMMANDS = (
         Command("page.up", "Scroll up", "move_page(-1)", "pageup", "scroll"),
         Command("page.down", "Scroll down", "move_page(1)", "pagedown", "scroll"),
         Command("node.next", "Select the next node", "cycle_node(1)", "n", "node"),
-        Command("subject", "Ring or rack", "switch_picture", "v", "picture", "Switch the picture of the Cluster view"),
+        Command(
+            "subject",
+            "Ring or rack, tiles or lanes",
+            "switch_picture",
+            "v",
+            "picture",
+            "Switch the picture of the Cluster view, or of a comparison",
+        ),
         Command("zoom", "Change the zoom level", "zoom", "z", "zoom"),
         Command("timeline.steps", "List all steps", "toggle_all_steps", "a", "all steps"),
         Command("filter", "Filter the events", "filter", caption="filter"),
@@ -203,7 +210,8 @@ COMMANDS = (
     Command("links", "Links", "links", description="Packet loss, delay, and link status", group=CommandGroup.LOOK),
     *_group(
         CommandGroup.LESSON,
-        Command("lesson.next", "Continue", "confirm", "enter", "continue"),
+        Command("lesson.next", "Continue, or skip a run", "confirm", "enter", "continue"),
+        Command("lesson.back", "Reread an earlier step", "reread", "r", "reread"),
         Command("lesson.hint", "Show a hint", "hint", "h", "hint"),
         Command(
             "lesson.level",

@@ -51,7 +51,8 @@ class DialController:
         model = lesson.lesson.get_host_model(lesson.index)
         key = f"{lesson.step.dial}/{model}"
         if key not in self._experiments:
-            self._experiments[key] = Experiment(find_dial(lesson.step.dial).limit_to(model), cache=RunCache())
+            dial = find_dial(lesson.step.dial).limit_to(model)
+            self._experiments[key] = Experiment(dial, cache=RunCache(), finishes_selection_first=True)
         self.show(self._experiments[key], lesson)
 
     def show(self, experiment: Experiment, lesson: LessonRun | None = None) -> None:
@@ -59,16 +60,18 @@ class DialController:
         self._workspace.playback.pause()
         if isinstance(self._app.screen, DialScreen):
             self._app.pop_screen()
-        task = ""
+        question = ""
         if lesson is not None and lesson.question is not None:
             question = lesson.render_text(lesson.question.question)
-            task = f"{question} Turn the dial, and then press {self._workspace.keymap.describe('back')} to answer."
-        screen = DialScreen(experiment, self._workspace.keymap, task)
+        screen = DialScreen(experiment, self._workspace.keymap, question)
         screen.set_reactive(DialScreen.palette, self._app.create_palette())
         self._app.push_screen(screen, partial(self._on_close, experiment, lesson))
 
     def _on_close(self, experiment: Experiment, lesson: LessonRun | None, chain: Chain | None) -> None:
         workspace = self._workspace
+        if lesson is not None:
+            lesson.has_dial_result |= experiment.chain.is_final
+            workspace.show_notice("")
         if chain is not None:
             self._session_opener.open_demo(chain.create_scenario(chain.worst_run))
             workspace.conclusion = describe_result(chain)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import sys
 import time
+from collections.abc import Callable
 from dataclasses import dataclass
 from typing import ClassVar
 
@@ -17,7 +18,7 @@ from textual.screen import Screen
 from totemviz.lessons.dials.background import BackgroundRuns
 from totemviz.lessons.dials.disks import parse_pveperf
 from totemviz.lessons.dials.experiment import Chain, Experiment
-from totemviz.lessons.dials.text import choose_note
+from totemviz.lessons.dials.text import choose_note, describe_progress
 from totemviz.tui.commands.table import Keymap
 from totemviz.tui.terminal.delayed_call import call_after_delay
 from totemviz.tui.widgets.canvas_widget import CanvasWidget
@@ -50,7 +51,7 @@ SPEED_PROMPT = "If you know the sustained write speed, enter it in MB/s."
 
 
 class DialView(CanvasWidget):
-    """A widget that draws an experiment. If a lesson sets `task`, that text replaces the note below the chains."""
+    """A widget that draws an experiment. `describe` returns the note below the chains."""
 
     @dataclass
     class PositionClicked(Message):
@@ -64,15 +65,14 @@ class DialView(CanvasWidget):
 
         index: int
 
-    def __init__(self, experiment: Experiment, task: str) -> None:
+    def __init__(self, experiment: Experiment, describe: Callable[[], str]) -> None:
         super().__init__()
         self._experiment = experiment
-        self._lesson_task = task
+        self._describe = describe
         self._picture = DialPicture(Canvas(0, 0), [], [])
 
     def create_canvas(self, width: int, height: int) -> Canvas:
-        note = self._lesson_task or choose_note(self._experiment)
-        self._picture = draw_dial(self._experiment, width, height, note=note, flat=self.palette.flat)
+        self._picture = draw_dial(self._experiment, width, height, note=self._describe(), flat=self.palette.flat)
         return self._picture.canvas
 
     def on_click(self, event: events.Click) -> None:
@@ -95,7 +95,7 @@ class DialScreen(Screen[Chain | None]):
     Args:
         experiment: The dial, which keeps its results after the screen has closed.
         keymap: The commands and their keys.
-        task: What a lesson asks the user to find, or "".
+        question: The question that a lesson asks about the dial, or "".
     """
 
     AUTO_FOCUS = ""
@@ -108,16 +108,18 @@ class DialScreen(Screen[Chain | None]):
 
     palette: var[Palette] = var(lambda: create_palette(DARK), init=False)
 
-    def __init__(self, experiment: Experiment, keymap: Keymap, task: str = "") -> None:
+    def __init__(self, experiment: Experiment, keymap: Keymap, question: str = "") -> None:
         super().__init__()
         self.experiment = experiment
-        self._view = DialView(experiment, task)
+        self._keymap = keymap
+        self._question = question
+        self._view = DialView(experiment, self._choose_note)
         self._footer = KeyFooter(keymap)
         self._footer.hints = (
             KeyHint("step.next", "disk" if experiment.dial.file.disk_verdicts else "turn the dial", priority=1),
             *([KeyHint("down", "model", priority=-1)] if len(experiment.chains) > 1 else []),
             KeyHint("lesson.next", "open this run", priority=1),
-            KeyHint("back", "lesson" if task else "back", priority=1),
+            KeyHint("back", "lesson" if question else "back", priority=1),
         )
         self._background = BackgroundRuns(experiment)
         self._is_slice_scheduled = False
@@ -141,6 +143,13 @@ class DialScreen(Screen[Chain | None]):
 
     def watch_palette(self, palette: Palette) -> None:
         self._view.palette = palette
+
+    def _choose_note(self) -> str:
+        if not self._question:
+            return choose_note(self.experiment)
+        if not self.experiment.chain.is_final:
+            return f"{self._question} {describe_progress(self.experiment.chain)}"
+        return f"{self._question} Turn the dial, and then press {self._keymap.describe('back')} to answer."
 
     # Computing
 

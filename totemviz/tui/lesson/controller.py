@@ -14,9 +14,9 @@ from totemviz.lessons.challenges import is_challenge
 from totemviz.lessons.learner_actions import WhatIfAction, get_command_id
 from totemviz.lessons.outage_variants import STARTUP_NS, LessonVariant
 from totemviz.lessons.paper_scenarios import PAPER_LESSON
-from totemviz.lessons.runner import LessonRun, Phase
+from totemviz.lessons.runner import LessonPage, LessonRun, Phase
 from totemviz.lessons.schema import Lesson
-from totemviz.lessons.task_solver import solve_task_job
+from totemviz.lessons.task_solver import solve_task_job, wait_for_task_job
 from totemviz.lessons.tracks import COURSE_ORDER, FIRST_TRACK
 from totemviz.model.steps.sizes import StepSize
 from totemviz.session.session import Session
@@ -27,6 +27,7 @@ from totemviz.tui.lesson.placeholders import find_mentioned_commands, find_menti
 from totemviz.tui.lesson.repairs import RepairController
 from totemviz.tui.lesson.text import LessonText, build_lesson_text
 from totemviz.tui.widgets.dialogs import TextDialog
+from totemviz.tui.workspace.playback import Motion
 from totemviz.tui.workspace.state import Workspace
 
 
@@ -134,7 +135,7 @@ class LessonController:
         """The content of the lesson panel."""
         run = self.run
         key: tuple[object, ...] = (run, run.progress_key, run.hints_shown, run.near_miss_text, run.retry_feedback)
-        key += (run.tasks, run.partial_order)
+        key += (run.tasks, run.partial_order, run.reread_page, run.has_dial_result)
         if self._text_cache is None or self._text_cache[0] != key:
             next_lesson = self.find_next_lesson() if run.finished else None
             self._text_cache = key, build_lesson_text(run, self.workspace.keymap, next_lesson)
@@ -157,6 +158,17 @@ class LessonController:
 
     def list_useful_commands(self) -> list[str]:
         """Return the IDs of the commands that help with the lesson's current step, in the footer's order."""
+        if self.can_skip:
+            return ["lesson.next", "play", "faster"]
+        return [*self._list_step_commands(), *(["lesson.back"] if self._find_previous_page() else [])]
+
+    def list_key_captions(self) -> dict[str, str]:
+        """Return the footer's captions for the commands that have another meaning at the moment, by command ID."""
+        if self.run.reread_page is not None:
+            return {"lesson.back": "earlier", "back": "current step"}
+        return {"lesson.next": "skip"} if self.can_skip else {}
+
+    def _list_step_commands(self) -> list[str]:
         run = self.run
         if run.step is None:
             return ["lesson.next", *(["lesson.level"] if run.lesson.levels else []), "lesson.free"]
@@ -175,6 +187,11 @@ class LessonController:
     def can_advance(self) -> bool:
         """Whether the lesson is only waiting for the user to read the text and continue."""
         return self.run.finished or self.run.phase is Phase.EXPLAIN or self.run.needs_new_session
+
+    @property
+    def can_skip(self) -> bool:
+        """Whether playback is running and will complete the task without the user's help."""
+        return self.workspace.playback.motion is Motion.PLAYING and self.run.needs_only_time
 
     @property
     def allows_what_if(self) -> bool:
@@ -197,6 +214,8 @@ class LessonController:
             return ""
         if run.question is None:
             return f"Press {self.workspace.keymap.describe('lesson.next')} to continue the lesson."
+        if run.awaits_dial_result:
+            return f"Press {self.workspace.keymap.describe('lesson.next')} to open the dial, and wait for its result."
         if not run.question.choices:
             return "Answer the question first. Type a time, and then press Enter."
         return "Answer the question first. Press the letter of your answer."
@@ -212,6 +231,9 @@ class LessonController:
         run = self.run
         if run.question is None:
             return
+        if run.awaits_dial_result:
+            self.workspace.show_notice(self.get_freeze_reason())
+            return
         try:
             run.answer(number)
         except ValueError:
@@ -221,9 +243,18 @@ class LessonController:
         self.workspace.show_notice("")
 
     def advance(self) -> None:
-        """Continue to the next step or the next lesson. If a task or a question is open, show a reminder instead."""
+        """Continue to the next page, step, or lesson, or skip the rest of a task's playback.
+
+        If a task or a question needs the user, show a reminder instead.
+        """
         workspace = self.workspace
         run = self.run
+        if run.reread_page is not None:
+            self.show_page(next((page for page in run.list_earlier_pages() if page > run.reread_page), None))
+            return
+        if self.can_skip:
+            self._skip_playback()
+            return
         if run.offers_dial:
             workspace.show_dial(run)
             return
@@ -252,6 +283,39 @@ class LessonController:
             workspace.show_notice("")
             if run.offers_dial:  # The only activity in this step is turning the dial.
                 workspace.show_dial(run)
+
+    def _skip_playback(self) -> None:
+        workspace = self.workspace
+        run = self.run
+        workspace.playback.pause()
+        job = wait_for_task_job(run, run.index, should_stop=lambda: not run.needs_only_time)
+        workspace.run_job(job, lambda _: self._show_jump(), "Skipping ahead", on_cancel=self._show_jump)
+
+    def _show_jump(self) -> None:
+        """Redraw the screen without an animation, after the lesson has moved the cursor or switched sessions."""
+        self.workspace.refresh()
+        self.workspace.playback.seek_to_event(self.workspace.session.cursor.position, picked=False)
+
+    def _find_previous_page(self) -> LessonPage | None:
+        shown = self.run.reread_page
+        return max((page for page in self.run.list_earlier_pages() if shown is None or page < shown), default=None)
+
+    def reread_previous_page(self) -> None:
+        """Show the introduction or the explanation before the one on the screen, or a notice if there is none."""
+        if page := self._find_previous_page():
+            self.show_page(page)
+        elif self.run.index == 0:
+            self.workspace.show_notice("This is the beginning of the lesson.")
+        else:
+            self.workspace.show_notice("To see the earlier steps, restart the lesson. Their run wasn't saved.")
+
+    def show_page(self, page: LessonPage | None) -> None:
+        """Show an earlier page of the lesson, or return to the current step if `page` is None."""
+        workspace = self.workspace
+        workspace.playback.pause()
+        workspace.save_progress()
+        self.run.reread(page)
+        self._show_jump()
 
     def _close_challenge(self, run: LessonRun) -> None:
         """Offer the repairs if one of them helps against the outage, and otherwise replay the outage."""
@@ -299,6 +363,8 @@ class LessonController:
             run.end_free_play()
             workspace.show_notice("You are back in the lesson. Your experiments are kept as a branch.")
             return
+        if run.reread_page is not None:
+            self.show_page(None)
         run.start_free_play()
         workspace.save_progress()
         workspace.set_autosave(True)

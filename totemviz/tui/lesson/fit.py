@@ -6,14 +6,13 @@ import re
 from collections.abc import Iterator
 
 from totemviz.lessons.placeholders import RUN_PLACEHOLDERS
-from totemviz.lessons.quiz import Question
+from totemviz.lessons.quiz import Question, QuizAnswer
 from totemviz.lessons.schema import Lesson, LessonStep
-from totemviz.lessons.step_explanation import format_step_explanation, format_verdict
+from totemviz.lessons.step_explanation import format_correct_answer, format_step_explanation, format_verdict
 from totemviz.tui.commands.table import Keymap
 from totemviz.tui.lesson.panel import wrap_paragraph
 from totemviz.tui.lesson.placeholders import fill_ui_placeholders
 from totemviz.tui.lesson.text import (
-    CONTINUE,
     TEST_PREDICTION,
     Paragraph,
     iter_conclusion,
@@ -79,9 +78,10 @@ def _iter_screens(step: LessonStep) -> Iterator[tuple[str, list[Paragraph]]]:
         yield "The text with its question", [text, *question]
         for reply in filter(None, (*verdicts, step.saw.because, *(choice.because for choice in step.saw.choices))):
             yield f"The reply {_quote_start(reply)} with the question", [_indent(reply), *question]
+        verdicts = [format_correct_answer(step.saw, answer) for answer in _list_correct_answers(step.saw)]
     for verdict in verdicts:
         explanation = format_step_explanation(step, verdict)
-        yield f"The explanation {_quote_start(explanation)}", [_indent(explanation), CONTINUE]
+        yield f"The explanation {_quote_start(explanation)}", [_indent(explanation)]
 
 
 def _quote_start(text: str) -> str:
@@ -92,11 +92,17 @@ def _list_question(question: Question) -> list[Paragraph]:
     return [*iter_question(question, ()), *([_TIME_INPUT] if question.span else [])]
 
 
+def _list_correct_answers(question: Question) -> list[QuizAnswer]:
+    """Return each correct choice, or a typical answer if the question asks for a duration or an order."""
+    if question.check_names:
+        return [tuple(range(len(question.choices))) or 10 * SECOND]
+    return [number for number, choice in enumerate(question.choices) if choice.right]
+
+
 def _list_verdicts(question: Question) -> list[str]:
     """Return the feedback on each choice, or on a wrong answer if the question asks for a duration or an order."""
-    numbers = tuple(range(len(question.choices)))
+    correct = _list_correct_answers(question)[0]
     if question.check_names:
-        answer = numbers or 10 * SECOND
-        return [format_verdict(question, answer, answer, is_right=False)]
-    correct = question.get_correct_answer({})
-    return [format_verdict(question, number, correct, is_right=question.choices[number].right) for number in numbers]
+        return [format_verdict(question, correct, correct, is_right=False)]
+    choices = enumerate(question.choices)
+    return [format_verdict(question, number, correct, is_right=choice.right) for number, choice in choices]

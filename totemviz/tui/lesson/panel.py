@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Collection
+
 from textual import events, on
 from textual.app import ComposeResult
 from textual.color import Color
@@ -20,6 +22,7 @@ from totemviz.tui.lesson.markup import CODE_STYLE, list_colored_spans, render_in
 from totemviz.tui.lesson.text import LessonText, Paragraph
 from totemviz.tui.widgets.messages import CommandRequested, LessonOverflowChanged, QuestionAnswered
 from totemviz.views.drawing.palette import Palette, create_palette
+from totemviz.views.drawing.text import truncate
 from totemviz.views.drawing.theme import DARK
 
 _DEFAULT_PALETTE = create_palette(DARK)
@@ -94,11 +97,25 @@ class LessonHeading(Widget):
     def render(self) -> Content:
         if self.text is None:
             return Content()
-        return Content.assemble((self.text.title, CODE_STYLE), (f"   {self.text.position}", "$frame-title"))
+        counter = f"   {self.text.position}"
+        title = truncate(self.text.title, self.size.width - len(counter))
+        return Content.assemble((title, CODE_STYLE), (counter, "$frame-title"))
 
 
 class TimeInput(Input):
-    """The field for a duration. While it is empty, the arrow keys step through the run."""
+    """The field for a duration. While it is empty, the arrow keys and `passed_keys` keep their usual meaning."""
+
+    passed_keys: Collection[str] = ()
+
+    def check_consume_key(self, key: str, character: str | None) -> bool:
+        return not self._passes(key) and super().check_consume_key(key, character)
+
+    def _passes(self, key: str) -> bool:
+        return not self.value and key in self.passed_keys
+
+    def on_key(self, event: events.Key) -> None:
+        if self._passes(event.key):
+            event.prevent_default()
 
     def check_action(self, action: str, parameters: tuple[object, ...]) -> bool | None:
         return bool(self.value) or action not in ("cursor_left", "cursor_right")
@@ -130,17 +147,24 @@ class LessonPanel(Container):
         yield self._prompt_box
 
     def on_mount(self) -> None:
-        self.watch(self._scroller, "show_vertical_scrollbar", self._report_resize, init=False)
+        self.watch(self._scroller, "show_vertical_scrollbar", self._handle_overflow, init=False)
         self.watch(self._prompt_box, "virtual_size", self._make_room_for_prompt, init=False)
         self.watch_text()
 
     def _make_room_for_prompt(self) -> None:
         self.styles.min_height = self._prompt_box.virtual_size.height + _MIN_TEXT_HEIGHT
 
+    def on_resize(self) -> None:
+        self._prompt_box.display = True
+
     def watch_palette(self, palette: Palette) -> None:
         self._body.palette = self._prompt.palette = palette
 
-    def _report_resize(self) -> None:
+    def _handle_overflow(self) -> None:
+        """Give the place of an optional prompt to a text that doesn't fit, and tell the screen about any change."""
+        if self.can_scroll and self._prompt_box.display and self.text is not None and self.text.is_prompt_optional:
+            self._prompt_box.display = False
+            self._scroller.show_vertical_scrollbar = False
         self.post_message(LessonOverflowChanged())
 
     def watch_text(self) -> None:
@@ -149,6 +173,7 @@ class LessonPanel(Container):
             return
         if text.body != self._body.paragraphs:
             self._body.paragraphs = text.body
+            self._prompt_box.display = True
             # The previous text's scrollbar would narrow this text, which could then need a scrollbar for that reason.
             self._scroller.show_vertical_scrollbar = False
             has_hint = any(paragraph.kind == "hint" for paragraph in text.body)
@@ -156,6 +181,7 @@ class LessonPanel(Container):
             if not has_hint:
                 self._scroller.scroll_home(animate=False, immediate=True)
         self._prompt.paragraphs = text.prompt
+        self._prompt_box.display |= not text.is_prompt_optional
         self.set_class(all(paragraph.command_id for paragraph in text.prompt), "-explaining")
         self.time_input.display = text.asks_for_time
         self.time_input.clear()
@@ -164,7 +190,7 @@ class LessonPanel(Container):
     @property
     def can_scroll(self) -> bool:
         """Whether the text is too long for the panel."""
-        return self.display and self._scroller.max_scroll_y > 0
+        return self.display and self._scroller.show_vertical_scrollbar
 
     def scroll_text(self, pages: int) -> None:
         """Scroll the explanation down by `pages` screenfuls, or up if `pages` is negative."""

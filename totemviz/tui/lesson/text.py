@@ -43,7 +43,6 @@ def _offer_enter(purpose: str) -> Paragraph:
     return Paragraph(f"Press {{key:lesson.next}} {purpose}.", GLYPH_STARTED, "task", command_id="lesson.next")
 
 
-CONTINUE = _offer_enter("to continue")
 TEST_PREDICTION = Paragraph("Now test your prediction.", " ")
 
 
@@ -56,6 +55,7 @@ class LessonText(NamedTuple):
         body: The explanation and the hints.
         prompt: The tasks, or the question and its choices.
         asks_for_time: Whether the user has to type a duration.
+        is_prompt_optional: Whether the prompt only repeats the footer, so that a long body can take its place.
     """
 
     title: str
@@ -63,6 +63,7 @@ class LessonText(NamedTuple):
     body: tuple[Paragraph, ...]
     prompt: tuple[Paragraph, ...]
     asks_for_time: bool = False
+    is_prompt_optional: bool = False
 
 
 def build_lesson_text(run: LessonRun, keymap: Keymap, next_lesson: Lesson | None = None) -> LessonText:
@@ -80,11 +81,19 @@ def build_lesson_text(run: LessonRun, keymap: Keymap, next_lesson: Lesson | None
 
     return LessonText(
         run.step.title if run.step is not None else run.lesson.summary,
-        "step {} of {}".format(*run.step_counter) if run.step is not None else "finished",
+        _describe_position(run),
         fill(_iter_body(run), spaced=True),
         fill(_iter_prompt(run, next_lesson), spaced=False),
         run.question is not None and bool(run.question.span),
+        run.step is not None and run.phase is Phase.EXPLAIN,
     )
+
+
+def _describe_position(run: LessonRun) -> str:
+    if run.finished:
+        return "finished"
+    position = "step {} of {}".format(*run.step_counter)
+    return position if run.reread_page is None else f"rereading {position}"
 
 
 def split_paragraph(paragraph: Paragraph) -> Iterator[Paragraph]:
@@ -107,6 +116,8 @@ def _iter_body(run: LessonRun) -> Iterator[Paragraph]:
     elif run.required_host_model is not None:
         model = list_model_labels(run.required_host_model.value)[0]
         yield Paragraph(f"The next step runs the same cluster again in the **{model}**.")
+    elif run.reread_page is not None and not run.reread_page.is_explanation:
+        yield Paragraph(step.text)
     elif run.phase is Phase.EXPLAIN:
         # A question after the task always ends with a correct answer.
         yield _mark_feedback(run.explanation, is_wrong=run.prediction_result is False and step.saw is None)
@@ -164,7 +175,10 @@ def _iter_prompt(run: LessonRun, next_lesson: Lesson | None) -> Iterator[Paragra
     if run.step is None:
         yield from iter_final_prompt(run.lesson, next_lesson)
     elif run.needs_new_session or run.phase is Phase.EXPLAIN:
-        yield CONTINUE
+        yield _offer_enter("to continue")
+    elif run.question is not None and run.awaits_dial_result:
+        yield Paragraph(run.question.question, "?", "question")
+        yield _offer_enter("to find the answer on the dial")
     elif run.question is not None:
         if run.offers_dial:
             yield _offer_enter("to open the dial")

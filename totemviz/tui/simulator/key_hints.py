@@ -34,19 +34,22 @@ def _describe_play_key(context: RenderContext) -> str:
     return "pause" if context.playing else "run"
 
 
-def choose_lesson_footer_hints(context: RenderContext, page: Page, command_ids: Iterable[str]) -> tuple[KeyHint, ...]:
+def choose_lesson_footer_hints(
+    context: RenderContext, page: Page, command_ids: Iterable[str], own_captions: dict[str, str]
+) -> tuple[KeyHint, ...]:
     """Return the keys that the footer shows during a lesson, in order.
 
     Args:
         context: The current frame, which says whether playback is running.
         page: The visible view or page. Its own keys are added, unless it is the Cluster view.
         command_ids: The IDs of the commands that the lesson's step needs, which come first.
+        own_captions: The captions of the commands that have another meaning at the moment, by ID.
     """
-    captions = {"play": _describe_play_key(context), "step.back": "look back", "packets": "packet"}
+    captions = {"play": _describe_play_key(context), "step.back": "look back", "packets": "packet"} | own_captions
     hints = [KeyHint(each, captions.get(each, "")) for each in command_ids]
     hints += _PAGE_KEYS.get(page, _DEFAULT_PAGE_KEYS) if page is not Page.CLUSTER else ()
     hints = [hint for hint in hints if hint.command_id not in _COMMANDS_ON_ANSWER_KEYS]
-    return tuple({hint.command_ids: hint for hint in (*hints, KeyHint("back"))}.values())
+    return tuple({hint.command_ids: hint for hint in (*hints, KeyHint("back", captions.get("back", "")))}.values())
 
 
 def choose_footer_hints(
@@ -57,7 +60,7 @@ def choose_footer_hints(
     *,
     has_lesson: bool,
     suggested_model: str,
-    is_comparing: bool,
+    comparison_caption: str,
 ) -> tuple[KeyHint, ...]:
     """Return the keys that the footer shows outside of a guided lesson, in order.
 
@@ -68,7 +71,7 @@ def choose_footer_hints(
         picture: The picture of the Cluster view, which decides whether a message or a write is the main action.
         has_lesson: Whether the user has left a lesson to experiment, and needs a key to return to it.
         suggested_model: The name of the host model to offer for comparison, or "".
-        is_comparing: Whether the Timeline view has a second run, which the user needs a key to close.
+        comparison_caption: What the picture key would show if the view is comparing two runs, and otherwise "".
     """
     session = context.session
     page_keys = _PAGE_KEYS.get(page, _DEFAULT_PAGE_KEYS)
@@ -87,8 +90,12 @@ def choose_footer_hints(
     if suggested_model:
         hints.append(KeyHint("compare.next", f"{suggested_model} model", priority=2))
         page_keys = tuple(hint for hint in page_keys if hint.command_id != "compare.next")
-    elif is_comparing and page is Page.TIMELINE:
-        hints += [KeyHint("back", "close", priority=1), KeyHint("compare.next", "switch")]
+    elif comparison_caption:
+        hints += [
+            KeyHint("back", "close", priority=1),
+            KeyHint("compare.next", "switch"),
+            KeyHint("subject", comparison_caption),
+        ]
         page_keys = tuple(hint for hint in page_keys if hint.command_id != "compare.next")
     if not session.can_intervene:
         return *hints, KeyHint("problem.next", priority=1), *page_keys

@@ -236,7 +236,11 @@ class SimulatorScreen(WorkspaceScreen):
             self.views.source.move_page(pages)
 
     def action_switch_picture(self) -> None:
-        if self._can_leave_lesson_path() and self._can_inspect():
+        """Show or hide the lanes of a visible comparison. Otherwise, show the Cluster view or switch its picture."""
+        if (timeline := self.comparison_view) is not None:
+            timeline.wants_lanes = not timeline.wants_lanes
+            self.redraw()
+        elif self._can_leave_lesson_path() and self._can_inspect():
             if self.page is Page.CLUSTER:
                 self.workspace.switch_picture()
             self.action_show(Page.CLUSTER)
@@ -265,7 +269,8 @@ class SimulatorScreen(WorkspaceScreen):
         """Handle Escape: close the filter, the explanation, the comparison, or the step list, or deselect the node.
 
         Closing the explanation or the comparison returns to the view that the user came from. During a lesson, both
-        stay open. If none of this applies, return to the run's dial, or else go to the start screen.
+        stay open. If none of this applies, return to the lesson's current step or to the run's dial, or else go to the
+        start screen.
         """
         is_guided = self.workspace.guiding_lesson is not None
         timeline = self.views.timeline
@@ -281,6 +286,8 @@ class SimulatorScreen(WorkspaceScreen):
             timeline.lists_all_steps = False
         elif self.selected_node:
             self.selected_node = 0
+        elif is_guided and self.lessons.run.reread_page is not None:
+            self.lessons.show_page(None)
         elif self.workspace.return_to_dial is not None:
             self.workspace.return_to_dial()
         else:
@@ -451,7 +458,10 @@ class SimulatorScreen(WorkspaceScreen):
         is_guided = self.workspace.guiding_lesson is not None
         # Activating the Timeline view would leave the page that the step is about.
         is_continuing = is_guided and (
-            self.lessons.can_advance or self.lessons.run.offers_dial or self.page is Page.TIMELINE
+            self.lessons.can_advance
+            or self.lessons.can_skip
+            or self.lessons.run.offers_dial
+            or self.page is Page.TIMELINE
         )
         if isinstance(view, Navigable) and not is_continuing:
             view.activate()
@@ -475,6 +485,10 @@ class SimulatorScreen(WorkspaceScreen):
     def action_hint(self) -> None:
         if self._allow("" if self.workspace.guiding_lesson else "Hints are available only in a lesson."):
             self.lessons.show_hint()
+
+    def action_reread(self) -> None:
+        if self._allow("" if self.workspace.guiding_lesson else "Only the steps of a lesson can be reread."):
+            self.lessons.reread_previous_page()
 
     async def action_open_level(self) -> None:
         """Open the first unsolved level of "Break the protocol" that the lesson names."""
