@@ -32,6 +32,7 @@ text = "The disk stalls."
 task = "Look."
 goal = "time > 0s"
 dial = "fsync-stall"
+dial_value = "100ms"
 why = "That is why."
 saw.question = "Does the token wait?"
 saw.choices = [{ text = "Certainly", right = true }, { text = "Never", because = "Look again." }]
@@ -121,6 +122,13 @@ async def test_question_waits_for_the_result_of_its_dial(monkeypatch: pytest.Mon
 
         await user.press("enter")
         experiment = user.app.screen.experiment
+        await user.press("left")
+        while not experiment.chain.is_final:
+            experiment.chain.advance()
+        await user.press("escape", "a")
+        assert lesson.phase is Phase.OBSERVE, "another position doesn't answer the question"
+
+        await user.press("enter", "right")
         while not experiment.chain.is_final:
             assert experiment.list_waiting_chains()[0] is experiment.chain
             experiment.chain.advance()

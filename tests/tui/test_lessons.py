@@ -25,6 +25,7 @@ from totemviz.lessons.tracks import COURSE_ORDER, PUZZLE_TRACK, TRACKS
 from totemviz.model.steps.sizes import StepSize
 from totemviz.session.jobs import run_job
 from totemviz.session.stepper import Stepper
+from totemviz.tui.app import TotemvizApp
 from totemviz.tui.lesson.panel import wrap_paragraph
 from totemviz.tui.lesson.text import Paragraph, build_lesson_text
 from totemviz.tui.workspace.playback import Motion
@@ -533,6 +534,22 @@ async def test_free_play_lifts_the_freeze_and_returns_to_the_question() -> None:
         await user.press("enter")
         assert "step 1 of" in user.text
         assert user.workspace.session.cursor.position == position
+
+
+async def test_course_does_not_skip_ahead_to_a_finished_lesson_that_has_moved() -> None:
+    for name in (*TRACKS["protocol"].lessons, "real-recording"):
+        ProgressStore().save_solution(name, 1)
+    async with drive(TotemvizApp()) as user:
+        assert user.simulator.lessons.find_next_lesson().name == TRACKS["failures"].lessons[0]
+
+
+@pytest.mark.slow
+async def test_finished_comparison_survives_rereading() -> None:
+    async with drive(open_lesson("real-recording"), (80, 24)) as user:
+        while not user.workspace.lesson.finished:
+            await finish_phase(user)
+        await user.press("r", "r", "r", "escape")
+        assert user.simulator.comparison_view is not None
 
 
 @pytest.mark.slow

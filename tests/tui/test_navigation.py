@@ -60,8 +60,8 @@ async def test_next_and_previous_problem_leave_the_current_problem() -> None:
     session.rewind(30 * SECOND)
     async with drive(TotemvizApp(session)) as user:
         visited = []
-        for key in "]]][":
-            await user.press(key)
+        for command in ("problem.next", "problem.next", "problem.next", "problem.back"):
+            await user.command(command)
             visited.append(session.cursor_time_ns)
         assert visited[0] < visited[1] < visited[2]
         assert visited[3] == visited[1]

@@ -121,7 +121,6 @@ class LessonRun:
         self.hints_shown = 0
         self.predictions: dict[int, QuizAnswer] = {}
         """The learner's predictions, by step index."""
-        self._observations: dict[int, QuizAnswer] = {}
         self.partial_order: tuple[int, ...] = ()
         """The indexes of the choices that the learner has picked so far in an ordering question."""
         self._previous_order: tuple[int, ...] = ()
@@ -385,7 +384,7 @@ class LessonRun:
         if self.step.saw is None:
             return format_step_explanation(self.step, self.verdict)
         # Only predictions are saved, but any accepted answer to the question after the task is correct.
-        answer = self._observations.get(self.index, self.step.saw.get_correct_answer(self.named_events))
+        answer = self.step.saw.get_correct_answer(self.named_events)
         return format_step_explanation(
             self.step, "" if answer is None else format_correct_answer(self.step.saw, answer)
         )
@@ -486,7 +485,6 @@ class LessonRun:
             self.retry_feedback = "" if question.grade(answer, self.named_events) else question.get_feedback(answer)
             if self.retry_feedback:
                 return
-            self._observations[self.index] = answer
         self._enter_next_phase()
 
     def _pick_in_order(self, question: Question, number: int) -> None:

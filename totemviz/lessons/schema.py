@@ -17,7 +17,7 @@ import msgspec
 
 from totemviz.errors import UserError, suggest_names
 from totemviz.fileio.input_streams import read_small_text
-from totemviz.lessons.dials.dial import list_dial_names
+from totemviz.lessons.dials.dial import Value, find_dial, list_dial_names
 from totemviz.lessons.event_patterns import EventMatcher, EventPattern, LessonFieldError
 from totemviz.lessons.learner_actions import LessonAction, StepBackAction, StepForwardAction, WaitAction
 from totemviz.lessons.outage_variants import LessonVariant
@@ -122,6 +122,7 @@ class LessonStep(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_d
         headline: The sentence that the narration begins with at the end of the task, or "" for the usual narration.
         saw: The question about what happened, which follows the task.
         dial: The name of the bundled dial on which the learner finds the answer to `saw`, or "".
+        dial_value: The position that answers the question, or None for the one at which the dial normally starts.
         why: The explanation that ends the step.
     """
 
@@ -146,6 +147,7 @@ class LessonStep(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_d
     headline: str = ""
     saw: Question | None = None
     dial: str = ""
+    dial_value: Value | None = None
     why: str = ""
 
     def names_key(self, command_id: str) -> bool:
@@ -429,6 +431,8 @@ def _validate_recorded_step(step: LessonStep) -> None:
 def _validate_dial(step: LessonStep) -> None:
     if step.dial and step.dial not in list_dial_names():
         raise LessonFieldError(("dial",), f"unknown dial {step.dial!r}; {suggest_names(list_dial_names(), step.dial)}")
+    if step.dial_value is not None and not (step.dial and step.dial_value in find_dial(step.dial).file.values):
+        raise LessonFieldError(("dial_value",), "Use one of the values of the step's dial.")
     if step.dial and (step.saw is None or not step.saw.choices):
         raise LessonFieldError(("dial",), "A dial requires a question. Add a [steps.saw] table with choices.")
 

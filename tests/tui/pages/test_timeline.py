@@ -139,6 +139,8 @@ async def test_a_comparison_shows_lanes_only_on_request():
         assert "membership" in "".join(user.lines[3:])
         await user.click_text("v tiles")
         assert "membership" not in "".join(user.lines[3:])
+        await user.press("a", "v")
+        assert "v lanes" in user.lines[-1]
 
 
 async def test_another_branch_can_be_the_second_run():

@@ -129,6 +129,11 @@ class Dial:
         """The position for each value in the file."""
         return tuple(map(self.create_position, self.file.values))
 
+    def find_index(self, value: Value | None = None) -> int:
+        """Return the index of the position with one of the file's values, or by default of the starting position."""
+        value = self.file.start if value is None else value
+        return 0 if value is None else self.file.values.index(value)
+
     def limit_to(self, model: HostModel) -> Dial:
         """Return a dial with only the chain of one host model. A dial without that chain is returned unchanged."""
         if model not in self.chains:

@@ -134,7 +134,7 @@ COMMANDS = (
         Command("goto", "Go to a time or event", "go_to", "g", "go to"),
         Command("play.back", "Run backward", "play(True)"),
         Command("problem.next", "Go to the next problem", "go_to_problem(1)", "right_square_bracket", "next problem"),
-        Command("problem.back", "Go to the previous problem", "go_to_problem(-1)", "left_square_bracket"),
+        Command("problem.back", "Go to the previous problem", "go_to_problem(-1)"),
         Command("breakpoints", "Breakpoints", "breakpoints", description="Pause when a condition becomes true"),
     ),
     *_group(

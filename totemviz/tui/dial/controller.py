@@ -52,7 +52,8 @@ class DialController:
         key = f"{lesson.step.dial}/{model}"
         if key not in self._experiments:
             dial = find_dial(lesson.step.dial).limit_to(model)
-            self._experiments[key] = Experiment(dial, cache=RunCache(), finishes_selection_first=True)
+            self._experiments[key] = Experiment(dial, cache=RunCache())
+            self._experiments[key].select(dial.find_index(lesson.step.dial_value))
         self.show(self._experiments[key], lesson)
 
     def show(self, experiment: Experiment, lesson: LessonRun | None = None) -> None:
@@ -69,8 +70,9 @@ class DialController:
 
     def _on_close(self, experiment: Experiment, lesson: LessonRun | None, chain: Chain | None) -> None:
         workspace = self._workspace
-        if lesson is not None:
-            lesson.has_dial_result |= experiment.chain.is_final
+        if lesson is not None and lesson.step is not None:
+            asked = experiment.results[experiment.dial.find_index(lesson.step.dial_value)]
+            lesson.has_dial_result = all(chain.is_final for chain in asked)
             workspace.show_notice("")
         if chain is not None:
             self._session_opener.open_demo(chain.create_scenario(chain.worst_run))

@@ -17,7 +17,7 @@ from totemviz.lessons.paper_scenarios import PAPER_LESSON
 from totemviz.lessons.runner import LessonPage, LessonRun, Phase
 from totemviz.lessons.schema import Lesson
 from totemviz.lessons.task_solver import solve_task_job, wait_for_task_job
-from totemviz.lessons.tracks import COURSE_ORDER, FIRST_TRACK
+from totemviz.lessons.tracks import COURSE_ORDER, FIRST_TRACK, find_track
 from totemviz.model.steps.sizes import StepSize
 from totemviz.session.session import Session
 from totemviz.session.simulation import Simulation
@@ -84,10 +84,14 @@ class LessonController:
     def find_next_lesson(self) -> Lesson | None:
         """Return the first unfinished lesson, or None if the user has finished all lessons.
 
-        The search starts at the current or most recent lesson, and wraps around at the end of the course.
+        The search starts at the current lesson, or in the most recent track, and wraps around at the end of the course.
         """
         progress = self.workspace.progress
-        last = self.run.lesson.name if self.workspace.lesson is not None else next(reversed(progress.records), "")
+        last = next(reversed(progress.records), "")
+        if self.workspace.lesson is not None:
+            last = self.run.lesson.name
+        elif last in progress.finished_names and (track := find_track(last)):
+            last = track.lessons[0]  # A lesson might have moved since it was finished.
         start = COURSE_ORDER.index(last) if last in COURSE_ORDER else 0
         names = (*COURSE_ORDER[start:], *COURSE_ORDER[:start])
         return next((self.lessons[name] for name in names if name not in progress.finished_names), None)

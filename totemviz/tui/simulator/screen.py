@@ -238,7 +238,8 @@ class SimulatorScreen(WorkspaceScreen):
     def action_switch_picture(self) -> None:
         """Show or hide the lanes of a visible comparison. Otherwise, show the Cluster view or switch its picture."""
         if (timeline := self.comparison_view) is not None:
-            timeline.wants_lanes = not timeline.wants_lanes
+            timeline.wants_lanes = not timeline.shows_lanes
+            timeline.lists_all_steps = False
             self.redraw()
         elif self._can_leave_lesson_path() and self._can_inspect():
             if self.page is Page.CLUSTER:
