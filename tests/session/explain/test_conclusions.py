@@ -96,6 +96,23 @@ def test_retransmit_lists_in_other_forms(log: str, findings: str) -> None:
     assert select_findings(explain(log)["summary"], RETRANSMIT_FINDINGS) == findings
 
 
+def test_message_is_not_still_missing_if_the_log_continues_much_later() -> None:
+    log = make_lists(["a"] * 5) + make_log({600: "pmxcfs[4]: [dcdb] notice: data verification successful"})
+    assert select_findings(explain(log)["summary"], RETRANSMIT_FINDINGS) == "in a row"
+
+
+@pytest.mark.parametrize(
+    ("formed", "findings"),
+    [
+        (FORMED, "same members"),
+        ("corosync[8]: [TOTEM ] A processor joined or left the membership and a new membership (1.d) was formed.", ""),
+    ],
+)
+def test_old_log_shows_neither_the_consensus_timeout_nor_who_left(formed: str, findings: str) -> None:
+    summary = explain(make_log({0: OLD_TIMEOUT, 50: formed}))["summary"]
+    assert select_findings(summary, ("same members", "before the consensus")) == findings
+
+
 def test_predecessor_is_suspected_only_if_one_node_logs_the_lists() -> None:
     stuck = make_lists(["a"] * 5)
     quiet = [make_log({0: "corosync[8]: [QUORUM] Members[3]: 1 2 3"}, host) for host in ("pve2", "pve3")]
@@ -108,7 +125,7 @@ def test_predecessor_is_suspected_only_if_one_node_logs_the_lists() -> None:
     ("lines", "findings"),
     [
         ({0: TIMEOUT, 1.5: FORMED}, "same members, 1.5 s, before the consensus"),
-        ({0: OLD_TIMEOUT, 1.5: FORMED.replace("1.d", "10.0.0.1:12")}, "same members, 1.5 s, before the consensus"),
+        ({0: OLD_TIMEOUT, 1.5: FORMED.replace("1.d", "10.0.0.1:12")}, "same members, 1.5 s"),
         ({0: TIMEOUT, 0.2: FORMED, 30: TIMEOUT, 31.5: FORMED}, "same members, 1.5 s, before the consensus"),
         ({0: TIMEOUT, 9: FORMED}, "same members"),
         ({0: TIMEOUT}, ""),

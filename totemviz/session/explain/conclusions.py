@@ -6,8 +6,10 @@ appearing". If the other lines settle that condition, a report states the conclu
 
 from __future__ import annotations
 
+from bisect import bisect_left, bisect_right
 from collections.abc import Callable, Iterator, Sequence
-from itertools import dropwhile, pairwise, takewhile
+from itertools import dropwhile, pairwise
+from operator import attrgetter
 
 from totemviz.events.logcatalog.rows import LogEvent
 from totemviz.formatting import format_duration
@@ -21,6 +23,7 @@ from totemviz.units import MS, SECOND
 _MIN_STUCK_LISTS = 5
 """The number of retransmit lists in a row that show a stuck message. Random loss can put a message in a few."""
 _MIN_CHANGING_LISTS = 3
+_MAX_INCIDENT_NS = 3600 * SECOND
 _STARTS = (LogEvent.BOOTED, LogEvent.DAEMON_STARTED)
 
 
@@ -32,29 +35,33 @@ def explain_line(line: LogLine, logs: Logs) -> str:
     return conclusion or line.message.meaning
 
 
-def _list_own_lines(host: str, logs: Logs) -> list[LogLine]:
-    return [line for line in logs.iter_lines() if line.host == host]
+def _get_own_lines(line: LogLine, logs: Logs) -> list[LogLine]:
+    return logs.untimed if line.time_ns == NO_TIME else logs.by_host[line.host]
 
 
 def _iter_later_lines(line: LogLine, logs: Logs, within_ns: int) -> Iterator[LogLine]:
     """Iterate over the lines of the same host that follow `line` by at most `within_ns`."""
-    lines = logs.untimed if line.time_ns == NO_TIME else logs.by_host[line.host]
-    remaining = dropwhile(lambda other: other is not line, lines)
-    nearby = takewhile(lambda other: other.time_ns - line.time_ns <= within_ns, remaining)
-    return (other for other in nearby if other.host == line.host and other is not line)
+    lines = _get_own_lines(line, logs)
+    first = bisect_left(lines, line.time_ns, key=attrgetter("time_ns"))
+    end = bisect_right(lines, line.time_ns + within_ns, key=attrgetter("time_ns"))
+    remaining = dropwhile(lambda other: other is not line, lines[first:end])
+    return (other for other in remaining if other.host == line.host and other is not line)
 
 
 # Retransmit lists
 
 
-def _conclude_retransmissions(_: LogLine, logs: Logs) -> str:
+def _conclude_retransmissions(line: LogLine, logs: Logs) -> str:
     """Say whether a message stays in the retransmit list, or return "" if there are too few lists to tell."""
-    hosts = sorted({line.host for line in select_lines(logs.iter_lines(), LogEvent.RETRANSMIT)})
-    by_host = {host: list_retransmissions(_list_own_lines(host, logs)) for host in hosts}
+    nearby = [other for other in logs.iter_lines() if abs(other.time_ns - line.time_ns) <= _MAX_INCIDENT_NS]
+    hosts = sorted({other.host for other in select_lines(nearby, LogEvent.RETRANSMIT)})
+    by_host = {host: list_retransmissions([other for other in nearby if other.host == host]) for host in hosts}
     all_series = [series for host in hosts for series in by_host[host]]
     longest = max(all_series, key=_count_lists, default=[])
     if _count_lists(longest) >= _MIN_STUCK_LISTS:
-        is_last = longest is by_host[longest[0].host][-1] and not longest[-1].has_other_values
+        last = longest[-1]
+        has_log_ended = _get_own_lines(last, logs)[-1].time_ns - last.time_ns <= MAX_ATTEMPT_NS
+        is_last = longest is by_host[last.host][-1] and has_log_ended and not last.has_other_values
         sentences = [_describe_stuck_message(longest, is_last=is_last)]
         if len(hosts) == 1:
             sentences.append(_name_suspect(hosts[0], logs))
@@ -125,8 +132,7 @@ def describe_same_members(timeouts: Sequence[LogLine], logs: Logs) -> str:
         wait_ns = formed.time_ns - timeout.time_ns
         waits_ns.append(wait_ns)
         # The consensus timeout starts over with each attempt, so a long wait can also end with the same members.
-        if consensus_ms := timeout.values.get("consensus_ms"):
-            is_in_time &= wait_ns < int(consensus_ms) * MS + SECOND
+        is_in_time &= wait_ns < int(timeout.values.get("consensus_ms", 0)) * MS + SECOND
     if not waits_ns:
         return ""
     reason = "Every member answered before the consensus timeout, so none" if is_in_time else "No node"
@@ -136,7 +142,8 @@ def describe_same_members(timeouts: Sequence[LogLine], logs: Logs) -> str:
 def _find_unchanged_membership(timeout: LogLine, logs: Logs) -> LogLine | None:
     later = _iter_later_lines(timeout, logs, MAX_ATTEMPT_NS)
     for line in select_lines(later, LogEvent.NEW_MEMBERSHIP, *_STARTS):
-        is_unchanged = line.event is LogEvent.NEW_MEMBERSHIP and not any(parse_changes(line))
+        lists_changes = "Members" in line.text  # Old versions of corosync don't say who joined or left.
+        is_unchanged = line.event is LogEvent.NEW_MEMBERSHIP and lists_changes and not any(parse_changes(line))
         return line if is_unchanged else None
     return None
 
