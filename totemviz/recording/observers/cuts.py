@@ -20,6 +20,8 @@ MIN_LOST_PACKETS = 20
 """The number of consecutive packets that must be lost. Random loss could also explain a shorter series."""
 
 _MAX_TRANSIT_NS = 100 * MS
+_MAX_SMALL_BYTES = 500
+"""Larger packets prove no cut, because a wrong MTU could also drop them."""
 
 
 class Cut(msgspec.Struct, gc=False):
@@ -47,7 +49,9 @@ def find_cuts(traffic: Traffic, coverage: Coverage) -> list[Cut]:
     """
     if len(coverage.periods) < 2 or traffic.routes[0].link != UNKNOWN:
         return []
-    cuts = [cut for cut in _iter_series(traffic, coverage) if _is_proven(cut, coverage)]
+    series = list(_iter_series(traffic, coverage))
+    receivers = {cut.target for cut in series if cut.arrived_ns}  # A capture might have only outgoing packets.
+    cuts = [cut for cut in series if cut.target in receivers and _is_proven(cut, coverage)]
     starts_ns = [cut.lost_ns[0] for cut in cuts]
     ends_ns = [cut.until_ns for cut in cuts]
     for cut in cuts:
@@ -70,8 +74,8 @@ def report_cuts(cuts: list[Cut], traffic: Traffic) -> Iterator[Inference]:
 def _iter_series(traffic: Traffic, coverage: Coverage) -> Iterator[Cut]:
     nodes = sorted(coverage.periods)
     series = {(source, target): Cut(source, target) for source in nodes for target in nodes if source != target}
-    for time_ns, route, _ in traffic:
-        for target in _list_targets(route, nodes) if route.shows_departure else ():
+    for time_ns, route, data in traffic:
+        for target in _list_targets(route, nodes) if route.shows_departure and len(data) <= _MAX_SMALL_BYTES else ():
             if cut := series.get((route.source, target)):
                 cut.lost_ns.append(time_ns)
         for target in route.reached:

@@ -9,6 +9,7 @@ from operator import attrgetter
 
 from totemviz.events.status import Part, State, Status
 from totemviz.protocols.totem import wire
+from totemviz.protocols.totem.config import RING_SEQ_STEP
 from totemviz.protocols.totem.effects import MembershipInstalled, RingId
 from totemviz.recording.observers.coverage import Coverage
 from totemviz.recording.observers.ring_facts import Proposal
@@ -96,6 +97,8 @@ class _IsolationObserver:
         """Yield the node's next single-node membership, if it formed unseen and before the node's next proposal."""
         own_ring = self._find_own_ring(node, after_seq)
         if own_ring is None or (following is not None and following.ring_seq < own_ring.seq):
+            return
+        if (own_ring.seq - after_seq) % RING_SEQ_STEP:  # A new process has incremented the number by 1.
             return
         seen_ns = min(self._rings.named_ns[own_ring], following.first_ns if following else FOREVER_NS)
         if due_ns < seen_ns and self._coverage.covers(node, due_ns - self._traffic.consensus_ns, due_ns):
