@@ -246,6 +246,27 @@ def test_node_that_never_gets_a_message_is_said_to_give_up(tmp_path: Path) -> No
     assert "never arrived" in read_ending(session)
 
 
+def test_restarted_corosync_is_not_said_to_have_formed_a_ring_meanwhile(tmp_path: Path) -> None:
+    faults = ["kill_permanently node=3 process=corosync at=8s", "restart_service node=3 process=corosync at=22s"]
+    session = capture_all_nodes(tmp_path, faults, 28).session
+    read_ending(session)
+    states = {span.state for span in session.cursor.state.spans if span.node == 3}
+    assert State.REMOVED in states
+    assert State.TOKEN_TIMEOUT not in states
+
+
+@pytest.mark.slow
+def test_clean_shutdown_at_the_end_is_not_part_of_the_ending() -> None:
+    assert "pve3 was out of the membership for 7.1" in read_ending(open_real("split-udpu"))
+
+
+def test_excerpt_without_the_next_membership_shows_no_outage(tmp_path: Path) -> None:
+    log = tmp_path / "excerpt.log"
+    line = "Mar 11 {}:14:03 alder corosync[2210]:   [TOTEM ] A processor failed, forming new configuration.\n"
+    log.write_text(line.format(10) + line.format(16))
+    assert "working ring" not in read_ending(open_paths([log]))
+
+
 # Simulated outages
 
 

@@ -8,7 +8,7 @@ from itertools import islice
 from totemviz.events.compact_token_runs import CompactTokenRun
 from totemviz.events.events import DatagramDropped, DatagramSent, Event
 from totemviz.events.message_contents import BACKGROUND_PURPOSES, FOREGROUND_PURPOSES, ContentReader, Purpose
-from totemviz.events.status import State, Status
+from totemviz.events.status import Part, State, Status
 from totemviz.events.timeline import CompressedTimeline, Timeline
 from totemviz.model.steps.recorded_stages import MAX_VISIT_EVENTS
 from totemviz.protocols.totem import wire
@@ -43,8 +43,9 @@ def find_start_of_loss(timeline: Timeline, problem_id: int) -> int:
     If the problem begins with a lost message, this is just before the message is sent. Otherwise, it is `problem_id`.
     """
     problem = timeline[problem_id]
-    end = timeline.position_at(problem.time_ns) + 1
-    for event in timeline.iter_range(max(0, problem_id - MAX_VISIT_EVENTS), end):
+    if not (isinstance(problem.body, Status) and problem.body.part in (Part.NETWORK, Part.TOKEN)):
+        return problem_id
+    for event in timeline.iter_range(max(0, problem_id - MAX_VISIT_EVENTS), timeline.position_at(problem.time_ns) + 1):
         if isinstance(event.body, DatagramDropped) and event.body.kind == "mcast":
             return _find_start_of_visit(timeline, timeline[event.body.sent])
     return problem_id

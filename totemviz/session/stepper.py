@@ -28,13 +28,15 @@ from totemviz.model.steps.step import Moment, Step, StepKind
 from totemviz.model.steps.text import narrate
 from totemviz.protocols.totem.effects import TokenReceived
 from totemviz.protocols.totem.states import RECOVERY
-from totemviz.session.folded_traffic import skip_folded_visits
 from totemviz.session.jobs import Job, run_job
 from totemviz.session.session import Session
 from totemviz.session.settling import is_settled
 from totemviz.session.simulation import Simulation
 
 NO_LIMIT_NS = 1 << 63
+
+MAX_SKIPPED_EVENTS = 2000
+"""The maximum number of a recording's events to skip at a time, so that the user can interrupt a move."""
 
 
 class MoveResult(Enum):
@@ -162,15 +164,16 @@ class Stepper:
         lap_node = self.lap_node or self.visited_node
         end_ns = self._get_end_ns()
         ended = session.cursor.state.ended_experiments
-        can_skip = session.cursor.state.is_recorded and self.size is StepSize.STEP and not self.is_guided
+        can_skip = self._has_folded_traffic and not self.is_guided and not session.breakpoints
 
         def needs_look(event: Event) -> bool:
             kind = type(event.body)
             state = session.cursor.state
-            if kind is TokenReceived and state.nodes[event.node].state != RECOVERY and self._skips_idle_visits():
-                session.trips.count_visit(event.node)
+            if kind is TokenReceived and state.is_recorded:
                 if can_skip:
                     return True
+            elif kind is TokenReceived and state.nodes[event.node].state != RECOVERY and self._skips_idle_visits():
+                session.trips.count_visit(event.node)
             has_ended = state.ended_experiments is not ended
             return kind in REPORT_TYPES or has_ended or self._ends_stage(event, lap_node)
 
@@ -193,9 +196,21 @@ class Stepper:
             if event is None and session.cursor_time_ns >= limit_ns:
                 return MoveResult.LIMIT
             if can_skip and event is not None and type(event.body) is TokenReceived:
-                skip_folded_visits(session, min(limit_ns, *self._list_wake_times_ns(), end_ns))
+                self._skip_folded_traffic(min(limit_ns, end_ns))
                 yield 0.0
         return MoveResult.IDLE
+
+    def _skip_folded_traffic(self, until_ns: int) -> None:
+        """Move the cursor toward the next time at which a recording might have a step, but not past `until_ns`."""
+        session = self.session
+        now_ns = session.cursor_time_ns
+        last_id = min(session.cursor.position + MAX_SKIPPED_EVENTS, len(session.timeline) - 1)
+        until_ns = min(until_ns, session.timeline[last_id].time_ns)
+        session.cascade.read_until(until_ns)
+        until_ns = min([until_ns, *self._list_wake_times_ns()])
+        notable_ns = session.get_selection(now_ns).find_notable_ns(now_ns, until_ns)
+        if notable_ns > now_ns:
+            session.cursor.move_to(session.timeline.position_at(notable_ns - 1))
 
     def _has_nothing_ahead(self) -> bool:
         """Return whether no further step is expected, so that a move would only advance the simulation's clock."""
@@ -309,7 +324,7 @@ class Stepper:
         while end > after_id + 1:
             first = max(after_id + 1, (end - 1) // FINE_CHECKPOINT_INTERVAL * FINE_CHECKPOINT_INTERVAL)
             found = None
-            for event in cursor.timeline.iter_range(first, end):
+            for event in () if self._is_folded(first, end) else cursor.timeline.iter_range(first, end):
                 cursor.move_to(event.id)
                 if scout._ends_stage(event, lap_node) and (event.time_ns, event.id) < start:
                     found = Moment(event.time_ns, event.id)
@@ -319,7 +334,19 @@ class Stepper:
             yield (start.event_id - end) / (start.event_id - after_id)
         return None
 
+    def _is_folded(self, first: int, end: int) -> bool:
+        """Return whether the events from the ID `first` up to `end` are traffic of a recording that has no steps."""
+        if not self._has_folded_traffic:
+            return False
+        since_ns = self.session.timeline[first].time_ns
+        until_ns = self.session.timeline[end - 1].time_ns + 1
+        return self.session.get_selection(since_ns).find_notable_ns(since_ns, until_ns) == until_ns
+
     # Both directions
+
+    @property
+    def _has_folded_traffic(self) -> bool:
+        return self.session.cursor.state.is_recorded and self.size is StepSize.STEP
 
     def _stops_at(self, step: Step) -> bool:
         return self.focus.stops_at(step, only_if_drawn=self.is_guided)
@@ -367,7 +394,7 @@ class Stepper:
         session = self.session
         state = session.cursor.state
         if state.is_recorded:
-            return RecordedStages(state, session.cascade, self.focus, session.selection).find()
+            return RecordedStages(state, session.cascade, self.focus, session.get_selection(state.time_ns)).find()
         stage = find_stage(state, self.focus)
         if stage is None:
             return None
@@ -382,7 +409,7 @@ class Stepper:
 
     def _skips_idle_visits(self) -> bool:
         state = self.session.cursor.state
-        return state.experiment is not None or state.is_recorded or self._awaits_script()
+        return state.experiment is not None or self._awaits_script()
 
     def _awaits_script(self) -> bool:
         return self.session.cursor_time_ns <= self.session.script_end_ns and not self.is_guided

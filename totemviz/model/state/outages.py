@@ -16,14 +16,17 @@ _CHANGING = (State.FORMING, State.TOKEN_TIMEOUT, State.SERVICES_SYNCING)
 class Outage(NamedTuple):
     """The time from a node's token timeout, or from its first join message, until it is in a working ring again.
 
-    The token can stop earlier, and a recording can end sooner, so `duration_ns` is a minimum. `has_stalled` says
-    whether a synchronization stalled, or the token was lost during the membership change.
+    Attributes:
+        duration_ns: How long the recording shows it. The token has usually stopped earlier.
+        has_stalled: Whether a synchronization stalled, or the token was lost during the membership change.
+        is_over: Whether the recording shows the working ring that ended it.
     """
 
     duration_ns: int
     node: int
     since_ns: int
     has_stalled: bool = False
+    is_over: bool = False
 
 
 def list_outages(spans: Iterable[Span], now_ns: int) -> list[Outage]:
@@ -38,6 +41,7 @@ def list_outages(spans: Iterable[Span], now_ns: int) -> list[Outage]:
         by_end_id[span.node, span.end_id] = outage._replace(
             duration_ns=outage.duration_ns + span.get_duration_ns(now_ns),
             has_stalled=outage.has_stalled or has_stalled,
+            is_over=span.next_state is State.OK,
         )
     return list(by_end_id.values())
 

@@ -1,12 +1,13 @@
 """Chooses the messages of a capture that have steps, so that a busy capture is as short as a quiet one.
 
 As with the retransmissions of a simulation (see `totemviz.model.state.series`), the first of a kind is shown in full,
-and one step counts the repeats. That step is the last token pass before a fault, a membership change, or the end.
+and one step counts the repeats. That step is the last captured token pass before a fault, a membership change, or the
+end. The selection also knows the *notable* periods, outside of which stepping doesn't have to examine any event.
 """
 
 from __future__ import annotations
 
-from bisect import bisect_left, insort
+from bisect import bisect_left
 from collections.abc import Iterable, Iterator
 from math import inf
 from typing import NamedTuple
@@ -37,6 +38,12 @@ from totemviz.units import SECOND
 LOOKAHEAD_NS = SECOND
 """How far to read past the cursor, so that the start of a token visit can tell what the visit sends and loses."""
 
+MAX_REPAIR_LAPS = 8
+"""The maximum number of laps for which the handling of a lost message is shown in steps.
+
+By default, a node waits five laps before it requests a retransmission.
+"""
+
 MIN_FOLDED_MESSAGES = 10
 """Before a fault or a membership change, fewer repeats than this are left for a later step to count."""
 
@@ -58,22 +65,20 @@ class FollowedMessage(NamedTuple):
 class MessageSelection:
     """The selected messages of a capture from the virtual time `since_ns` up to, but not including, `until_ns`.
 
-    Call `read_until` before you read the attributes.
+    The timeline is read on demand. The attributes are valid up to the latest time passed to `find_notable_ns`.
 
     Attributes:
         followed: The messages that have steps: the first of each purpose, the first of each kind of file operation,
             and the first that was lost.
         lost: The first message that was lost, or None.
-        lost_ns: The time from which that loss is evident.
-        folds: The repeats, by the time of the token pass at which a step counts them.
+        folds: The repeats, by the time and the `token_seq` of the token pass at which a step counts them.
     """
 
     def __init__(self, timeline: Timeline, since_ns: int, until_ns: float = inf) -> None:
         self.timeline = timeline
         self.followed: dict[MessageKey, FollowedMessage] = {}
         self.lost: MessageKey | None = None
-        self.lost_ns = 0
-        self.folds: dict[int, FoldedMessages] = {}
+        self.folds: dict[tuple[int, int], FoldedMessages] = {}
         self._since_ns = since_ns
         self._until_ns = until_ns
         self._items = timeline.iter_stored()
@@ -81,89 +86,120 @@ class MessageSelection:
         self._contents = ContentReader()
         self._kinds: set[tuple[Purpose, str]] = set()
         self._highest_seqs: dict[totem.RingId, int] = {}
+        self._undelivered: set[MessageKey] = set()
         self._ring_id: totem.RingId | None = None
-        self._passed_ns = 0
+        self._passed_ns = since_ns
+        self._token_seq = 0
         self._fold: FoldedMessages | None = None
-        self._notable_times_ns: list[int] = []
+        self._notable_starts_ns: list[int] = []
+        self._notable_ends_ns: list[float] = []
+        self._notable_passes = 0
+        """The number of token passes until the last notable period ends."""
+        self._note(laps=1)
 
-    def read_until(self, time_ns: int) -> None:
-        """Select the messages up to a virtual time."""
+    def _read_until(self, time_ns: int) -> None:
         while not self._is_complete and self._passed_ns <= time_ns + LOOKAHEAD_NS:
             item = next(self._items, None)
             if item is None or item.time_ns >= self._until_ns:
                 self._is_complete = True
                 self._close_fold(is_last=True)
+                self._note(laps=1)
             elif isinstance(item, CompactTokenRun):
                 self._read_run(item)
             elif item.time_ns >= self._since_ns:
                 self._read_event(item)
 
     def find_notable_ns(self, since_ns: int, until_ns: int) -> int:
-        """Return the first time in a period at which a message or a fold might be a step, or else the period's end."""
-        self.read_until(until_ns)
-        later_ns = self._notable_times_ns[bisect_left(self._notable_times_ns, since_ns) :]
-        return int(min(until_ns, self._until_ns, *later_ns[:1]))
+        """Return the first notable time from `since_ns` on, or `until_ns` if that is earlier."""
+        self._read_until(until_ns)
+        index = bisect_left(self._notable_ends_ns, since_ns)
+        return max(since_ns, min([until_ns, *self._notable_starts_ns[index : index + 1]]))
+
+    def _note(self, laps: int) -> None:
+        """Make the time notable from the latest token pass until the token has made at least `laps` more laps."""
+        if not self._notable_passes:
+            self._notable_starts_ns.append(self._passed_ns)
+            self._notable_ends_ns.append(inf)
+        self._notable_passes = max(self._notable_passes, laps * max(1, len(self.timeline.start.nodes)))
 
     def _read_run(self, run: CompactTokenRun) -> None:
-        for time_ns, data in zip(run.times_ns, run.datagrams, strict=True):
+        for time_ns, source, data in zip(run.times_ns, run.sources, run.datagrams, strict=True):
             if not self._since_ns <= time_ns < self._until_ns:
                 continue
             if data[3] == wire.MCAST:
                 self._read_multicast(time_ns, data)
-        if run.times_ns[-1] < self._until_ns:
-            self._passed_ns = run.times_ns[-1]
+            elif source == run.node:
+                token = wire.decode_token(data)
+                self._ring_id = token.ring_id
+                self._read_pass(time_ns, token)
 
     def _read_event(self, event: ev.Event) -> None:
         match event.body:
-            case totem.TokenPassed():
-                self._passed_ns = event.time_ns
-            case totem.TokenReceived(ring_id=ring_id):
-                self._ring_id = ring_id
             case ev.DatagramSent(kind="mcast", data=data):
                 self._read_multicast(event.time_ns, data)
+            case totem.TokenPassed():
+                self._read_pass(event.time_ns, event.body)
+            case totem.TokenReceived(ring_id=ring_id):
+                self._ring_id = ring_id
             case ev.DatagramDropped(kind="mcast", sent=sent) if self.lost is None:
                 self._read_loss(self.timeline[sent])
             case totem.RetransmitChecked(requested=(seq, *_)) if self.lost is None:  # No copy of it was captured.
-                self._follow_loss((self._ring_id, seq), event.time_ns)
+                self.lost = self._ring_id, seq
+                self._follow(self.lost, FollowedMessage(has_all_stages=True))
             case Status(state=state) if state is State.FORMING or get_row(state).severity is Severity.FAULT:
                 self._close_fold(is_last=False)
+                self._note(laps=1)
+            case Status(state=State.TOKEN_LOST) | ev.StallEnded() | ev.CaptureGap():
+                self._note(laps=1)
+            case totem.StateEntered() | totem.MembershipInstalled():
+                self._note(laps=1)
+
+    def _read_pass(self, time_ns: int, token: wire.Token | totem.TokenPassed) -> None:
+        self._passed_ns = time_ns
+        self._token_seq = token.token_seq
+        if confirmed := {key for key in self._undelivered if key[0] == self._ring_id and seq_lte(key[1], token.aru)}:
+            self._undelivered -= confirmed
+            self._note(laps=3)  # The delivery is inferred after the aru has been seen twice.
+        if self._notable_passes == 1:
+            self._notable_ends_ns[-1] = time_ns
+        self._notable_passes = max(0, self._notable_passes - 1)
 
     def _read_multicast(self, time_ns: int, data: bytes) -> None:
         message = decode_multicast(data)
         if message is None or message.encapsulated != wire.ORDINARY:  # Recovery has steps of its own.
+            self._note(laps=1)
             return
         key = message.ring_id, message.seq
         if seq_lte(message.seq, self._highest_seqs.get(message.ring_id, message.seq - 1)):
-            self._count(time_ns, retransmissions=int(key != self.lost))
+            if key != self.lost:
+                self._count(time_ns, retransmissions=1)
             return
         self._highest_seqs[message.ring_id] = message.seq
         contents = self._contents.read(message)
-        new_kinds = set(_list_kinds(contents)) - self._kinds
-        if new_kinds:
+        if has_purpose(contents, *SYNC_PURPOSES):
+            self._note(laps=1)
+        if new_kinds := set(_list_kinds(contents)) - self._kinds:
             purposes = {purpose for purpose, _ in new_kinds}
             has_new_purpose = bool(purposes - {purpose for purpose, _ in self._kinds})
-            self.followed[key] = FollowedMessage(has_new_purpose, Purpose.FILE_CHANGE in purposes)
+            self._follow(key, FollowedMessage(has_new_purpose, Purpose.FILE_CHANGE in purposes))
             self._kinds |= new_kinds
         else:
             self._count(time_ns, messages=1, file_changes=int(has_purpose(contents, Purpose.FILE_CHANGE)))
-        if new_kinds or has_purpose(contents, *SYNC_PURPOSES):
-            self._notable_times_ns.append(time_ns)
 
     def _read_loss(self, sent: ev.Event) -> None:
-        assert isinstance(sent.body, ev.DatagramSent)
-        message = decode_multicast(sent.body.data)
+        message = decode_multicast(sent.body.data) if isinstance(sent.body, ev.DatagramSent) else None
         if message is None or message.encapsulated != wire.ORDINARY:
             return
-        key = message.ring_id, message.seq
-        if key not in self.followed:
-            self._count(sent.time_ns, messages=-1)
-        self._follow_loss(key, sent.time_ns)
+        self.lost = message.ring_id, message.seq
+        fold = self._fold
+        if self.lost not in self.followed and fold is not None:  # It has just been counted.
+            self._fold = fold._replace(messages=fold.messages - 1) if fold.messages > 1 else None
+        self._follow(self.lost, FollowedMessage(has_all_stages=True))
 
-    def _follow_loss(self, key: MessageKey, time_ns: int) -> None:
-        self.followed.setdefault(key, FollowedMessage(has_all_stages=True))
-        self.lost = key
-        self.lost_ns = time_ns
-        insort(self._notable_times_ns, time_ns)
+    def _follow(self, key: MessageKey, message: FollowedMessage) -> None:
+        self.followed.setdefault(key, message)
+        self._undelivered.add(key)
+        self._note(laps=MAX_REPAIR_LAPS + 2)
 
     def _count(self, time_ns: int, *, messages: int = 0, retransmissions: int = 0, file_changes: int = 0) -> None:
         fold = self._fold or FoldedMessages(time_ns, time_ns)
@@ -178,12 +214,11 @@ class MessageSelection:
     def _close_fold(self, *, is_last: bool) -> None:
         """Give the repeats so far a step. If they are few, or only a burst, leave them to a later step."""
         fold = self._fold
-        if fold is None or fold.messages <= 0:
+        if fold is None or not fold.messages or self._passed_ns < fold.since_ns:
             return
         if is_last or (fold.messages >= MIN_FOLDED_MESSAGES and fold.until_ns - fold.since_ns >= PAUSE_NS):
-            self.folds[self._passed_ns] = fold
+            self.folds[self._passed_ns, self._token_seq] = fold
             self._fold = None
-            insort(self._notable_times_ns, self._passed_ns)
 
 
 def _list_kinds(contents: Iterable[MessageContent]) -> Iterator[tuple[Purpose, str]]:

@@ -17,7 +17,7 @@ from totemviz.model.state.token import TokenVisit
 from totemviz.model.steps.cascade import Cascade
 from totemviz.model.steps.focus import Focus
 from totemviz.model.steps.layers import Layer
-from totemviz.model.steps.recorded_messages import MessageSelection
+from totemviz.model.steps.recorded_messages import MAX_REPAIR_LAPS, MessageSelection
 from totemviz.model.steps.recorded_phases import PHASE_TYPES, is_phase_step
 from totemviz.model.steps.stages import VISIT_STAGE_TYPES, create_step, find_stage
 from totemviz.model.steps.step import Step, StepKind
@@ -26,12 +26,6 @@ from totemviz.protocols.totem.states import RECOVERY
 
 MAX_VISIT_EVENTS = 500
 """The maximum number of events to search for the start or end of a token visit."""
-
-MAX_REPAIR_LAPS = 8
-"""The maximum number of laps for which the handling of a lost message is shown in steps.
-
-By default, a node waits five laps before it requests a retransmission.
-"""
 
 STALL_FACTOR = 1.25
 """The factor by which a stall must exceed the longest earlier stall for its end to be a step."""
@@ -81,20 +75,6 @@ def find_sent_message(state: ClusterState) -> MulticastProgress | None:
     return state.multicasts.messages.get((ring_id, event.body.seqs[0])) if event.body.count else None
 
 
-def is_repair_failing(state: ClusterState) -> bool:
-    """Return whether the aru has been stuck for so long that further laps only repeat the request."""
-    return state.visit is not None and state.visit.stuck_hops > MAX_REPAIR_LAPS * len(state.nodes)
-
-
-def awaits_delivery(state: ClusterState, selection: MessageSelection) -> bool:
-    """Return whether a node hasn't delivered a followed message that was sent before the current token visit."""
-    assert state.visit is not None
-    token = state.visit.received
-    seq = max((seq for ring_id, seq in selection.followed if ring_id == token.ring_id and seq <= token.seq), default=0)
-    members = (nodeid for nodeid, each in state.multicasts.receive_states.items() if each.ring_id == token.ring_id)
-    return any(state.deliveries.get_highest_seq(nodeid) < seq for nodeid in members)
-
-
 def _has_message(state: ClusterState, nodeid: int, message: MulticastProgress) -> bool:
     return state.multicasts.get_aru(nodeid, message.ring_id) >= message.seq
 
@@ -126,7 +106,7 @@ class RecordedStages:
         state: The cluster state at the cursor.
         cascade: The cascade steps up to the cursor, and the timeline in which to look ahead.
         focus: The visible contents of the picture.
-        selection: The messages that have steps, read up to the cursor.
+        selection: The messages that have steps around the cursor.
     """
 
     state: ClusterState
@@ -138,6 +118,8 @@ class RecordedStages:
         """Return the step at the cursor, or None if there is no stage or it is skipped."""
         event = self.state.last_event
         assert event is not None
+        if self.selection.find_notable_ns(event.time_ns, event.time_ns + 1) > event.time_ns:
+            return None
         if isinstance(event.body, PHASE_TYPES) and Layer.MEMBERSHIP not in self.focus.layers:
             is_step = self.focus.has_phases and is_phase_step(self.state, event)
             return create_step(event, StepKind.MEMBERSHIP) if is_step else None
@@ -176,14 +158,19 @@ class RecordedStages:
         return has_step and self.state.token.resends == 1
 
     def _find_fold(self, event: ev.Event) -> Step | None:
-        folded = self.selection.folds.get(event.time_ns) if isinstance(event.body, totem.TokenPassed) else None
+        if not isinstance(event.body, totem.TokenPassed):
+            return None
+        folded = self.selection.folds.get((event.time_ns, event.body.token_seq))
         if folded is None or (Layer.FILE in self.focus.layers and not folded.file_changes):
             return None
         return replace(create_step(event, StepKind.REPEATS), folded=folded)
 
     @property
     def _shows_messages(self) -> bool:
-        return Layer.MESSAGES in self.focus.layers and not is_repair_failing(self.state)
+        """Whether messages can have steps now. If the aru is stuck, further laps only repeat the request."""
+        visit = self.state.visit
+        is_stuck = visit is not None and visit.stuck_hops > MAX_REPAIR_LAPS * len(self.state.nodes)
+        return Layer.MESSAGES in self.focus.layers and not is_stuck
 
     def _follows(self, ring_id: totem.RingId, seq: int) -> bool:
         """Return whether a message has steps. The rack shows only messages that change a file."""
@@ -192,8 +179,7 @@ class RecordedStages:
         return Layer.FILE not in self.focus.layers or self.selection.followed[ring_id, seq].changes_file
 
     def _is_first_loss(self, ring_id: totem.RingId, *seqs: int) -> bool:
-        is_evident = self.state.time_ns >= self.selection.lost_ns
-        return is_evident and any((ring_id, seq) == self.selection.lost for seq in seqs)
+        return any((ring_id, seq) == self.selection.lost for seq in seqs)
 
     # The token visits of captured nodes
 
