@@ -180,7 +180,9 @@ def test_finishing_the_first_part_of_a_split_lesson_does_not_finish_the_second(t
 def test_old_position_is_kept_unless_the_steps_up_to_it_have_changed(
     old_state_dir: Path, name: str, index: int
 ) -> None:
-    run = ProgressStore(old_state_dir).resume(find_lesson(name))
+    progress = ProgressStore(old_state_dir)
+    run = progress.resume(find_lesson(name))
     assert run.index == index
+    assert bool(progress.warning) == (index == 0)
     while not run.finished:
         complete_phase(run)

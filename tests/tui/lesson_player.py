@@ -8,7 +8,6 @@ from totemviz.lessons.quiz import CHOICE_KEYS
 from totemviz.lessons.runner import Phase
 from totemviz.lessons.task_solver import choose_answers
 from totemviz.tui.app import TotemvizApp
-from totemviz.tui.dial.screen import DialScreen
 from totemviz.tui.lesson.markup import render_inline_markup
 from totemviz.tui.pages.cluster import ClusterView
 from totemviz.views.cluster.rack.layout import lay_out_rack
@@ -61,9 +60,6 @@ async def finish_phase(user: User) -> None:
         await answer_question(user)
     elif user.simulator.lessons.can_advance:
         await user.press("enter")
-        if run.offers_dial:
-            assert isinstance(user.app.screen, DialScreen)
-            await user.press("escape")
     else:
         for _ in range(len(run.step.hints) + 2):
             if run.progress_key == before:

@@ -152,6 +152,15 @@ def test_time_left_stays_in_its_column_on_a_phone() -> None:
     assert format_time_left(experiment.chain.next_limit) in "\n".join(lines)
 
 
+@pytest.mark.slow
+def test_disk_verdict_is_whole_on_a_phone() -> None:
+    experiment = Experiment(find_dial("system-disk"), run_count=1)
+    while not experiment.chain.is_final:
+        experiment.chain.advance()
+    canvas = draw_dial(experiment, 45, 35).canvas
+    assert any("✗ avoid" in canvas.get_text(y) for y in range(35))
+
+
 def test_domino_that_did_not_fall_is_not_highlighted() -> None:
     experiment = Experiment(find_dial("fsync-stall").limit_to(HostModel.ARTICLE), run_count=1)
     while not experiment.chain.is_final:

@@ -208,6 +208,8 @@ class ProgressStore:
                 run = _restore_run(lesson, record)
             else:
                 run = yield from _play_until(lesson, record.completed_steps)
+        if run is None and record.completed_steps and not record.finished:
+            self.warning = "This lesson has changed since you left it, so it starts from the beginning."
         return run if run is not None else LessonRun.open(lesson)
 
     def _read_record(self, path: Path) -> ProgressRecord | None:

@@ -62,7 +62,8 @@ def wait_for_task_job(
     """
     waited_ns = 0
     while run.is_at_task(index) and waited_ns < timeout_ns and not should_stop():
-        run.session.advance(POLL_INTERVAL_NS)
+        for _ in run.session.advance_job(POLL_INTERVAL_NS):  # A burst of writes can take seconds to simulate.
+            yield waited_ns / timeout_ns
         run.update()
         waited_ns += POLL_INTERVAL_NS
         yield waited_ns / timeout_ns

@@ -285,8 +285,6 @@ class LessonController:
                 return
             workspace.save_progress()
             workspace.show_notice("")
-            if run.offers_dial:  # The only activity in this step is turning the dial.
-                workspace.show_dial(run)
 
     def _skip_playback(self) -> None:
         workspace = self.workspace

@@ -87,7 +87,7 @@ def draw_disk_table(canvas: Canvas, area: Region, experiment: Experiment) -> lis
     columns = _WIDE_COLUMNS if area.width >= _MIN_WIDTH_WITH_RATES else _NARROW_COLUMNS
     figures_x = area.x + _NAME_WIDTH
     write_x = figures_x + columns[-1][1] + 2
-    verdict_x = area.right - _VERDICT_WIDTH
+    verdict_x = max(area.right - _VERDICT_WIDTH, write_x + _FIGURE_WIDTH)
     canvas.put(area.x + 2, area.y, "Disk", Tone.FAINT)
     for heading, edge, _ in columns:
         canvas.put_right(figures_x + edge, area.y, heading, Tone.FAINT)

@@ -44,7 +44,7 @@ class DominoRow(TileRow):
     """A row of tiles with their times below them. They have no numbers, because there are no lanes to refer to."""
 
     box_type = _DominoBox
-    spacings = ((4, 3), (2, 3), (2, 1))
+    spacings = ((4, 3), (2, 3), (2, 1), (0, 1))
     margin = 1
 
     def _choose_left(self, spare: int) -> int:
