@@ -339,8 +339,9 @@ class Stepper:
         if not self._has_folded_traffic:
             return False
         since_ns = self.session.timeline[first].time_ns
-        until_ns = self.session.timeline[end - 1].time_ns + 1
-        return self.session.get_selection(since_ns).find_notable_ns(since_ns, until_ns) == until_ns
+        until_ns: int = self.session.timeline[end - 1].time_ns + 1
+        notable_ns = self.session.get_selection(since_ns).find_notable_ns(since_ns, until_ns)
+        return notable_ns == until_ns
 
     # Both directions
 

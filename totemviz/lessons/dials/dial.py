@@ -130,7 +130,7 @@ class Dial:
         return tuple(map(self.create_position, self.file.values))
 
     def find_index(self, value: Value | None = None) -> int:
-        """Return the index of the position with one of the file's values, or by default of the starting position."""
+        """Return the index of `value` among the file's values. The default is the starting position."""
         value = self.file.start if value is None else value
         return 0 if value is None else self.file.values.index(value)
 

@@ -134,7 +134,7 @@ def _exceeds_dominoes(chain: Chain, run: DialRun) -> bool:
 
 
 def describe_progress(chain: Chain) -> str:
-    """Return a sentence that says how far the runs of an unfinished chain have come."""
+    """Return a sentence that reports the progress of an unfinished chain's runs."""
     return f"The result isn't final yet ({len(chain.runs)} of {chain.run_count} runs simulated)."
 
 

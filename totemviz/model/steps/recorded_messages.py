@@ -212,7 +212,7 @@ class MessageSelection:
         )
 
     def _close_fold(self, *, is_last: bool) -> None:
-        """Give the repeats so far a step. If they are few, or only a burst, leave them to a later step."""
+        """Create a step for the pending repeats. Defer them if they are few or form only a short burst."""
         fold = self._fold
         if fold is None or not fold.messages or self._passed_ns < fold.since_ns:
             return

@@ -45,7 +45,7 @@ class Cut(msgspec.Struct, gc=False):
 def find_cuts(traffic: Traffic, coverage: Coverage) -> list[Cut]:
     """Return the periods of at least one token timeout in which no packet from one captured node reached another.
 
-    Nodes notice a partition only when they next send. Therefore, cuts that could have begun or ended together do so.
+    Nodes notice a partition only when they next send. Therefore, cuts that might be simultaneous share their times.
     """
     if len(coverage.periods) < 2 or traffic.routes[0].link != UNKNOWN:
         return []

@@ -94,7 +94,7 @@ class _IsolationObserver:
     def _install_own_ring(
         self, node: int, after_seq: int, due_ns: int, following: Proposal | None
     ) -> Iterator[Inference]:
-        """Yield the node's next single-node membership, if it formed unseen and before the node's next proposal."""
+        """Yield the node's next single-node membership, if it wasn't captured and preceded its next proposal."""
         own_ring = self._find_own_ring(node, after_seq)
         if own_ring is None or (following is not None and following.ring_seq < own_ring.seq):
             return

@@ -83,7 +83,7 @@ def _parse_list(line: LogLine) -> set[str]:
 
 
 def _keeps_changing(all_series: Sequence[list[LogLine]]) -> bool:
-    """Return whether a host has logged several lists, and none of its messages might be stuck."""
+    """Return whether a host has logged several retransmit lists, and no message appears to be stuck."""
     lines = [line for series in all_series for line in series]
     first_seqs = {line.values["seq"] for line in lines}
     if len(first_seqs) < _MIN_CHANGING_LISTS or any(line.has_other_values for line in lines):
@@ -168,7 +168,7 @@ def _conclude_link_failure(line: LogLine, logs: Logs) -> str:
     """Say whether another link took over, or return "" if knet's next lines are missing."""
     peer = line.values["peer"]
     later = [other for other in _iter_later_lines(line, logs, SECOND) if other.values.get("peer") == peer]
-    failure = "Pings on this link weren't answered in time, which can be due to either node or to the network."
+    failure = "Pings on this link weren't answered in time. The cause might be either node or the network."
     if select_lines(later, LogEvent.NO_LINKS):
         return f"{failure} No link to that node was left."
     # knet also names a best link when all links are down.

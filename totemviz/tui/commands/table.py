@@ -155,7 +155,7 @@ COMMANDS = (
             "switch_picture",
             "v",
             "picture",
-            "Switch the picture of the Cluster view, or of a comparison",
+            "Switch the picture of the Cluster view or a comparison",
         ),
         Command("zoom", "Change the zoom level", "zoom", "z", "zoom"),
         Command("timeline.steps", "List all steps", "toggle_all_steps", "a", "all steps"),

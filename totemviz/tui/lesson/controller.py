@@ -309,7 +309,7 @@ class LessonController:
         elif self.run.index == 0:
             self.workspace.show_notice("This is the beginning of the lesson.")
         else:
-            self.workspace.show_notice("To see the earlier steps, restart the lesson. Their run wasn't saved.")
+            self.workspace.show_notice("The earlier steps weren't saved. To see them, restart the lesson.")
 
     def show_page(self, page: LessonPage | None) -> None:
         """Show an earlier page of the lesson, or return to the current step if `page` is None."""

@@ -161,7 +161,7 @@ class LessonPanel(Container):
         self._body.palette = self._prompt.palette = palette
 
     def _handle_overflow(self) -> None:
-        """Give the place of an optional prompt to a text that doesn't fit, and tell the screen about any change."""
+        """If the text doesn't fit, hide the optional prompt. Notify the screen of any change."""
         if self.can_scroll and self._prompt_box.display and self.text is not None and self.text.is_prompt_optional:
             self._prompt_box.display = False
             self._scroller.show_vertical_scrollbar = False

@@ -20,7 +20,7 @@ from totemviz.views.drawing.node_glyphs import get_node_letter
 from totemviz.views.drawing.text import fit_text, wrap_text
 
 HOST_MODEL_DESCRIPTIONS = {
-    HostModel.ARTICLE: "As articles claim, every write calls fsync, and corosync waits for it.",
+    HostModel.ARTICLE: "It assumes that every write calls fsync, and that corosync waits for it.",
     HostModel.MEASURED: "As in lab tests, most writes need no fsync, and corosync doesn't wait for pmxcfs.",
 }
 HOST_MODEL_REMARK = (

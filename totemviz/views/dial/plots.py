@@ -108,7 +108,7 @@ class BlockedPlot(Plot):
             self._label("pmxcfs blocked", "pmxcfs", "only briefly", Tone.SUCCESS)
 
     def _measure_wait_ns(self, start_ns: int, end_ns: int) -> int:
-        """Return the longest time for which pmxcfs had been blocked at any moment of a period."""
+        """Return the longest wait that pmxcfs reached during a period."""
         periods = self._run.blocked_periods_ns
         waits_ns = (min(until_ns, end_ns) - since_ns for since_ns, until_ns in periods if until_ns > start_ns)
         return max([0, *waits_ns])

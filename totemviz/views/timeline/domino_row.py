@@ -1,4 +1,4 @@
-"""The row of tiles in a comparison without lanes, which look like the fallen dominoes of a dial."""
+"""The row of tiles in a comparison without lanes. The tiles look like a dial's fallen dominoes."""
 
 from __future__ import annotations
 
