@@ -115,8 +115,9 @@ class DialScreen(Screen[Chain | None]):
         self._question = question
         self._view = DialView(experiment, self._choose_note)
         self._footer = KeyFooter(keymap)
+        is_table = experiment.dial.file.disk_verdicts and len(experiment.chains) == 1
         self._footer.hints = (
-            KeyHint("step.next", "disk" if experiment.dial.file.disk_verdicts else "turn the dial", priority=1),
+            KeyHint("down", "disk", priority=1) if is_table else KeyHint("step.next", "turn the dial", priority=1),
             *([KeyHint("down", "model", priority=-1)] if len(experiment.chains) > 1 else []),
             KeyHint("lesson.next", "open this run", priority=1),
             KeyHint("back", "lesson" if question else "back", priority=1),
