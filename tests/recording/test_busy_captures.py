@@ -172,17 +172,14 @@ def test_rack_shows_the_first_write_and_counts_the_others(tmp_path: Path) -> Non
 # The order and the picture of the steps
 
 
-def test_burst_is_sent_before_it_is_lost_or_held_back(tmp_path: Path) -> None:
-    faults = ["drop_message target=3 at=8s", "write node=1 size_kib=20 at=8s", *["send node=1 at=8s"] * 3]
-    session = capture_all_nodes(tmp_path, faults, 10, Transport.UDPU).session
-    stepper = Stepper(session)
-    sent = []
-    for step in stepper.iter_steps():
-        body = session.cursor.event.body
-        if isinstance(body, MessagesMulticast):
-            sent.append(body.count)
-        assert sent or (step.is_routine and not step.spans), stepper.headline
-    assert sent[0] > 1
+@pytest.mark.slow
+def test_burst_is_sent_before_it_is_lost_or_held_back() -> None:
+    stepper = Stepper(open_real("loss-udpu"))
+    story = " ".join(stepper.headline[0] for _ in stepper.iter_steps(6 * SECOND))
+    before, sending, after = story.partition("multicasts messages 637–652")
+    assert sending
+    assert "A message to pve3 was lost" in after
+    assert not re.search("message to pve3 was lost|holds it back", before)
 
 
 def test_panel_does_not_show_another_visit_while_an_uncaptured_node_sends() -> None:
