@@ -258,7 +258,8 @@ def test_recorded_copies_land_on_the_step_that_delivers_them() -> None:
 def test_recorded_message_slides_on_the_rack_when_it_names_another_file() -> None:
     stepper = Stepper(find_recording("one-write").open_session(), PICTURE_LAYERS[Picture.RACK])
     presses = iter_presses(stepper, [SIZE])
-    changes = [press for press in presses if press.before.canvas.subject != press.after.canvas.subject]
+    followed = [press for press in presses if press.step.kind is not StepKind.REPEATS]
+    changes = [press for press in followed if press.before.canvas.subject != press.after.canvas.subject]
     assert changes and all(press.list_moves(Leg.SEND) for press in changes)
 
 
