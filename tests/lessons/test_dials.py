@@ -103,14 +103,14 @@ def test_result_that_depends_on_timing_is_marked() -> None:
     assert "of 3" in describe_worst_fall(chain, chain.worst_run)
 
 
-def test_selected_position_finishes_first_and_every_other_runs_once_before_any_is_repeated() -> None:
+def test_every_position_runs_once_before_any_is_repeated() -> None:
     experiment = Experiment(find_dial("fsync-stall"), 2)
     order = []
     while chain := experiment.find_next_chain():
         order.append(chain.position.value)
         chain.runs.append(None)
-    assert order[:8] == [*["1s"] * 4, "3s", "3s", "100ms", "100ms"]
-    assert order[4:] == 2 * order[4 : len(experiment.list_all_chains()) + 2]
+    assert order[:6] == ["1s", "1s", "3s", "3s", "100ms", "100ms"]
+    assert order == 2 * order[: len(experiment.list_all_chains())]
 
 
 @pytest.mark.slow

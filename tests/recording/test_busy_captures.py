@@ -86,8 +86,8 @@ def read_ending(session: Session) -> str:
 
 
 def read_outage_s(ending: str) -> float:
-    match = re.search(r"no working ring for at least ([\d.]+) s", ending)
-    return float(match[1]) if match else 0
+    match = re.search(r"no working ring for at least ([\d.]+) (m?s)", ending)
+    return float(match[1]) / (1000 if match[2] == "ms" else 1) if match else 0
 
 
 def read_membership_count(ending: str) -> int:

@@ -121,7 +121,7 @@ def test_links_of_a_dead_node_do_not_seem_to_carry_the_token(after_failure: Sess
 
 
 @pytest.mark.slow
-async def test_first_recording_steps_through_the_three_messages_of_each_write() -> None:
+async def test_first_recording_steps_through_the_three_messages_of_a_write_and_counts_the_next() -> None:
     async with drive(TotemvizApp(start_screen=True)) as user:
         await user.click_text("More experiments")
         await user.click_text("Replay a real cluster")
@@ -129,8 +129,7 @@ async def test_first_recording_steps_through_the_three_messages_of_each_write() 
         await user.wait_until(lambda: user.workspace.session.example_name)
         await user.settle()
         await user.press("v")  # The recording opens on the ring, and the next subject is the write.
-        for file_name in ("100.conf", "101.conf"):
-            await user.press("right")
-            await user.press(*["right"] * 5)
+        for file_name, presses in ("100.conf", 6), ("101.conf", 1):
+            await user.press(*["right"] * presses)
             assert user.workspace.session.is_demo_unfinished
             assert file_name in user.text

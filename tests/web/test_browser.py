@@ -468,7 +468,7 @@ def test_dial_turns_by_touch(site: Path) -> None:
         user.wait_for_text("■ disk stalled")  # By now, the terminal has grown into the space of the menu.
         user.drag_between_terminal_texts("●", "1 ms")
         user.page.wait_for_selector("#headline:has-text('stalls for 1 ms')", state="attached")
-        user.wait_for_text("writes a file")  # This note appears only when all runs of the position have finished.
+        user.wait_for_text("changes a file")  # This note appears only when all runs of the position have finished.
         user.press("End")
         user.wait_for_text("Simulating")  # First runs come before repetitions, so those came from the site's cache.
         user.tap_terminal_text("7 s")

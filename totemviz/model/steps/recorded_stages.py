@@ -276,6 +276,9 @@ class RecordedStages:
             return self._is_first_loss(message.ring_id, message.seq) or bool(message.recovery_seq)
         if delivery.node == message.origin or not self._follows(message.ring_id, message.seq):
             return False
+        successor = message.ring_id, message.seq + 1
+        if successor in self.state.multicasts.messages and self._follows(*successor):  # Its delivery covers both.
+            return False
         awaited = set(self.state.nodes[delivery.node].members) - message.lost
         return all(_has_message(self.state, nodeid, message) for nodeid in awaited)
 

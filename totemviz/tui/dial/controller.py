@@ -52,7 +52,7 @@ class DialController:
         key = f"{lesson.step.dial}/{model}"
         if key not in self._experiments:
             dial = find_dial(lesson.step.dial).limit_to(model)
-            self._experiments[key] = Experiment(dial, cache=RunCache())
+            self._experiments[key] = Experiment(dial, cache=RunCache(), finishes_selection_first=True)
             self._experiments[key].select(dial.find_index(lesson.step.dial_value))
         self.show(self._experiments[key], lesson)
 

@@ -65,7 +65,7 @@ _FILLERS = (("connector_height", 3), ("token_height", 12), ("plot_height", 6), (
 
 _STEPS_WITHOUT_LANES = (
     DetailLevel(tile_height=3),
-    DetailLevel(tile_height=3, arc_height=1),
+    DetailLevel(tile_height=3, token_height=1),
     DetailLevel(tile_height=3, arc_height=1, token_height=1),
     *(DetailLevel(tile_height=5, arc_height=1, token_height=rows) for rows in range(1, 8)),
 )
