@@ -15,10 +15,13 @@ from totemviz.recording.observers.coverage import Coverage
 from totemviz.recording.observers.ring_facts import Proposal
 from totemviz.recording.observers.traffic import FOREVER_NS, Inference, Traffic
 from totemviz.recording.rules import Rule
-from totemviz.units import SECOND
+from totemviz.units import MS, SECOND
 
 RECOVERY_LAPS = 4
 """The number of laps that a new ring needs at least, before it becomes operational."""
+
+_RESUME_NS = 100 * MS
+"""How long before its first join message a paused node can answer the pings that have piled up."""
 
 _UNKNOWN = Status(Part.COROSYNC, State.UNKNOWN)
 
@@ -65,9 +68,21 @@ class _IsolationObserver:
         is_recovering = ring.committed and max(ring.last_token_seqs.values()) < RECOVERY_LAPS * len(ring.members)
         if not (is_recovering and following):
             yield Inference(timeout_ns, node, _UNKNOWN, Rule.RING)
-        if alone:
+        if alone or (following and self._has_gathered_unseen(node, ring_id, timeout_ns, following)):
             yield Inference(timeout_ns, node, Status(Part.TOKEN, State.TOKEN_TIMEOUT, peers=ring.members), Rule.RING)
             yield from alone
+
+    def _has_gathered_unseen(self, node: int, ring_id: RingId, timeout_ns: int, following: Proposal) -> bool:
+        """Return whether a node was running, and only its lost links kept its first join messages off the wire."""
+        if following.ring_seq != ring_id.seq:
+            return False
+        traffic = self._traffic
+        since_ns = timeout_ns - traffic.token_ns
+        lost_pings = (route for time_ns, route in traffic.lost_pings if since_ns <= time_ns <= following.first_ns)
+        first = bisect_right(traffic.messages.times_ns, timeout_ns)
+        end = bisect_right(traffic.messages.times_ns, min(timeout_ns + SECOND, following.first_ns - _RESUME_NS))
+        was_running = any(route.source == node for route in traffic.routes[first:end])
+        return was_running and any(node in (route.source, route.target) for route in lost_pings)
 
     def follow_proposal(self, node: int, proposal: Proposal, following: Proposal | None) -> Iterator[Inference]:
         """Follow a node from a join message or a commit token, if it doesn't get any further in that change."""
