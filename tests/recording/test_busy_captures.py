@@ -264,6 +264,20 @@ def test_excerpt_without_the_next_membership_shows_no_outage(tmp_path: Path) -> 
     assert "working ring" not in read_ending(open_paths([log]))
 
 
+def test_long_outage_is_reported_up_to_the_last_line_that_shows_it(tmp_path: Path) -> None:
+    failure = (
+        "[MAIN  ] Totem is unable to form a cluster because of an operating system or network fault (reason: totem is "
+        "continuously in gather state). The most common cause of this message is that the local firewall is configured "
+        "improperly."
+    )
+    lines = {f"10:0{minute}:{second}0": failure for minute in range(3) for second in range(6)}
+    lines["10:00:00"] = "[TOTEM ] A processor failed, forming new configuration."
+    lines["16:00:00"] = "[KNET  ] link: host: 2 link: 0 is down"
+    log = tmp_path / "corosync.log"
+    log.write_text("".join(f"Mar 11 {time} alder corosync[2210]:   {text}\n" for time, text in lines.items()))
+    assert read_outage_s(read_ending(open_paths([log]))) == 170
+
+
 # Simulated outages
 
 

@@ -19,14 +19,16 @@ class Outage(NamedTuple):
     Attributes:
         duration_ns: How long the recording shows it. The token has usually stopped earlier.
         has_stalled: Whether a synchronization stalled, or the token was lost during the membership change.
-        is_over: Whether the recording shows the working ring that ended it.
+        has_known_end: Whether it ends with a working ring, or with the last evidence of a stall.
+        assumed_ns: How much of it a log shows only by a single line at its start.
     """
 
     duration_ns: int
     node: int
     since_ns: int
     has_stalled: bool = False
-    is_over: bool = False
+    has_known_end: bool = False
+    assumed_ns: int = 0
 
 
 def list_outages(spans: Iterable[Span], now_ns: int) -> list[Outage]:
@@ -38,10 +40,13 @@ def list_outages(spans: Iterable[Span], now_ns: int) -> list[Outage]:
         earlier = by_end_id.pop((span.node, span.id), None)
         outage = earlier or Outage(0, span.node, span.start_ns)
         has_stalled = span.state is State.SERVICES_SYNCING or (span.state is State.TOKEN_TIMEOUT and bool(earlier))
+        duration_ns = span.get_duration_ns(now_ns)
+        is_logged_stall = span.is_inferred and span.state is not State.TOKEN_TIMEOUT
         by_end_id[span.node, span.end_id] = outage._replace(
-            duration_ns=outage.duration_ns + span.get_duration_ns(now_ns),
+            duration_ns=outage.duration_ns + duration_ns,
             has_stalled=outage.has_stalled or has_stalled,
-            is_over=span.next_state is State.OK,
+            has_known_end=span.next_state is State.OK or is_logged_stall,
+            assumed_ns=outage.assumed_ns + (0 if is_logged_stall else duration_ns),
         )
     return list(by_end_id.values())
 
