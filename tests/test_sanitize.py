@@ -20,14 +20,14 @@ HOSTILE = "\x1b]52;c;Y3VybA==\x07\r\x9b2J\x7f\u202e\u2066\u200b\u2028\ufeff\U000
 
 ALLOWED_WRITERS = {
     "sanitize.py",
-    "build/program.py",  # It only captures the learner's output, in a child process that has no terminal.
+    "exercises/program.py",  # It only captures the learner's output, in a child process that has no terminal.
     "cli/output.py",
     "session/process_pool.py",
     "tui/terminal/line_filters.py",
     "tui/terminal/textual_internals.py",
     "tui/app.py",
     "tui/base_app.py",
-    "tui/build/screen.py",  # It hands the terminal to the user's editor.
+    "tui/exercises/screen.py",  # It hands the terminal to the user's editor.
     "views/drawing/text.py",
     "web/__main__.py",
     "web/textual_driver.py",

@@ -13,9 +13,9 @@ from typing import Any
 import pytest
 
 from tests.exercises.samples import WRONG, check_quickly_in_child
-from totemviz.build.exercises import assemble_solution
-from totemviz.build.process import check_in_child
-from totemviz.build.reports import Request
+from totemviz.exercises.catalog import assemble_solution
+from totemviz.exercises.process import check_in_child
+from totemviz.exercises.reports import Request
 
 
 def read_cpu_s() -> float:

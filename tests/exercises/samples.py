@@ -8,10 +8,10 @@ from pathlib import Path
 
 import msgspec
 
-from totemviz.build.checker import Checker
-from totemviz.build.exercises import DISCARD, PASS, assemble_solution
-from totemviz.build.process import check_in_child
-from totemviz.build.reports import Abort, Progress, Report, Request, Update
+from totemviz.exercises.catalog import DISCARD, PASS, assemble_solution
+from totemviz.exercises.checker import Checker
+from totemviz.exercises.process import check_in_child
+from totemviz.exercises.reports import Abort, Progress, Report, Request, Update
 
 
 class Sample(msgspec.Struct, frozen=True, forbid_unknown_fields=True):

@@ -9,16 +9,16 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from tests.exercises.samples import RIGHT, WRONG, check_quickly
-from totemviz.build.attacks import Attack, Fault, FaultKind, iter_random_attacks
-from totemviz.build.checker import Checker
-from totemviz.build.exercises import DISCARD, EXERCISES, FINALE, RESEND, STARTER, WORDS, assemble_solution
-from totemviz.build.finale import run_finale
-from totemviz.build.picture import RingPicture
-from totemviz.build.program import compile_source
-from totemviz.build.reports import Frame, Report, Request, Run
-from totemviz.build.slides import SourceFile, list_finale_slides
-from totemviz.build.story import Story
-from totemviz.build.trial import Trial
+from totemviz.exercises.attacks import Attack, Fault, FaultKind, iter_random_attacks
+from totemviz.exercises.catalog import DISCARD, EXERCISES, FINALE, RESEND, STARTER, WORDS, assemble_solution
+from totemviz.exercises.checker import Checker
+from totemviz.exercises.finale import run_finale
+from totemviz.exercises.picture import RingPicture
+from totemviz.exercises.program import compile_source
+from totemviz.exercises.reports import Frame, Report, Request, Run
+from totemviz.exercises.slides import SourceFile, list_finale_slides
+from totemviz.exercises.story import Story
+from totemviz.exercises.trial import Trial
 from totemviz.lessons.catalog import find_lesson
 from totemviz.views.drawing.canvas import Canvas
 

@@ -10,9 +10,9 @@ import pytest
 
 from tests.commands import run_totemviz
 from tests.exercises.samples import WRONG
-from totemviz.build.exercises import STARTER, assemble_solution
-from totemviz.build.files import build_editor_command
 from totemviz.errors import UserError
+from totemviz.exercises.catalog import STARTER, assemble_solution
+from totemviz.exercises.files import build_editor_command
 
 
 @pytest.fixture
@@ -74,7 +74,7 @@ def test_no_other_command_runs_the_file(command: tuple[str, ...], file: Path) ->
 
 
 def test_interrupt_has_no_traceback(file: Path) -> None:
-    with patch("totemviz.build.process.check_in_child", side_effect=KeyboardInterrupt):
+    with patch("totemviz.exercises.process.check_in_child", side_effect=KeyboardInterrupt):
         assert run_totemviz("build", file, "--headless").returncode == 130
 
 

@@ -7,8 +7,8 @@ from pathlib import Path
 import pytest
 
 from tests.exercises.samples import check_quickly
-from totemviz.build.course import Course, Phase
-from totemviz.build.exercises import STARTER, assemble_solution
+from totemviz.exercises.catalog import STARTER, assemble_solution
+from totemviz.exercises.course import Course, Phase
 
 SOURCE = STARTER + assemble_solution(1)
 

@@ -12,7 +12,7 @@ import pytest
 
 from tests.exercises.samples import WRONG
 from tests.interop.namespaces import run_in_namespaces
-from totemviz.build.exercises import assemble_solution
+from totemviz.exercises.catalog import assemble_solution
 
 OWN_SOLUTION = os.environ.get("TOTEMVIZ_BUILD_FILE")
 

@@ -20,9 +20,9 @@ from tests.exercises.samples import check_quickly_in_child
 from tests.manual.figures.catalog import FIGURES, IMAGES, record_steps, render_figure_files
 from tests.tui.key_recorder import KeyRecorder, record_keys
 from totemviz.api.scenario_builder import READY_TIME, ClusterOptions, build_scenario
-from totemviz.build.exercises import ARU, DISCARD, EXERCISES, assemble_solution
 from totemviz.events.events import Event
 from totemviz.events.status import State
+from totemviz.exercises.catalog import ARU, DISCARD, EXERCISES, assemble_solution
 from totemviz.lessons.catalog import find_lesson
 from totemviz.lessons.dials.dial import find_dial
 from totemviz.lessons.dials.experiment import Experiment
@@ -211,7 +211,10 @@ async def show_build(recorder: KeyRecorder) -> None:
     exercise = EXERCISES[DISCARD].solution
     mistake = exercise[exercise.index("def receive") : exercise.rindex("    node.last_aru")]
     mistake = mistake.replace("min(token.aru, node.last_aru)", "token.aru")
-    with TemporaryDirectory() as directory, patch("totemviz.tui.build.screen.check_in_child", check_quickly_in_child):
+    with (
+        TemporaryDirectory() as directory,
+        patch("totemviz.tui.exercises.screen.check_in_child", check_quickly_in_child),
+    ):
         file = Path(directory, "my_totem.py")
         file.write_text(f"{assemble_solution(ARU)}\n\n{mistake}", encoding="utf-8")
         recorder.app.call_later(recorder.app.open_build, file)

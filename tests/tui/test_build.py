@@ -11,16 +11,16 @@ from pathlib import Path
 
 import pytest
 from syrupy.assertion import SnapshotAssertion
+from totemviz.tui.build import screen
 
 from tests.exercises.samples import WRONG, check_quickly_in_child
 from tests.lessons.solutions import LEVELS
 from tests.tui.harness import TIMEOUT_S, User, drive
 from tests.tui.lesson_player import read_boxes
 from tests.tui.snapshots import matches
-from totemviz.build.course import Course, Phase
-from totemviz.build.exercises import EXERCISES, STARTER, assemble_solution
+from totemviz.exercises.catalog import EXERCISES, STARTER, assemble_solution
+from totemviz.exercises.course import Course, Phase
 from totemviz.tui.app import TotemvizApp
-from totemviz.tui.build import screen
 
 FILE = Path("my_totem.py")
 

@@ -12,20 +12,20 @@ from types import SimpleNamespace
 import pytest
 from textual import constants, message
 from textual._animator import Animator
+from totemviz.tui.build import screen as build_screen
 
 from tests.exercises.samples import WRONG, check_quickly, check_quickly_in_child
 from tests.tui.harness import User, drive
 from tests.tui.sessions import started
-from totemviz.build.attacks import FaultKind
-from totemviz.build.exercises import ORDER
-from totemviz.build.picture import RingPicture
+from totemviz.exercises.attacks import FaultKind
+from totemviz.exercises.catalog import ORDER
+from totemviz.exercises.picture import RingPicture
 from totemviz.lessons.catalog import find_lesson, find_level
 from totemviz.sim.interventions import CutLinks, CutPower, DropMessage, InjectDiskFault, Intervention
 from totemviz.sim.scenario import make_default_scenario
 from totemviz.tui import animated_canvas
 from totemviz.tui.animated_canvas import TRANSITION_S, AnimatedCanvas
 from totemviz.tui.app import TotemvizApp
-from totemviz.tui.build import screen as build_screen
 from totemviz.tui.pages import cluster
 from totemviz.tui.settings import load_settings
 from totemviz.tui.terminal import frame_throttle

@@ -15,7 +15,7 @@ from totemviz.cli.tui_launch import require_terminal, wait_for_tui
 from totemviz.errors import UserError
 
 if TYPE_CHECKING:
-    from totemviz.build.reports import Mistake, Report, Run
+    from totemviz.exercises.reports import Mistake, Report, Run
 
 
 @click.command()
@@ -33,7 +33,7 @@ def build(file: Path, *, headless: bool) -> Coroutine[None, None, int] | int:
     """  # noqa: D301 - click needs a literal backspace character
     if sys.platform == "emscripten":
         raise UserError("The browser version can't run your code. Install totemviz, and run this command there.")
-    from totemviz.build.files import prepare_file
+    from totemviz.exercises.files import prepare_file
 
     if headless:
         import asyncio
@@ -48,9 +48,9 @@ def build(file: Path, *, headless: bool) -> Coroutine[None, None, int] | int:
 
 async def _check_once(file: Path) -> int:
     """Check the file until a test fails or all tests have passed, print the result, and return the exit code."""
-    from totemviz.build.files import read_source
-    from totemviz.build.process import check_in_child
-    from totemviz.build.reports import Abort, Progress, Request
+    from totemviz.exercises.files import read_source
+    from totemviz.exercises.process import check_in_child
+    from totemviz.exercises.reports import Abort, Progress, Request
 
     test_count = 0
     async with aclosing(check_in_child(Request(read_source(file)))) as updates:
@@ -70,7 +70,7 @@ async def _check_once(file: Path) -> int:
 
 
 def _print_failure(file: Path, report: Report, run: Run) -> None:
-    from totemviz.build.exercises import EXERCISES
+    from totemviz.exercises.catalog import EXERCISES
 
     exercise = EXERCISES.get(run.exercise)
     print_line(f"A test of exercise {run.exercise} ({exercise.title}) fails:" if exercise else "The finale fails:")

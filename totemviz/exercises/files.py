@@ -11,8 +11,8 @@ from contextlib import suppress
 from functools import lru_cache
 from pathlib import Path
 
-from totemviz.build.exercises import STARTER
 from totemviz.errors import UserError
+from totemviz.exercises.catalog import STARTER
 from totemviz.fileio.input_streams import read_small_text
 
 _DEFAULT_EDITORS = ("editor", "nano", "vi", "notepad")

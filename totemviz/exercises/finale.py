@@ -14,13 +14,13 @@ from types import CodeType
 from msgspec import Raw
 from msgspec.structs import replace
 
-from totemviz.build.exercises import FINALE
-from totemviz.build.member import Call
-from totemviz.build.reports import Finale, Frame, Highlight, Mistake, MistakeError, Run
-from totemviz.build.story import Story
-from totemviz.build.totem import NODE_NAMES, CallEnded, create_totem_type
 from totemviz.events.events import Body, DatagramSent, EventId, WriteFinished
 from totemviz.events.timeline import encode_event
+from totemviz.exercises.catalog import FINALE
+from totemviz.exercises.member import Call
+from totemviz.exercises.reports import Finale, Frame, Highlight, Mistake, MistakeError, Run
+from totemviz.exercises.story import Story
+from totemviz.exercises.totem import NODE_NAMES, CallEnded, create_totem_type
 from totemviz.protocols.pmxcfs.effects import ChangeApplied, ChangeCommitted, ChangeQueued
 from totemviz.sim import interventions as do
 from totemviz.sim.scenario import HaSpec, Scenario, WatchSpec, build_cluster_conf

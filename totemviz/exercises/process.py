@@ -14,7 +14,7 @@ from pathlib import Path
 import msgspec
 
 import totemviz
-from totemviz.build.reports import Abort, Mistake, Progress, Request, Update
+from totemviz.exercises.reports import Abort, Mistake, Progress, Request, Update
 
 _MAX_UPDATE_BYTES = 1 << 28
 _CRASH = Abort(Mistake("The check ended without a result. Does your code exit, or start a huge calculation?"))
@@ -49,7 +49,7 @@ async def _start_child() -> Process:
     # With a fixed hash seed, the order of the learner's sets is the same in every run.
     environment = os.environ | {"PYTHONHASHSEED": "0", "PYTHONPATH": os.pathsep.join(search_path)}
     # Without -P, a file in the current directory could replace a standard module.
-    command = sys.executable, "-P", "-m", "totemviz.build.child"
+    command = sys.executable, "-P", "-m", "totemviz.exercises.child"
     return await asyncio.create_subprocess_exec(
         *command,
         stdin=PIPE,

@@ -13,17 +13,17 @@ from textual.reactive import var
 from textual.screen import Screen
 from textual.widgets import Static
 
-from totemviz.build.course import Course, Phase
-from totemviz.build.files import build_editor_command, read_source
-from totemviz.build.picture import RingPicture
-from totemviz.build.process import check_in_child
-from totemviz.build.reports import Frame, Progress, Report, Request, Run
-from totemviz.build.slides import FINALE_LAYERS, RackPosition
 from totemviz.errors import UserError
+from totemviz.exercises.course import Course, Phase
+from totemviz.exercises.files import build_editor_command, read_source
+from totemviz.exercises.picture import RingPicture
+from totemviz.exercises.process import check_in_child
+from totemviz.exercises.reports import Frame, Progress, Report, Request, Run
+from totemviz.exercises.slides import FINALE_LAYERS, RackPosition
 from totemviz.session.stepper import Stepper
 from totemviz.tui.animated_canvas import AnimatedCanvas
-from totemviz.tui.build.text import draw_headline, draw_progress, draw_task, list_key_hints
 from totemviz.tui.commands.table import Command, Keymap
+from totemviz.tui.exercises.text import draw_headline, draw_progress, draw_task, list_key_hints
 from totemviz.tui.pages.cluster import ClusterView
 from totemviz.tui.widgets.code_panel import CodePanel
 from totemviz.tui.widgets.footer import KeyFooter

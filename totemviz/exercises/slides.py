@@ -10,10 +10,10 @@ from typing import NamedTuple
 
 import msgspec
 
-from totemviz.build.exercises import EXERCISES, FINALE_TEXTS, STAGES
-from totemviz.build.reports import Definition, Finale, Frame, Highlight, Mistake, Run
 from totemviz.events.events import Event
 from totemviz.events.timeline import Timeline
+from totemviz.exercises.catalog import EXERCISES, FINALE_TEXTS, STAGES
+from totemviz.exercises.reports import Definition, Finale, Frame, Highlight, Mistake, Run
 from totemviz.model.steps.layers import resolve_layers
 from totemviz.protocols.totem import ordering, token
 from totemviz.session.session import Session

@@ -8,5 +8,5 @@
 
 `trial` runs the code on a minimal ring, using one of the test cases in `attacks`. `finale` runs the code in the full
 simulator, with corosync and pmxcfs on top of it. In both cases, `story` turns the recorded calls into frames for
-display. The texts are in `lessons/build/`.
+display. The texts are in `lessons/exercises/`.
 """

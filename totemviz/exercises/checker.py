@@ -8,13 +8,13 @@ from itertools import chain
 from types import CodeType
 from zlib import crc32
 
-from totemviz.build import attacks
-from totemviz.build.attacks import Attack, FaultKind
-from totemviz.build.exercises import DISCARD, EXERCISES, NUMBER, ORDER, PASS, assemble_solution
-from totemviz.build.program import compile_source
-from totemviz.build.reports import Abort, Definition, Mistake, Progress, Report, Request, Run, Update
-from totemviz.build.story import Story
-from totemviz.build.trial import Trial
+from totemviz.exercises import attacks
+from totemviz.exercises.attacks import Attack, FaultKind
+from totemviz.exercises.catalog import DISCARD, EXERCISES, NUMBER, ORDER, PASS, assemble_solution
+from totemviz.exercises.program import compile_source
+from totemviz.exercises.reports import Abort, Definition, Mistake, Progress, Report, Request, Run, Update
+from totemviz.exercises.story import Story
+from totemviz.exercises.trial import Trial
 
 _QUICK_SEEDS = range(40)
 _SEEDS_PER_EXERCISE = 500
@@ -126,7 +126,7 @@ class Checker:
         if failed_attack:
             failure = self._record_failure(code, passed + 1, failed_attack)
             return Report(passed, definitions, success, failure, self._record_goal(passed + 1))
-        from totemviz.build.finale import run_finale  # noqa: PLC0415 - only the finale needs the simulator
+        from totemviz.exercises.finale import run_finale  # noqa: PLC0415 - only the finale needs the simulator
 
         result = run_finale(code)
         if isinstance(result, Run):

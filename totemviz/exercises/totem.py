@@ -12,8 +12,8 @@ from string import ascii_uppercase
 from types import CodeType
 from typing import ClassVar
 
-from totemviz.build.member import Call, Member
-from totemviz.build.reports import MistakeError, TokenState
+from totemviz.exercises.member import Call, Member
+from totemviz.exercises.reports import MistakeError, TokenState
 from totemviz.protocols.totem import effects as totem
 from totemviz.protocols.totem import ordering, wire
 from totemviz.protocols.totem import token as built_in

@@ -16,9 +16,9 @@ from weakref import WeakKeyDictionary, WeakValueDictionary, ref
 
 from msgspec import Struct, field
 
-from totemviz.build.api import NODE_FIELDS, Message, Node, Token, format_value, freeze_token, iter_invalid_fields
-from totemviz.build.program import Program
-from totemviz.build.reports import Mistake, NodeState, TokenState
+from totemviz.exercises.api import NODE_FIELDS, Message, Node, Token, format_value, freeze_token, iter_invalid_fields
+from totemviz.exercises.program import Program
+from totemviz.exercises.reports import Mistake, NodeState, TokenState
 
 _MAX_SHOWN_WORDS = 9
 

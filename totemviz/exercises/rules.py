@@ -11,10 +11,10 @@ from collections import Counter
 from collections.abc import Iterator, Mapping
 from typing import NamedTuple
 
-from totemviz.build.attacks import PATIENCE_LAPS
-from totemviz.build.exercises import ARU, DISCARD, ORDER, RESEND
-from totemviz.build.member import Call, Member
-from totemviz.build.reports import Mistake, TokenState
+from totemviz.exercises.attacks import PATIENCE_LAPS
+from totemviz.exercises.catalog import ARU, DISCARD, ORDER, RESEND
+from totemviz.exercises.member import Call, Member
+from totemviz.exercises.reports import Mistake, TokenState
 
 _MAX_LEFTOVERS = 10
 

@@ -17,9 +17,9 @@ from typing import BinaryIO
 
 import msgspec
 
-from totemviz.build.checker import Checker
-from totemviz.build.program import find_line
-from totemviz.build.reports import Abort, Mistake, Progress, Request, Update
+from totemviz.exercises.checker import Checker
+from totemviz.exercises.program import find_line
+from totemviz.exercises.reports import Abort, Mistake, Progress, Request, Update
 
 SAMPLE_INTERVAL_S = 0.25
 MAX_TEST_S = 10

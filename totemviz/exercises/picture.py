@@ -8,9 +8,9 @@ from itertools import pairwise, product
 
 from msgspec.structs import replace
 
-from totemviz.build.attacks import FaultKind
-from totemviz.build.exercises import ARU, NUMBER, ORDER, RESEND
-from totemviz.build.reports import Frame, NodeState, Packet, Run
+from totemviz.exercises.attacks import FaultKind
+from totemviz.exercises.catalog import ARU, NUMBER, ORDER, RESEND
+from totemviz.exercises.reports import Frame, NodeState, Packet, Run
 from totemviz.views.cluster.circle import Circle, Curve, Point, find_point
 from totemviz.views.cluster.ring_style import RING_COLOR
 from totemviz.views.cluster.ring_tracks import RingTracks

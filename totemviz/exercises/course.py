@@ -5,11 +5,11 @@ from __future__ import annotations
 from enum import Enum, auto
 from pathlib import Path
 
-from totemviz.build import slides
-from totemviz.build.attacks import Attack
-from totemviz.build.exercises import DISCARD, EXERCISES, FINALE_TEXTS, PASS
-from totemviz.build.reports import Abort, Progress, Report, Request, Run, Update
-from totemviz.build.slides import Slide, SourceFile
+from totemviz.exercises import slides
+from totemviz.exercises.attacks import Attack
+from totemviz.exercises.catalog import DISCARD, EXERCISES, FINALE_TEXTS, PASS
+from totemviz.exercises.reports import Abort, Progress, Report, Request, Run, Update
+from totemviz.exercises.slides import Slide, SourceFile
 from totemviz.views.listing import Excerpt, Listing
 
 HINT_COUNT = 2

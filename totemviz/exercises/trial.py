@@ -9,13 +9,13 @@ from types import CodeType
 
 from msgspec.structs import replace
 
-from totemviz.build.api import freeze_token
-from totemviz.build.attacks import PATIENCE_LAPS, Attack, FaultKind
-from totemviz.build.exercises import STAGES, WORDS, list_called_functions
-from totemviz.build.member import Call, Member
-from totemviz.build.reports import Mistake, MistakeError, Packet, TokenState
-from totemviz.build.rules import Referee
-from totemviz.build.story import Story
+from totemviz.exercises.api import freeze_token
+from totemviz.exercises.attacks import PATIENCE_LAPS, Attack, FaultKind
+from totemviz.exercises.catalog import STAGES, WORDS, list_called_functions
+from totemviz.exercises.member import Call, Member
+from totemviz.exercises.reports import Mistake, MistakeError, Packet, TokenState
+from totemviz.exercises.rules import Referee
+from totemviz.exercises.story import Story
 
 _BASE_LINES = 10_000
 _LINES_PER_MESSAGE = 5_000

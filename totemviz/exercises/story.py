@@ -9,10 +9,10 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from totemviz.build.attacks import FaultKind
-from totemviz.build.exercises import STAGES
-from totemviz.build.member import Call, Snapshot
-from totemviz.build.reports import Frame, NodeState, Packet, TokenState
+from totemviz.exercises.attacks import FaultKind
+from totemviz.exercises.catalog import STAGES
+from totemviz.exercises.member import Call, Snapshot
+from totemviz.exercises.reports import Frame, NodeState, Packet, TokenState
 from totemviz.formatting import format_count, join_with_and, pluralize
 from totemviz.sanitize import escape_controls
 

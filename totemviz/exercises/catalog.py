@@ -1,10 +1,10 @@
-"""The six exercises and the finale, whose texts are in `lessons/build/exercises.toml`."""
+"""The six exercises and the finale, whose texts are in `lessons/exercises/exercises.toml`."""
 
 from __future__ import annotations
 
 import msgspec
 
-from totemviz.build.attacks import Attack
+from totemviz.exercises.attacks import Attack
 from totemviz.lessons.lessons_directory import find_lessons_dir
 
 PASS, NUMBER, ORDER, RESEND, ARU, DISCARD, FINALE = range(1, 8)
@@ -64,7 +64,7 @@ class _Texts(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     finale: FinaleTexts
 
 
-_DIRECTORY = find_lessons_dir() / "build"
+_DIRECTORY = find_lessons_dir() / "exercises"
 _TEXTS = msgspec.toml.decode((_DIRECTORY / "exercises.toml").read_bytes(), type=_Texts)
 
 STARTER = (_DIRECTORY / "starter.py").read_text(encoding="utf-8")

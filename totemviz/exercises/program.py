@@ -11,8 +11,8 @@ from difflib import get_close_matches
 from types import CodeType, FrameType, FunctionType, ModuleType
 from typing import Any, NoReturn
 
-from totemviz.build.api import Node, Token
-from totemviz.build.reports import Mistake
+from totemviz.exercises.api import Node, Token
+from totemviz.exercises.reports import Mistake
 from totemviz.sanitize import escape_controls
 
 FILENAME = "<learner>"

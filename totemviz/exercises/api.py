@@ -1,4 +1,4 @@
-"""The objects that the learner's code works with. `lessons/build/starter.py` describes them."""
+"""The objects that the learner's code works with. `lessons/exercises/starter.py` describes them."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import Protocol
 
-from totemviz.build.reports import TokenState
+from totemviz.exercises.reports import TokenState
 from totemviz.sanitize import escape_controls
 
 NODE_FIELDS = ("name", "members", "queue", "copies", "aru")

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from msgspec import Raw, Struct
 
-from totemviz.build.attacks import Attack, FaultKind
-from totemviz.build.exercises import PASS, STAGES, list_called_functions
+from totemviz.exercises.attacks import Attack, FaultKind
+from totemviz.exercises.catalog import PASS, STAGES, list_called_functions
 from totemviz.formatting import join_with_and
 
 

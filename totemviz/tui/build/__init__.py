@@ -1,1 +1,0 @@
-"""The screen of `totemviz build`. The exercises themselves are in `totemviz.build`."""

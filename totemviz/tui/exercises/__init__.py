@@ -1,0 +1,1 @@
+"""The screen of `totemviz build`. The exercises themselves are in `totemviz.exercises`."""
