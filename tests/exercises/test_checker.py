@@ -17,8 +17,8 @@ from totemviz.exercises.picture import RingPicture
 from totemviz.exercises.program import compile_source
 from totemviz.exercises.reports import Frame, Report, Request, Run
 from totemviz.exercises.slides import SourceFile, list_finale_slides
-from totemviz.exercises.story import Story
-from totemviz.exercises.trial import Trial
+from totemviz.exercises.storyboard import Storyboard
+from totemviz.exercises.trial import AttackTrial
 from totemviz.lessons.catalog import find_lesson
 from totemviz.views.drawing.canvas import Canvas
 
@@ -58,7 +58,7 @@ def test_wrong_answer_passes_the_earlier_exercises(name: str) -> None:
 def test_right_answer_survives_some_attacks(name: str) -> None:
     code = compile_source(RIGHT[name].source)
     for attack in iter_random_attacks(list(FaultKind), range(5)):
-        assert Trial(code, DISCARD, attack).run() is None
+        assert AttackTrial(code, DISCARD, attack).run() is None
 
 
 @pytest.mark.slow
@@ -83,7 +83,7 @@ def test_right_answer_passes_the_full_search(name: str) -> None:
 
 def test_request_that_has_become_unnecessary_can_stay_unanswered() -> None:
     attack = Attack(sends=(0,) * 40, faults=tuple(Fault(FaultKind.DELAY, message, "C", 2) for message in range(40)))
-    assert Trial(compile_source(RIGHT["resends-two-per-visit"].source), DISCARD, attack).run() is None
+    assert AttackTrial(compile_source(RIGHT["resends-two-per-visit"].source), DISCARD, attack).run() is None
 
 
 def test_full_search_finds_what_the_quick_one_misses() -> None:
@@ -167,9 +167,9 @@ def test_goal_hides_the_variables_of_the_solution() -> None:
 
 
 def test_run_of_a_lost_packet() -> None:
-    story = Story(shows_variables=False)
-    assert Trial(SOLUTION, DISCARD, EXERCISES[DISCARD].example, story).run() is None
-    assert [frame.headline for frame in story.tell_success("Done")][2:14] == [
+    storyboard = Storyboard(shows_variables=False)
+    assert AttackTrial(SOLUTION, DISCARD, EXERCISES[DISCARD].example, storyboard).run() is None
+    assert [frame.headline for frame in storyboard.tell_success("Done")][2:14] == [
         "A multicasts message 42.",
         "The network drops message 42 on the way to C.",
         "A receives message 42 and delivers it.",
@@ -196,9 +196,9 @@ def attacks(draw: st.DrawFn) -> Attack:
 @settings(max_examples=12)
 @given(attacks())
 def test_solution_delivers_the_sentence_under_any_attack(attack: Attack) -> None:
-    story = Story()
-    assert Trial(SOLUTION, DISCARD, attack, story).run() is None
-    run = Run(DISCARD, attack, story.tell_success(""))
+    storyboard = Storyboard()
+    assert AttackTrial(SOLUTION, DISCARD, attack, storyboard).run() is None
+    run = Run(DISCARD, attack, storyboard.tell_success(""))
     last = run.frames[-1]
     assert {(node.delivered, node.copies) for node in last.nodes} == {(tuple(WORDS[: len(attack.sends)]), ())}
     for frame in run.frames:

@@ -25,7 +25,7 @@ from totemviz.lessons.dials.cache import RunCache
 from totemviz.lessons.dials.dial import find_dial, list_dial_names
 from totemviz.lessons.dials.disks import Verdict, find_slowest_write_ns, judge_disk, parse_pveperf
 from totemviz.lessons.dials.dominoes import Domino
-from totemviz.lessons.dials.experiment import Chain, Experiment
+from totemviz.lessons.dials.experiment import Chain, DialExperiment
 from totemviz.lessons.dials.text import choose_note, describe_worst_fall, format_margin
 from totemviz.protocols.corosync.conf import parse
 from totemviz.recording.input_files import InputOpener
@@ -44,7 +44,7 @@ def example(tmp_path: Path) -> Path:
     return path
 
 
-def complete_chain(experiment: Experiment, value: object, chain_index: int = 0) -> Chain:
+def complete_chain(experiment: DialExperiment, value: object, chain_index: int = 0) -> Chain:
     experiment.select(experiment.dial.file.values.index(value))
     chain = experiment.chains[chain_index]
     while not (chain.is_complete or chain.error):
@@ -68,7 +68,7 @@ def test_every_position_has_the_outcome_of_a_headless_run(example: Path) -> None
 @pytest.mark.slow
 @pytest.mark.parametrize(("value", "chain_index"), [("45s", 0), ("55s", 1)])
 def test_near_miss_agrees_with_a_headless_run_of_full_length(value: str, chain_index: int) -> None:
-    chain = complete_chain(Experiment(find_dial("fsync-stall"), 1), value, chain_index)
+    chain = complete_chain(DialExperiment(find_dial("fsync-stall"), 1), value, chain_index)
     faults = ("--fault", f"stall_disk node=3 duration={value} at=12s", "--fault", "write node=1 at=12s")
     outcome = run_headless("--host-model", chain.model.value, *faults)
     run = chain.worst_run
@@ -83,7 +83,7 @@ def test_near_miss_agrees_with_a_headless_run_of_full_length(value: str, chain_i
 @pytest.mark.slow
 @pytest.mark.parametrize(("stall_s", "state"), [(1, State.TOKEN_TIMEOUT), (5, State.REMOVED)])
 def test_margin_is_how_much_longer_the_stall_could_last(stall_s: int, state: State) -> None:
-    experiment = Experiment(find_dial("fsync-stall"), 1)
+    experiment = DialExperiment(find_dial("fsync-stall"), 1)
     limit = complete_chain(experiment, f"{stall_s}s").next_limit
     assert limit.state is state
     assert not limit.is_close_call
@@ -96,7 +96,7 @@ def test_margin_is_how_much_longer_the_stall_could_last(stall_s: int, state: Sta
 
 @pytest.mark.slow
 def test_result_that_depends_on_timing_is_marked() -> None:
-    experiment = Experiment(find_dial("fsync-stall"))
+    experiment = DialExperiment(find_dial("fsync-stall"))
     chain = complete_chain(experiment, "7s", 1)
     assert [state for state in chain.states if chain.depends_on_timing(Domino(state))] == [State.PMXCFS_BLOCKED]
     assert chain.worst_run.fallen[-1].state is State.PMXCFS_BLOCKED
@@ -104,7 +104,7 @@ def test_result_that_depends_on_timing_is_marked() -> None:
 
 
 def test_every_position_runs_once_before_any_is_repeated() -> None:
-    experiment = Experiment(find_dial("fsync-stall"), 2)
+    experiment = DialExperiment(find_dial("fsync-stall"), 2)
     order = []
     while chain := experiment.find_next_chain():
         order.append(chain.position.value)
@@ -115,7 +115,7 @@ def test_every_position_runs_once_before_any_is_repeated() -> None:
 
 @pytest.mark.slow
 def test_worst_run_has_the_most_fenced_nodes() -> None:
-    experiment = Experiment(find_dial("packet-loss"))
+    experiment = DialExperiment(find_dial("packet-loss"))
     chain = complete_chain(experiment, 20)
     counts = [len(run.outcome.fenced) for run in chain.runs]
     assert len(set(counts)) > 1
@@ -129,7 +129,7 @@ def test_worst_run_has_the_most_fenced_nodes() -> None:
 @pytest.mark.slow
 def test_split_brain_gets_a_domino_of_its_own() -> None:
     text = generate_proxmox_conf(2).replace("corosync_votequorum", "corosync_votequorum\n  two_node: 1")
-    chain = complete_chain(Experiment(find_dial("switch-outage", parse(text, "two.conf")), 1), "10s")
+    chain = complete_chain(DialExperiment(find_dial("switch-outage", parse(text, "two.conf")), 1), "10s")
     assert chain.worst_run.fallen[-1].state is State.SPLIT_BRAIN
 
 
@@ -137,12 +137,12 @@ def test_split_brain_gets_a_domino_of_its_own() -> None:
 def test_run_continues_after_its_last_domino_while_nodes_are_in_danger(example: Path) -> None:
     text = EXAMPLE.replace('"pause"', '"fail_switch"').replace('"9s"', '"56s"').replace('"corosync_paused", ', "")
     example.write_text(f"{text}\n[scenario.ha]\nnodes = [3]\n", encoding="utf-8")
-    chain = complete_chain(Experiment(find_dial(str(example)), 1), "56s")
+    chain = complete_chain(DialExperiment(find_dial(str(example)), 1), "56s")
     assert chain.worst_run.fallen[-1].state is State.FENCED
 
 
-def open_cached(example: Path) -> Experiment:
-    return Experiment(find_dial(str(example)), 1, RunCache())
+def open_cached(example: Path) -> DialExperiment:
+    return DialExperiment(find_dial(str(example)), 1, RunCache())
 
 
 def test_cache_returns_an_equal_run_until_the_dial_or_the_code_changes(example: Path, monkeypatch) -> None:
@@ -167,7 +167,7 @@ def test_cache_returns_an_equal_run_until_the_dial_or_the_code_changes(example: 
 
 def test_cache_keeps_the_repetitions_apart(example: Path) -> None:
     complete_chain(open_cached(example), "1s")
-    assert len(Experiment(find_dial(str(example)), 2, RunCache()).chain.runs) == 1
+    assert len(DialExperiment(find_dial(str(example)), 2, RunCache()).chain.runs) == 1
 
 
 def test_cache_survives_damage_and_stays_small(example: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -193,7 +193,7 @@ def test_cache_survives_damage_and_stays_small(example: Path, monkeypatch: pytes
 def test_child_process_computes_the_same_runs_and_can_die(example: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(background, "MAX_PROCESSES", 1)
     monkeypatch.setattr(background, "count_cpus", lambda: 2)
-    experiment = Experiment(find_dial(str(example)))
+    experiment = DialExperiment(find_dial(str(example)))
     (neighbor,) = experiment.results[1]
     others = set(multiprocessing.active_children())
     with closing(background.BackgroundRuns(experiment)) as runs:
@@ -212,7 +212,7 @@ def test_child_process_computes_the_same_runs_and_can_die(example: Path, monkeyp
 def test_run_with_too_many_events_is_abandoned(example: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(experiment_module, "MAX_RUN_EVENTS", 1_000)
     open_disks = set(apsw.vfs_names())
-    experiment = Experiment(find_dial(str(example)))
+    experiment = DialExperiment(find_dial(str(example)))
     assert complete_chain(experiment, "1s").error
     assert experiment.find_next_chain() is not experiment.chain
     assert set(apsw.vfs_names()) <= open_disks
@@ -262,7 +262,7 @@ def test_bundled_dial_fits_a_cluster_without_its_nodes(name: str) -> None:
 
 @pytest.mark.slow
 def test_worst_run_decides_the_verdict_on_a_disk() -> None:
-    chain = complete_chain(Experiment(find_dial("system-disk"), 1), "nvme")
+    chain = complete_chain(DialExperiment(find_dial("system-disk"), 1), "nvme")
     assert judge_disk(chain) is Verdict.GOOD
     chain.run_count = 3
     assert judge_disk(chain) is None
@@ -287,7 +287,7 @@ def test_write_speed_comes_from_the_user_and_not_from_the_fsync_rate(rate: int) 
     assert get_profile(parse_pveperf(text)).transfer_mb_per_second == 84
     assert get_profile(parse_pveperf(text, "20")).transfer_mb_per_second == 20
 
-    experiment = Experiment(find_dial("system-disk"))
+    experiment = DialExperiment(find_dial("system-disk"))
     experiment.set_own_value(parse_pveperf(str(rate)))
     assert judge_disk(experiment.chain) is (Verdict.WEAK if rate < 100 else Verdict.UNKNOWN)
     assert find_slowest_write_ns(experiment.chain) is None

@@ -20,7 +20,7 @@ from totemviz.lessons.catalog import find_level
 from totemviz.lessons.lessons_directory import find_lessons_dir
 from totemviz.lessons.progress import ProgressStore
 from totemviz.lessons.puzzles import attack as attack_module
-from totemviz.lessons.puzzles.attack import RUNAWAY, Attack
+from totemviz.lessons.puzzles.attack import RUNAWAY, PuzzleAttack
 from totemviz.lessons.puzzles.game import Game, Phase
 from totemviz.lessons.puzzles.goals import Goal
 from totemviz.lessons.puzzles.level import AllowedMoves, Level, LevelError, parse_level
@@ -29,7 +29,7 @@ from totemviz.lessons.puzzles.sharing import decode_solution, encode_solution, s
 from totemviz.lessons.puzzles.solver import check_level
 from totemviz.lessons.puzzles.story import MomentKind
 from totemviz.model.debugger.cursor import Cursor
-from totemviz.model.state.guarantees import Guarantee, Status, check_guarantees
+from totemviz.model.state.guarantees import Guarantee, GuaranteeStatus, check_guarantees
 from totemviz.sim import interventions as do
 from totemviz.units import SECOND, Duration
 
@@ -83,7 +83,9 @@ def test_the_guarantees_on_the_screen_agree_with_the_verdict(name: str) -> None:
     for review in game.outcomes:
         cursor = Cursor(review.session.timeline)
         cursor.move_to(len(cursor.timeline))
-        broken = [each for each, verdict in check_guarantees(cursor.state).items() if verdict.status is Status.BROKEN]
+        broken = [
+            each for each, verdict in check_guarantees(cursor.state).items() if verdict.status is GuaranteeStatus.BROKEN
+        ]
         assert damage in broken if damage and review.attack.is_won else not broken
 
 
@@ -116,7 +118,7 @@ def test_a_failed_attack_names_what_saved_the_cluster(name: str, moves: list[Mov
 # What the explanations claim
 
 
-def run_longer(attack: Attack, duration_s: int, *interventions: do.AnyIntervention) -> set[int]:
+def run_longer(attack: PuzzleAttack, duration_s: int, *interventions: do.AnyIntervention) -> set[int]:
     """Continue a finished attack, and return the values that the nodes have afterward."""
     world = attack.cluster.world
     for intervention in interventions:
@@ -127,30 +129,30 @@ def run_longer(attack: Attack, duration_s: int, *interventions: do.AnyInterventi
 
 @pytest.mark.parametrize("name", ["break-order", "break-resend"])
 def test_a_membership_change_repairs_the_files(name: str) -> None:
-    attack = Attack.play(LEVELS[name], SOLUTIONS[name])
+    attack = PuzzleAttack.play(LEVELS[name], SOLUTIONS[name])
     assert len(run_longer(attack, 10, do.CutPower(node=1))) == 1
 
 
 @pytest.mark.parametrize("name", ["break-recovery", "break-two-laps"])
 def test_state_transfer_would_hide_the_damage(name: str) -> None:
-    attack = Attack.play(msgspec.structs.replace(LEVELS[name], also_without=()), SOLUTIONS[name])
+    attack = PuzzleAttack.play(msgspec.structs.replace(LEVELS[name], also_without=()), SOLUTIONS[name])
     assert not attack.is_won
     assert attack.story.moments[-1].kind is MomentKind.TRANSFERRED
 
 
 def test_reconnecting_without_quorum_discards_one_acknowledged_write() -> None:
-    attack = Attack.play(LEVELS["break-quorum"], SOLUTIONS["break-quorum"])
+    attack = PuzzleAttack.play(LEVELS["break-quorum"], SOLUTIONS["break-quorum"])
     assert len(run_longer(attack, 15, do.RestoreLinks())) == 1
 
 
 def test_four_drops_beat_token_retransmission(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(attack_module, "MAX_MOVES", 4)
     drops = [tamper("drop", 8192, "A", transmission, CueKind.TOKEN) for transmission in (1, 2, 3, 4)]
-    assert Attack.play(LEVELS["break-lost-token"], drops, has_rule=True).is_won
+    assert PuzzleAttack.play(LEVELS["break-lost-token"], drops, has_rule=True).is_won
 
 
 def test_safe_delivery_still_acknowledges_the_write_of_an_isolated_sender() -> None:
-    attack = Attack(LEVELS["break-lost-ok"], has_rule=True)
+    attack = PuzzleAttack(LEVELS["break-lost-ok"], has_rule=True)
     attack.start()
     attack.cluster.world.intervene(do.CutLinks(nodes=(2,)))
     attack.decide(tamper("drop", 6144, "A"))
@@ -174,7 +176,7 @@ def test_undo_returns_to_the_same_turn_and_moves_replay_the_same_run(name: str, 
         game.select(data.draw(st.integers(0, 2)))
         verb = data.draw(st.sampled_from([None, *(game.chosen.verbs if game.chosen else ())]))
         game.make_move(verb) if verb else game.proceed()
-    assert Attack.play(game.level, game.attack.moves).story.moments == game.attack.story.moments
+    assert PuzzleAttack.play(game.level, game.attack.moves).story.moments == game.attack.story.moments
     for before in reversed(history):
         game.undo()
         assert (game.attack.turn, game.review.session.cursor.position) == before
@@ -182,7 +184,7 @@ def test_undo_returns_to_the_same_turn_and_moves_replay_the_same_run(name: str, 
 
 
 def test_no_move_is_offered_after_damage_that_cannot_be_undone() -> None:
-    attack = Attack(LEVELS["break-lost-token"])
+    attack = PuzzleAttack(LEVELS["break-lost-token"])
     for _ in attack.follow(SOLUTIONS["break-lost-token"]):
         assert not attack.cluster.has_new_membership
     assert attack.is_won
@@ -190,12 +192,14 @@ def test_no_move_is_offered_after_damage_that_cannot_be_undone() -> None:
 
 def test_a_move_whose_moment_never_comes_is_skipped() -> None:
     resend = tamper("drop", 4096, "C", transmission=2)
-    assert Attack.play(LEVELS["break-resend"], [tamper("drop", 4096, "C"), resend]).moves == [tamper("drop", 4096, "C")]
+    assert PuzzleAttack.play(LEVELS["break-resend"], [tamper("drop", 4096, "C"), resend]).moves == [
+        tamper("drop", 4096, "C")
+    ]
 
 
 def test_an_attack_that_never_settles_is_stopped(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(attack_module, "MAX_EVENTS", 7000)
-    attack = Attack.play(edit_example(wait=Duration(300 * SECOND)), [])
+    attack = PuzzleAttack.play(edit_example(wait=Duration(300 * SECOND)), [])
     assert attack.verdict is RUNAWAY
     assert attack.cluster.world.event_count < 7100
 

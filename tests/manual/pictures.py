@@ -25,7 +25,7 @@ from totemviz.events.status import State
 from totemviz.exercises.catalog import ARU, DISCARD, EXERCISES, assemble_solution
 from totemviz.lessons.catalog import find_lesson
 from totemviz.lessons.dials.dial import find_dial
-from totemviz.lessons.dials.experiment import Experiment
+from totemviz.lessons.dials.experiment import DialExperiment
 from totemviz.lessons.recordings import find_recording
 from totemviz.lessons.schema import Lesson
 from totemviz.model.debugger.conditions import compile_condition
@@ -171,9 +171,9 @@ async def show_lesson(recorder: KeyRecorder) -> None:
 
 
 @cache
-def finish_dial(name: str) -> Experiment:
+def finish_dial(name: str) -> DialExperiment:
     """Return a dial with one run for each position, which both sizes of its picture share."""
-    experiment = Experiment(find_dial(name), run_count=1)
+    experiment = DialExperiment(find_dial(name), run_count=1)
     while chain := experiment.find_next_chain():
         chain.advance()
     return experiment

@@ -13,7 +13,7 @@ from tests.manual.pictures import start_sandbox
 from tests.paths import ROOT
 from tests.tui.harness import drive
 from totemviz.lessons.dials.dial import find_dial
-from totemviz.lessons.dials.experiment import Experiment
+from totemviz.lessons.dials.experiment import DialExperiment
 from totemviz.protocols.totem.effects import RetransmitChecked
 from totemviz.sim import interventions as do
 from totemviz.tui.app import TotemvizApp
@@ -73,7 +73,7 @@ async def test_other_keys_of_the_sandbox() -> None:
 
 @pytest.mark.slow
 async def test_arrows_vary_the_stall_and_enter_opens_its_run() -> None:
-    experiment = Experiment(find_dial("fsync-stall"), run_count=1)
+    experiment = DialExperiment(find_dial("fsync-stall"), run_count=1)
     async with drive(TotemvizApp(on_start=lambda app: app.dials.show(experiment)), SIZE) as user:
         for key, value in ("right", "100s"), ("left", "1ms"):
             await user.press(*[key] * len(experiment.results))

@@ -11,7 +11,7 @@ from tests.tui.harness import drive
 from tests.tui.lesson_player import read_boxes
 from totemviz.lessons.dials.dial import find_dial
 from totemviz.lessons.dials.disks import describe_verdict
-from totemviz.lessons.dials.experiment import Experiment
+from totemviz.lessons.dials.experiment import DialExperiment
 from totemviz.lessons.dials.text import format_time_left
 from totemviz.lessons.runner import Phase
 from totemviz.lessons.schema import parse_lesson
@@ -43,7 +43,9 @@ saw.choices = [{ text = "Certainly", right = true }, { text = "Never", because =
 def _compute_only_the_selected_run(monkeypatch: pytest.MonkeyPatch) -> None:
     """Keep the work of a test independent of how long it takes."""
     monkeypatch.setattr(
-        Experiment, "find_next_chain", lambda self: None if self.chain.runs or self.chain.is_complete else self.chain
+        DialExperiment,
+        "find_next_chain",
+        lambda self: None if self.chain.runs or self.chain.is_complete else self.chain,
     )
 
 
@@ -76,7 +78,7 @@ async def test_six_keys_show_the_whole_chain_without_color(monkeypatch: pytest.M
 
 
 def test_picture_can_be_drawn_at_any_size() -> None:
-    experiments = [Experiment(find_dial(name)) for name in ("fsync-stall", "system-disk")]
+    experiments = [DialExperiment(find_dial(name)) for name in ("fsync-stall", "system-disk")]
     while chain := experiments[0].find_next_chain():
         chain.advance()
     for experiment, width, height in product(experiments, (1, 6, 20, 45, 80, 200), (1, 8, 17, 23, 60)):
@@ -87,7 +89,7 @@ def test_picture_can_be_drawn_at_any_size() -> None:
 
 @pytest.mark.slow
 async def test_run_on_the_users_own_disk_ends_with_the_verdict() -> None:
-    experiment = Experiment(find_dial("system-disk"), 1)
+    experiment = DialExperiment(find_dial("system-disk"), 1)
     async with drive(TotemvizApp(on_start=lambda app: app.dials.show(experiment)), (80, 24)) as user:
         await user.click_text("Add your own disk")
         await user.submit("900")
@@ -112,7 +114,7 @@ async def test_run_on_the_users_own_disk_ends_with_the_verdict() -> None:
 
 @pytest.mark.slow
 async def test_question_waits_for_the_result_of_its_dial(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(Experiment, "find_next_chain", lambda _: None)
+    monkeypatch.setattr(DialExperiment, "find_next_chain", lambda _: None)
     lesson_file = parse_lesson(DIAL_LESSON, Path("dial.toml"))
     async with drive(TotemvizApp(on_start=lambda app: app.simulator.lessons.start(lesson_file)), (80, 24)) as user:
         lesson = user.workspace.lesson
@@ -143,7 +145,7 @@ async def test_question_waits_for_the_result_of_its_dial(monkeypatch: pytest.Mon
 
 
 def test_time_left_stays_in_its_column_on_a_phone() -> None:
-    experiment = Experiment(find_dial("fsync-stall"), run_count=1)
+    experiment = DialExperiment(find_dial("fsync-stall"), run_count=1)
     while chain := experiment.find_next_chain():
         chain.advance()
     picture = draw_dial(experiment, 40, 30)
@@ -154,7 +156,7 @@ def test_time_left_stays_in_its_column_on_a_phone() -> None:
 
 @pytest.mark.slow
 def test_disk_verdict_is_whole_on_a_phone() -> None:
-    experiment = Experiment(find_dial("system-disk"), run_count=1)
+    experiment = DialExperiment(find_dial("system-disk"), run_count=1)
     while not experiment.chain.is_final:
         experiment.chain.advance()
     canvas = draw_dial(experiment, 45, 35).canvas
@@ -162,7 +164,7 @@ def test_disk_verdict_is_whole_on_a_phone() -> None:
 
 
 def test_domino_that_did_not_fall_is_not_highlighted() -> None:
-    experiment = Experiment(find_dial("fsync-stall").limit_to(HostModel.ARTICLE), run_count=1)
+    experiment = DialExperiment(find_dial("fsync-stall").limit_to(HostModel.ARTICLE), run_count=1)
     while not experiment.chain.is_final:
         experiment.chain.advance()
     canvas = draw_dial(experiment, 100, 30).canvas
@@ -173,7 +175,7 @@ def test_domino_that_did_not_fall_is_not_highlighted() -> None:
 
 @pytest.mark.slow
 def test_plot_of_the_disk_dial_grows_with_a_slower_disk() -> None:
-    experiment = Experiment(find_dial("system-disk"), run_count=1)
+    experiment = DialExperiment(find_dial("system-disk"), run_count=1)
     full_cells = []
     for disk in ("ssd-plp", "usb-stick"):
         experiment.select(experiment.dial.file.values.index(disk))

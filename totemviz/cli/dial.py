@@ -38,7 +38,7 @@ def dial(
     """  # noqa: D301 - click needs a literal backspace character
     from totemviz.lessons.dials.cache import RunCache
     from totemviz.lessons.dials.dial import find_dial
-    from totemviz.lessons.dials.experiment import Experiment
+    from totemviz.lessons.dials.experiment import DialExperiment
     from totemviz.protocols.corosync.conf import load
 
     if name is None:
@@ -47,7 +47,7 @@ def dial(
         _print_dials()
         return 0
     own_cluster = None if conf is None else load(conf)
-    experiment = Experiment(find_dial(name, own_cluster, allows_ha=not no_ha), runs, RunCache())
+    experiment = DialExperiment(find_dial(name, own_cluster, allows_ha=not no_ha), runs, RunCache())
     if headless or as_json:
         from totemviz.cli.dial_results import print_dial_results
 

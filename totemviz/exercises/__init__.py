@@ -7,6 +7,6 @@
     slides, picture    │                    └─ finale ── member ── program
 
 `trial` runs the code on a minimal ring, using one of the test cases in `attacks`. `finale` runs the code in the full
-simulator, with corosync and pmxcfs on top of it. In both cases, `story` turns the recorded calls into frames for
-display. The texts are in `lessons/exercises/`.
+simulator, with corosync and pmxcfs on top of it. In both cases, `storyboard` turns the recorded calls into frames
+for display. The texts are in `lessons/exercises/`.
 """

@@ -13,8 +13,8 @@ from totemviz.exercises.attacks import Attack, FaultKind
 from totemviz.exercises.catalog import DISCARD, EXERCISES, NUMBER, ORDER, PASS, assemble_solution
 from totemviz.exercises.program import compile_source
 from totemviz.exercises.reports import Abort, Definition, Mistake, Progress, Report, Request, Run, Update
-from totemviz.exercises.story import Story
-from totemviz.exercises.trial import Trial
+from totemviz.exercises.storyboard import Storyboard
+from totemviz.exercises.trial import AttackTrial
 
 _QUICK_SEEDS = range(40)
 _SEEDS_PER_EXERCISE = 500
@@ -101,7 +101,9 @@ class Checker:
         yield report
         exercise = report.passed
         if report.success and (attack := self._find_failure(code, exercise, _iter_further_attacks(exercise))):
-            while exercise > first and _belongs_to(exercise - 1, attack) and Trial(code, exercise - 1, attack).run():
+            while (
+                exercise > first and _belongs_to(exercise - 1, attack) and AttackTrial(code, exercise - 1, attack).run()
+            ):
                 exercise -= 1
             yield Report(exercise - 1, definitions, failure=self._record_failure(code, exercise, attack))
         yield Progress(self.test_count, is_done=True)
@@ -136,7 +138,7 @@ class Checker:
     def _find_failure(self, code: CodeType, exercise: int, tests: Iterable[Attack]) -> Attack | None:
         for attack in tests:
             self.run_count += 1
-            if Trial(code, exercise, attack).run():
+            if AttackTrial(code, exercise, attack).run():
                 return attack
             self.test_count += 1
         return None
@@ -147,7 +149,7 @@ class Checker:
         candidates = attacks.iter_simpler_attacks(attack)
         while calls_left > 0 and (candidate := next(candidates, None)):
             self.run_count += 1
-            trial = Trial(code, exercise, candidate)
+            trial = AttackTrial(code, exercise, candidate)
             if trial.run():
                 attack = candidate
                 candidates = attacks.iter_simpler_attacks(attack)
@@ -163,11 +165,13 @@ class Checker:
         self, code: CodeType, exercise: int, attack: Attack, *, is_failure: bool, shows_variables: bool = True
     ) -> Run:
         self.run_count += 1
-        story = Story(shows_variables=shows_variables)
-        mistake = Trial(code, exercise, attack, story).run()
+        storyboard = Storyboard(shows_variables=shows_variables)
+        mistake = AttackTrial(code, exercise, attack, storyboard).run()
         if is_failure != (mistake is not None):
             raise _UnrepeatableError
-        frames = story.tell_failure(mistake.text) if mistake else story.tell_success(EXERCISES[exercise].success)
+        frames = (
+            storyboard.tell_failure(mistake.text) if mistake else storyboard.tell_success(EXERCISES[exercise].success)
+        )
         return Run(exercise, attack, frames, mistake)
 
 

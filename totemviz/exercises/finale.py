@@ -19,7 +19,7 @@ from totemviz.events.timeline import encode_event
 from totemviz.exercises.catalog import FINALE
 from totemviz.exercises.member import Call
 from totemviz.exercises.reports import Finale, Frame, Highlight, Mistake, MistakeError, Run
-from totemviz.exercises.story import Story
+from totemviz.exercises.storyboard import Storyboard
 from totemviz.exercises.totem import NODE_NAMES, CallEnded, create_totem_type
 from totemviz.protocols.pmxcfs.effects import ChangeApplied, ChangeCommitted, ChangeQueued
 from totemviz.sim import interventions as do
@@ -41,13 +41,13 @@ class _Cluster(World):
     """Three nodes that run the learner's code.
 
     Attributes:
-        story: The recorder of the frames for the current membership.
+        storyboard: The recorder of the frames for the current membership.
         calls: The calls so far, each with its frame and the ID of the last event that it caused.
     """
 
     def __init__(self, code: CodeType) -> None:
         self.totem_type = create_totem_type(code)
-        self.story = Story()
+        self.storyboard = Storyboard()
         self.calls: list[tuple[EventId, Call, Frame]] = []
         self._members = ""
         super().__init__(_SCENARIO, build_cluster_conf(_SCENARIO))
@@ -58,9 +58,9 @@ class _Cluster(World):
         call = body.call
         if body.members != self._members:
             self._members = body.members
-            self.story = Story()
-            self.story.begin(call.snapshots[:1])
-        self.calls.append((self.event_count - 1, call, self.story.add_call(call)))
+            self.storyboard = Storyboard()
+            self.storyboard.begin(call.snapshots[:1])
+        self.calls.append((self.event_count - 1, call, self.storyboard.add_call(call)))
         if call.mistake:
             raise MistakeError(call.mistake)
         if len(self.calls) > _MAX_CALLS:
@@ -127,7 +127,7 @@ def run_finale(code: CodeType) -> Finale | Run:
     try:
         return _run_acts(cluster)
     except MistakeError as error:
-        frames = cluster.story.tell_failure(error.mistake.text)[-_MAX_FAILURE_FRAMES:]
+        frames = cluster.storyboard.tell_failure(error.mistake.text)[-_MAX_FAILURE_FRAMES:]
         return Run(FINALE, None, frames, error.mistake)
     finally:
         cluster.close_disks()

@@ -15,7 +15,7 @@ from totemviz.exercises.catalog import STAGES, WORDS, list_called_functions
 from totemviz.exercises.member import Call, Member
 from totemviz.exercises.reports import Mistake, MistakeError, Packet, TokenState
 from totemviz.exercises.rules import Referee
-from totemviz.exercises.story import Story
+from totemviz.exercises.storyboard import Storyboard
 
 _BASE_LINES = 10_000
 _LINES_PER_MESSAGE = 5_000
@@ -23,28 +23,30 @@ _QUIET_LAPS = 2
 """The number of consecutive laps with no pending duties or messages after which a test ends."""
 
 
-class Trial:
+class AttackTrial:
     """One run of an attack under the rules of an exercise. Call `run` once.
 
     Args:
         code: The learner's compiled file.
         exercise: The number of the exercise.
         attack: The messages and the faults.
-        story: The story to record the run in, or None for a much faster run.
+        storyboard: The storyboard to record the run in, or None for a much faster run.
 
     Attributes:
         call_count: The number of calls so far, which is a machine-independent measure of the work done.
     """
 
-    def __init__(self, code: CodeType, exercise: int, attack: Attack, story: Story | None = None) -> None:
+    def __init__(self, code: CodeType, exercise: int, attack: Attack, storyboard: Storyboard | None = None) -> None:
         self.call_count = 0
         self._attack = attack
-        self._story = story
+        self._storyboard = storyboard
         self._functions = list_called_functions(exercise)
         self._stages = [function for function in STAGES if function in self._functions]
         max_lines = _BASE_LINES + _LINES_PER_MESSAGE * len(attack.sends)
         self._members = {
-            name: Member(code, name, attack.members, attack.start_seq, max_lines=max_lines, is_recorded=bool(story))
+            name: Member(
+                code, name, attack.members, attack.start_seq, max_lines=max_lines, is_recorded=bool(storyboard)
+            )
             for name in attack.members
         }
         self._referee = Referee(exercise, self._members)
@@ -62,8 +64,8 @@ class Trial:
     def run(self) -> Mistake | None:
         """Run the test, and return the first mistake, or None if the test passes."""
         random.seed(0)  # Keep the run reproducible even if the learner's code uses random numbers.
-        if self._story:
-            self._story.begin([member.take_snapshot() for member in self._members.values()])
+        if self._storyboard:
+            self._storyboard.begin([member.take_snapshot() for member in self._members.values()])
         try:
             for member in self._members.values():
                 self._finish(member.start())
@@ -80,8 +82,8 @@ class Trial:
             duties = self._referee.end_lap(self._token)
             for duty in filter(self._referee.is_overdue, duties):
                 mistake = Mistake(f"{duty.text} The test waited for {PATIENCE_LAPS} laps.")
-                if self._story:
-                    self._story.end_after_waiting(duty.node, duty.function, PATIENCE_LAPS)
+                if self._storyboard:
+                    self._storyboard.end_after_waiting(duty.node, duty.function, PATIENCE_LAPS)
                 raise MistakeError(mistake)
             if duties or self._arrivals or self._sends:
                 last_busy_lap = lap
@@ -93,8 +95,8 @@ class Trial:
         words = [next(self._words) for _ in range(self._sends.pop(self._visit, 0))]
         for word in words:
             member.enqueue(word)
-        if self._story:
-            self._story.begin_visit(member.take_snapshot(), words)
+        if self._storyboard:
+            self._storyboard.begin_visit(member.take_snapshot(), words)
         for function in self._stages:
             call = member.run_stage(function)
             if call.sent or call.resent:
@@ -112,12 +114,12 @@ class Trial:
         self._origins |= dict.fromkeys(call.sent, (name, self._visit))
         targets = self._attack.members.replace(name, "")
         packets = [Packet(name, to, seq, member.words[seq]) for to in targets for seq in call.resent + call.sent]
-        if self._story:
-            self._story.packets += packets
+        if self._storyboard:
+            self._storyboard.packets += packets
         self._finish(call)
         faulty = [each for packet in packets for each in self._transmit(packet) if each.fault]
-        if self._story:
-            self._story.add_faults(faulty)
+        if self._storyboard:
+            self._storyboard.add_faults(faulty)
         for seq in call.sent:
             self._receive(Packet(name, name, seq, member.words[seq]))
 
@@ -140,8 +142,8 @@ class Trial:
         return list(copies.values())
 
     def _receive(self, packet: Packet) -> None:
-        if self._story:
-            self._story.note_arrival(packet)
+        if self._storyboard:
+            self._storyboard.note_arrival(packet)
         if "on_message" in self._functions:
             sender, _ = self._origins[packet.seq]
             self._finish(self._members[packet.target].receive_message(packet.seq, sender, packet.word))
@@ -149,7 +151,7 @@ class Trial:
     def _finish(self, call: Call) -> None:
         self.call_count += 1
         mistake = call.mistake or self._referee.judge(call)
-        if self._story:
-            self._story.add_call(call)
+        if self._storyboard:
+            self._storyboard.add_call(call)
         if mistake:
             raise MistakeError(mistake)

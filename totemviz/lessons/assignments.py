@@ -22,7 +22,7 @@ from totemviz.lessons.lessons_directory import find_lessons_dir
 from totemviz.model.debugger.conditions import compile_condition
 from totemviz.model.debugger.cursor import Cursor
 from totemviz.model.state.cluster import ClusterState
-from totemviz.model.state.guarantees import Guarantee, Status, check_guarantees
+from totemviz.model.state.guarantees import Guarantee, GuaranteeStatus, check_guarantees
 from totemviz.protocols.corosync.conf import CorosyncConf
 from totemviz.session.jobs import Job, ProgressReportThrottle
 from totemviz.session.serialize import extract_current_branch
@@ -110,7 +110,7 @@ class _RequirementTest:
         if self._requirement.broken is None:
             return True
         verdict = check_guarantees(state)[self._requirement.broken]
-        return verdict.status is Status.BROKEN and self._requirement.broken_on in (None, *verdict.nodes)
+        return verdict.status is GuaranteeStatus.BROKEN and self._requirement.broken_on in (None, *verdict.nodes)
 
 
 def list_assignment_paths() -> dict[str, Path]:

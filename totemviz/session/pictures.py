@@ -12,7 +12,7 @@ from totemviz.events.events import Intervened
 from totemviz.events.state_table import ProtocolStage, Severity
 from totemviz.model.state.cluster import ClusterState
 from totemviz.model.state.durability import list_followed_writes
-from totemviz.model.state.guarantees import Guarantee, Status, check_guarantees
+from totemviz.model.state.guarantees import Guarantee, GuaranteeStatus, check_guarantees
 from totemviz.model.steps.layers import PANEL_PICTURES, Picture
 from totemviz.model.steps.step import Step
 from totemviz.session.session import Session
@@ -84,4 +84,4 @@ def _choose_for_steps(steps: Iterable[Step]) -> Picture:
 
 def _has_diverged(state: ClusterState) -> bool:
     """Return whether the replicas differ while a protocol rule is disabled."""
-    return bool(state.missing_rules) and check_guarantees(state)[Guarantee.SAME_FILES].status is Status.BROKEN
+    return bool(state.missing_rules) and check_guarantees(state)[Guarantee.SAME_FILES].status is GuaranteeStatus.BROKEN

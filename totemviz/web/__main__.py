@@ -10,7 +10,7 @@ import click
 from totemviz.errors import UserError
 from totemviz.lessons.dials.cache import RunCache
 from totemviz.lessons.dials.dial import find_dial, list_dial_names
-from totemviz.lessons.dials.experiment import Experiment
+from totemviz.lessons.dials.experiment import DialExperiment
 from totemviz.sanitize import escape_controls
 from totemviz.web.build import build_site
 from totemviz.web.pages import parse_addresses
@@ -39,7 +39,7 @@ def main(directory: Path, url: str, source: str, serve: bool, port: int) -> None
     """
     try:
         addresses = parse_addresses(url, source)
-        experiments = [Experiment(find_dial(name), cache=RunCache()) for name in list_dial_names()]
+        experiments = [DialExperiment(find_dial(name), cache=RunCache()) for name in list_dial_names()]
         chains = [chain for experiment in experiments for chain in experiment.list_all_chains()]
         build_site(directory, addresses, lambda message: click.echo(message, err=True), chains)
         if not serve:

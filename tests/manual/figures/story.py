@@ -8,7 +8,7 @@ from typing import NamedTuple
 from tests.manual.figures.drawing import NARROW, WIDE, Drawing, Focus, draw_moment
 from totemviz.events.events import Event
 from totemviz.events.status import State
-from totemviz.lessons.dials.experiment import Experiment
+from totemviz.lessons.dials.experiment import DialExperiment
 from totemviz.model.debugger.conditions import Condition, compile_condition
 from totemviz.model.state.cluster import ClusterState
 from totemviz.model.state.kept_copies import CopyStatus, get_copy_status
@@ -130,7 +130,7 @@ class Story:
         event = self.session.timeline[self.session.cursor.position]
         self.steps.append(Step(caption, drawings, event, serialize_session(self.session)))
 
-    def turn_dial(self, experiment: Experiment, value: str, caption: str, *last_fallen: State) -> None:
+    def turn_dial(self, experiment: DialExperiment, value: str, caption: str, *last_fallen: State) -> None:
         """Add a position of a dial as a step. The caption claims that each chain falls as far as `last_fallen`."""
         experiment.select(experiment.dial.file.values.index(value))
         for chain, state in zip(experiment.chains, last_fallen, strict=True):

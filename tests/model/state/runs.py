@@ -10,7 +10,7 @@ from tests.invariants.order import TotalOrder
 from tests.paths import ROOT
 from totemviz.events.timeline import Timeline
 from totemviz.model.state.cluster import ClusterState
-from totemviz.model.state.guarantees import Guarantee, Status, check_guarantees
+from totemviz.model.state.guarantees import Guarantee, GuaranteeStatus, check_guarantees
 from totemviz.model.state.watched_values import read_watched_value
 from totemviz.protocols.pmxcfs.effects import ChangeApplied, ChangeCommitted, TreeLoaded
 from totemviz.protocols.totem.config import Rules
@@ -44,7 +44,7 @@ class Run:
         self.world = World(scenario, build_cluster_conf(scenario))
         self.state = ClusterState()
         self.world.run_until(at(seconds))
-        self.history: dict[Guarantee, list[Status]] = {guarantee: [] for guarantee in Guarantee}
+        self.history: dict[Guarantee, list[GuaranteeStatus]] = {guarantee: [] for guarantee in Guarantee}
         for event in self.world.timeline:
             self.state.apply(event)
             self.verdicts = check_guarantees(self.state)
@@ -54,7 +54,7 @@ class Run:
 
     @property
     def ever_broken(self) -> set[Guarantee]:
-        return {guarantee for guarantee, statuses in self.history.items() if Status.BROKEN in statuses}
+        return {guarantee for guarantee, statuses in self.history.items() if GuaranteeStatus.BROKEN in statuses}
 
     def read_real_files(self) -> dict[int, dict[str, bytes]]:
         """Return the files that each running pmxcfs really has."""
@@ -75,11 +75,11 @@ class Run:
         stopped = [nodeid for nodeid, host in hosts.items() if host.pmxcfs is None and host.processes.powered]
         versions = versions or {last[each] for each in stopped}  # Without any pmxcfs, only the databases are compared.
         are_same = all(tree == entries[0] for tree in entries) and all(versions == {last[each]} for each in stopped)
-        assert (self.verdicts[FILES].status is Status.HOLDING) == are_same
-        if self.verdicts[FILES].status is Status.BROKEN:
+        assert (self.verdicts[FILES].status is GuaranteeStatus.HOLDING) == are_same
+        if self.verdicts[FILES].status is GuaranteeStatus.BROKEN:
             assert any(tree != other for tree in real.values() for other in real.values())
         violations = invariants.check(self.world.timeline, numbers=[TotalOrder.number])
-        assert (self.verdicts[ORDER].status is Status.BROKEN) == bool(violations)
+        assert (self.verdicts[ORDER].status is GuaranteeStatus.BROKEN) == bool(violations)
         for nodeid, tree in real.items():
             assert read_watched_value(self.state, nodeid).text == tree.get(PATH, b"").decode().strip()
         for lost in self.state.files.lost_writes:

@@ -17,7 +17,7 @@ from totemviz.model.narration.watched_value_text import format_value
 from totemviz.model.state.cluster import ClusterState
 from totemviz.model.state.deliveries import MAX_NOTABLE_DELIVERIES, Message
 from totemviz.model.state.file_sync import FileSync, TreeVersion
-from totemviz.model.state.guarantees import Guarantee, Status, Verdict, check_guarantees
+from totemviz.model.state.guarantees import Guarantee, GuaranteeStatus, Verdict, check_guarantees
 from totemviz.model.state.order_table import Absence, OrderTable, list_order_blocks
 from totemviz.model.state.watched_line import Presence, WatchedValue, choose_line
 from totemviz.model.state.watched_values import read_watched_value
@@ -178,7 +178,7 @@ def test_logs_that_name_an_older_ring_do_not_reorder_the_deliveries_of_a_capture
 def test_files_with_the_same_content_in_an_older_version_are_not_the_same():
     pause = do.PauseProcess(at=at(3), node=3, process="pmxcfs", duration=at(9))
     state = Run(5, write(2.5, 1, 2048), pause, write(4, 1, 2048)).state
-    assert check_guarantees(state)[Guarantee.SAME_FILES] == Verdict(Status.PENDING, (3,))
+    assert check_guarantees(state)[Guarantee.SAME_FILES] == Verdict(GuaranteeStatus.PENDING, (3,))
 
 
 @pytest.mark.parametrize(
@@ -200,22 +200,22 @@ def test_watched_line_shows_the_change_in_any_format(old, new, lines):
 def test_same_files_is_pending_if_an_online_node_without_pmxcfs_misses_a_write():
     kill = do.KillPermanently(at=at(3), node=3, process="pmxcfs")
     write = do.WriteFile(at=at(3.4), node=1)
-    assert check_guarantees(Run(4, kill).state)[Guarantee.SAME_FILES].status is Status.HOLDING
-    assert check_guarantees(Run(4, kill, write).state)[Guarantee.SAME_FILES] == Verdict(Status.PENDING, (3,))
+    assert check_guarantees(Run(4, kill).state)[Guarantee.SAME_FILES].status is GuaranteeStatus.HOLDING
+    assert check_guarantees(Run(4, kill, write).state)[Guarantee.SAME_FILES] == Verdict(GuaranteeStatus.PENDING, (3,))
     state = Run(4, kill, write, do.CutPower(at=at(3.5), node=3)).state
-    assert check_guarantees(state)[Guarantee.SAME_FILES].status is Status.HOLDING
+    assert check_guarantees(state)[Guarantee.SAME_FILES].status is GuaranteeStatus.HOLDING
 
 
 def test_same_files_holds_if_pmxcfs_has_stopped_everywhere_with_the_same_version():
     kills = (do.KillPermanently(at=at(3), node=nodeid, process="pmxcfs") for nodeid in (1, 2, 3))
-    assert Run(4, *kills).verdicts[Guarantee.SAME_FILES].status is Status.HOLDING
+    assert Run(4, *kills).verdicts[Guarantee.SAME_FILES].status is GuaranteeStatus.HOLDING
 
 
 @pytest.mark.slow
 def test_same_files_is_pending_if_only_offline_nodes_have_the_newest_files():
     cuts = (do.CutPower(at=at(50), node=nodeid) for nodeid in (1, 2))
     run = Run(51, do.CutLinks(at=at(3), nodes=(3,)), write(13, 1, 4096), *cuts)
-    assert run.verdicts[Guarantee.SAME_FILES] == Verdict(Status.PENDING, (1, 2))
+    assert run.verdicts[Guarantee.SAME_FILES] == Verdict(GuaranteeStatus.PENDING, (1, 2))
 
 
 @pytest.mark.slow
@@ -229,7 +229,7 @@ def test_a_write_that_half_of_the_votes_have_is_not_at_risk():
         cluster=ClusterSpec(nodes=4),
     )
     assert run.state.writes[2].changes[-1].applied.keys() == {1, 2} and not run.state.nodes[1].quorate
-    assert run.verdicts[Guarantee.NOTHING_LOST].status is Status.HOLDING
+    assert run.verdicts[Guarantee.NOTHING_LOST].status is GuaranteeStatus.HOLDING
 
 
 @pytest.mark.slow
@@ -238,7 +238,7 @@ def test_a_write_is_at_risk_if_the_other_half_has_lowered_the_expected_votes():
     split = do.CutLinks(at=at(6), nodes=(3, 4)), do.SetExpectedVotes(at=at(20), node=3, votes=2)
     run = Run(21, *kills, write(5, 1, 4096), *split, cluster=ClusterSpec(nodes=4))
     assert run.state.nodes[3].quorate and not run.state.nodes[1].quorate
-    assert run.verdicts[Guarantee.NOTHING_LOST].status is Status.PENDING
+    assert run.verdicts[Guarantee.NOTHING_LOST].status is GuaranteeStatus.PENDING
 
 
 @pytest.mark.slow

@@ -13,7 +13,7 @@ from tests.paths import ROOT
 from totemviz.events import events as ev
 from totemviz.model.state import deliveries, files
 from totemviz.model.state.cluster import ClusterState
-from totemviz.model.state.guarantees import Status, Verdict, check_guarantees
+from totemviz.model.state.guarantees import GuaranteeStatus, Verdict, check_guarantees
 from totemviz.sim import interventions as do
 from totemviz.sim.scenario import ClusterSpec, HaSpec, load_scenario
 from totemviz.sim.world import World
@@ -45,25 +45,27 @@ def test_a_missing_rule_breaks_a_guarantee_that_the_rule_keeps(rule, actions, br
     protected = Run(20, *actions)
     assert attacked.ever_broken == broken.keys()
     for guarantee, nodeids in broken.items():
-        assert attacked.verdicts[guarantee].status is Status.BROKEN
+        assert attacked.verdicts[guarantee].status is GuaranteeStatus.BROKEN
         assert set(nodeids) <= set(attacked.verdicts[guarantee].nodes)
-        assert attacked.history[guarantee].count(Status.BROKEN) == 1, "the verdict doesn't flicker"
+        assert attacked.history[guarantee].count(GuaranteeStatus.BROKEN) == 1, "the verdict doesn't flicker"
     assert not protected.ever_broken
-    assert Status.PENDING in protected.history[FILES]
+    assert GuaranteeStatus.PENDING in protected.history[FILES]
     attacked.check_against_the_simulation()
     protected.check_against_the_simulation()
 
 
 def test_write_that_only_a_failed_node_had_is_lost():
     run = lose_a_write()
-    assert run.history[WRITES] == [Status.HOLDING, Status.PENDING, Status.BROKEN]
+    assert run.history[WRITES] == [GuaranteeStatus.HOLDING, GuaranteeStatus.PENDING, GuaranteeStatus.BROKEN]
     assert [(lost.node, lost.content) for lost in run.state.files.lost_writes] == [(1, b"memory: 2048\n")]
-    assert run.verdicts[FILES].status is Status.HOLDING, "the nodes agree, and they are all wrong"
+    assert run.verdicts[FILES].status is GuaranteeStatus.HOLDING, "the nodes agree, and they are all wrong"
     run.check_against_the_simulation()
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("name", "status"), [("lost-write", Status.BROKEN), ("lost-write-returns", Status.HOLDING)])
+@pytest.mark.parametrize(
+    ("name", "status"), [("lost-write", GuaranteeStatus.BROKEN), ("lost-write-returns", GuaranteeStatus.HOLDING)]
+)
 def test_write_on_the_disk_of_a_failed_node_is_pending_until_a_leader_is_chosen(name, status):
     world = World(*load_scenario(RECORDINGS / name / "scenario.toml"))
     state = ClusterState()
@@ -72,7 +74,7 @@ def test_write_on_the_disk_of_a_failed_node_is_pending_until_a_leader_is_chosen(
     for event in world.timeline:
         state.apply(event)
         statuses.append(check_guarantees(state)[WRITES].status)
-    assert [each for each, _ in groupby(statuses)] == [Status.HOLDING, Status.PENDING, status]
+    assert [each for each, _ in groupby(statuses)] == [GuaranteeStatus.HOLDING, GuaranteeStatus.PENDING, status]
 
 
 def test_write_that_a_survivor_received_is_not_lost():
@@ -85,34 +87,37 @@ def test_write_that_a_survivor_received_is_not_lost():
 def test_write_of_the_majority_is_lost_if_the_minority_has_more_changes():
     run = Run(25, *SPLIT, do.RestoreLinks(at=at(15)), without="quorum")
     assert [lost.content for lost in run.state.files.lost_writes] == [b"memory: 4096\n"]
-    assert run.verdicts[FILES].status is Status.HOLDING
+    assert run.verdicts[FILES].status is GuaranteeStatus.HOLDING
     run.check_against_the_simulation()
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("cut_s", "status"), [(4, Status.BROKEN), (40, Status.HOLDING)])
+@pytest.mark.parametrize(("cut_s", "status"), [(4, GuaranteeStatus.BROKEN), (40, GuaranteeStatus.HOLDING)])
 def test_power_failure_of_all_nodes_loses_a_write_until_it_is_durable(cut_s, status):
     cuts = [do.CutPower(at=at(cut_s), node=nodeid) for nodeid in (1, 2, 3)]
     boots = [do.StartNode(at=at(cut_s + 1), node=nodeid) for nodeid in (1, 2, 3)]
     run = Run(cut_s + 12, edit(3, 2, 4096), *cuts, *boots)
-    assert run.history[WRITES] == [Status.HOLDING, *([Status.PENDING, status] if status is Status.BROKEN else [])]
-    assert (run.read_real_files()[1].get(PATH) == b"memory: 4096\n") == (status is Status.HOLDING)
+    assert run.history[WRITES] == [
+        GuaranteeStatus.HOLDING,
+        *([GuaranteeStatus.PENDING, status] if status is GuaranteeStatus.BROKEN else []),
+    ]
+    assert (run.read_real_files()[1].get(PATH) == b"memory: 4096\n") == (status is GuaranteeStatus.HOLDING)
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("is_torn", "status"), [(False, Status.BROKEN), (True, Status.PENDING)])
+@pytest.mark.parametrize(("is_torn", "status"), [(False, GuaranteeStatus.BROKEN), (True, GuaranteeStatus.PENDING)])
 def test_write_that_no_disk_can_have_is_lost_before_a_node_boots(is_torn, status):
     cuts = [do.CutPower(at=at(4), node=nodeid, torn_writes=is_torn and nodeid == 1) for nodeid in (1, 2, 3)]
     assert Run(5, edit(3, 2, 4096), *cuts).verdicts[WRITES].status is status
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("rule", "status"), [("fencing", Status.BROKEN), ("", Status.HOLDING)])
+@pytest.mark.parametrize(("rule", "status"), [("fencing", GuaranteeStatus.BROKEN), ("", GuaranteeStatus.HOLDING)])
 def test_only_fencing_keeps_an_isolated_guest_from_running_twice(rule, status):
     run = Run(200, do.CutLinks(at=at(8), nodes=(3,)), without=rule, ha=HaSpec((3,)))
-    assert run.history[OWNER][:2] == [Status.HOLDING, Status.PENDING]
+    assert run.history[OWNER][:2] == [GuaranteeStatus.HOLDING, GuaranteeStatus.PENDING]
     assert run.verdicts[OWNER].status is status
-    assert (len(run.state.guests["vm:130"].runs_on) == 2) == (status is Status.BROKEN)
+    assert (len(run.state.guests["vm:130"].runs_on) == 2) == (status is GuaranteeStatus.BROKEN)
 
 
 NODES = st.integers(1, 3)
@@ -184,4 +189,4 @@ def test_copy_of_the_state_is_independent():
 def test_recording_leaves_the_guarantees_unknown():
     state = ClusterState()
     state.apply(ev.Event(0, 0, ev.WORLD, ev.NO_CAUSE, ev.RunStarted("recorded", "", (ev.NodeInfo(1, "pve1"),), {})))
-    assert set(check_guarantees(state).values()) == {Verdict(Status.UNKNOWN)}
+    assert set(check_guarantees(state).values()) == {Verdict(GuaranteeStatus.UNKNOWN)}

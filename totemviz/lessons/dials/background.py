@@ -7,7 +7,7 @@ from contextlib import ExitStack
 
 from totemviz.errors import SimulationLimitError
 from totemviz.lessons.dials.dominoes import DialRun
-from totemviz.lessons.dials.experiment import Chain, Experiment
+from totemviz.lessons.dials.experiment import Chain, DialExperiment
 from totemviz.session.process_pool import count_cpus, open_process_pool
 from totemviz.session.trials import run_trial
 
@@ -22,7 +22,7 @@ class BackgroundRuns:
     processes aren't available, as in a browser, the caller computes all runs.
     """
 
-    def __init__(self, experiment: Experiment) -> None:
+    def __init__(self, experiment: DialExperiment) -> None:
         self._experiment = experiment
         self._size = min(MAX_PROCESSES, count_cpus() - 1)
         self._resources = ExitStack()

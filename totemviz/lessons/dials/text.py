@@ -11,7 +11,7 @@ from totemviz.events.wordings import fill
 from totemviz.formatting import format_duration
 from totemviz.lessons.dials.disks import describe_verdict, iter_assumptions
 from totemviz.lessons.dials.dominoes import FENCING_STATES, DialRun, Domino
-from totemviz.lessons.dials.experiment import Chain, Experiment
+from totemviz.lessons.dials.experiment import Chain, DialExperiment
 from totemviz.model.analysis.endings import Ending, classify_ending, describe_ending, format_share
 from totemviz.model.analysis.outcome import Outcome, is_close_call, join_clauses
 from totemviz.model.narration.formatting import format_sentence
@@ -101,7 +101,7 @@ def describe_result(chain: Chain) -> str:
     return f"{run.sentences[0]} Nothing else went wrong." if has_only_the_fault else run.sentences[0]
 
 
-def describe_position(experiment: Experiment) -> str:
+def describe_position(experiment: DialExperiment) -> str:
     """Return the selected position and its results so far, for screen readers."""
     chains = [chain for chain in experiment.chains if chain.runs or chain.is_complete]
     results = [f"{chain.model.value.capitalize()} model: {describe_result(chain)}" for chain in chains]
@@ -138,7 +138,7 @@ def describe_progress(chain: Chain) -> str:
     return f"The result isn't final yet ({len(chain.runs)} of {chain.run_count} runs simulated)."
 
 
-def choose_note(experiment: Experiment) -> str:
+def choose_note(experiment: DialExperiment) -> str:
     """Return the remarks about the selected position, starting with the most important one."""
     chain = experiment.chain
     sentences = list(iter_warnings(chain))

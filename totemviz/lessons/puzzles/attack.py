@@ -23,7 +23,7 @@ _Turns: TypeAlias = Generator[Turn, Move | None, None]
 """A part of an attack. It yields each turn, and receives the learner's move, or None for no further move."""
 
 
-class Attack:
+class PuzzleAttack:
     """One attempt at a level. A new attack has a booted cluster, and `start` runs it to the first turn.
 
     Args:
@@ -87,7 +87,7 @@ class Attack:
             self.decide(move)
 
     @classmethod
-    def play(cls, level: Level, moves: Iterable[Move], *, has_rule: bool = False) -> Attack:
+    def play(cls, level: Level, moves: Iterable[Move], *, has_rule: bool = False) -> PuzzleAttack:
         """Return a finished attack with the given moves. See `follow`."""
         attack = cls(level, has_rule=has_rule)
         for _ in attack.follow(moves):

@@ -6,10 +6,10 @@ from collections.abc import Sequence
 from enum import Enum, auto
 from typing import NamedTuple
 
-from totemviz.lessons.puzzles.attack import Attack
+from totemviz.lessons.puzzles.attack import PuzzleAttack
 from totemviz.lessons.puzzles.level import Level
 from totemviz.lessons.puzzles.moves import Move, Target, Verb
-from totemviz.lessons.puzzles.story import DAMAGE_BY_RULE, Moment
+from totemviz.lessons.puzzles.story import DAMAGE_BY_RULE, NotableMoment
 from totemviz.session.session import Session
 
 
@@ -43,13 +43,13 @@ class Review:
         index: The index of the current moment, or the number of moments if the present is shown.
     """
 
-    def __init__(self, attack: Attack) -> None:
+    def __init__(self, attack: PuzzleAttack) -> None:
         self.attack = attack
         self.session = Session(attack.cluster.world.timeline)
         self.index = 0
 
     @property
-    def moment(self) -> Moment | None:
+    def moment(self) -> NotableMoment | None:
         """The current moment, or None if the present is shown."""
         moments = self.attack.story.moments
         return moments[self.index] if self.index < len(moments) else None
@@ -94,7 +94,7 @@ class Game:
         self.level = level
         self.shared_moves = tuple(shared_moves)
         self.phase = Phase.SETUP
-        self.attack = Attack(level)
+        self.attack = PuzzleAttack(level)
         self.review = Review(self.attack)
         self.review.go_to_present()
         self.outcomes: Outcomes | None = None
@@ -113,7 +113,7 @@ class Game:
         return None if self.selected is None else self.targets[self.selected]
 
     @property
-    def damage(self) -> Moment | None:
+    def damage(self) -> NotableMoment | None:
         """The moment at which a winning attack exploited the missing rule, or None if there is no such moment."""
         moments = self.attack.story.moments if self.attack.is_won else []
         kind = DAMAGE_BY_RULE[self.level.rule].kind
@@ -125,13 +125,13 @@ class Game:
         return bool(self._decisions)
 
     @property
-    def decisive_moment(self) -> Moment | None:
+    def decisive_moment(self) -> NotableMoment | None:
         """The first moment of the replay at which the level's rule acts, or None if there is none."""
         moments = self.outcomes.with_rule.attack.story.moments if self.outcomes else []
         return next((moment for moment in moments if moment.kind.rule == self.level.rule), None)
 
     @property
-    def defense(self) -> Moment | None:
+    def defense(self) -> NotableMoment | None:
         """The moment that saved the cluster from a failed attack, or None if the attack was harmless."""
         return self.level.goal.find_defense(self.attack.story.moments)
 
@@ -139,7 +139,7 @@ class Game:
         """Do what comes next without a move: start, pass, try again, replay with the rule on, or explain."""
         match self.phase:
             case Phase.SETUP if self.shared_moves:
-                self._show(Attack.play(self.level, self.shared_moves))
+                self._show(PuzzleAttack.play(self.level, self.shared_moves))
             case Phase.SETUP:
                 self.attack.start()
                 self._show(self.attack)
@@ -207,7 +207,7 @@ class Game:
 
     def _rerun(self, decisions: list[Move | None]) -> None:
         """Rebuild the attack from the boot, because a simulation can't run backward."""
-        attack = Attack(self.level)
+        attack = PuzzleAttack(self.level)
         self._decisions = decisions
         self.outcomes = None
         attack.start()
@@ -215,7 +215,7 @@ class Game:
             attack.decide(move)
         self._show(attack)
 
-    def _show(self, attack: Attack) -> None:
+    def _show(self, attack: PuzzleAttack) -> None:
         if attack is not self.review.attack:
             self.attack = attack
             self.review = Review(attack)
@@ -226,7 +226,7 @@ class Game:
             self.review.go_to(attack.story.moments.index(self.damage))
 
     def _replay_with_rule(self) -> None:
-        replay = Review(Attack.play(self.level, self.attack.moves, has_rule=True))
+        replay = Review(PuzzleAttack.play(self.level, self.attack.moves, has_rule=True))
         self.review.go_to_present()
         self.phase = Phase.REPLAY
         self.outcomes = Outcomes(self.review, replay)

@@ -9,7 +9,7 @@ from typing import NamedTuple
 from totemviz.formatting import join_with_and, pluralize
 from totemviz.lessons.puzzles.cluster import VMID, PuzzleCluster
 from totemviz.lessons.puzzles.moves import Node
-from totemviz.lessons.puzzles.story import Moment, MomentKind
+from totemviz.lessons.puzzles.story import MomentKind, NotableMoment
 
 MAJORITY = 2
 
@@ -42,7 +42,7 @@ class Goal(StrEnum):
         """Return whether the cluster has suffered this damage."""
         return _RULEBOOK[self][0](cluster)
 
-    def find_defense(self, moments: Sequence[Moment]) -> Moment | None:
+    def find_defense(self, moments: Sequence[NotableMoment]) -> NotableMoment | None:
         """Return the moment that did the most to prevent this damage, or None if the attack never threatened it."""
         return next((moment for kind in _RULEBOOK[self][1] for moment in moments if moment.kind is kind), None)
 

@@ -11,7 +11,7 @@ from collections.abc import Sequence
 
 import msgspec
 
-from totemviz.lessons.puzzles.attack import Attack
+from totemviz.lessons.puzzles.attack import PuzzleAttack
 from totemviz.lessons.puzzles.level import MAX_MOVES, Level, LevelError
 from totemviz.lessons.puzzles.moves import Move
 
@@ -35,7 +35,7 @@ def decode_solution(level: Level, code: str) -> tuple[Move, ...]:
         moves = msgspec.msgpack.decode(base64.urlsafe_b64decode(f"{code}=="), type=tuple[Move, ...])
     except (ValueError, msgspec.MsgspecError):
         raise LevelError("The shared solution is damaged or incomplete. Copy the whole line again.") from None
-    attack = Attack.play(level, moves[:MAX_MOVES])
+    attack = PuzzleAttack.play(level, moves[:MAX_MOVES])
     if not attack.is_won or tuple(attack.moves) != moves:
         raise LevelError(f"The shared moves don't solve this version of {level.name}. Ask for a new solution.")
     return moves

@@ -9,7 +9,7 @@ from functools import partial
 from typing import NamedTuple
 
 from totemviz.formatting import format_count, join_with_and
-from totemviz.lessons.puzzles.attack import RUNAWAY, Attack
+from totemviz.lessons.puzzles.attack import RUNAWAY, PuzzleAttack
 from totemviz.lessons.puzzles.level import MAX_MOVES, Level, LevelError
 from totemviz.lessons.puzzles.moves import Move, Turn
 
@@ -46,7 +46,7 @@ def _list_preselected_moves(level: Level, turn: Turn) -> list[Move]:
     return [target.make_move(verb) for verb in target.verbs]
 
 
-def _find_win_without_choosing(level: Level) -> Attack | None:
+def _find_win_without_choosing(level: Level) -> PuzzleAttack | None:
     """Return a winning attack in which every move applies to the preselected target, or None if there is none."""
     attacks = iter_attacks(level, has_rule=False, list_moves=partial(_list_preselected_moves, level))
     return next((attack for attack, _ in attacks if attack.is_won), None)
@@ -54,7 +54,7 @@ def _find_win_without_choosing(level: Level) -> Attack | None:
 
 def iter_attacks(
     level: Level, *, has_rule: bool, list_moves: Callable[[Turn], list[Move]] = lambda turn: turn.moves
-) -> Iterator[tuple[Attack, int]]:
+) -> Iterator[tuple[PuzzleAttack, int]]:
     """Yield a finished attack for every possible sequence of moves, shortest first, and how many are known to follow.
 
     Moves at the same turn happen at the same instant, so they are tried in only one order. `list_moves` returns the
@@ -68,7 +68,7 @@ def iter_attacks(
     next_collection = _EVENTS_PER_COLLECTION
     while queue:
         moves, last_turn = queue.popleft()
-        attack = Attack(level, has_rule=has_rule)
+        attack = PuzzleAttack(level, has_rule=has_rule)
         for turn in attack.follow(moves):
             later = [move for move in list_moves(turn) if turn.number != last_turn or move > moves[-1]]
             queue.extend(((*moves, move), turn.number) for move in later)

@@ -95,7 +95,7 @@ _NOTABLE_TYPES = frozenset(
 )
 
 
-class Moment(NamedTuple):
+class NotableMoment(NamedTuple):
     """Something notable that happened during an attack.
 
     Attributes:
@@ -128,7 +128,7 @@ class Story:
     """
 
     def __init__(self, cluster: PuzzleCluster, packets: dict[int, Packet], *, follows_aru: bool) -> None:
-        self.moments: list[Moment] = []
+        self.moments: list[NotableMoment] = []
         self._cluster = cluster
         self._packets = packets
         self._follows_aru = follows_aru
@@ -144,17 +144,21 @@ class Story:
         self._verbs[sent_event, move.node] = move.verb
         if move.verb is Verb.DROP and move.cue.kind is CueKind.MESSAGE:
             self._dropped.add((move.cue.value, move.node))
-        self._add(Moment(MomentKind.MOVE, self._cluster.world.event_count - 1, (move.node,), detail=move.describe()))
+        self._add(
+            NotableMoment(MomentKind.MOVE, self._cluster.world.event_count - 1, (move.node,), detail=move.describe())
+        )
 
     def note_write(self, node: Node) -> None:
         """Add a write that the level has just started."""
-        self._add(Moment(MomentKind.WRITE, self._cluster.world.event_count - 1, (node,), VALUES[node]))
+        self._add(NotableMoment(MomentKind.WRITE, self._cluster.world.event_count - 1, (node,), VALUES[node]))
 
     def note_end(self) -> None:
         """Add the writes that have no answer when the attack ends."""
         for node, write in self._cluster.writes.items():
             if write.result == "waiting":
-                self._add(Moment(MomentKind.UNANSWERED, self._cluster.world.event_count - 1, (node,), write.value))
+                self._add(
+                    NotableMoment(MomentKind.UNANSWERED, self._cluster.world.event_count - 1, (node,), write.value)
+                )
 
     def observe(self, event: ev.Event) -> None:
         """Add the moments that an event marks, if any."""
@@ -172,14 +176,14 @@ class Story:
             return bool(body.requested or self._dropped)
         return event.id in self._packets or (self._follows_aru and type(body) in _TOKEN_TYPES)
 
-    def _add(self, moment: Moment) -> None:
+    def _add(self, moment: NotableMoment) -> None:
         last = self.moments[-1] if self.moments else None
         if last and moment.kind in _SHARED_KINDS and (last.kind, last.value) == (moment.kind, moment.value):
             moment = moment._replace(nodes=tuple(sorted({*self.moments.pop().nodes, *moment.nodes})))
         if not (last and last.kind is moment.kind is MomentKind.TIMED_OUT):
             self.moments.append(moment._replace(event_id=max(moment.event_id, last.event_id if last else 0)))
 
-    def _read_ring_event(self, event: ev.Event, node: Node) -> Iterator[Moment]:
+    def _read_ring_event(self, event: ev.Event, node: Node) -> Iterator[NotableMoment]:
         match event.body:
             case ev.DatagramSent():
                 yield from self._read_transmission(self._packets[event.id])
@@ -190,88 +194,92 @@ class Story:
             case totem.TokenReceived() | totem.TokenPassed():
                 yield from self._read_aru(event, node, event.body.aru)
             case totem.StateEntered(reason=GatherReason.TOKEN_LOST_OPERATIONAL):
-                yield Moment(MomentKind.TIMED_OUT, event.id, (node,))
+                yield NotableMoment(MomentKind.TIMED_OUT, event.id, (node,))
             case totem.MembershipInstalled(ring_id=ring_id, members=members) if ring_id.rep == event.node:
-                yield Moment(MomentKind.MEMBERSHIP, event.id, tuple(NODES[nodeid] for nodeid in members))
+                yield NotableMoment(MomentKind.MEMBERSHIP, event.id, tuple(NODES[nodeid] for nodeid in members))
 
-    def _read_host_event(self, event: ev.Event, node: Node) -> Iterator[Moment]:
+    def _read_host_event(self, event: ev.Event, node: Node) -> Iterator[NotableMoment]:
         cluster = self._cluster
         match event.body:
             case ChangeApplied(operation="write", entry=entry) if entry and parse_value(entry.data):
                 yield self._read_application(event, node, parse_value(entry.data))
             case ev.WriteFinished(write=number, result=int(result)) if number > 0:
-                yield Moment(self._classify_answer(node, result), event.id, (node,), VALUES[node])
+                yield NotableMoment(self._classify_answer(node, result), event.id, (node,), VALUES[node])
             case ChangeCommitted(rows=rows) if rows:
-                yield Moment(MomentKind.TRANSFERRED, event.id, (node,), cluster.values.get(node, 0))
+                yield NotableMoment(MomentKind.TRANSFERRED, event.id, (node,), cluster.values.get(node, 0))
             case QuorumChanged(quorate=False):
-                yield Moment(MomentKind.NO_QUORUM, event.id, (node,))
+                yield NotableMoment(MomentKind.NO_QUORUM, event.id, (node,))
             case ev.WatchdogExpired() if not cluster.world.scenario.rules.fencing:
-                yield Moment(MomentKind.WATCHDOG_IGNORED, event.id, (node,))
+                yield NotableMoment(MomentKind.WATCHDOG_IGNORED, event.id, (node,))
             case ev.NodeFenced():
-                yield Moment(MomentKind.FENCED, cluster.world.event_count - 1, (node,))
+                yield NotableMoment(MomentKind.FENCED, cluster.world.event_count - 1, (node,))
             case ev.GuestStarted(twice=twice):
-                yield Moment(MomentKind.GUEST_STARTED_TWICE if twice else MomentKind.GUEST_STARTED, event.id, (node,))
+                yield NotableMoment(
+                    MomentKind.GUEST_STARTED_TWICE if twice else MomentKind.GUEST_STARTED, event.id, (node,)
+                )
 
-    def _read_requests(self, event: ev.Event, node: Node, requested: Collection[int]) -> Iterator[Moment]:
+    def _read_requests(self, event: ev.Event, node: Node, requested: Collection[int]) -> Iterator[NotableMoment]:
         can_request = self._cluster.world.scenario.rules.retransmit_list
         for value, message in self._list_messages(node):
             if message.seq in requested:
-                yield Moment(MomentKind.REQUESTED, event.id, (node,), value)
+                yield NotableMoment(MomentKind.REQUESTED, event.id, (node,), value)
             elif not can_request and (value, node) in self._dropped:
-                yield from self._report_once(Moment(MomentKind.NOT_REQUESTED, event.id, (node,), value))
+                yield from self._report_once(NotableMoment(MomentKind.NOT_REQUESTED, event.id, (node,), value))
 
-    def _read_application(self, event: ev.Event, node: Node, value: int) -> Moment:
+    def _read_application(self, event: ev.Event, node: Node, value: int) -> NotableMoment:
         kind = MomentKind.APPLIED
         if message := self._messages.get(value):
             previous = self._applied.get(node, message)
             if previous.ring_id == message.ring_id and previous.seq > message.seq:
                 kind = MomentKind.OVERWRITTEN
             self._applied[node] = message
-        return Moment(kind, event.id, (node,), value)
+        return NotableMoment(kind, event.id, (node,), value)
 
     def _classify_answer(self, node: Node, result: int) -> MomentKind:
         if result < 0:
             return MomentKind.REFUSED if result == -Errno.EACCES else MomentKind.FAILED
         return MomentKind.OK_WHILE_ISOLATED if node == self._cluster.isolated else MomentKind.OK
 
-    def _read_transmission(self, packet: Packet) -> Iterator[Moment]:
+    def _read_transmission(self, packet: Packet) -> Iterator[NotableMoment]:
         cue = packet.cue
         nodes = (packet.source,)
         step_end = self._cluster.world.event_count - 1
         if packet.message is None:
             if cue.transmission > 1:
-                yield Moment(MomentKind.TOKEN_RESENT, step_end, nodes)
+                yield NotableMoment(MomentKind.TOKEN_RESENT, step_end, nodes)
         elif cue.transmission == 1:
             self._messages[cue.value] = packet.message
-            yield Moment(MomentKind.SENT, step_end, nodes, cue.value, packet.message.seq)
+            yield NotableMoment(MomentKind.SENT, step_end, nodes, cue.value, packet.message.seq)
         else:
-            yield Moment(MomentKind.RECOVERED if packet.is_recovery else MomentKind.RESENT, step_end, nodes, cue.value)
+            yield NotableMoment(
+                MomentKind.RECOVERED if packet.is_recovery else MomentKind.RESENT, step_end, nodes, cue.value
+            )
 
-    def _read_arrival(self, packet: Packet, node: Node) -> Iterator[Moment]:
+    def _read_arrival(self, packet: Packet, node: Node) -> Iterator[NotableMoment]:
         world = self._cluster.world
         copy = (packet.sent_event, node)
         machine = world.hosts[NODE_IDS[node]].totem
         step_end = world.event_count - 1
         if copy in self._arrived:
-            yield Moment(MomentKind.DUPLICATE, step_end, (node,))
+            yield NotableMoment(MomentKind.DUPLICATE, step_end, (node,))
             return
         self._arrived.add(copy)
         if self._verbs.get(copy) is Verb.DELAY:
-            yield Moment(MomentKind.LATE, step_end, (node,))
+            yield NotableMoment(MomentKind.LATE, step_end, (node,))
         if packet.cue.kind is CueKind.TOKEN or packet.is_recovery or packet.message is None or machine is None:
             return
         if machine.high_delivered < packet.message.seq and machine.config.rules.total_order:
             kind = MomentKind.HELD if machine.config.quirks.only_agreed_delivery else MomentKind.HELD_UNTIL_SAFE
-            yield from self._report_once(Moment(kind, step_end, (node,), packet.cue.value))
+            yield from self._report_once(NotableMoment(kind, step_end, (node,), packet.cue.value))
 
-    def _read_aru(self, event: ev.Event, node: Node, aru: int) -> Iterator[Moment]:
+    def _read_aru(self, event: ev.Event, node: Node, aru: int) -> Iterator[NotableMoment]:
         """Yield what a node did with aru while some node lacked a write."""
         machines = {each: self._cluster.world.hosts[NODE_IDS[each]].totem for each in self._cluster.running}
         for value, message in self._list_messages(node):
             lacking = [each for each, machine in machines.items() if machine and machine.aru < message.seq]
             if isinstance(event.body, totem.TokenPassed):
                 if node in lacking and aru < message.seq:
-                    yield from self._report_once(Moment(MomentKind.ARU_LOWERED, event.id, (node,), value, aru))
+                    yield from self._report_once(NotableMoment(MomentKind.ARU_LOWERED, event.id, (node,), value, aru))
             elif lacking and node not in lacking and (machine := machines[node]):
                 has_copy = message.seq in machine.regular.slots
                 if aru >= message.seq:
@@ -280,14 +288,14 @@ class Story:
                     kind = MomentKind.WARNED
                 else:
                     continue
-                yield from self._report_once(Moment(kind, event.id, (node,), value, aru))
+                yield from self._report_once(NotableMoment(kind, event.id, (node,), value, aru))
 
     def _list_messages(self, node: Node) -> list[tuple[int, Mcast]]:
         """Return (value, message) for each write that was sent in the node's current ring."""
         machine = self._cluster.world.hosts[NODE_IDS[node]].totem
         return [(value, sent) for value, sent in self._messages.items() if machine and sent.ring_id == machine.ring_id]
 
-    def _report_once(self, moment: Moment) -> Iterator[Moment]:
+    def _report_once(self, moment: NotableMoment) -> Iterator[NotableMoment]:
         if (key := (moment.kind, moment.nodes[0], moment.value)) not in self._reported:
             self._reported.add(key)
             yield moment

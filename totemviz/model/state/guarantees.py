@@ -42,7 +42,7 @@ class Guarantee(StrEnum):
     ONE_OWNER = auto()
 
 
-class Status(StrEnum):
+class GuaranteeStatus(StrEnum):
     """Whether a guarantee holds. It is `UNKNOWN` in a recording that doesn't show enough."""
 
     HOLDING = auto()
@@ -59,12 +59,12 @@ class Verdict(NamedTuple):
             from the majority's, whose clients made the writes, or that ran the guest.
     """
 
-    status: Status
+    status: GuaranteeStatus
     nodes: tuple[int, ...] = ()
 
 
-_HOLDING = Verdict(Status.HOLDING)
-_UNKNOWN = Verdict(Status.UNKNOWN)
+_HOLDING = Verdict(GuaranteeStatus.HOLDING)
+_UNKNOWN = Verdict(GuaranteeStatus.UNKNOWN)
 
 
 def check_guarantees(state: ClusterData) -> dict[Guarantee, Verdict]:
@@ -80,7 +80,11 @@ def check_guarantees(state: ClusterData) -> dict[Guarantee, Verdict]:
 
 def _check_order(state: ClusterData) -> Verdict:
     conflict = state.deliveries.conflict
-    return _HOLDING if conflict is None else Verdict(Status.BROKEN, tuple(sorted((conflict.node, conflict.other_node))))
+    return (
+        _HOLDING
+        if conflict is None
+        else Verdict(GuaranteeStatus.BROKEN, tuple(sorted((conflict.node, conflict.other_node))))
+    )
 
 
 def _check_files(state: ClusterData) -> Verdict:
@@ -89,12 +93,12 @@ def _check_files(state: ClusterData) -> Verdict:
     if not outliers:  # A node that is behind can have the same contents, but in older versions.
         behind = _find_outliers(state, sorted(replicas), is_exact=True)
         behind += _find_differing_databases(state)
-        return Verdict(Status.PENDING, behind) if behind else _HOLDING
+        return Verdict(GuaranteeStatus.PENDING, behind) if behind else _HOLDING
     if diverged := [nodeid for nodeid in sorted(state.files.diverged) if _differs_from_group(state, nodeid)]:
-        return Verdict(Status.BROKEN, tuple(diverged))
+        return Verdict(GuaranteeStatus.BROKEN, tuple(diverged))
     pairs = _list_quorate_pairs(state)
     is_split = any(replicas[one].fingerprint != replicas[other].fingerprint for one, other in pairs)
-    return Verdict(Status.BROKEN if is_split else Status.PENDING, outliers)
+    return Verdict(GuaranteeStatus.BROKEN if is_split else GuaranteeStatus.PENDING, outliers)
 
 
 def _find_differing_databases(state: ClusterData) -> tuple[int, ...]:
@@ -151,7 +155,7 @@ def _has_current_quorum(state: ClusterData, nodeid: int) -> bool:
 def _check_writes(state: ClusterData) -> Verdict:
     files = state.files
     if lost := files.lost_writes:
-        return Verdict(Status.BROKEN, tuple(sorted({write.node for write in lost})))
+        return Verdict(GuaranteeStatus.BROKEN, tuple(sorted({write.node for write in lost})))
     quorate = {nodeid for nodeid in files.replicas if state.nodes[nodeid].quorate}
     # A node that is still synchronizing might adopt a tree without the write, unless all the others have it too.
     synced = {nodeid for nodeid in quorate if state.nodes[nodeid].dcdb_mode == "SYNCED"}
@@ -161,7 +165,7 @@ def _check_writes(state: ClusterData) -> Verdict:
         if write.is_acknowledged and not write.holders & synced
         if not (quorate <= write.holders if quorate else _outlasts_any_merge(state, write))
     }
-    return Verdict(Status.PENDING, tuple(sorted(at_risk))) if at_risk else _HOLDING
+    return Verdict(GuaranteeStatus.PENDING, tuple(sorted(at_risk))) if at_risk else _HOLDING
 
 
 def _outlasts_any_merge(state: ClusterData, write: StoredWrite) -> bool:
@@ -187,13 +191,13 @@ def _might_reach_quorum(state: ClusterData, votes: int) -> bool:
 def _check_guests(state: ClusterData) -> Verdict:
     guests = state.guests.values()
     if owners := {nodeid for guest in guests for nodeid in guest.ran_twice_on}:
-        return Verdict(Status.BROKEN, tuple(sorted(owners)))
+        return Verdict(GuaranteeStatus.BROKEN, tuple(sorted(owners)))
     if not state.is_simulated:
         return _UNKNOWN
     if guests and (rivals := _list_quorate_pairs(state)):
-        return Verdict(Status.PENDING, tuple(sorted(rivals[0])))
+        return Verdict(GuaranteeStatus.PENDING, tuple(sorted(rivals[0])))
     failed = {guest.home for guest in guests if guest.state in ("fence", "recovery")}
-    return Verdict(Status.PENDING, tuple(sorted(failed))) if failed else _HOLDING
+    return Verdict(GuaranteeStatus.PENDING, tuple(sorted(failed))) if failed else _HOLDING
 
 
 def check_replicas(state: ClusterData, membership: Membership) -> None:

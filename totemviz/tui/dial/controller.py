@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 from totemviz.errors import UserError
 from totemviz.lessons.dials.cache import RunCache
 from totemviz.lessons.dials.dial import find_dial
-from totemviz.lessons.dials.experiment import Chain, Experiment
+from totemviz.lessons.dials.experiment import Chain, DialExperiment
 from totemviz.lessons.dials.text import describe_result
 from totemviz.tui.dial.screen import DialScreen
 from totemviz.tui.widgets.dialogs import TextDialog
@@ -32,7 +32,7 @@ class DialController:
         self._workspace = workspace
         self._session_opener = session_opener
         self._show_start_screen = show_start_screen
-        self._experiments: dict[str, Experiment] = {}
+        self._experiments: dict[str, DialExperiment] = {}
 
     def open(self, name: str) -> None:
         """Show a bundled dial, or a file if `name` ends with `.toml`. A dialog shows any error."""
@@ -42,7 +42,7 @@ class DialController:
             self._workspace.show_dialog(TextDialog("The dial can't be opened", [str(error)]))
             return
         if name not in self._experiments or self._experiments[name].dial != dial:
-            self._experiments[name] = Experiment(dial, cache=RunCache())
+            self._experiments[name] = DialExperiment(dial, cache=RunCache())
         self.show(self._experiments[name])
 
     def open_for_lesson(self, lesson: LessonRun) -> None:
@@ -52,11 +52,11 @@ class DialController:
         key = f"{lesson.step.dial}/{model}"
         if key not in self._experiments:
             dial = find_dial(lesson.step.dial).limit_to(model)
-            self._experiments[key] = Experiment(dial, cache=RunCache(), finishes_selection_first=True)
+            self._experiments[key] = DialExperiment(dial, cache=RunCache(), finishes_selection_first=True)
             self._experiments[key].select(dial.find_index(lesson.step.dial_value))
         self.show(self._experiments[key], lesson)
 
-    def show(self, experiment: Experiment, lesson: LessonRun | None = None) -> None:
+    def show(self, experiment: DialExperiment, lesson: LessonRun | None = None) -> None:
         """Show a dial. If it belongs to a lesson, it repeats the open question, and closing it returns there."""
         self._workspace.playback.pause()
         if isinstance(self._app.screen, DialScreen):
@@ -68,7 +68,7 @@ class DialController:
         screen.set_reactive(DialScreen.palette, self._app.create_palette())
         self._app.push_screen(screen, partial(self._on_close, experiment, lesson))
 
-    def _on_close(self, experiment: Experiment, lesson: LessonRun | None, chain: Chain | None) -> None:
+    def _on_close(self, experiment: DialExperiment, lesson: LessonRun | None, chain: Chain | None) -> None:
         workspace = self._workspace
         if lesson is not None and lesson.step is not None:
             asked = experiment.results[experiment.dial.find_index(lesson.step.dial_value)]

@@ -17,7 +17,7 @@ from textual.screen import Screen
 
 from totemviz.lessons.dials.background import BackgroundRuns
 from totemviz.lessons.dials.disks import parse_pveperf
-from totemviz.lessons.dials.experiment import Chain, Experiment
+from totemviz.lessons.dials.experiment import Chain, DialExperiment
 from totemviz.lessons.dials.text import choose_note, describe_progress
 from totemviz.tui.commands.table import Keymap
 from totemviz.tui.terminal.delayed_call import call_after_delay
@@ -65,7 +65,7 @@ class DialView(CanvasWidget):
 
         index: int
 
-    def __init__(self, experiment: Experiment, describe: Callable[[], str]) -> None:
+    def __init__(self, experiment: DialExperiment, describe: Callable[[], str]) -> None:
         super().__init__()
         self._experiment = experiment
         self._describe = describe
@@ -108,7 +108,7 @@ class DialScreen(Screen[Chain | None]):
 
     palette: var[Palette] = var(lambda: create_palette(DARK), init=False)
 
-    def __init__(self, experiment: Experiment, keymap: Keymap, question: str = "") -> None:
+    def __init__(self, experiment: DialExperiment, keymap: Keymap, question: str = "") -> None:
         super().__init__()
         self.experiment = experiment
         self._keymap = keymap

@@ -11,7 +11,7 @@ from totemviz.lessons.progress import GLYPH_FINISHED, GLYPH_NOT_STARTED
 from totemviz.lessons.puzzles.game import Game, Phase, Review
 from totemviz.lessons.puzzles.level import MAX_MOVES, PUZZLE_RULE_NAMES, SAFE_DELIVERY, Level
 from totemviz.lessons.puzzles.moves import CueKind, Target, Verb
-from totemviz.lessons.puzzles.story import DAMAGE_BY_RULE, Moment
+from totemviz.lessons.puzzles.story import DAMAGE_BY_RULE, NotableMoment
 from totemviz.model.narration.formatting import format_sentence
 from totemviz.tui.commands.table import Keymap
 
@@ -107,7 +107,7 @@ def _shows_hint(game: Game) -> bool:
     return game.hints_shown > 0 and game.phase in (Phase.SETUP, Phase.TURN, Phase.FAILED)
 
 
-def _choose_mood(game: Game, moment: Moment) -> Mood:
+def _choose_mood(game: Game, moment: NotableMoment) -> Mood:
     if moment is game.damage:
         return "damage"
     return "safe" if moment is game.decisive_moment else "dim"

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
-from totemviz.lessons.dials.experiment import Experiment
+from totemviz.lessons.dials.experiment import DialExperiment
 from totemviz.views.dial.chain_panel import MIN_ROW_HEIGHT, ChainPanel
 from totemviz.views.dial.selectors import draw_disk_table, draw_slider
 from totemviz.views.drawing.canvas import Canvas
@@ -27,7 +27,9 @@ class DialPicture(NamedTuple):
     chains: list[Region]
 
 
-def draw_dial(experiment: Experiment, width: int, height: int, *, note: str = "", flat: bool = False) -> DialPicture:
+def draw_dial(
+    experiment: DialExperiment, width: int, height: int, *, note: str = "", flat: bool = False
+) -> DialPicture:
     """Draw the selected position of a dial in `width` × `height` cells, with `note` below it.
 
     `flat` is as for `Canvas`.
@@ -50,7 +52,7 @@ def draw_dial(experiment: Experiment, width: int, height: int, *, note: str = ""
     return DialPicture(canvas, positions, chains)
 
 
-def _draw_panels(canvas: Canvas, area: Region, experiment: Experiment) -> list[Region]:
+def _draw_panels(canvas: Canvas, area: Region, experiment: DialExperiment) -> list[Region]:
     """Draw the chains as rows if they fit, and otherwise as lists, which are side by side on a short screen."""
     runs = filter(None, (chain.worst_run for chain in experiment.chains))
     duration_ns = max((run.end_ns - run.start_ns for run in runs), default=0)

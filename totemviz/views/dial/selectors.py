@@ -21,7 +21,7 @@ from totemviz.lessons.dials.disks import (
     get_disk,
     judge_disk,
 )
-from totemviz.lessons.dials.experiment import Chain, Experiment
+from totemviz.lessons.dials.experiment import Chain, DialExperiment
 from totemviz.protocols.ha.watchdog_mux import CLIENT_TIMEOUT_S
 from totemviz.sim.storage.disk_profiles import DiskProfile
 from totemviz.units import MS, SECOND
@@ -57,7 +57,7 @@ _WIDE_COLUMNS: tuple[_Column, ...] = (
 _NARROW_COLUMNS: tuple[_Column, ...] = (("fsync", 7, format_fsync_time),)
 
 
-def draw_slider(canvas: Canvas, area: Region, experiment: Experiment) -> list[Region]:
+def draw_slider(canvas: Canvas, area: Region, experiment: DialExperiment) -> list[Region]:
     """Draw a track with a knob, and the values below it. If they don't fit, every other value is above the track."""
     labels = [truncate(chains[0].position.label, _MAX_LABEL_WIDTH) for chains in experiment.results]
     inset = max(cell_len(labels[0]), cell_len(labels[-1])) // 2 + 1
@@ -82,7 +82,7 @@ def draw_slider(canvas: Canvas, area: Region, experiment: Experiment) -> list[Re
     return [Region(start, area.y, end - start, 2 + is_staggered) for start, end in pairwise(edges)]
 
 
-def draw_disk_table(canvas: Canvas, area: Region, experiment: Experiment) -> list[Region]:
+def draw_disk_table(canvas: Canvas, area: Region, experiment: DialExperiment) -> list[Region]:
     """Draw a row for each disk, and an "Add your own disk" row until the user adds one. Return the rows' regions."""
     columns = _WIDE_COLUMNS if area.width >= _MIN_WIDTH_WITH_RATES else _NARROW_COLUMNS
     figures_x = area.x + _NAME_WIDTH

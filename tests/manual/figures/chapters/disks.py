@@ -5,7 +5,7 @@ from __future__ import annotations
 from tests.manual.figures.story import HA_GUESTS, UNCHANGED_VM_100, VM_100, A, B, C, Story, set_cores
 from totemviz.events.status import Part, State
 from totemviz.lessons.dials.dial import find_dial
-from totemviz.lessons.dials.experiment import Experiment
+from totemviz.lessons.dials.experiment import DialExperiment
 from totemviz.sim import interventions as do
 
 HANG_DISK = do.InjectDiskFault(node=C, fault="stuck")
@@ -81,7 +81,7 @@ def tell_hung_disk(story: Story) -> None:
 
 
 def tell_dial(story: Story) -> None:
-    dial = Experiment(find_dial("fsync-stall"), run_count=1)
+    dial = DialExperiment(find_dial("fsync-stall"), run_count=1)
     story.turn_dial(
         dial,
         "1s",

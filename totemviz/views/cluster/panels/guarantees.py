@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from totemviz.model.state.guarantees import Guarantee, Status
+from totemviz.model.state.guarantees import Guarantee, GuaranteeStatus
 from totemviz.model.steps.layers import Layer
 from totemviz.views.cluster.scene import ClusterScene, Label, create_label
 from totemviz.views.drawing.canvas import Canvas
@@ -29,7 +29,7 @@ def label_broken_guarantees(scene: ClusterScene) -> list[Label]:
     return [
         create_label("guarantee", Tone.PROBLEM, *_VIOLATIONS[guarantee], solid=True, term=_NAMES[guarantee])
         for guarantee, verdict in scene.guarantees.items()
-        if verdict.status is Status.BROKEN and scene.shows_ring
+        if verdict.status is GuaranteeStatus.BROKEN and scene.shows_ring
     ]
 
 
@@ -47,7 +47,7 @@ def draw_guarantees(canvas: Canvas, scene: ClusterScene, region: Region) -> int:
         x = end + 1
     if Layer.GUARANTEES not in scene.layers:
         return x
-    marks = {Status.HOLDING: (" ✓ ", Tone.SUCCESS), Status.PENDING: (" ◌ ", Tone.HEAD)}
+    marks = {GuaranteeStatus.HOLDING: (" ✓ ", Tone.SUCCESS), GuaranteeStatus.PENDING: (" ◌ ", Tone.HEAD)}
     for guarantee, verdict in scene.guarantees.items():
         name = _NAMES[guarantee]
         applies = guarantee is not Guarantee.ONE_OWNER or Layer.GUESTS in scene.layers

@@ -40,7 +40,7 @@ class _Entry(NamedTuple):
     effect: _Effect
 
 
-class Story:
+class Storyboard:
     """Records the frames of one run.
 
     Call `begin`, add the visits, calls, and faults, and then get the frames from `tell_failure` or `tell_success`.
