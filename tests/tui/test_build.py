@@ -11,7 +11,6 @@ from pathlib import Path
 
 import pytest
 from syrupy.assertion import SnapshotAssertion
-from totemviz.tui.build import screen
 
 from tests.exercises.samples import WRONG, check_quickly_in_child
 from tests.lessons.solutions import LEVELS
@@ -21,6 +20,7 @@ from tests.tui.snapshots import matches
 from totemviz.exercises.catalog import EXERCISES, STARTER, assemble_solution
 from totemviz.exercises.course import Course, Phase
 from totemviz.tui.app import TotemvizApp
+from totemviz.tui.exercises import screen
 
 FILE = Path("my_totem.py")
 
