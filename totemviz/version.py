@@ -15,7 +15,10 @@ COMMIT_FILE = "commit.txt"
 """The file that records the commit in an installed package or a web build. `.ci/stamp.py` writes it."""
 
 DIGEST_FILE = "digest.txt"
-"""The file that stores the code digest in a web build, where the source files aren't available at startup."""
+"""The file that stores a code digest. A web build has one, because its source files aren't available at startup."""
+
+_UNHASHED_DIRECTORIES = ("_data", "api", "cli", "exercises", "tui", "views", "web")
+"""The installed lessons and manual, and the packages that a dial's run can't import."""
 
 
 def format_version() -> str:
@@ -29,12 +32,15 @@ def format_version() -> str:
 
 @cache
 def get_code_digest() -> str:
-    """Return a hash of the package's source files and tables, as they were at the first call."""
+    """Return a hash of the source files and tables that a dial's run can depend on, as they were at the first call.
+
+    A checkout and its installed package have the same digest.
+    """
     with suppress(FileNotFoundError):
         return (PACKAGE_DIR / DIGEST_FILE).read_text(encoding="utf-8")
-    digest = hashlib.sha256(__version__.encode())
+    digest = hashlib.sha256()
     for path in sorted(PACKAGE_DIR.rglob("[!.]*.*")):
-        if path.suffix in (".py", ".toml"):
+        if path.suffix in (".py", ".toml") and path.relative_to(PACKAGE_DIR).parts[0] not in _UNHASHED_DIRECTORIES:
             digest.update(path.name.encode() + path.read_bytes())
     return digest.hexdigest()
 

@@ -5,6 +5,8 @@ from __future__ import annotations
 import json
 import multiprocessing
 import os
+import random
+import shutil
 import textwrap
 import time
 from contextlib import closing
@@ -21,7 +23,7 @@ from totemviz.events.status import State
 from totemviz.fileio.filetypes import FileType
 from totemviz.lessons.dials import background, cache
 from totemviz.lessons.dials import experiment as experiment_module
-from totemviz.lessons.dials.cache import RunCache
+from totemviz.lessons.dials.cache import RunCache, encode_run
 from totemviz.lessons.dials.dial import find_dial, list_dial_names
 from totemviz.lessons.dials.disks import Verdict, find_slowest_write_ns, judge_disk, parse_pveperf
 from totemviz.lessons.dials.dominoes import Domino
@@ -29,6 +31,7 @@ from totemviz.lessons.dials.experiment import Chain, DialExperiment
 from totemviz.lessons.dials.text import choose_note, describe_worst_fall, format_margin
 from totemviz.protocols.corosync.conf import parse
 from totemviz.recording.input_files import InputOpener
+from totemviz.session.trials import run_trial
 from totemviz.sim.scenario import build_cluster_conf, generate_proxmox_conf
 from totemviz.sim.storage.disk_profiles import get_profile
 from totemviz.units import SECOND
@@ -165,6 +168,48 @@ def test_cache_returns_an_equal_run_until_the_dial_or_the_code_changes(example: 
         assert open_cached(example).chain.runs
 
 
+def test_digest_is_the_same_after_installation_and_after_a_change_to_the_screens(tmp_path: Path, monkeypatch) -> None:
+    digest = version.get_code_digest()
+    package = shutil.copytree(version.PACKAGE_DIR, tmp_path / "totemviz", ignore=shutil.ignore_patterns("*.pyc"))
+    shutil.copytree(ROOT / "lessons" / "dials", package / "_data" / "lessons" / "dials", dirs_exist_ok=True)
+    monkeypatch.setattr(version, "PACKAGE_DIR", package)
+    (package / "tui" / "app.py").write_text("", encoding="utf-8")
+    assert version.get_code_digest.__wrapped__() == digest
+    (package / "sim" / "world.py").write_text("", encoding="utf-8")
+    assert version.get_code_digest.__wrapped__() != digest
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("name", list_dial_names())
+def test_bundled_dial_has_all_its_results_on_first_use(name: str) -> None:
+    dial = find_dial(name)
+    for variant in (dial, *map(dial.limit_to, dial.chains)):  # A lesson shows only one host model.
+        experiment = DialExperiment(variant, cache=RunCache())
+        assert not experiment.list_waiting_chains(), "The dials or the simulator changed. Run `poe update dials`."
+    assert not RunCache().directory.exists()
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("name", list_dial_names())
+def test_bundled_results_equal_new_simulations(name: str, exhaustive: bool) -> None:
+    chains = DialExperiment(find_dial(name), cache=RunCache()).list_all_chains()
+    runs = [(chain, repetition) for chain in chains for repetition in range(len(chain.runs))]
+    for chain, repetition in runs if exhaustive else random.Random(name).sample(runs, 2):
+        assert encode_run(chain.runs[repetition]) == encode_run(run_trial(chain.create_trial(repetition)))
+
+
+def test_bundled_results_are_ignored_for_other_code_or_another_cluster(monkeypatch: pytest.MonkeyPatch) -> None:
+    digest = (cache.BUNDLED_DIR / version.DIGEST_FILE).read_text(encoding="utf-8")
+    monkeypatch.setattr(cache, "get_code_digest", lambda: digest)
+    assert DialExperiment(find_dial("fsync-stall"), cache=RunCache()).chain.runs
+
+    own_cluster = parse(generate_proxmox_conf(3, {"token": 9000}), "own.conf")
+    assert not DialExperiment(find_dial("fsync-stall", own_cluster), cache=RunCache()).chain.runs
+
+    monkeypatch.setattr(cache, "get_code_digest", lambda: "other")
+    assert not DialExperiment(find_dial("fsync-stall"), cache=RunCache()).chain.runs
+
+
 def test_cache_keeps_the_repetitions_apart(example: Path) -> None:
     complete_chain(open_cached(example), "1s")
     assert len(DialExperiment(find_dial(str(example)), 2, RunCache()).chain.runs) == 1
@@ -178,7 +223,8 @@ def test_cache_survives_damage_and_stays_small(example: Path, monkeypatch: pytes
         path.write_bytes(damaged)
         assert not open_cached(example).chain.runs
 
-    unwritable = RunCache(example)
+    unwritable = RunCache()
+    unwritable.directory = example / "dials"
     unwritable.store("key", run)
     assert unwritable.load("key") is None
 

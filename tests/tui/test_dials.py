@@ -115,6 +115,7 @@ async def test_run_on_the_users_own_disk_ends_with_the_verdict() -> None:
 @pytest.mark.slow
 async def test_question_waits_for_the_result_of_its_dial(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(DialExperiment, "find_next_chain", lambda _: None)
+    monkeypatch.setattr("totemviz.lessons.dials.cache.load_bundled_run", lambda _: None)
     lesson_file = parse_lesson(DIAL_LESSON, Path("dial.toml"))
     async with drive(TotemvizApp(on_start=lambda app: app.simulator.lessons.start(lesson_file)), (80, 24)) as user:
         lesson = user.workspace.lesson

@@ -10,8 +10,6 @@ from typing import BinaryIO
 import pytest
 
 from tests.web.browser import ADDRESSES
-from totemviz.lessons.dials.dial import find_dial
-from totemviz.lessons.dials.experiment import DialExperiment
 from totemviz.web.build import build_site
 
 
@@ -23,8 +21,7 @@ def site(tmp_path_factory: pytest.TempPathFactory) -> Path:
     """
     directory = Path(os.environ.get("TOTEMVIZ_TEST_SITE") or tmp_path_factory.getbasetemp() / "site")
     if not directory.exists():
-        experiment = DialExperiment(find_dial("fsync-stall"))
-        build_site(directory, ADDRESSES, dial_chains=experiment.results[0])  # All positions would take minutes.
+        build_site(directory, ADDRESSES)
     return directory
 
 

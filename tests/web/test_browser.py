@@ -470,7 +470,8 @@ def test_dial_turns_by_touch(site: Path) -> None:
         user.page.wait_for_selector("#headline:has-text('stalls for 1 ms')", state="attached")
         user.wait_for_text("changes a file")  # This note appears only when all runs of the position have finished.
         user.press("End")
-        user.wait_for_text("Simulating")  # First runs come before repetitions, so those came from the site's cache.
+        user.page.wait_for_selector("#headline:has-text('stalls for 100 s')", state="attached")
+        assert "Simulating" not in user.visible_text  # The site includes the results.
         user.tap_terminal_text("7 s")
         user.wait_for_text("■ node C removed")
         assert "■ fsync stalls" in user.visible_text

@@ -8,9 +8,6 @@ from pathlib import Path
 import click
 
 from totemviz.errors import UserError
-from totemviz.lessons.dials.cache import RunCache
-from totemviz.lessons.dials.dial import find_dial, list_dial_names
-from totemviz.lessons.dials.experiment import DialExperiment
 from totemviz.sanitize import escape_controls
 from totemviz.web.build import build_site
 from totemviz.web.pages import parse_addresses
@@ -35,13 +32,10 @@ def main(directory: Path, url: str, source: str, serve: bool, port: int) -> None
     run in the visitor's browser, and no files are uploaded.
 
     The build needs Node.js, pip, and the "web" extra of totemviz. The first build downloads packages from npm and PyPI.
-    It also simulates the bundled dials, unless their results are already in your cache.
     """
     try:
         addresses = parse_addresses(url, source)
-        experiments = [DialExperiment(find_dial(name), cache=RunCache()) for name in list_dial_names()]
-        chains = [chain for experiment in experiments for chain in experiment.list_all_chains()]
-        build_site(directory, addresses, lambda message: click.echo(message, err=True), chains)
+        build_site(directory, addresses, lambda message: click.echo(message, err=True))
         if not serve:
             click.echo(
                 escape_controls(f"Built the site in {directory}. To preview it, run this command again with --serve.")

@@ -7,14 +7,12 @@ import gzip
 import hashlib
 import json
 import shutil
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
 from totemviz.errors import UserError
-from totemviz.lessons.dials.cache import RunCache
-from totemviz.lessons.dials.experiment import Chain, complete_chains
 from totemviz.lessons.lessons_directory import find_lessons_dir
 from totemviz.version import COMMIT_FILE, DIGEST_FILE, get_code_digest, read_commit
 from totemviz.web.bundler import RECORDING_PREFIX
@@ -31,8 +29,6 @@ RELEASE_GLOB = f"totemviz-{'[0-9a-f]' * 12}"
 
 SERVICE_WORKER = "service-worker.js"
 
-RUNS_PER_MESSAGE = 20
-
 ON_DEMAND_PREFIXES = ("analyzer", "rare.", "licenses.", RECORDING_PREFIX, PREVIEW_PREFIX)
 """The files that the service worker caches only when a page uses them. It downloads all others in advance."""
 
@@ -40,12 +36,7 @@ ANALYZER_PREFIXES = ("analyzer", "pyodide", "python.")
 """The files that the log analyzer downloads."""
 
 
-def build_site(
-    directory: Path,
-    addresses: Addresses,
-    log: Callable[[str], None] = lambda _: None,
-    dial_chains: Sequence[Chain] = (),
-) -> None:
+def build_site(directory: Path, addresses: Addresses, log: Callable[[str], None] = lambda _: None) -> None:
     """Write the website into a directory.
 
     Only the HTML pages, the manual, the image for link previews, and the service worker have fixed names. All other
@@ -56,8 +47,6 @@ def build_site(
         directory: The output directory, which is created if necessary.
         addresses: Where the site and its source are published.
         log: Receives progress messages.
-        dial_chains: The dial chains whose results are precomputed and included in the site. The browser simulates any
-            others.
 
     Raises:
         UserError: Node.js or Zensical is missing, or a build tool failed.
@@ -67,14 +56,9 @@ def build_site(
         raise UserError("Can't find node and npm. To build the website, install Node.js 20 or newer.")
     check_manual_tools()
     dependencies = fetch_dependencies(log)
-    for count, _ in enumerate(complete_chains(dial_chains)):
-        if count % RUNS_PER_MESSAGE == 0:
-            log(
-                f"Simulating the dials ({sum(chain.run_count - len(chain.runs) for chain in dial_chains)} runs left)..."
-            )
     log("Building the site...")
     with ThreadPoolExecutor() as pool:  # Do everything else while Node.js builds the bundles.
-        bundles = pool.submit(_build_bundles, dependencies, dial_chains)
+        bundles = pool.submit(_build_bundles, dependencies)
         manual_pages = build_manual(directory / "manual", addresses)
         asyncio.run(write_link_preview(directory / "link-preview.png", dependencies))
         assets = {path.name: path.read_bytes() for path in (WEB_PACKAGE / "site").iterdir()}
@@ -126,7 +110,7 @@ def _read_runtime(dependencies: Path) -> dict[str, bytes]:
     return files
 
 
-def _build_bundles(dependencies: Path, dial_chains: Sequence[Chain]) -> dict[str, bytes]:
+def _build_bundles(dependencies: Path) -> dict[str, bytes]:
     """Return the Python bundles (see `bundler`) by file name. They are gzipped, because not every server compresses."""
     with TemporaryDirectory(prefix="totemviz-") as temporary:
         sources = Path(temporary) / "sources"
@@ -137,10 +121,6 @@ def _build_bundles(dependencies: Path, dial_chains: Sequence[Chain]) -> dict[str
         shutil.copytree(find_lessons_dir(), sources / "totemviz" / "_data" / "lessons")
         (sources / "totemviz" / COMMIT_FILE).write_text(read_commit(), encoding="utf-8")
         (sources / "totemviz" / DIGEST_FILE).write_text(get_code_digest(), encoding="utf-8")
-        cache = RunCache(sources / "totemviz" / "_data" / "cache")  # `site/app-worker.js` has the same path.
-        for chain in dial_chains:
-            for repetition, run in enumerate(chain.runs):
-                cache.store(chain.list_inputs(repetition), run)
         run_build_tool(
             "node", WEB_PACKAGE / "bundle.mjs", dependencies / "runtime", dependencies / "library", sources, output
         )

@@ -44,7 +44,7 @@ async function initialize({ siteUrl, prefersLight, prefersReducedMotion, hasTouc
     const env = {
         TEXTUAL_DRIVER: "totemviz.web.textual_driver:BrowserDriver",
         TOTEMVIZ_STATE_DIR: STATE_DIRECTORY,
-        TOTEMVIZ_CACHE_DIR: "/app/totemviz/_data/cache", // build.py fills this directory.
+        TOTEMVIZ_CACHE_DIR: "/tmp/cache",
         TOTEMVIZ_CONFIG: `${STATE_DIRECTORY}/config.toml`,
         TOTEMVIZ_PAGE: siteUrl,
         TOTEMVIZ_THEME: prefersLight ? "totemviz-light" : "",
