@@ -11,6 +11,7 @@ from pathlib import Path
 
 import pytest
 from syrupy.assertion import SnapshotAssertion
+from totemviz.tui.exercises import screen
 
 from tests.exercises.samples import WRONG, check_quickly_in_child
 from tests.lessons.solutions import LEVELS
@@ -20,7 +21,6 @@ from tests.tui.snapshots import matches
 from totemviz.exercises.catalog import EXERCISES, STARTER, assemble_solution
 from totemviz.exercises.course import Course, Phase
 from totemviz.tui.app import TotemvizApp
-from totemviz.tui.exercises import screen
 
 FILE = Path("my_totem.py")
 
