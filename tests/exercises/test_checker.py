@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import re
+import sys
+from unittest.mock import patch
 
 import pytest
 from hypothesis import given, settings
@@ -104,6 +106,10 @@ def test_full_search_finds_what_the_quick_one_misses() -> None:
         ("raise SystemExit", "SystemExit"),
         ("update_and_pass(node, token)", "RecursionError"),
         ("while True: token.seq += 0", "endless loop"),
+        ("while True: pass", "endless loop"),
+        ("for seq in iter(int, 1): pass", "endless loop"),
+        ("all(seq == 0 for seq in iter(int, 1))", "endless loop"),
+        ("(split := lambda depth: depth and split(depth - 1) + split(depth - 1))(99)", "endless loop"),
         ("print('x' * 2_000_000)", "prints too much"),
         ("node.aru = lambda: 0", "node.aru must be"),
         ("token.lowered_by = node", "not <node A>"),
@@ -119,6 +125,27 @@ def test_error_has_one_message_and_its_line(statement: str, says: str) -> None:
     mistake = check_quickly(f"{STARTER}def update_and_pass(node, token):\n    {statement}\n").failure.mistake
     assert says in mistake.text
     assert mistake.line == STARTER.count("\n") + 2
+
+
+def test_endless_loop_is_stopped_even_if_it_catches_everything() -> None:
+    loop = "while True:\n    try:\n        int()\n    except BaseException:\n        pass\n"
+    assert "endless loop" in check_quickly(loop + STARTER).failure.mistake.text
+
+
+def test_step_limit_does_not_apply_between_calls() -> None:
+    variable = "class Odd:\n    def __repr__(self):\n        return str(1)\nodd = Odd()\n"
+    run = check_quickly(f"{variable}while True: pass\n{STARTER}").failure
+    assert run.frames[-1].nodes[0].variables == {"odd": "1"}
+
+
+def test_only_recorded_runs_switch_the_tracer() -> None:
+    """Since Python 3.12, a switch for each call makes the full search three times slower."""
+    attack = EXERCISES[DISCARD].example
+    with patch("sys.settrace", wraps=sys.settrace) as settrace:
+        assert AttackTrial(SOLUTION, DISCARD, attack).run() is None
+        assert settrace.call_count == 0
+        assert AttackTrial(SOLUTION, DISCARD, attack, Storyboard()).run() is None
+        assert settrace.call_count > 0
 
 
 def test_syntax_error_has_its_line() -> None:

@@ -73,7 +73,7 @@ class Member:
         name: The letter of this node.
         members: The letters of all nodes, in ring order.
         start_seq: The sequence number up to which this node has already delivered all messages.
-        max_lines: The number of lines after which a call counts as an endless loop.
+        max_steps: The number of loop iterations and calls after which a call counts as an endless loop.
         is_recorded: Whether to record the lines and values of each call, which is much slower.
 
     Attributes:
@@ -86,7 +86,7 @@ class Member:
     """
 
     def __init__(
-        self, code: CodeType, name: str, members: str, start_seq: int, *, max_lines: int, is_recorded: bool
+        self, code: CodeType, name: str, members: str, start_seq: int, *, max_steps: int, is_recorded: bool
     ) -> None:
         self.name = name
         self.members = members
@@ -100,7 +100,7 @@ class Member:
         self._seqs: WeakKeyDictionary[Message, int] = WeakKeyDictionary()
         self._delivered_words: deque[str] = deque(maxlen=_MAX_SHOWN_WORDS)
         self._is_recorded = is_recorded
-        self._program = Program(code, max_lines, self._note_line if is_recorded else None)
+        self._program = Program(code, max_steps, self._note_line if is_recorded else None)
         self._call = Call(name, "")
         self._fields: dict[str, object] = {}
         self._passed_fields: dict[str, object] = {}

@@ -1,8 +1,14 @@
-"""Runs the learner's functions, and records the executed lines, the output, and any errors."""
+"""Runs the learner's functions, and records the executed lines, the output, and any errors.
+
+To catch endless loops, the code is compiled with a counter of steps. A step is a loop iteration or a call. Only
+recorded runs are traced, because switching a tracer on and off is very slow in Python 3.12 and later.
+"""
 
 from __future__ import annotations
 
+import ast
 import io
+import math
 import sys
 import traceback
 from collections.abc import Callable
@@ -19,6 +25,7 @@ FILENAME = "<learner>"
 MAX_WRITES = 10_000
 MAX_OUTPUT_CHARS = 1_000_000
 _MAX_ERROR_CHARS = 200
+_STEP_COUNTER = "__count_step__"
 
 
 class _Stop(BaseException):
@@ -27,7 +34,22 @@ class _Stop(BaseException):
 
 def compile_source(source: str) -> CodeType:
     """Compile the learner's file without running it. Invalid code raises the same errors as in `compile`."""
-    return compile(source, FILENAME, "exec", dont_inherit=True)
+    tree = ast.parse(source, FILENAME)
+    for node in list(ast.walk(tree)):
+        match node:
+            case ast.For() | ast.While():
+                node.body.insert(0, ast.Expr(_create_step(node)))
+            case ast.comprehension():
+                node.ifs.insert(0, _create_step(node.target))
+            case ast.Call():
+                node.func = ast.BoolOp(ast.And(), [_create_step(node), node.func])
+    return compile(ast.fix_missing_locations(tree), FILENAME, "exec", dont_inherit=True)
+
+
+def _create_step(location: ast.AST) -> ast.expr:
+    """Return an expression that counts a step on the first line of `location`. Its value is true."""
+    counter = ast.Name(_STEP_COUNTER, ast.Load())
+    return ast.copy_location(ast.Call(counter, args=[], keywords=[]), location)
 
 
 class _Output(io.TextIOBase):
@@ -56,18 +78,19 @@ class Program:
 
     Args:
         code: The compiled file, which is executed when `start` is called.
-        max_lines: The number of lines after which a call counts as an endless loop.
+        max_steps: The number of steps after which a call counts as an endless loop.
         on_line: An optional callback that receives the number of each executed line.
     """
 
-    def __init__(self, code: CodeType, max_lines: int, on_line: Callable[[int], None] | None) -> None:
+    def __init__(self, code: CodeType, max_steps: int, on_line: Callable[[int], None] | None) -> None:
         self._code = code
-        self._max_lines = max_lines
+        self._max_steps = max_steps
         self._on_line = on_line
         # The `dataclass` decorator requires `__name__` to name an existing module.
         self._globals: dict[str, Any] = {"__name__": "builtins", "__file__": FILENAME}
+        self._globals[_STEP_COUNTER] = self._count_step
         self._mistake: Mistake | None = None
-        self._lines_left = 0
+        self._steps_left = math.inf
         self._line = 0
 
     @property
@@ -87,25 +110,28 @@ class Program:
 
     def call(self, function: str, *arguments: object) -> Mistake | None:
         """Call one of the learner's functions, and return the error or the mistake that ended it, or None."""
-        self._lines_left = self._max_lines
+        self._steps_left = self._max_steps
         self._line = 0
         _OUTPUT.reset(self.stop)
         streams = sys.stdout, sys.stderr
         outer_tracer = sys.gettrace()
         sys.stdout = sys.stderr = _OUTPUT
-        sys.settrace(self._trace_call)
+        if self._on_line:
+            sys.settrace(self._trace_call)
         try:
             self._find_function(function)(*arguments)
         except BaseException as error:  # Report even `sys.exit()` as a mistake instead of exiting.
             self._mistake = self._mistake or _describe_error(error, self._find_first_line(function))
         finally:
-            sys.settrace(outer_tracer)
+            if self._on_line:
+                sys.settrace(outer_tracer)
+            self._steps_left = math.inf  # The learner's `__repr__` can run between calls, where nothing can stop it.
             sys.stdout, sys.stderr = streams
         return self._mistake
 
     def stop(self, text: str) -> NoReturn:
         """Abort the running call, and record a mistake at the current line."""
-        self._mistake = self._mistake or Mistake(text, self._line)
+        self._mistake = self._mistake or Mistake(text, find_line(sys._getframe()))
         raise _Stop
 
     def _find_function(self, name: str) -> Any:
@@ -121,6 +147,13 @@ class Program:
         is_own = isinstance(function, FunctionType) and function.__code__.co_filename == FILENAME
         return self._globals[name].__code__.co_firstlineno if is_own else 0
 
+    def _count_step(self) -> bool:
+        self._steps_left -= 1
+        if self._steps_left < 0:
+            steps = f"{self._max_steps:,} loop iterations and calls"
+            self.stop(f"Your code hasn't returned after {steps}. Is this an endless loop?")
+        return True
+
     def _trace_call(self, frame: FrameType, _event: str, _argument: object) -> Any:
         return self._trace_line if frame.f_code.co_filename == FILENAME else None
 
@@ -130,9 +163,6 @@ class Program:
         self._line = frame.f_lineno or 0
         if event == "return":
             self._line = find_line(frame.f_back)
-        self._lines_left -= 1
-        if self._lines_left < 0:
-            self.stop(f"Your code hasn't returned after {self._max_lines:,} lines. Is this an endless loop?")
         return self._trace_line
 
 

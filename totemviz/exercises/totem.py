@@ -25,7 +25,7 @@ from totemviz.protocols.totem.states import OPERATIONAL
 NODE_NAMES = dict(enumerate(ascii_uppercase, 1))
 _NODE_IDS = {name: nodeid for nodeid, name in NODE_NAMES.items()}
 _WORD = "data"
-_MAX_LINES = 1_000_000
+_MAX_STEPS = 1_000_000
 
 
 class CallEnded(totem.Observation, frozen=True, tag="call_ended"):
@@ -72,7 +72,7 @@ class _LearnerTotem(TotemStateMachine):
         members = "".join(NODE_NAMES[nodeid] for nodeid in self.members)
         start_seq = self.high_delivered
         name = NODE_NAMES[self.nodeid]
-        member = self._member = Member(self.code, name, members, start_seq, max_lines=_MAX_LINES, is_recorded=True)
+        member = self._member = Member(self.code, name, members, start_seq, max_steps=_MAX_STEPS, is_recorded=True)
         self._finish(member.start())
         for seq, stored in sorted(self.regular.slots.items()):
             if seq > start_seq:

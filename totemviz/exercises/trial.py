@@ -17,8 +17,8 @@ from totemviz.exercises.reports import Mistake, MistakeError, Packet, TokenState
 from totemviz.exercises.rules import Referee
 from totemviz.exercises.storyboard import Storyboard
 
-_BASE_LINES = 10_000
-_LINES_PER_MESSAGE = 5_000
+_BASE_STEPS = 10_000
+_STEPS_PER_MESSAGE = 5_000
 _QUIET_LAPS = 2
 """The number of consecutive laps with no pending duties or messages after which a test ends."""
 
@@ -42,10 +42,10 @@ class AttackTrial:
         self._storyboard = storyboard
         self._functions = list_called_functions(exercise)
         self._stages = [function for function in STAGES if function in self._functions]
-        max_lines = _BASE_LINES + _LINES_PER_MESSAGE * len(attack.sends)
+        max_steps = _BASE_STEPS + _STEPS_PER_MESSAGE * len(attack.sends)
         self._members = {
             name: Member(
-                code, name, attack.members, attack.start_seq, max_lines=max_lines, is_recorded=bool(storyboard)
+                code, name, attack.members, attack.start_seq, max_steps=max_steps, is_recorded=bool(storyboard)
             )
             for name in attack.members
         }
