@@ -12,7 +12,6 @@ from types import SimpleNamespace
 import pytest
 from textual import constants, message
 from textual._animator import Animator
-from totemviz.tui.exercises import screen as build_screen
 
 from tests.exercises.samples import WRONG, check_quickly, check_quickly_in_child
 from tests.tui.harness import User, drive
@@ -26,6 +25,7 @@ from totemviz.sim.scenario import make_default_scenario
 from totemviz.tui import animated_canvas
 from totemviz.tui.animated_canvas import TRANSITION_S, AnimatedCanvas
 from totemviz.tui.app import TotemvizApp
+from totemviz.tui.exercises import screen as build_screen
 from totemviz.tui.pages import cluster
 from totemviz.tui.settings import load_settings
 from totemviz.tui.terminal import frame_throttle
