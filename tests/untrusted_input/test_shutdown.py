@@ -8,15 +8,17 @@ import shlex
 import signal
 import subprocess
 import sys
-from contextlib import contextmanager, suppress
+from contextlib import contextmanager, nullcontext, suppress
+from unittest.mock import Mock
 
 import pytest
 
 from tests.untrusted_input import editing_app
 from tests.untrusted_input.pty_process import LEAVE_ALTERNATE_SCREEN, PtyProcess, PtyShell
+from totemviz.exercises.catalog import STARTER
 from totemviz.session.autosave import list_autosaves
 from totemviz.session.serialize import load_scenario_from_share_string
-from totemviz.tui.shutdown import AUTOSAVE_INTERVAL_S
+from totemviz.tui.shutdown import AUTOSAVE_INTERVAL_S, lend_terminal
 from totemviz.tui.workspace.notices import BOOTING_NOTICE
 
 
@@ -113,6 +115,73 @@ def test_failed_autosave_warns_and_prints_share_string(tmp_path, options):
         string = re.search(rb"totemviz1\.[\w-]+", terminal.output)
         assert string is not None
         assert [action.describe() for action in load_scenario_from_share_string(string[0].decode())[0].interventions]
+
+
+EDITOR = """
+import signal, sys
+for signum in signal.SIGINT, signal.SIGQUIT:
+    assert signal.getsignal(signum) != signal.SIG_IGN
+    signal.signal(signum, lambda *_: print("interrupted"))
+print("editing")
+with open(sys.argv[-1], "a") as file:
+    file.write(input())
+"""
+"""An editor that survives Ctrl+C, as Vim does, and appends the line that the user types."""
+
+
+@contextmanager
+def start_editor(file):
+    """Start `totemviz build`, and wait until `EDITOR` has the terminal."""
+    environment = {"VISUAL": shlex.join([sys.executable, "-c", EDITOR])}
+    with PtyProcess("build", str(file), env=environment) as terminal:
+        terminal.wait_until_shown("watching")
+        terminal.press("e")
+        terminal.wait_for_output("editing\r\n")
+        yield terminal
+
+
+@pytest.mark.slow
+def test_interrupt_keys_belong_to_the_editor(tmp_path):
+    with start_editor(tmp_path / "mine.py") as terminal:
+        for key in "\x03", "\x1c":  # These are Ctrl+C and Ctrl+\.
+            terminal.press(key)
+            terminal.wait_for_output("interrupted")
+        terminal.press("def (\r")
+        terminal.wait_until_shown("SyntaxError")
+
+        os.kill(terminal.pid, signal.SIGINT)  # The app handles its signals again.
+        assert terminal.wait_for_exit() == 128 + signal.SIGINT
+
+
+@pytest.mark.parametrize("name", ["SIGTERM", "SIGHUP"])
+def test_exit_signal_is_postponed_while_the_terminal_is_lent(name):
+    signum = signal.Signals[name]
+    handler = Mock()
+    previous = signal.signal(signum, handler)
+    try:
+        with lend_terminal(Mock(suspend=nullcontext)):
+            signal.raise_signal(signum)
+            handler.assert_not_called()
+        handler.assert_called_once()
+    finally:
+        signal.signal(signum, previous)
+
+
+@pytest.mark.slow
+def test_sigterm_ends_the_app_after_the_editor(tmp_path):
+    file = tmp_path / "mine.py"
+    with start_editor(file) as terminal:
+        os.kill(terminal.pid, signal.SIGTERM)
+        terminal.press("# typed\r")
+        assert terminal.wait_for_exit() == 128 + signal.SIGTERM
+    assert file.read_text() == f"{STARTER}# typed"
+
+
+@pytest.mark.slow
+def test_closing_terminal_ends_the_app_behind_the_editor(tmp_path):
+    with start_editor(tmp_path / "mine.py") as terminal:
+        terminal.close()
+        assert terminal.wait_for_exit() is not None
 
 
 @pytest.mark.slow

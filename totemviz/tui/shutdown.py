@@ -12,7 +12,8 @@ import signal
 import sys
 import threading
 import time
-from contextlib import suppress
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import ExitStack, contextmanager, suppress
 from typing import Any, NamedTuple
 
 from textual.app import App
@@ -20,6 +21,7 @@ from textual.app import App
 from totemviz.tui.workspace.state import Workspace
 
 EXIT_SIGNALS = ("SIGHUP", "SIGTERM", "SIGINT")
+KEYBOARD_SIGNALS = ("SIGINT", "SIGQUIT", "SIGBREAK")
 AUTOSAVE_INTERVAL_S = 1.0
 WARNING_INTERVAL_S = 60.0
 SHUTDOWN_TIMEOUT_S = 3.0
@@ -109,6 +111,36 @@ class ShutdownGuard:
             self._workspace.save_all()
         finally:
             os._exit(128 + signum)
+
+
+@contextmanager
+def lend_terminal(app: App[Any]) -> Iterator[None]:
+    """Return a context manager that suspends the app, so that its block can run another program in the terminal.
+
+    Keys such as Ctrl+C affect only that program. SIGHUP and SIGTERM take effect after the block, because the shell
+    would otherwise take the terminal away from the program.
+
+    Raises:
+        SuspendNotSupported: The app doesn't run in a terminal.
+    """
+    postponed: list[int] = []
+    # Unlike SIG_IGN, a handler that does nothing isn't inherited by the other program.
+    with _handle_signals(KEYBOARD_SIGNALS, lambda _: None), app.suspend():
+        with _handle_signals(("SIGHUP", "SIGTERM"), postponed.append):
+            yield
+        for signum in postponed:  # This precedes resuming the app, which can block on a closed terminal.
+            signal.raise_signal(signum)
+
+
+@contextmanager
+def _handle_signals(names: Iterable[str], handle: Callable[[int], None]) -> Iterator[None]:
+    """Replace the handlers of the named signals during the block. Signals that the platform lacks are skipped."""
+    with ExitStack() as stack:
+        for name in signal.Signals.__members__.keys() & names:
+            signum = signal.Signals[name]
+            previous = signal.signal(signum, lambda received, _: handle(received))
+            stack.callback(signal.signal, signum, previous)
+        yield
 
 
 async def run_with_shutdown_guard(app: App[Any], workspace: Workspace) -> ExitResult:

@@ -25,6 +25,7 @@ from totemviz.tui.animated_canvas import AnimatedCanvas
 from totemviz.tui.commands.table import Command, Keymap
 from totemviz.tui.exercises.text import draw_headline, draw_progress, draw_task, list_key_hints
 from totemviz.tui.pages.cluster import ClusterView
+from totemviz.tui.shutdown import lend_terminal
 from totemviz.tui.widgets.code_panel import CodePanel
 from totemviz.tui.widgets.footer import KeyFooter
 from totemviz.tui.widgets.messages import CommandRequested
@@ -265,7 +266,7 @@ class BuildScreen(Screen[str]):
         path = self.course.path
         try:
             command = build_editor_command(path, self.course.line_to_edit)
-            with self.app.suspend():
+            with lend_terminal(self.app):
                 problem = _run_editor(command)
         except UserError as error:
             problem = str(error)
@@ -282,8 +283,8 @@ def _run_editor(command: list[str]) -> str:
     """
     try:
         subprocess.run(command, check=True)
-    except subprocess.CalledProcessError as error:
-        return f"{command[0]} exited with the code {error.returncode}. Check that your file was saved."
+    except subprocess.CalledProcessError:
+        return f"{command[0]} failed or was interrupted. Check that your file was saved."
     except OSError as error:
         return f"Can't start {command[0]}: {error.strerror}. Set EDITOR to another editor."
     return ""
