@@ -12,7 +12,7 @@ from tests.commands import run_totemviz
 from tests.exercises.samples import WRONG
 from totemviz.errors import UserError
 from totemviz.exercises.catalog import STARTER, assemble_solution
-from totemviz.exercises.files import build_editor_command
+from totemviz.exercises.files import build_editor_command, prepare_file
 
 
 @pytest.fixture
@@ -22,23 +22,40 @@ def file(tmp_path: Path) -> Path:
 
 def test_missing_file_is_created_and_an_existing_one_is_kept(file: Path) -> None:
     (file.parent / "random.py").write_text("raise SystemExit")  # The child must not import this.
+    prepare_file(file)
     result = run_totemviz("build", file, "--headless", cwd=file.parent)
     assert (result.returncode, file.read_text()) == (1, STARTER)
     assert "exercise 1" in result.stdout
 
     file.write_bytes(b"x = 1\r\ndef (\r\n")
+    prepare_file(file)
     result = run_totemviz("build", file, "--headless")
     assert (result.returncode, file.read_bytes()) == (1, b"x = 1\r\ndef (\r\n")
     assert result.stdout.startswith(f"{file}:2: SyntaxError")
 
 
-@pytest.mark.parametrize("name", ["notes.txt", "missing/mine.py", "directory.py", "binary.py"])
-def test_unusable_path_gets_one_line(name: str, tmp_path: Path) -> None:
+@pytest.mark.parametrize(
+    ("name", "says"),
+    [
+        ("notes.txt", ".py"),
+        ("typo.py", "doesn't exist"),
+        ("missing/mine.py", "doesn't exist"),
+        ("directory.py", "another name"),
+        ("binary.py", "key"),
+    ],
+)
+def test_unusable_path_gets_one_line(name: str, says: str, tmp_path: Path) -> None:
     (tmp_path / "directory.py").mkdir()
     (tmp_path / "binary.py").write_bytes(bytes(range(256)) * 8)
     result = run_totemviz("build", name, "--headless", cwd=tmp_path)
     assert (result.returncode, len(result.stderr.splitlines())) == (2, 1)
-    assert Path(name).name in result.stderr
+    assert Path(name).name in result.stderr and says in result.stderr
+    assert {path.name for path in tmp_path.glob("*.*")} == {"directory.py", "binary.py"}
+
+
+def test_file_in_a_missing_directory_is_not_created(tmp_path: Path) -> None:
+    with pytest.raises(UserError, match="Can't create"):
+        prepare_file(tmp_path / "missing" / "mine.py")
 
 
 @pytest.mark.parametrize("options", [(), ("--headless",)])
@@ -68,12 +85,20 @@ def test_file_without_stages_is_refused(source: str, options: tuple[str, ...], f
 
 @pytest.mark.parametrize("command", [(), ("run", "--headless"), ("replay",), ("lesson",), ("explain",)])
 def test_no_other_command_runs_the_file(command: tuple[str, ...], file: Path) -> None:
-    file.write_text("open('ran', 'w')\n")
+    file.write_text(f"open('ran', 'w')\n{STARTER}")
     run_totemviz(*command, file, cwd=file.parent)
     assert not (file.parent / "ran").exists()
 
 
+def test_file_without_a_command_gets_the_right_one(file: Path) -> None:
+    file.write_text(STARTER)
+    result = run_totemviz(file)
+    assert result.returncode == 2
+    assert f"totemviz build {file}" in result.stderr
+
+
 def test_interrupt_has_no_traceback(file: Path) -> None:
+    file.write_text(STARTER)
     with patch("totemviz.exercises.process.check_in_child", side_effect=KeyboardInterrupt):
         assert run_totemviz("build", file, "--headless").returncode == 130
 
@@ -101,7 +126,8 @@ def test_failure_after_a_quick_pass_sets_the_exit_code(file: Path) -> None:
         ("import time\ntime.sleep(999)", ":2: Your code has spent"),
         ("import os\nos._exit(0)", "ended without a result"),
         ("import logging\nlogging.warning('x' * 400_000)\n1 / 0", ":3: ZeroDivisionError"),
-        ("input()", ":1: EOFError"),
+        ("input()", ":1: Your code has no terminal"),
+        ("import pdb\npdb.set_trace()", "Your code has no terminal"),
         ("import os\nos.write(1, b'junk\\n' * 99_999)\n1 / 0", ":3: ZeroDivisionError"),
     ],
 )

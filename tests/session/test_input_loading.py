@@ -57,6 +57,7 @@ SAMPLES = {
     FileType.PEM: (b"-----BEGIN RSA PRIVATE KEY-----\n",),
     FileType.KEY: (KEY, KEY[:128]),
     FileType.BINARY: (bytes(5000), KEY * 20),
+    FileType.EXERCISES: (b"# corosync: stages\ndef update_and_pass(node, token):\n    pass\n",),
     FileType.RUN: (b'{"id":0,"time_ns":0',),
     FileType.LESSON: (b'title = "One"\n[[steps]]\n',),
     FileType.SCENARIO: (b"[cluster]\n", *(f"# what\n\n{field} = 1".encode() for field in Scenario.__struct_fields__)),

@@ -11,7 +11,6 @@ from pathlib import Path
 
 import pytest
 from syrupy.assertion import SnapshotAssertion
-from totemviz.tui.exercises import screen
 
 from tests.exercises.samples import WRONG, check_quickly_in_child
 from tests.lessons.solutions import LEVELS
@@ -21,6 +20,7 @@ from tests.tui.snapshots import matches
 from totemviz.exercises.catalog import EXERCISES, STARTER, assemble_solution
 from totemviz.exercises.course import Course, Phase
 from totemviz.tui.app import TotemvizApp
+from totemviz.tui.exercises import screen
 
 FILE = Path("my_totem.py")
 
@@ -97,13 +97,29 @@ async def test_first_exercise(monkeypatch: pytest.MonkeyPatch) -> None:
 async def test_unrelated_file_that_replaces_the_watched_file_is_not_run() -> None:
     async with build(STARTER) as (user, course):
         FILE.write_text("open('ran', 'w')")
-        await user.wait_until(lambda: bool(user.app._notifications) or Path("ran").exists())
+        await user.wait_until(lambda: course.phase is Phase.ERROR or Path("ran").exists())
         await user.settle()
         assert not Path("ran").exists()
-        assert any("doesn't define update_and_pass" in each.message for each in user.app._notifications)
+        assert "doesn't define update_and_pass" in user.text
 
         await save(user, assemble_solution(1))
         assert course.phase is Phase.PASSED
+
+
+@pytest.mark.slow
+async def test_unreadable_file_is_an_error_until_it_is_fixed() -> None:
+    source = STARTER + assemble_solution(1)
+    async with build(source) as (user, course):
+        FILE.write_bytes(f"# café\n{assemble_solution(1)}".encode("latin-1"))
+        await user.wait_until(lambda: "UTF-8" in user.text or user.app._notifications)
+        assert course.phase is Phase.ERROR and "✓1" in user.lines[0]
+        assert "node.pass_token" not in user.text
+
+        FILE.unlink()
+        await user.wait_until(lambda: "doesn't exist" in user.text)
+
+        await save(user, source)
+        assert (course.exercise, course.phase) == (2, Phase.TASK)
 
 
 async def test_finale_shows_the_code_beside_the_rack_and_ends_with_a_lesson() -> None:
@@ -172,7 +188,9 @@ async def test_start_screen_asks_for_the_file_and_a_lesson_leads_back() -> None:
         assert "Step through the token" in user.text
 
 
-@pytest.mark.parametrize("ending", ["save", *(pytest.param(key, marks=pytest.mark.slow) for key in ("escape", "q"))])
+@pytest.mark.parametrize(
+    "ending", ["save", *(pytest.param(each, marks=pytest.mark.slow) for each in ("delete", "escape", "q"))]
+)
 async def test_child_ends(ending: str) -> None:
     loop = asyncio.get_running_loop()
     with socket.create_server(("127.0.0.1", 0)) as server:
@@ -186,6 +204,8 @@ async def test_child_ends(ending: str) -> None:
             connection, _ = await loop.sock_accept(server)
             if ending == "save":
                 FILE.write_text("def (")
+            elif ending == "delete":
+                FILE.unlink()
             else:
                 user.send_keys(ending)
             with connection:

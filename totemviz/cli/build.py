@@ -20,7 +20,11 @@ if TYPE_CHECKING:
 
 @click.command()
 @click.argument("file", type=click.Path(path_type=Path))
-@click.option("--headless", is_flag=True, help="Run all tests once. The exit code is 0 for a pass and 1 for a failure.")
+@click.option(
+    "--headless",
+    is_flag=True,
+    help="Test an existing FILE once. The exit code is 0 for a pass, 1 for a failure, and 2 for an unusable file.",
+)
 def build(file: Path, *, headless: bool) -> Coroutine[None, None, int] | int:
     """Write the four stages yourself, in Python.
 
@@ -33,12 +37,12 @@ def build(file: Path, *, headless: bool) -> Coroutine[None, None, int] | int:
     """  # noqa: D301 - click needs a literal backspace character
     if sys.platform == "emscripten":
         raise UserError("The browser version can't run your code. Install totemviz, and run this command there.")
-    from totemviz.exercises.files import prepare_file
+    from totemviz.exercises.files import parse_file_name, prepare_file
 
     if headless:
         import asyncio
 
-        return asyncio.run(_check_once(prepare_file(file)))
+        return asyncio.run(_check_once(parse_file_name(file)))
     require_terminal(alternative="totemviz build FILE --headless")
     from totemviz.tui.app import run_activity
 

@@ -8,7 +8,7 @@ from pathlib import Path
 from totemviz.exercises import slides
 from totemviz.exercises.attacks import Attack
 from totemviz.exercises.catalog import DISCARD, EXERCISES, FINALE_TEXTS, PASS
-from totemviz.exercises.reports import Abort, Progress, Report, Request, Run, Update
+from totemviz.exercises.reports import Abort, Mistake, Progress, Report, Request, Run, Update
 from totemviz.exercises.slides import Slide, SourceFile
 from totemviz.views.listing import Excerpt, Listing
 
@@ -43,7 +43,7 @@ class Course:
 
     Attributes:
         exercise: The number of the current exercise, or `FINALE`.
-        source: The latest content of the file, or None before the first check.
+        source: The latest content of the file, or None if it hasn't been read or can't be used.
         report: The latest report, or None.
         index: The position of the current slide.
         help_level: The number of the hint that is shown, or 0 for none. The level after the hints is the solution.
@@ -124,6 +124,11 @@ class Course:
         self.progress = Progress()
         self.is_stale = True
         return Request(source, min(self.exercise, DISCARD), self._failed_attacks.get(self.exercise))
+
+    def reject_file(self, problem: str) -> None:
+        """Show why the file can't be checked, instead of the result of its older version."""
+        self.source = None
+        self.apply(Abort(Mistake(problem)))
 
     def apply(self, update: Update) -> None:
         """Apply an update from the latest check."""

@@ -6,6 +6,7 @@ import ast
 import os
 import shlex
 import shutil
+import stat
 import warnings
 from contextlib import suppress
 from functools import lru_cache
@@ -13,6 +14,7 @@ from pathlib import Path
 
 from totemviz.errors import UserError
 from totemviz.exercises.catalog import STARTER
+from totemviz.fileio.filetypes import TEXT_TYPES, FileType
 from totemviz.fileio.input_streams import read_small_text
 
 _DEFAULT_EDITORS = ("editor", "nano", "vi", "notepad")
@@ -27,15 +29,25 @@ _EDITOR_ARGUMENTS = {
 """The arguments of the editors that don't follow the Unix convention, `+LINE PATH`."""
 
 
+def parse_file_name(name: str | Path) -> Path:
+    """Return the path of the learner's file, which doesn't have to exist.
+
+    Raises:
+        UserError: The name isn't that of a Python file.
+    """
+    path = Path(os.path.expanduser(name))
+    if path.suffix.lower() != ".py":
+        raise UserError(f"{path} isn't a Python file. Use a name that ends with .py, such as my_totem.py.")
+    return path
+
+
 def prepare_file(name: str | Path) -> Path:
     """Create the starter file unless the named file exists, check that it can be read, and return its path.
 
     Raises:
         UserError: The path isn't a Python file, the file can't be created, or `read_source` refuses it.
     """
-    path = Path(os.path.expanduser(name))
-    if path.suffix.lower() != ".py":
-        raise UserError(f"{path} isn't a Python file. Use a name that ends with .py, such as my_totem.py.")
+    path = parse_file_name(name)
     try:
         with suppress(FileExistsError), path.open("x", encoding="utf-8") as file:
             file.write(STARTER)
@@ -73,11 +85,13 @@ def _collect_function_names(source: str) -> frozenset[str]:
 
 def _read_text(path: Path) -> str:
     try:
-        if path.is_file():  # Reading from a pipe could block the app.
-            return read_small_text(path)
+        if stat.S_ISREG(path.stat().st_mode):  # Reading from a pipe could block the app.
+            return read_small_text(path, types=(*TEXT_TYPES, FileType.EXERCISES))
+    except FileNotFoundError:
+        raise UserError(f"{path} doesn't exist. Check the name, or save your code under that name.") from None
     except OSError as error:
         raise UserError(f"Can't read {path}: {error.strerror}. Check its permissions and its size.") from None
-    raise UserError(f"{path} is missing or isn't a regular file. Save your code under that name.")
+    raise UserError(f"{path} isn't a regular file. Choose another name.")
 
 
 def build_editor_command(path: Path, line: int) -> list[str]:

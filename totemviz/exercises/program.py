@@ -52,11 +52,11 @@ def _create_step(location: ast.AST) -> ast.expr:
     return ast.copy_location(ast.Call(counter, args=[], keywords=[]), location)
 
 
-class _Output(io.TextIOBase):
-    """Collects what the running call prints."""
+class _Console(io.TextIOBase):
+    """Collects what the running call prints, and stops the call if it asks for input."""
 
     def reset(self, stop: Callable[[str], NoReturn]) -> None:
-        """Clear the output for a new call. If the learner's code prints too much, `stop` is called."""
+        """Clear the output for a new call. `stop` is called with the text of a mistake."""
         self.parts: list[str] = []
         self.size = 0
         self._stop = stop
@@ -68,9 +68,14 @@ class _Output(io.TextIOBase):
         self.parts.append(str(text))
         return len(text)
 
+    def readline(self, *_: object) -> NoReturn:
+        self._stop("Your code has no terminal, so it can't read input or start a debugger. To see a value, use print.")
 
-_OUTPUT = _Output()
-"""The output stream for all calls. It is shared because a logging handler keeps using its original stream."""
+    read = readline
+
+
+_CONSOLE = _Console()
+"""The standard streams of all calls. They are shared because a logging handler keeps using its original stream."""
 
 
 class Program:
@@ -89,6 +94,7 @@ class Program:
         # The `dataclass` decorator requires `__name__` to name an existing module.
         self._globals: dict[str, Any] = {"__name__": "builtins", "__file__": FILENAME}
         self._globals[_STEP_COUNTER] = self._count_step
+        self._globals["breakpoint"] = _CONSOLE.readline  # The real debugger would stop on the next line.
         self._mistake: Mistake | None = None
         self._steps_left = math.inf
         self._line = 0
@@ -96,7 +102,7 @@ class Program:
     @property
     def printed(self) -> str:
         """The output of the latest call."""
-        return "".join(_OUTPUT.parts)
+        return "".join(_CONSOLE.parts)
 
     @property
     def variables(self) -> dict[str, object]:
@@ -112,10 +118,10 @@ class Program:
         """Call one of the learner's functions, and return the error or the mistake that ended it, or None."""
         self._steps_left = self._max_steps
         self._line = 0
-        _OUTPUT.reset(self.stop)
-        streams = sys.stdout, sys.stderr
+        _CONSOLE.reset(self.stop)
+        streams = sys.stdin, sys.stdout, sys.stderr
         outer_tracer = sys.gettrace()
-        sys.stdout = sys.stderr = _OUTPUT
+        sys.stdin = sys.stdout = sys.stderr = _CONSOLE
         if self._on_line:
             sys.settrace(self._trace_call)
         try:
@@ -126,7 +132,7 @@ class Program:
             if self._on_line:
                 sys.settrace(outer_tracer)
             self._steps_left = math.inf  # The learner's `__repr__` can run between calls, where nothing can stop it.
-            sys.stdout, sys.stderr = streams
+            sys.stdin, sys.stdout, sys.stderr = streams
         return self._mistake
 
     def stop(self, text: str) -> NoReturn:
@@ -176,7 +182,7 @@ def find_line(frame: FrameType | None) -> int:
 
 
 def _describe_error(error: BaseException, default_line: int) -> Mistake:
-    """Return Python's message for an exception, with the learner's line and a suggestion for a misspelled field."""
+    """Return Python's message for an exception, with the learner's line and advice for common errors."""
     lines = [line for frame, line in traceback.walk_tb(error.__traceback__) if frame.f_code.co_filename == FILENAME]
     text = type(error).__name__
     with suppress(Exception):  # The exception's `__str__` can be the learner's code too.
@@ -186,6 +192,8 @@ def _describe_error(error: BaseException, default_line: int) -> Mistake:
         text += _suggest_fix(error.obj, error.name)
     if isinstance(error, RuntimeError) and "during iteration" in text:
         text += " Loop over a copy, such as list(node.copies)."
+    if isinstance(error, ModuleNotFoundError):
+        text += " You can import only installed modules, so keep all of your code in one file."
     return Mistake(text, lines[-1] if lines else default_line)
 
 

@@ -6,7 +6,7 @@ import errno
 import io
 import os
 import stat
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Container, Iterator
 from contextlib import suppress
 from functools import cached_property, partial
 from importlib import import_module
@@ -14,7 +14,7 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 from totemviz.errors import UserError
-from totemviz.fileio.filetypes import TEXT_TYPES, detect_encoding, detect_file_type
+from totemviz.fileio.filetypes import TEXT_TYPES, FileType, detect_encoding, detect_file_type
 
 STDIN = "-"
 
@@ -32,22 +32,23 @@ _CODEC_BY_MAGIC = {
 _MAX_LINE_BYTES = 128 * 1024 * 1024
 
 
-def read_small_text(path: Path | str, errors: str = "strict") -> str:
+def read_small_text(path: Path | str, errors: str = "strict", *, types: Container[FileType] = TEXT_TYPES) -> str:
     """Read a hand-written text file in UTF-8 or UTF-16, converting its line endings to line feeds.
 
     Args:
         path: The file to read.
         errors: How to handle invalid bytes, as for `open`.
+        types: The file types to accept.
 
     Raises:
-        UserError: The file isn't text, or it has another encoding.
+        UserError: The file has another type or encoding.
         OSError: The file can't be read, or it is larger than `MAX_SMALL_FILE_BYTES`.
     """
     with open(path, "rb") as file:
         content = file.read(MAX_SMALL_FILE_BYTES + 1)
     if len(content) > MAX_SMALL_FILE_BYTES:
         raise OSError(errno.EFBIG, os.strerror(errno.EFBIG), str(path))
-    if (file_type := detect_file_type(content)) not in TEXT_TYPES:
+    if (file_type := detect_file_type(content)) not in types:
         raise UserError(file_type.format_mismatch(path))
     try:
         return io.TextIOWrapper(io.BytesIO(content), encoding=detect_encoding(content), errors=errors).read()

@@ -172,10 +172,11 @@ class BuildScreen(Screen[str]):
         source, problem = self._handled = self._polled
         self.app.clear_notifications()
         if problem:
-            self.notify(problem, severity="error", timeout=15)
+            self.workers.cancel_node(self)  # The result of the older version would replace the error.
+            self.course.reject_file(problem)
         else:
             self._check(self.course.begin_check(source))
-            self._redraw()
+        self._redraw()
 
     @work(exclusive=True)
     async def _check(self, request: Request) -> None:
