@@ -25,15 +25,15 @@ from totemviz.templating import TemplateEngine
 
 
 class ActionTopic(StrEnum):
-    """What an action is about, which determines the picture that shows it.
+    """The category of an action, which determines the picture that shows the action.
 
     Attributes:
-        MESSAGE: It sends a test message.
-        PACKET: It tampers with single packets.
-        WRITE: It changes /etc/pve.
-        DISK_FAULT: It can make a disk block the daemons.
-        DISK: It replaces or repairs a disk.
-        OTHER: It is any other fault, repair, or command.
+        MESSAGE: The action sends a test message.
+        PACKET: The action tampers with individual packets.
+        WRITE: The action changes /etc/pve.
+        DISK_FAULT: The action can cause the daemons to block on disk I/O.
+        DISK: The action replaces or repairs a disk.
+        OTHER: Any other fault, repair, or command.
     """
 
     MESSAGE = auto()
@@ -161,7 +161,7 @@ def _format_endpoints(fields: Any, endpoints: int | str | Sequence[int | str], q
 
 
 def _choose_number(nodes: int | Sequence[int], singular: str, plural: str) -> str:
-    """Return `plural` for several nodes, or else `singular`."""
+    """Return `plural` if there are several nodes, and `singular` otherwise."""
     return plural if isinstance(nodes, Sequence) and len(nodes) > 1 else singular
 
 

@@ -56,7 +56,7 @@ class NodeInfo(msgspec.Struct, frozen=True):
 
     @property
     def label(self) -> str:
-        """The letter, or the name if the node has no letter."""
+        """The node's letter, or its name if it has no letter."""
         return self.letter or self.name
 
 
@@ -103,7 +103,10 @@ class RunStarted(Observation, frozen=True, tag="run_started"):
 
     @property
     def is_capture(self) -> bool:
-        """Whether the run is a recording that includes packets. Logs don't name the transport."""
+        """Whether the run is a recording that includes packets.
+
+        A recording that consists only of logs has no `transport`.
+        """
         return self.world == "recorded" and bool(self.transport)
 
     @property

@@ -1,4 +1,4 @@
-"""Attributes faulty links to nodes, so that simulations and captures report the same fault in the same way."""
+"""Assigns each faulty link to a node, so that simulations and captures report a fault in the same way."""
 
 from __future__ import annotations
 
@@ -18,7 +18,10 @@ def blame_links(nodeids: Iterable[int], is_faulty: Callable[[int, int], bool]) -
 
 
 def classify_cuts(nodeids: Collection[int], cuts: Collection[tuple[int, int]]) -> dict[int, Status]:
-    """Return the status of each node that has a cut link. `cuts` has the (source, target) pairs that pass no packet."""
+    """Return the status of each node that has a cut link.
+
+    `cuts` contains the (source, target) pairs between which all packets are dropped.
+    """
     statuses = {}
     blamed = blame_links(nodeids, lambda node, peer: (node, peer) in cuts and (peer, node) in cuts)
     for node, peers in blamed.items():

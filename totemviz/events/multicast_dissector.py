@@ -111,7 +111,10 @@ def iter_file_changes(message: wire.Mcast) -> Iterator[FileChange]:
 
 
 def decode_if_valid(datagram: bytes) -> wire.TotemMessage | None:
-    """Decode a totemsrp message. Return None if it is invalid, as it might be in a timeline from a file."""
+    """Decode a totemsrp message, or return None if it is invalid.
+
+    A timeline that was loaded from a file can contain invalid messages.
+    """
     try:
         return wire.decode(datagram)
     except wire.WireError:

@@ -41,7 +41,10 @@ class Exercise(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
 
 class Caption(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """The texts of one step of the finale. If `headline` is "", the headline says what the learner's code has done."""
+    """The headline and the text of one step of the finale.
+
+    If `headline` is "", the step gets a headline that describes what the learner's code did.
+    """
 
     text: str
     headline: str = ""

@@ -70,7 +70,7 @@ def read_source(path: Path) -> str:
         return source  # This code can't run, and the checker reports the error.
     except (RecursionError, MemoryError):
         raise UserError(f"{path} is too complex for Python to parse. Check that it contains your code.") from None
-    if "update_and_pass" not in functions:  # Unrelated network scripts often use the other stage names.
+    if "update_and_pass" not in functions:  # The other stage names are common in unrelated network scripts.
         problem = f"{path} doesn't define update_and_pass, so it wasn't run."
         raise UserError(f"{problem} Add that function, or use a new file name to start from the template.")
     return source

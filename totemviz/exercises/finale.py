@@ -93,24 +93,33 @@ class _Cluster(World):
             raise MistakeError(Mistake("The file that pmxcfs wrote hasn't reached every node in time."))
 
     def find_event(self, start: EventId, node: int, kind: type[Body]) -> EventId:
-        """Return the ID of a node's first event of one kind, from the event `start` on."""
+        """Return the ID of a node's first event of type `kind` at or after the event `start`."""
         events = self.timeline.iter_range(start, self.event_count)
         return next(event.id for event in events if event.node == node and isinstance(event.body, kind))
 
     def show_call(self, name: str, start: EventId, is_wanted: Callable[[Call], object]) -> list[Highlight]:
-        """Return a highlight for the first wanted call from the event `start` on, or nothing if there is none."""
+        """Return a list with a highlight for the first call that matches `is_wanted`.
+
+        The search begins at the event `start`. The list is empty if no call matches.
+        """
         calls = ((event, frame) for event, call, frame in self.calls if event >= start and is_wanted(call))
         return [Highlight(name, event, frame) for event, frame in islice(calls, 1)]
 
     def show_next_pass(self, name: str) -> Iterator[Highlight]:
-        """Run for a second, and yield a highlight in which the token leaves B, whose successor depends on C."""
+        """Simulate one second, and yield a highlight in which node B passes the token.
+
+        The highlight shows node B because its successor depends on whether node C is a member.
+        """
         start = self.event_count
         self.run_until(self.now_ns + SECOND)
         for highlight in self.show_call(name, start, lambda call: call.node == "B" and call.successor):
             yield replace(highlight, event_id=self.find_event(highlight.event_id, _BYSTANDER, DatagramSent))
 
     def show_result(self, name: str, result: EventId) -> Highlight:
-        """Return a highlight for an event of pmxcfs, with the latest call that had delivered a message on its node."""
+        """Return a highlight for the pmxcfs event `result`.
+
+        The highlight shows the last call that delivered a message on the same node before that event.
+        """
         node = NODE_NAMES[self.timeline[result].node]
         frames = [frame for event, call, frame in self.calls if event < result and call.node == node and call.delivered]
         return Highlight(name, result, frames[-1])
@@ -135,8 +144,8 @@ def run_finale(code: CodeType) -> Finale | Run:
 
 def _run_acts(cluster: _Cluster) -> Finale:
     cluster.run_until(2 * SECOND)
-    # The first write after a start syncs the header of the write-ahead log. That would delay the OK until the lost
-    # packet has been replaced, so another write comes first.
+    # The first write after startup syncs the header of the write-ahead log, which would delay the OK until the lost
+    # packet has been resent. A warm-up write avoids this.
     cluster.act(do.MakeDirectory(node=_WRITER, path="sdn"), 500 * MS)
     highlights = [*_lose_packet(cluster), *_cut_power(cluster), *_restart_node(cluster)]
     events = [Raw(encode_event(event).rstrip()) for event in cluster.timeline]
@@ -152,7 +161,7 @@ def _lose_packet(cluster: _Cluster) -> Iterator[Highlight]:
     yield from cluster.show_call("resend", start, lambda call: call.resent)
     yield cluster.show_result("repair", cluster.find_event(start, _VICTIM, ChangeApplied))
 
-    # Correct code can also postpone the delivery, and with it the OK.
+    # A correct solution might postpone the delivery, which also delays the OK.
     ok = cluster.find_event(start, _WRITER, WriteFinished)
     has_arrived = any(start <= event < ok and call.node == "C" and call.seq for event, call, _ in cluster.calls)
     yield cluster.show_result("late_ok" if has_arrived else "ok", ok)

@@ -26,7 +26,7 @@ _MAX_HEIGHT = 30
 _MAX_WIDTH = 84
 _PACKET_SHARE = 0.6
 _SHIFTS = sorted(product(range(-12, 13), range(-3, 4)), key=lambda shift: abs(shift[0]) + 3 * abs(shift[1]))
-"""The (columns, rows) by which a label can move to find room, starting with the smallest distance."""
+"""The (column, row) offsets at which to try placing a label, ordered from nearest to farthest."""
 
 _FATES = {
     None: ("", Tone.DATA),
@@ -45,7 +45,7 @@ class RingPicture:
         self._exercise = run.exercise
         self._run = run
         self._frame = frame
-        self._index = list(map(id, run.frames)).index(id(frame))  # Two frames of a run can be equal.
+        self._index = list(map(id, run.frames)).index(id(frame))  # Search by identity, because two frames can be equal.
         self._is_faulty = run.mistake is not None and frame is run.frames[-1]
         self._places = {name: place for place, name in enumerate(sorted(node.name for node in frame.nodes))}
         width = min(_MAX_WIDTH, canvas.width)
@@ -197,7 +197,7 @@ class RingPicture:
         point = find_point(self._tracks.trace_route(source, target), _PACKET_SHARE)
         with self._canvas.track_covered() as covered:
             self._put_near(point, f"{content} → {first.target}{fate}", tone)
-        # Other labels can displace this one, which must not look like a move.
+        # Use the label's intended position, so that a label that was displaced by others doesn't appear to move.
         sprite = self._tracks.create_packet_sprite(source, target, point.cell, self._boxes[target])._replace(
             tone=tone,
             departure=-1 if first.fault else ON_APPEARANCE,  # Faults affect only packets that are in flight.
@@ -207,7 +207,10 @@ class RingPicture:
         self._canvas.sprites |= {packet: sprite._replace(text=str(packet.seq)) for packet in packets}
 
     def _list_arrivals(self, since: int) -> dict[Packet, int]:
-        """Return the packets that have just arrived, or nothing if `since` isn't the index of the previous frame."""
+        """Return the packets that have just arrived, each mapped to the frame index `since`.
+
+        The result is empty unless `since` is the index of the previous frame.
+        """
         frames = self._run.frames
         is_summary = self._frame is frames[-1] and not self._is_faulty  # A summary omits the packets in flight.
         if since != self._index - 1 or is_summary:

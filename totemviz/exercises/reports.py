@@ -114,7 +114,7 @@ class Highlight(Struct, frozen=True):
     Attributes:
         name: The key of its caption in `FinaleTexts.captions`.
         event_id: The last event that the picture includes.
-        frame: The call to the learner's code that has led to this event, or None.
+        frame: The call to the learner's code that led to this event, or None.
     """
 
     name: str

@@ -35,7 +35,7 @@ FINALE_LAYERS = resolve_layers(["client", "messages", "seq"])
 
 
 class RackPosition(NamedTuple):
-    """A position in the finale to draw as the rack. `event_id` is the last event that has happened."""
+    """A point in the finale to draw in the rack. `event_id` is the ID of the last event to include."""
 
     session: Session
     event_id: int

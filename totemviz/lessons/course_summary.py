@@ -17,7 +17,10 @@ _TEXTS = tomllib.loads(Path(__file__).with_suffix(".toml").read_text(encoding="u
 
 
 def format_first_track_summary(width: int) -> list[str]:
-    """Return a table of popular claims and what the learner saw, and what to do next, in lines of `width` cells."""
+    """Return the summary of the first track, wrapped to `width` cells.
+
+    The summary compares popular claims with what the learner saw, and then suggests what to do next.
+    """
     summary = _TEXTS["first_track"]
     claim_width = width * 9 // 20
     finding_width = width - claim_width - 2

@@ -43,7 +43,7 @@ _JSON_KEYS = {
 """The key in a progress file for each field of `ProgressRecord` that is stored under another name."""
 
 _SPLIT_LESSONS = {"domino": (2, "hung-disk"), "write-safety": (2, "checkpoint")}
-"""For each lesson that was split, its last undivided revision, and the lesson that took over some of its steps."""
+"""Maps each lesson that was split to (its last revision before the split, the name of the new lesson)."""
 
 
 class ProgressRecord(msgspec.Struct, frozen=True, omit_defaults=True, rename=_JSON_KEYS):

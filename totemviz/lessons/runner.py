@@ -73,7 +73,7 @@ class LessonPage(NamedTuple):
 
 
 class _Place(NamedTuple):
-    """What a run shows at one point of a lesson. The fields correspond to the attributes of `LessonRun`."""
+    """The state of a run at one point in a lesson. The fields correspond to the attributes of `LessonRun`."""
 
     step_index: int
     session: Session
@@ -222,7 +222,7 @@ class LessonRun:
 
     @property
     def upcoming_layers(self) -> frozenset[Layer]:
-        """The layers after all of the following lesson steps that only add to the picture."""
+        """The current layers, plus those that later steps add before any step removes a layer."""
         layers = self.layers
         for index in range(self.index + 1, len(self.lesson.steps)):
             following = resolve_layers(self.lesson.get_shown_names(index))
@@ -269,7 +269,7 @@ class LessonRun:
 
     @property
     def awaits_dial_result(self) -> bool:
-        """Whether the UI must withhold the choices of the open question, because the dial hasn't answered it yet."""
+        """Whether the UI must hide the choices of the open question, because the dial has no final result yet."""
         return self.offers_dial and not self.has_dial_result
 
     @property
@@ -609,7 +609,7 @@ class LessonRun:
         return sorted(page for page in self._pages if page < current)
 
     def reread(self, page: LessonPage | None) -> None:
-        """Show one of the earlier pages with the cluster as it was then, or return to the current step if it is None.
+        """Show an earlier page with the cluster as it was then, or return to the current step if `page` is None.
 
         No answer or completed task is lost.
         """
@@ -644,7 +644,7 @@ class LessonRun:
         session.seek(place.moment.event_id, place.moment.time_ns)
 
     def _remember_pages(self, index: int) -> None:
-        """Note where the task of a step began and ended in the current session, so that the step can be reread."""
+        """Record where a step's task began and ended in the current session, so that the step can be reread."""
         session = self.session
         start_id = self._find_task_start_id(index)
         end_id = self.completed_at.get(index, start_id)

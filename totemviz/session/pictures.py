@@ -51,7 +51,7 @@ def choose_picture_after_action(state: ClusterState, current: Picture, *, keeps_
 
 
 def is_about_storage(session: Session) -> bool:
-    """Return whether the rack shows the page cache and the disk, instead of giving their place to HA and the guests.
+    """Return whether the rack's main row shows the page cache and the disk instead of HA and the guests.
 
     Only an action that begins an experiment, or one that wasn't planned, can change the result.
     """

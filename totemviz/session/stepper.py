@@ -335,7 +335,7 @@ class Stepper:
         return None
 
     def _is_folded(self, first: int, end: int) -> bool:
-        """Return whether the events from the ID `first` up to `end` are traffic of a recording that has no steps."""
+        """Return whether the events with IDs from `first` up to `end` are all recorded traffic that stepping skips."""
         if not self._has_folded_traffic:
             return False
         since_ns = self.session.timeline[first].time_ns

@@ -16,16 +16,16 @@ TRANSITION_S = 0.4
 FRAME_COUNT = 16
 
 MIN_STEP_INTERVAL_S = 0.15
-"""Steps that follow each other faster than this, as they do while a key is held down, aren't animated."""
+"""The minimum time between animated steps. Faster steps, such as those from a held key, aren't animated."""
 
 
 class AnimatedCanvas(CanvasWidget):
     """A picture whose sprites slide to their new places when its run moves forward. Subclasses implement `draw_still`.
 
     Attributes:
-        still: The picture at which the motion ends.
-        transition: The motion that is on the screen, or None.
-        frame: The progress of that motion, from 0 to `FRAME_COUNT`.
+        still: The final picture of the animation.
+        transition: The animation that is running, or None.
+        frame: The progress of that animation, from 0 to `FRAME_COUNT`.
     """
 
     app: BaseApp
@@ -47,7 +47,7 @@ class AnimatedCanvas(CanvasWidget):
         self.app.input_signal.subscribe(self, self._finish_transition, immediate=True)
 
     def on_hide(self) -> None:
-        """Forget the picture, because the run can advance while the widget is hidden."""
+        """Discard the picture, because the run can advance while the widget is hidden."""
         self.still = Still(Canvas(0, 0))
 
     def request_redraw(self) -> None:
@@ -57,7 +57,7 @@ class AnimatedCanvas(CanvasWidget):
     def _finish_transition(self, event: events.Event) -> None:
         """Show the finished picture immediately."""
         self.app.animator.force_stop_animation(self, "frame")
-        # On a slow connection, the steps of a held key are drawn too rarely to look fast.
+        # On a slow connection, redraws are too infrequent to reveal that a key is held down.
         if isinstance(event, events.Key) and self.app.input_queue.is_key_held:
             self._stepped_at_s = monotonic()
 

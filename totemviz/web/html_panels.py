@@ -123,7 +123,7 @@ def _render_lesson(simulator: SimulatorScreen) -> str:
 
 
 def _render_footer(footer: KeyFooter, keymap: Keymap, required_ids: Collection[str] = ()) -> str:
-    """Return a button for each command of the footer that has none elsewhere, or that is in `required_ids`."""
+    """Return a button for each footer command that has no button elsewhere or is listed in `required_ids`."""
     omitted = set(COMMANDS_SHOWN_ELSEWHERE).difference(required_ids)
     hints = [hint for hint in footer.hints if hint.command_id not in omitted]
     return "".join(_render_command(keymap, hint.command_id, footer.get_caption(hint)) for hint in hints)

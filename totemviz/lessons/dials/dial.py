@@ -111,7 +111,7 @@ class Dial:
     """A dial for one cluster. Get one from `find_dial`.
 
     Attributes:
-        conf: The user's own cluster, or None for that of the scenario.
+        conf: The configuration of the user's own cluster, or None to use the scenario's cluster.
         allows_ha: False to turn HA off even if the scenario uses it.
     """
 

@@ -18,7 +18,7 @@ UNKNOWN_VALUE = "?"
 
 
 def format_if_known(number: int) -> str:
-    """Format a counter, which is negative if it is unknown."""
+    """Format a counter. A negative number means that the value is unknown."""
     return UNKNOWN_VALUE if number < 0 else str(number)
 
 
@@ -59,7 +59,7 @@ _RECORDED_VALUE_FORMATTERS: dict[str, Callable[[NodeSnapshot], str]] = {
 
 
 def format_node_values(state: ClusterState, nodeid: int) -> dict[str, str]:
-    """Return the displayed values of a node by their labels."""
+    """Return the values to display for a node, keyed by label."""
     formatters = _NODE_VALUE_FORMATTERS if state.is_simulated else _RECORDED_VALUE_FORMATTERS
     node = state.nodes[nodeid]
     values = {name: format_value(node) for name, format_value in formatters.items()}

@@ -121,7 +121,7 @@ class Phraser:
         return name_nodes(names)
 
     def _is_whole_cluster(self, nodeids: Collection[int]) -> bool:
-        """Return whether these are known to be all nodes, and are too many to name."""
+        """Return whether `nodeids` contains every node of a simulated cluster with more than two nodes."""
         return not self.is_recorded and len(nodeids) > 2 and self.names.keys() == set(nodeids)
 
 

@@ -13,8 +13,8 @@ from totemviz.units import MS
 def describe_longest_stall(state: ClusterState) -> str:
     """Return a sentence about the longest stall so far that didn't end in a new membership.
 
-    The sentence includes the time that was left only if the token timeout is known. The result is "" for a simulation,
-    and if there was no stall, or something worse has happened.
+    If the token timeout is known, the sentence also gives the remaining margin. The result is "" if the run is a
+    simulation, if there was no stall, or if something worse has happened.
     """
     if not state.longest_stall_ns or _has_worse_problem(state):
         return ""
@@ -27,7 +27,7 @@ def describe_longest_stall(state: ClusterState) -> str:
 
 
 def _has_worse_problem(state: ClusterState) -> bool:
-    """Return whether there was a fault, a longer outage, or a new membership that no node has joined."""
+    """Return whether there was a fault, a longer outage, or a membership change that added no node."""
     return (
         any(span.row.severity is Severity.FAULT for span in list_periods(state.spans, state.time_ns))
         or any(outage.duration_ns > state.longest_stall_ns for outage in list_outages(state.spans, state.time_ns))

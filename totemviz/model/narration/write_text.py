@@ -192,12 +192,15 @@ def describe_failed_write(state: ClusterState, write: WriteProgress) -> list[str
 
 
 def describe_pending_write(state: ClusterState, write: WriteProgress) -> str:
-    """Say that a write is in progress. The trail shows how far it has come."""
+    """Return a sentence that says that a write is in progress. The trail shows its current stage."""
     return f"{_name_write(write)} on {format_node(state, write.node)} hasn't returned yet."
 
 
 def describe_write_series(state: ClusterState) -> str:
-    """Say how many writes the latest action has started, or return "" if no series of writes is the latest activity."""
+    """Return a sentence that says how many writes the latest action has started.
+
+    The result is "" unless the latest activity is a series of writes.
+    """
     series = [write for write in state.writes.values() if write.started_ns >= state.last_intervention_ns]
     if len(series) < 2 or not is_background(state, series[-1]):
         return ""

@@ -1,4 +1,4 @@
-"""Finds the copies of packets that have arrived."""
+"""Determines which copies of a packet have arrived, and which are still in flight."""
 
 from __future__ import annotations
 

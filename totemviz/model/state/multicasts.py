@@ -26,7 +26,7 @@ PRUNE_MARGIN = 8
 """The number of extra messages that can accumulate before old messages are pruned."""
 
 MAX_RECORDED_SENDS = 16
-"""How many transmissions of a captured message are remembered. A failing repair can take thousands."""
+"""The maximum number of transmissions to store per captured message, which might be resent thousands of times."""
 
 NO_ARU = 0xFFFFFFFF
 """The placeholder aru in the first token of a ring (`totemsrp.c: orf_token_send_initial`)."""

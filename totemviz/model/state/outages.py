@@ -1,4 +1,4 @@
-"""The periods in which a node had no working ring, according to the spans."""
+"""Uses the spans to find the periods in which a node had no working ring."""
 
 from __future__ import annotations
 
@@ -17,10 +17,10 @@ class Outage(NamedTuple):
     """The time from a node's token timeout, or from its first join message, until it is in a working ring again.
 
     Attributes:
-        duration_ns: How long the recording shows it. The token has usually stopped earlier.
+        duration_ns: The duration that the recording shows. The token usually stopped earlier.
         has_stalled: Whether a synchronization stalled, or the token was lost during the membership change.
-        has_known_end: Whether it ends with a working ring, or with the last evidence of a stall.
-        assumed_ns: How much of it a log shows only by a single line at its start.
+        has_known_end: Whether the outage ends with a working ring, or with the last evidence of a stall.
+        assumed_ns: The part of the duration for which the only evidence in a log is a line at its start.
     """
 
     duration_ns: int

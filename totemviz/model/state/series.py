@@ -1,4 +1,4 @@
-"""Groups repeated retransmissions. The first message is shown in full, and one step counts the rest."""
+"""Groups repeated retransmissions. The first message is shown in full, and one step summarizes the rest."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from totemviz.model.state.multicasts import MessageKey
 from totemviz.units import SECOND
 
 PAUSE_NS = SECOND
-"""The time without a repeat after which the repeats are reported."""
+"""How long to wait after the last repeat before reporting the repeats."""
 
 
 class Series(NamedTuple):
@@ -19,7 +19,8 @@ class Series(NamedTuple):
         first: The message that is shown in full.
         repeats: The number of retransmissions of other messages.
         latest_ns: The time of the latest repeat.
-        step_id: The ID of the event at which a step counts the repeats, or None until then. Later repeats get no step.
+        step_id: The ID of the event at which a step summarizes the repeats, or None until then. Later repeats get no
+            step.
     """
 
     first: MessageKey
@@ -28,10 +29,10 @@ class Series(NamedTuple):
     step_id: EventId | None = None
 
     def add(self, message: MessageKey, now_ns: int) -> Series:
-        """Return the series after one more occurrence."""
+        """Return the series with one more retransmission added."""
         return self if message == self.first else self._replace(repeats=self.repeats + 1, latest_ns=now_ns)
 
     def offer_step(self, event: Event) -> Series:
-        """Return the series with `event` as the step that counts the repeats, if that step is due."""
+        """Return the series with `event` as its summary step if that step is due. Otherwise, return it unchanged."""
         is_due = self.step_id is None and self.repeats > 0 and event.time_ns >= self.latest_ns + PAUSE_NS
         return self._replace(step_id=event.id) if is_due else self

@@ -53,7 +53,7 @@ class Focus:
 
     @property
     def has_places(self) -> bool:
-        """Whether the rack shows the watched line in the page cache and on the disk."""
+        """Whether the rack shows the watched line's value in the page cache and on the disk."""
         return Layer.FILE in self.layers and Layer.DISK in self.layers
 
     @property

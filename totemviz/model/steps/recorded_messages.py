@@ -1,8 +1,9 @@
-"""Chooses the messages of a capture that have steps, so that a busy capture is as short as a quiet one.
+"""Selects the captured messages that get steps, so that a busy capture takes about as many steps as a quiet one.
 
-As with the retransmissions of a simulation (see `totemviz.model.state.series`), the first of a kind is shown in full,
-and one step counts the repeats. That step is the last captured token pass before a fault, a membership change, or the
-end. The selection also knows the *notable* periods, outside of which stepping doesn't have to examine any event.
+As with the retransmissions of a simulation (see `totemviz.model.state.series`), the first message of each kind is shown
+in full, and one step summarizes the repeats. That step is the last captured token pass before a fault, a membership
+change, or the end. The selection also records the *notable* periods. Stepping can skip all events outside these
+periods.
 """
 
 from __future__ import annotations
@@ -36,7 +37,7 @@ from totemviz.protocols.totem.seq import seq_lte
 from totemviz.units import SECOND
 
 LOOKAHEAD_NS = SECOND
-"""How far to read past the cursor, so that the start of a token visit can tell what the visit sends and loses."""
+"""How far to read past the cursor, so that a token visit's sent and lost messages are known when the visit starts."""
 
 MAX_REPAIR_LAPS = 8
 """The maximum number of laps for which the handling of a lost message is shown in steps.
@@ -45,13 +46,13 @@ By default, a node waits five laps before it requests a retransmission.
 """
 
 MIN_FOLDED_MESSAGES = 10
-"""Before a fault or a membership change, fewer repeats than this are left for a later step to count."""
+"""The minimum number of repeats for a summary step before a fault or a membership change. Fewer are carried over."""
 
 _FOLLOWED_PURPOSES = FOREGROUND_PURPOSES | BACKGROUND_PURPOSES
 
 
 class FollowedMessage(NamedTuple):
-    """A message that has steps.
+    """A message that stepping shows individually.
 
     Attributes:
         has_all_stages: Whether the uneventful stages of its token visit are steps too.
@@ -71,7 +72,7 @@ class MessageSelection:
         followed: The messages that have steps: the first of each purpose, the first of each kind of file operation,
             and the first that was lost.
         lost: The first message that was lost, or None.
-        folds: The repeats, by the time and the `token_seq` of the token pass at which a step counts them.
+        folds: The repeats, by the time and the `token_seq` of the token pass at which a step summarizes them.
     """
 
     def __init__(self, timeline: Timeline, since_ns: int, until_ns: float = inf) -> None:
@@ -110,13 +111,13 @@ class MessageSelection:
                 self._read_event(item)
 
     def find_notable_ns(self, since_ns: int, until_ns: int) -> int:
-        """Return the first notable time from `since_ns` on, or `until_ns` if that is earlier."""
+        """Return the first time at or after `since_ns` that is in a notable period, but no later than `until_ns`."""
         self._read_until(until_ns)
         index = bisect_left(self._notable_ends_ns, since_ns)
         return max(since_ns, min([until_ns, *self._notable_starts_ns[index : index + 1]]))
 
     def _note(self, laps: int) -> None:
-        """Make the time notable from the latest token pass until the token has made at least `laps` more laps."""
+        """Start a notable period at the latest token pass, or extend the current one, for at least `laps` more laps."""
         if not self._notable_passes:
             self._notable_starts_ns.append(self._passed_ns)
             self._notable_ends_ns.append(inf)
@@ -143,7 +144,7 @@ class MessageSelection:
                 self._ring_id = ring_id
             case ev.DatagramDropped(kind="mcast", sent=sent) if self.lost is None:
                 self._read_loss(self.timeline[sent])
-            case totem.RetransmitChecked(requested=(seq, *_)) if self.lost is None:  # No copy of it was captured.
+            case totem.RetransmitChecked(requested=(seq, *_)) if self.lost is None:  # The message wasn't captured.
                 self.lost = self._ring_id, seq
                 self._follow(self.lost, FollowedMessage(has_all_stages=True))
             case Status(state=state) if state is State.FORMING or get_row(state).severity is Severity.FAULT:
@@ -166,7 +167,7 @@ class MessageSelection:
 
     def _read_multicast(self, time_ns: int, data: bytes) -> None:
         message = decode_multicast(data)
-        if message is None or message.encapsulated != wire.ORDINARY:  # Recovery has steps of its own.
+        if message is None or message.encapsulated != wire.ORDINARY:  # Recovery has its own steps.
             self._note(laps=1)
             return
         key = message.ring_id, message.seq
@@ -192,7 +193,7 @@ class MessageSelection:
             return
         self.lost = message.ring_id, message.seq
         fold = self._fold
-        if self.lost not in self.followed and fold is not None:  # It has just been counted.
+        if self.lost not in self.followed and fold is not None:  # The message was just counted as a repeat.
             self._fold = fold._replace(messages=fold.messages - 1) if fold.messages > 1 else None
         self._follow(self.lost, FollowedMessage(has_all_stages=True))
 
@@ -222,7 +223,10 @@ class MessageSelection:
 
 
 def _list_kinds(contents: Iterable[MessageContent]) -> Iterator[tuple[Purpose, str]]:
-    """Yield (purpose, file operation). A write takes three operations, and only the last one changes the file."""
+    """Yield the (purpose, file operation) pair of each content item whose purpose is followed.
+
+    The operation matters because a write takes three operations, and only the last one changes the file.
+    """
     for content in contents:
         if content.purpose in _FOLLOWED_PURPOSES:
             yield content.purpose, content.operation if content.purpose is Purpose.FILE_CHANGE else ""

@@ -1,4 +1,4 @@
-"""Detects the protocol stages in a recording. They match those of a simulation wherever the packets show them.
+"""Detects the protocol stages in a recording. They match a simulation's stages as far as the packets allow.
 
 Only the *followed* messages have steps, and `recorded_messages` chooses them. Token visits are known only for nodes on
 which a capture was made. For any other node, only its packets and its changes to the token can be steps.
@@ -152,7 +152,7 @@ class RecordedStages:
         return any(span.row.severity is Severity.FAULT for span in problems)
 
     def _answers_shown_loss(self, resend: Step, sender: int) -> bool:
-        """Return whether a token is resent for the first time, and its loss has had a step."""
+        """Return whether this is the first resend of a token whose loss was shown as a step."""
         latest = next(self.cascade.iter_before(resend.moment), None)
         has_step = latest is not None and latest.moment.time_ns >= self.state.nodes[sender].last_token_ns
         return has_step and self.state.token.resends == 1
@@ -208,7 +208,7 @@ class RecordedStages:
         return stage if has_all_stages else None
 
     def _repairs_first_loss(self, visit: TokenVisit, check: totem.RetransmitChecked) -> bool:
-        """Return whether a visit notices the first loss, or is part of the first attempt to repair it."""
+        """Return whether a token visit detects the first lost message, or is part of the first attempt to resend it."""
         gap = [check.missing[0][0]] if _shows_new_gap(visit, check) else []
         if not self._is_first_loss(visit.received.ring_id, *check.resent, *check.requested, *gap):
             return False
@@ -270,14 +270,18 @@ class RecordedStages:
         )
 
     def _is_notable_delivery(self, delivery: Delivery) -> bool:
-        """Return whether the first loss is repaired, or a followed message has reached all who didn't lose it."""
+        """Return whether a delivery gets a step.
+
+        It does if it fills the gap of the first lost message or of a message that recovery has resent. It also does if
+        a followed message has now reached every member whose copy wasn't lost.
+        """
         message = delivery.progress
         if delivery.closes_gap:
             return self._is_first_loss(message.ring_id, message.seq) or bool(message.recovery_seq)
         if delivery.node == message.origin or not self._follows(message.ring_id, message.seq):
             return False
         successor = message.ring_id, message.seq + 1
-        if successor in self.state.multicasts.messages and self._follows(*successor):  # Its delivery covers both.
+        if successor in self.state.multicasts.messages and self._follows(*successor):  # One step covers both messages.
             return False
         awaited = set(self.state.nodes[delivery.node].members) - message.lost
         return all(_has_message(self.state, nodeid, message) for nodeid in awaited)

@@ -41,7 +41,8 @@ class Situation:
     def describe(self, latest: list[str]) -> list[str]:
         """Return sentences about the cluster, with the most important one first.
 
-        `latest` has any sentences about the event at the cursor. They come first, followed only by the worst problem.
+        `latest` contains any sentences about the event at the cursor. If it isn't empty, those sentences come first,
+        followed only by the worst problem.
         """
         problems = [span for span in self._state.spans.list_problems(self._now_ns) if self._can_mention(span)]
         sentences = describe_problems(self._state.spans, problems, self._phraser) if problems else []
@@ -98,7 +99,7 @@ class Situation:
             return membership_text.describe_membership_step(state, latest.info.nodeid)
         if state.token.status == "lost":
             return token_text.describe_token_position(state, explains_holding=False)
-        if Layer.SYNC in self._focus.layers and state.find_resync(self._now_ns):  # The trail shows its stages.
+        if Layer.SYNC in self._focus.layers and state.find_resync(self._now_ns):  # The trail shows the details.
             return ["A resync has found differences between the nodes' replicas of /etc/pve."]
         if self._write is not None and self._write.finished_ns < 0:
             return [write_text.describe_pending_write(state, self._write)]

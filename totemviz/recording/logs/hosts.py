@@ -22,7 +22,7 @@ from totemviz.units import SECOND, US
 MAX_NODES = 128
 """The most nodes that the logs of one cluster can mention."""
 STARTUP_NS = 20 * SECOND
-"""How long a host or a daemon counts as starting."""
+"""How long a host or a daemon is considered to be starting up."""
 
 _QUALIFIED_NAME = re.compile(r"[A-Za-z][\w-]*(?:\.[\w-]+)+")
 _SUNDAY = 7

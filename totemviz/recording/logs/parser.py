@@ -55,11 +55,11 @@ class LogLine(msgspec.Struct, gc=False):
         header: The parts of the line as they were written.
         message: The catalog's row, or None if the line is unknown.
         values: The text that matched each named placeholder of the row.
-        is_cut: Whether the line is only the start of its message, so that it has no values and states nothing.
+        is_cut: Whether the message is truncated. A truncated line has no values, event, or statuses.
         is_unknown_error: Whether the line isn't in the catalog, but looks like an error.
         is_at_startup: Whether the host or one of its daemons had just started.
         count: The number of similar lines that this line stands for.
-        has_other_values: Whether some of those lines have other values than this one.
+        has_other_values: Whether some of those lines have different values from this one.
     """
 
     number: int

@@ -44,6 +44,9 @@ def find_blocked_corosync(traffic: Traffic) -> Iterator[Inference]:
 
 
 def _has_random_loss(traffic: Traffic, since_ns: int, until_ns: int) -> bool:
-    """Return whether no single node explains the lost pings in a period. A node without links can't send either."""
+    """Return whether pings were lost in a period, and no single node was involved in all of the losses.
+
+    Random loss can take down all of a node's links. The node then can't send, although its corosync isn't blocked.
+    """
     ends = [{route.source, route.target} for time_ns, route in traffic.lost_pings if since_ns <= time_ns <= until_ns]
     return bool(ends) and not set.intersection(*ends)

@@ -1,4 +1,4 @@
-"""Rule C4: cut links between captured nodes, if the transport has no pings that would show them (see `links`)."""
+"""Rule C4 detects cut links between captured nodes if the transport has no pings. For knet, see `links`."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ MIN_LOST_PACKETS = 20
 
 _MAX_TRANSIT_NS = 100 * MS
 _MAX_SMALL_BYTES = 500
-"""Larger packets prove no cut, because a wrong MTU could also drop them."""
+"""The size limit for packets that count as evidence of a cut. A wrong MTU could explain the loss of larger ones."""
 
 
 class Cut(msgspec.Struct, gc=False):
@@ -45,7 +45,8 @@ class Cut(msgspec.Struct, gc=False):
 def find_cuts(traffic: Traffic, coverage: Coverage) -> list[Cut]:
     """Return the periods of at least one token timeout in which no packet from one captured node reached another.
 
-    Nodes notice a partition only when they next send. Therefore, cuts that might be simultaneous share their times.
+    A cut becomes visible only when a node next sends a packet, so cuts that might be simultaneous are given the same
+    start and end times.
     """
     if len(coverage.periods) < 2 or traffic.routes[0].link != UNKNOWN:
         return []
@@ -93,7 +94,10 @@ def _list_targets(route: Route, nodes: list[int]) -> list[int]:
 
 
 def _is_proven(cut: Cut, coverage: Coverage) -> bool:
-    """Reduce a series to the packets that the target's capture would show, and return whether enough remain."""
+    """Return whether enough packets were lost to prove a cut.
+
+    This first reduces `cut.lost_ns` to the packets that the target's capture would have recorded.
+    """
     outages = [period for node, period in coverage.outages if node == cut.target]
     cut.lost_ns = [
         time_ns

@@ -18,7 +18,7 @@ from totemviz.recording.rules import Rule
 from totemviz.units import MS, SECOND
 
 RECOVERY_LAPS = 4
-"""The number of laps that a new ring needs at least, before it becomes operational."""
+"""The minimum number of laps before a new ring becomes operational."""
 
 _RESUME_NS = 100 * MS
 """How long before its first join message a paused node can answer the pings that have piled up."""
@@ -29,8 +29,8 @@ _UNKNOWN = Status(Part.COROSYNC, State.UNKNOWN)
 def find_isolations(traffic: Traffic, coverage: Coverage, until_ns: int) -> Iterator[Inference]:
     """Yield the events of each captured node that stops sending, either in a ring or during a membership change.
 
-    If a later message shows that the node formed a ring of its own next, that happened at its consensus timeout.
-    Otherwise, its state is unknown. Only the time before the Unix time `until_ns` is considered.
+    If a later message shows that the node then formed a single-node ring, that ring is dated to the node's consensus
+    timeout. Otherwise, the node's state is unknown. Only the time before the Unix time `until_ns` is considered.
     """
     observer = _IsolationObserver(traffic, coverage)
     for ring_id, ring in traffic.rings.by_id.items():
@@ -50,7 +50,7 @@ class _IsolationObserver:
         self._coverage = coverage
 
     def follow_member(self, node: int, ring_id: RingId) -> Iterator[Inference]:
-        """Follow a node whose token stops without being followed by a join message."""
+        """Yield the inferred events of a member that stops passing the token and doesn't send a join message."""
         traffic = self._traffic
         ring = self._rings.by_id[ring_id]
         if ring.committed and node not in ring.forwarded_ns:  # The node is still forming a membership.
@@ -73,7 +73,7 @@ class _IsolationObserver:
             yield from alone
 
     def _has_gathered_unseen(self, node: int, ring_id: RingId, timeout_ns: int, following: Proposal) -> bool:
-        """Return whether a node was running, and only its lost links kept its first join messages off the wire."""
+        """Return whether a node was running, but couldn't send its first join messages because its links were down."""
         if following.ring_seq != ring_id.seq:
             return False
         traffic = self._traffic
@@ -85,7 +85,7 @@ class _IsolationObserver:
         return was_running and any(node in (route.source, route.target) for route in lost_pings)
 
     def follow_proposal(self, node: int, proposal: Proposal, following: Proposal | None) -> Iterator[Inference]:
-        """Follow a node from a join message or a commit token, if it doesn't get any further in that change."""
+        """Yield the inferred events of a node whose membership change stops after a join message or a commit token."""
         traffic = self._traffic
         match proposal.message:
             case wire.Join(is_leave=False):
@@ -113,7 +113,7 @@ class _IsolationObserver:
         own_ring = self._find_own_ring(node, after_seq)
         if own_ring is None or (following is not None and following.ring_seq < own_ring.seq):
             return
-        if (own_ring.seq - after_seq) % RING_SEQ_STEP:  # A new process has incremented the number by 1.
+        if (own_ring.seq - after_seq) % RING_SEQ_STEP:  # A restart of corosync has incremented the number by 1.
             return
         seen_ns = min(self._rings.named_ns[own_ring], following.first_ns if following else FOREVER_NS)
         if due_ns < seen_ns and self._coverage.covers(node, due_ns - self._traffic.consensus_ns, due_ns):

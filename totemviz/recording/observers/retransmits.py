@@ -64,7 +64,7 @@ class _Transmission(msgspec.Struct, gc=False):
         has_message: The IDs of the nodes that are known to have this copy or an earlier one.
         lagging_node: The ID of the last node whose aru stayed just below the message, or 0.
         requesters: The IDs of the nodes that have requested the message since then.
-        is_requested: Whether a token has had a request for it, even if the requesting node is unknown.
+        is_requested: Whether a token has carried a request for the message, even if the requesting node is unknown.
         burst: All messages that the sender sent in the same token visit, or None if this one wasn't captured.
     """
 

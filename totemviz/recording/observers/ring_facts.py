@@ -79,7 +79,7 @@ class Proposal(msgspec.Struct, gc=False):
 
     @property
     def ring_seq(self) -> int:
-        """The sequence number of the ring that the sender has last been in, or is forming."""
+        """The sequence number of the sender's most recent ring, or of the ring that it is forming."""
         return self.message.ring_seq if isinstance(self.message, wire.Join) else self.message.ring_id.seq
 
 

@@ -145,7 +145,7 @@ class Traffic:
 
     @cached_property
     def lost_pings(self) -> list[tuple[int, Route]]:
-        """The (Unix time, route) of each pong that follows a ping without a pong, in order."""
+        """The (Unix time, route) of the first pong after each series of unanswered pings, in time order."""
         lost = []
         unanswered: Counter[tuple[int, int, int, int]] = Counter()
         for time_ns, route, data in self:

@@ -1,7 +1,7 @@
-"""The conclusions that follow from several log lines together.
+"""Draws conclusions from combinations of log lines.
 
 The catalog explains one line at a time, so some of its meanings have a condition, such as "If the same numbers keep
-appearing". If the other lines settle that condition, a report states the conclusion instead.
+appearing". If the other lines show whether that condition holds, a report states the conclusion instead.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ from totemviz.recording.logs.timestamps import NO_TIME
 from totemviz.units import MS, SECOND
 
 _MIN_STUCK_LISTS = 5
-"""The number of retransmit lists in a row that show a stuck message. Random loss can put a message in a few."""
+"""The number of consecutive retransmit lists that indicate a stuck message. Random loss can account for fewer."""
 _MIN_CHANGING_LISTS = 3
 _MAX_INCIDENT_NS = 3600 * SECOND
 _STARTS = (LogEvent.BOOTED, LogEvent.DAEMON_STARTED)
@@ -52,7 +52,7 @@ def _iter_later_lines(line: LogLine, logs: Logs, within_ns: int) -> Iterator[Log
 
 
 def _conclude_retransmissions(line: LogLine, logs: Logs) -> str:
-    """Say whether a message stays in the retransmit list, or return "" if there are too few lists to tell."""
+    """Return text that says whether a message is stuck in the retransmit list, or "" if there are too few lists."""
     nearby = [other for other in logs.iter_lines() if abs(other.time_ns - line.time_ns) <= _MAX_INCIDENT_NS]
     hosts = sorted({other.host for other in select_lines(nearby, LogEvent.RETRANSMIT)})
     by_host = {host: list_retransmissions([other for other in nearby if other.host == host]) for host in hosts}
@@ -107,7 +107,10 @@ def _describe_stuck_message(series: Sequence[LogLine], *, is_last: bool) -> str:
 
 
 def _name_suspect(host: str, logs: Logs) -> str:
-    """Point to the predecessor of the only host that logs retransmit lists. The next node usually serves a request."""
+    """Return a sentence that points to the predecessor of the only host that logs retransmit lists.
+
+    A retransmit request is usually served by the next node in the ring.
+    """
     listings = select_lines(logs.iter_lines(), LogEvent.MEMBERS_LISTED, LogEvent.MEMBERS_SYNCING)
     member_count = max((int(line.values["count"]) for line in listings), default=0)
     if 1 < member_count <= len(logs.by_host):
@@ -165,7 +168,7 @@ def _conclude_token_timeout(line: LogLine, logs: Logs) -> str:
 
 
 def _conclude_link_failure(line: LogLine, logs: Logs) -> str:
-    """Say whether another link took over, or return "" if knet's next lines are missing."""
+    """Return text that says whether another link took over, or "" if the subsequent knet lines are missing."""
     peer = line.values["peer"]
     later = [other for other in _iter_later_lines(line, logs, SECOND) if other.values.get("peer") == peer]
     failure = "Pings on this link weren't answered in time. The cause might be either node or the network."
@@ -180,7 +183,7 @@ def _conclude_link_failure(line: LogLine, logs: Logs) -> str:
 
 
 def _conclude_connection_failures(line: LogLine, logs: Logs) -> str:
-    """Say for how long pmxcfs kept failing to connect to corosync, or return "" if a normal boot can take that long."""
+    """Return text that says how long pmxcfs failed to connect to corosync, or "" if a normal boot can take as long."""
     own_lines = logs.by_host.get(line.host, [])
     times_ns = [other.time_ns for other in select_lines(own_lines, LogEvent.COROSYNC_UNAVAILABLE)]
     longest_ns = 0

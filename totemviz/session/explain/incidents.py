@@ -172,7 +172,7 @@ class RecordedIncidents:
         """Return whether a node logged something soon after a span began, without having restarted."""
         host = self._phraser.names.get(node)
         start_ns = self._epoch_ns + span.start_ns
-        if span.is_inferred:  # The start might be too early.
+        if span.is_inferred:  # An inferred start time might be too early.
             start_ns += SECOND
         own_lines = (line for line in self._recording.lines.values() if line.host == host)
         lines = [line for line in own_lines if 0 <= line.time_ns - start_ns <= _MARGIN_NS]

@@ -98,7 +98,7 @@ def _describe_incidents(inputs: Inputs, incidents: RecordedIncidents) -> tuple[s
 
 
 def _conclude(inputs: Inputs, incidents: RecordedIncidents) -> str:
-    """Return what the logs show about the worst incident if it is a token timeout or has a stuck message, or ""."""
+    """Return the conclusion about the worst incident, or "" unless it is a token timeout or has a stuck message."""
     worst = incidents.ranked[0]
     lines = [line for line in inputs.logs.iter_lines() if incidents.covers(worst, line.time_ns)]
     if get_worst_state(worst) is State.TOKEN_TIMEOUT:

@@ -98,7 +98,7 @@ class InterventionController:
             and step.kind is StepKind.ACTION
             and workspace.guiding_lesson is None
         ):
-            # The notice replaces the headline's later sentences, so repeat them by default.
+            # The notice replaces all but the first sentence of the headline, so repeat the rest by default.
             sentences = self._describe_passed_steps(actions) or workspace.stepper.headline[1:]
         if isinstance(applied[0], SendMessage) and state.nodes[applied[0].node].queue > 1:
             sentences = ["Corosync packs small messages that wait together into one."]

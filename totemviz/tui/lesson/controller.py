@@ -167,7 +167,7 @@ class LessonController:
         return [*self._list_step_commands(), *(["lesson.back"] if self._find_previous_page() else [])]
 
     def list_key_captions(self) -> dict[str, str]:
-        """Return the footer's captions for the commands that have another meaning at the moment, by command ID."""
+        """Return the footer captions of the commands whose meaning is temporarily different, keyed by command ID."""
         if self.run.reread_page is not None:
             return {"lesson.back": "earlier", "back": "current step"}
         return {"lesson.next": "skip"} if self.can_skip else {}

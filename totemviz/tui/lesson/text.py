@@ -55,7 +55,7 @@ class LessonText(NamedTuple):
         body: The explanation and the hints.
         prompt: The tasks, or the question and its choices.
         asks_for_time: Whether the user has to type a duration.
-        is_prompt_optional: Whether the prompt only repeats the footer, so that a long body can take its place.
+        is_prompt_optional: Whether the prompt only repeats the footer, so that a long body can replace it.
     """
 
     title: str

@@ -43,7 +43,7 @@ def choose_lesson_footer_hints(
         context: The current frame, which says whether playback is running.
         page: The visible view or page. Its own keys are added, unless it is the Cluster view.
         command_ids: The IDs of the commands that the lesson's step needs, which come first.
-        own_captions: The captions of the commands that have another meaning at the moment, by ID.
+        own_captions: The captions of the commands whose meaning is temporarily different, keyed by ID.
     """
     captions = {"play": _describe_play_key(context), "step.back": "look back", "packets": "packet"} | own_captions
     hints = [KeyHint(each, captions.get(each, "")) for each in command_ids]

@@ -6,7 +6,7 @@ A picture is made in three steps:
 2. `scene_builder` reads the cluster state and returns an immutable `ClusterScene`, with the help of the `*_labels`
    modules. All text about a fault comes from the open spans, through `status_labels`.
 3. `scene_renderer` draws the scene on a `Canvas`, as a `round_ring` or as a `rack`. Their layouts depend on the
-   layers and the size of the screen, but not on time, so the picture doesn't move.
+   layers and the size of the screen, but not on time, so the nodes stay in place.
 
 `totemviz.tui.pages.cluster` has the widget.
 """

@@ -253,7 +253,7 @@ def _label_window(state: ClusterState, sent_count: int) -> Label:
 
 
 def label_vote_counts(node: NodeSnapshot) -> Iterator[Label]:
-    """Yield how many votes a node's membership has, and how many it needs, if these are known."""
+    """Yield labels for the number of votes that a node's membership has and the number that it needs, if known."""
     if node.votes < 0:
         return
     total = format_count(max(node.votes, node.expected_votes), "vote")

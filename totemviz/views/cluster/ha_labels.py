@@ -40,7 +40,7 @@ def label_guest_problem(state: ClusterState, nodeid: int, problems: Sequence[Spa
 
 
 def label_guests(state: ClusterState, nodeid: int, problems: Sequence[Span]) -> tuple[Label, ...]:
-    """Return labels for the guests that run on a node and have no problem. A label's kind is its service IDs."""
+    """Return labels for the healthy guests on a node. Each label's `kind` lists the service IDs that it covers."""
     statuses = (span.status for span in problems if span.status.part is Part.GUEST)
     troubled = {status.name for status in statuses if nodeid in status.peers}
     hosted = (guest.name for guest in state.guests.values() if nodeid in _list_hosts(state, guest))
@@ -64,7 +64,11 @@ def _list_names(service_ids: Sequence[str]) -> list[str]:
 
 
 def label_ha(state: ClusterState, statuses: StatusLabels, problems: Sequence[Span], *, is_master: bool) -> Label:
-    """Return a label for a missing node's lock expiry, the locks that the master needs, or another HA state."""
+    """Return the label for a node's HA state, or `NO_LABEL`.
+
+    On a missing node, the label counts down until the node's lock expires. On the HA master, it names the locks that
+    the master is waiting for.
+    """
     label = statuses.label(Part.HA)
     left = statuses.format_time_left(Part.HA)
     if label.kind in (State.AWAITING_LOCK, State.HA_MISSING):

@@ -1,4 +1,4 @@
-"""The labels that only lessons show: the gather sets, the window share, and the order of arrival.
+"""The labels that only lessons show: the proc and fail sets, flow control usage, and the order of arrival.
 
 Each function yields at most one label for a node.
 """
@@ -24,7 +24,7 @@ def _join_spans(kind: str, spans: Line, *shorter: str) -> Label:
 
 
 def _label_set(scene: ClusterScene, node: NodeScene, members: Collection[int], new: Collection[int]) -> Iterator[Label]:
-    """Yield a set in which every node has a fixed place, so that a difference between two nodes is a visible shape."""
+    """Yield a label for a set of nodes. Each node has a fixed position in it, so that sets are easy to compare."""
     state = scene.state
     if state.nodes[node.nodeid].state == GATHER and state.nodes[node.nodeid].proc:
         places = (get_short_label(state, nodeid) if nodeid in members else "·" for nodeid in scene.nodes)
@@ -33,19 +33,19 @@ def _label_set(scene: ClusterScene, node: NodeScene, members: Collection[int], n
 
 
 def label_proc_set(scene: ClusterScene, node: NodeScene) -> Iterator[Label]:
-    """Yield the nodes that a gathering node knows. The label is solid if the set has just grown."""
+    """Yield a label for the proc set of a node in the gather state. The label is solid if the set has just grown."""
     snapshot = scene.state.nodes[node.nodeid]
     return _label_set(scene, node, snapshot.proc, snapshot.added_to_sets.difference(snapshot.failed))
 
 
 def label_fail_set(scene: ClusterScene, node: NodeScene) -> Iterator[Label]:
-    """Yield the nodes that a gathering node considers failed. The label is solid if the set has just grown."""
+    """Yield a label for the fail set of a node in the gather state. The label is solid if the set has just grown."""
     snapshot = scene.state.nodes[node.nodeid]
     return _label_set(scene, node, snapshot.failed, snapshot.added_to_sets.intersection(snapshot.failed))
 
 
 def label_agreement(scene: ClusterScene, node: NodeScene) -> Iterator[Label]:
-    """Yield which of a gathering node's candidates have sent it the same sets."""
+    """Yield a label that shows which candidates have sent matching sets to a node in the gather state."""
     snapshot = scene.state.nodes[node.nodeid]
     candidates = set(snapshot.proc) - set(snapshot.failed)
     spans: Line = []
@@ -58,7 +58,10 @@ def label_agreement(scene: ClusterScene, node: NodeScene) -> Iterator[Label]:
 
 
 def label_window_share(scene: ClusterScene, node: NodeScene) -> Iterator[Label]:
-    """Yield one square for each message of a node's last token visit and of its current one. They add up to the fcc."""
+    """Yield a label with one square for each message that a node sent in its previous and current token visits.
+
+    The squares of all nodes add up to the token's flow control count (fcc).
+    """
     snapshot = scene.state.nodes[node.nodeid]
     previous = snapshot.sent_last_visit
     current = count_unreported_messages(scene.state, [node.nodeid])
@@ -69,7 +72,7 @@ def label_window_share(scene: ClusterScene, node: NodeScene) -> Iterator[Label]:
 
 
 def label_arrivals(scene: ClusterScene, node: NodeScene) -> Iterator[Label]:
-    """Yield the last values that a node has delivered for the watched line, in the colors of their senders."""
+    """Yield a label with the latest values that a node has delivered for the watched line, colored by sender."""
     line = scene.watched
     deliveries = scene.state.deliveries.list_deliveries(node.nodeid)
     messages = (item for _, item in deliveries if isinstance(item, Message))

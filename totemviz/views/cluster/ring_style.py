@@ -1,4 +1,4 @@
-"""The line of a ring, the labels of its token, and the bar of a timer, which several drawings share."""
+"""Shared helpers that draw a ring's line, a token's labels, and a timer's bar."""
 
 from __future__ import annotations
 

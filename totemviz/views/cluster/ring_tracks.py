@@ -109,7 +109,7 @@ class RingTracks:
     def create_token_sprite(self, seats: Mapping[int, Offset], holder: int, cell: Offset, lap: int) -> Sprite:
         """Return the sprite of a token that is drawn at `cell`, and is at the node `holder` or has just left it.
 
-        `seats` has the token's cell at each member of the ring, and `lap` counts the completed laps.
+        `seats` maps each member of the ring to the token's cell at that member. `lap` is the number of completed laps.
         """
         nodeids = tuple(seats)
         cells = [*seats.values()]

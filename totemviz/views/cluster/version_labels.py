@@ -38,7 +38,7 @@ def _create_version_label(version: int | str, tone: Tone, kind: str = "tree_vers
 
 
 def label_updates(state: ClusterState, nodeid: int, now_ns: int) -> Label:
-    """Return how many entries a node has sent as the leader of a resync, or `NO_LABEL`."""
+    """Return a label with the number of entries that a node has sent as the leader of a resync, or `NO_LABEL`."""
     sync = state.find_file_sync(nodeid, now_ns)
     if sync is None or sync.leader != nodeid or not sync.update_count:
         return NO_LABEL

@@ -124,7 +124,7 @@ class ChainPanel:
             canvas.put_right(area.right - 1, area.y, *self._describe_side_effect(self._run))
 
     def _describe_side_effect(self, run: DialRun) -> tuple[str, Tone]:
-        """Return the figure that the rest of the picture lacks, which is the token wait or the slowest write."""
+        """Return the text and the color of the measurement that isn't plotted (the token wait or the slowest write)."""
         if self._chain.dial.file.disk_verdicts:
             figure, tone = describe_token_wait(run)
             return f"token wait: {figure}", tone

@@ -1,4 +1,4 @@
-"""The plots that can be below a chain of dominoes, and their time axis."""
+"""The plots that can appear below a chain of dominoes, and their time axis."""
 
 from __future__ import annotations
 
@@ -80,7 +80,7 @@ class Plot(ABC):
         return [(start_ns, end_ns) for start_ns, end_ns in pairwise(edges_ns) if end_ns <= self._run.end_ns]
 
     def _label(self, name: str, term: str, figure: str, tone: Tone) -> None:
-        """Write the plot's name, which links to the glossary entry `term`, and its most important figure."""
+        """Write the plot's name, which links to the glossary entry `term`, and its most important value."""
         area = self._area
         name_y = area.bottom - 2 if self._has_name_column else area.y
         end = self._canvas.put(area.x, name_y, name, Tone.DIM)
@@ -90,7 +90,7 @@ class Plot(ABC):
 
 
 class BlockedPlot(Plot):
-    """A bar chart of how long pmxcfs has been blocked. A bar is full if that is as long as the time axis."""
+    """A bar chart of how long pmxcfs has been blocked. A full bar equals the length of the time axis."""
 
     name_width = len("pmxcfs blocked ")
 
@@ -108,7 +108,7 @@ class BlockedPlot(Plot):
             self._label("pmxcfs blocked", "pmxcfs", "only briefly", Tone.SUCCESS)
 
     def _measure_wait_ns(self, start_ns: int, end_ns: int) -> int:
-        """Return the longest wait that pmxcfs reached during a period."""
+        """Return the longest time for which pmxcfs had been continuously blocked at any point in a period."""
         periods = self._run.blocked_periods_ns
         waits_ns = (min(until_ns, end_ns) - since_ns for since_ns, until_ns in periods if until_ns > start_ns)
         return max([0, *waits_ns])

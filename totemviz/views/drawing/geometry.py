@@ -48,7 +48,7 @@ class Region(NamedTuple):
 
     @property
     def middle(self) -> Offset:
-        """The cell in the middle."""
+        """The cell at the center."""
         return Offset(self.x + self.width // 2, self.y + self.height // 2)
 
     @property

@@ -1,4 +1,4 @@
-"""Sprites, which are the parts of a picture that can travel. See `totemviz.views.drawing.transition`."""
+"""Sprites, which are the moving parts of a picture. See `totemviz.views.drawing.transition`."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ Cell: TypeAlias = tuple[str, Paint, Paint, bool]
 """A character, its color, its background color, and whether it is bold."""
 
 Patch: TypeAlias = Mapping[tuple[int, int], Cell]
-"""Some cells of a canvas, by (column, row)."""
+"""A subset of the cells of a canvas, keyed by (column, row)."""
 
 ON_APPEARANCE = sys.maxsize
 """The `departure` value that makes a sprite slide from its origin whenever the sprite first appears."""
@@ -79,5 +79,5 @@ class Sprite(NamedTuple):
     is_lost: bool = False
 
     def lose(self, tone: Tone) -> Sprite:
-        """Return a lost packet's sprite. It moves as a plain chip, because the packet was intact when sent."""
+        """Return a copy that is marked as lost. It moves as a plain square, because the packet was intact when sent."""
         return self._replace(text="■", tone=tone, is_lost=True)

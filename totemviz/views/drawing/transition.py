@@ -20,10 +20,10 @@ from totemviz.views.drawing.palette import Tone
 from totemviz.views.drawing.sprite import Leg, Sprite
 
 _MIN_CELLS = 3
-"""A move with fewer cells has no position between its two ends."""
+"""The minimum length of a move in cells. A shorter move has no intermediate position."""
 
 _LASTING_LEGS = Leg.TOKEN, Leg.STALL
-"""The legs of the sprites that stay visible at their goals."""
+"""The legs whose sprites stay visible after they reach their destinations."""
 
 
 class Still(NamedTuple):
@@ -68,7 +68,7 @@ class Move(NamedTuple):
 
     @property
     def is_background(self) -> bool:
-        """Whether this is a token that keeps moving while the other sprites take turns."""
+        """Whether this is a token move that runs in parallel with the sequence of other moves."""
         return self.sprite.leg is Leg.TOKEN and self.event_id < 0
 
     @property
@@ -92,7 +92,10 @@ def list_moves(before: Still, after: Still) -> list[Move]:
 
 
 def _release_goal(move: Move, crossed: Sequence[Offset]) -> Move:
-    """Remove the goal of a token or a red line if a message passes through it, which outdates its old content."""
+    """Clear the goal of a token or a red line if a message crosses that goal, and return the move.
+
+    The message makes the goal's previous content obsolete, so that content must not stay on the screen.
+    """
     is_outdated = move.sprite.leg in _LASTING_LEGS and any(starmap(move.sprite.goal.contains, crossed))
     return move._replace(sprite=move.sprite._replace(goal=Region())) if is_outdated else move
 
@@ -127,7 +130,7 @@ def _iter_landings(before: Still, after: Still) -> Iterator[Move]:
 
 
 def _pace(cells: Sequence[Offset]) -> list[Offset]:
-    """Return a sprite's cell at equal intervals of time. Crossing a row takes as long as crossing two columns."""
+    """Return a sprite's positions at equal time intervals. Crossing a row takes as long as crossing two columns."""
     paced = [cells[0]]
     for previous, cell in pairwise(cells):
         paced += [cell] if cell.y == previous.y else [previous, cell]
@@ -210,7 +213,7 @@ class Transition:
         return frame
 
     def _hold_goals(self, frame: Canvas, arriving: Sequence[Sprite]) -> None:
-        """Give the goals of some sprites their previous content. The token and the red line stay visible in them."""
+        """Restore the previous content at the goals of the `arriving` sprites, without hiding the token or red line."""
         lasting = (each.covered for each in frame.sprites.values() if each.leg in _LASTING_LEGS)
         visible = frame.read(chain(*lasting))
         for sprite in sorted(arriving, key=lambda sprite: sprite.leg is Leg.TOKEN):
@@ -229,7 +232,7 @@ def _erase_departed(before: Canvas, after: Canvas) -> Canvas:
 
 
 def _erase(frame: Canvas, move: Move, ahead: Sequence[Offset]) -> None:
-    """Erase a sprite from its final position. `ahead` has the cells that the sprite has yet to cross."""
+    """Erase a sprite from its final position. `ahead` contains the cells that the sprite has yet to cross."""
     if move.key not in frame.sprites:
         route = move.sprite.route
         frame.restore({place: route[place] for place in route if frame.get_cell(*place) == (" ", Tone.PAGE)})

@@ -31,7 +31,7 @@ class Stroke(Enum):
 
 @lru_cache(maxsize=1024)
 def trace_wire(*corners: tuple[int, int]) -> Wire:
-    """Return the wire through some (column, row) points. To reach each one, it runs sideways and then up or down."""
+    """Return a wire through the given (column, row) points. Each segment runs horizontally and then vertically."""
     cells: list[Offset] = []
     for (x, y), (next_x, next_y) in pairwise(corners):
         cells += (Offset(column, y) for column in _count(x, next_x))
@@ -44,7 +44,7 @@ def _count(start: int, stop: int) -> range:
 
 
 def draw_wires(canvas: Canvas, wires: tuple[Wire, ...], color: Paint, stroke: Stroke = Stroke.LIGHT) -> None:
-    """Draw some wires, with a junction wherever they branch."""
+    """Draw wires, with a junction wherever they branch."""
     for x, y, text in _list_stretches(wires, stroke):
         canvas.put(x, y, text, color)
 

@@ -130,7 +130,7 @@ class Row(msgspec.Struct, eq=False):
 
     @property
     def has_subject(self) -> bool:
-        """Whether a label has the strongest emphasis."""
+        """Whether any label in the row has the strongest emphasis, `Emphasis.SUBJECT`."""
         return any(emphasis is Emphasis.SUBJECT for _, emphasis in self.labels)
 
     @property

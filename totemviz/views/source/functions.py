@@ -37,7 +37,7 @@ Function: TypeAlias = Callable[..., object]
 
 
 class Case(Enum):
-    """A situation that can't be identified from the event type alone. Its value is the responsible function."""
+    """A situation that can't be identified from the event type alone. Each value is the function that handles it."""
 
     WHOLE_VISIT = member(token.handle_token)
     REQUEST = member(token._request_missing)

@@ -11,7 +11,7 @@ from totemviz.views.timeline.run_canvas import FADED_SHARE, tint
 from totemviz.views.timeline.tile_row import FULL_HEIGHT, TileBox, TileRow, add_hotspot, choose_tile_tone
 
 FALLEN_SHARE = 0.42
-"""The strength of a fallen domino's color."""
+"""The intensity of a fallen domino's color, from 0 to 1."""
 
 TALL_HEIGHT = 5
 """The height of a domino with its edges and its time."""
@@ -21,7 +21,7 @@ _SELECTED_SHARE = 0.6
 
 
 def draw_fallen_domino(canvas: Canvas, box: Region, lines: list[str], color: Blend) -> None:
-    """Draw a block with one or two centered lines. In a taller `box`, the block fills half of the outer rows."""
+    """Draw a block with one or two centered lines. A taller `box` adds half a row above and below the block."""
     has_edges = box.height > _LABEL_HEIGHT
     if has_edges:
         canvas.put(box.x, box.y, "▄" * box.width, color)

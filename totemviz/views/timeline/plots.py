@@ -86,7 +86,7 @@ def _list_peaks(surface: RunCanvas, series: PeakSeries | CountSeries) -> list[in
 
 
 def draw_bars(canvas: Canvas, left: int, rows: range, heights: list[float], colors: Sequence[Blend]) -> None:
-    """Draw a chart in some canvas rows, with a bar in each column from `left`.
+    """Draw a bar chart in the canvas rows `rows`, with one bar per column, starting at the column `left`.
 
     `heights` is in rows, and any value above 0 is visible.
     """

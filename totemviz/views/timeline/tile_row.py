@@ -146,7 +146,7 @@ class TileRow:
             x = box.right + gap
 
     def _choose_left(self, spare: int) -> int:
-        """Return the first tile's column, which is as near to its time as the `spare` columns allow."""
+        """Return the first tile's column, which is as close to the tile's time on the axis as `spare` columns allow."""
         first = self.boxes[0]
         time_x = self._surface.left + self._surface.to_column(first.tile.time_ns)
         return max(0, min(time_x - first.width // 2, spare - 1))

@@ -81,7 +81,7 @@ class FilesPage(ScrollingPage):
         marks = compare_trees(tree, compared_tree)
         self._paths = list(marks)
         if self.selected_path not in marks:
-            self.selected_path = min(marks, key=lambda path: marks[path] == SAME, default="")  # Prefer a difference.
+            self.selected_path = min(marks, key=lambda path: marks[path] == SAME, default="")  # Prefer a changed file.
         tree_width = max(MIN_TREE_WIDTH, min(MAX_TREE_WIDTH, width // 2))
         rows = height - 1
         selected_index = self._paths.index(self.selected_path) if self._paths else 0

@@ -10,5 +10,5 @@ PANELS = (kept_copies.COPIES, commit_token.MEMBERSHIP_CHANGE, order_log.ORDER_LO
 
 
 def list_panels(layers: frozenset[Layer]) -> list[Panel]:
-    """Return the panels that some layers show, from top to bottom."""
+    """Return the panels to show for `layers`, from top to bottom."""
     return [panel for panel in PANELS if panel.layers & layers]

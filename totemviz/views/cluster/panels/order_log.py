@@ -70,7 +70,7 @@ class _Column(NamedTuple):
 
 
 def _draw(canvas: Canvas, scene: ClusterScene, region: Region, rows: Mapping[int, int] | None = None) -> None:
-    """Draw the log as a table or, if `rows` has the row of each node, as the continuation of those rows."""
+    """Draw the order log as a table. If `rows` maps node IDs to rows, draw each node's entries in its row."""
     own_rows = {nodeid: y - region.y for nodeid, y in (rows or {}).items()}
     largest = max(list_order_blocks(scene.state), key=lambda block: len(block.nodeids))
     block = largest._replace(nodeids=tuple(sorted(scene.nodes)))
@@ -149,7 +149,7 @@ class _BlockPainter:
             self._draw_heading(column, heading_y, messages)
         for nodeid, y in rows.items():
             cells = [self._table.get_outcome(nodeid, column.item) for column in columns]
-            if self._shows_places:  # A message that is still to come has been overtaken by the delivered ones.
+            if self._shows_places:  # Pending messages go last, because the delivered ones have overtaken them.
                 cells.sort(key=lambda cell: cell in (Absence.ON_ITS_WAY, Absence.MISSING))
             for column, cell in zip(columns, cells, strict=True):
                 self._draw_cell(cell, column, y, nodeid)

@@ -15,7 +15,7 @@ from totemviz.views.cluster.scene import NO_LABEL, UNKNOWN, ClusterScene, Label,
 from totemviz.views.drawing.palette import Tone
 
 Widths: TypeAlias = tuple[int, int, int, int, int]
-"""A width in cells for a phone, and for terminals with about 80, 100, 120, and 160 columns."""
+"""The widths in cells for a phone and for terminals with about 80, 100, 120, and 160 columns."""
 
 ROUND_BORDER = "╭─╮│╰╯"
 ATTACHED: Widths = (-1, -1, -1, -1, -1)
@@ -24,7 +24,7 @@ ATTACHED: Widths = (-1, -1, -1, -1, -1)
 
 @dataclass(frozen=True, eq=False)
 class Box:
-    """A part of a node, which has the same column on every server.
+    """The definition of a box, which shows one part of a node and is in the same column on every server.
 
     Attributes:
         names: The wordings of the title, from the longest to the shortest.
@@ -56,7 +56,10 @@ class Box:
 
 
 def _name_database(scene: ClusterScene, node: NodeScene, value: Label, name: str) -> Label:
-    """Return the name of the database that holds a value, if a write has arrived or a lesson introduces the names."""
+    """Return a label that names a database, such as memdb, or `NO_LABEL`.
+
+    The name is shown only if a write has just arrived, or if a lesson is introducing the names.
+    """
     has_arrived = value.solid and (scene.is_following_write or node.acting_part in ("pmxcfs", "page cache", "disk"))
     is_named = (has_arrived and Layer.DISK in scene.layers) or Layer.NAMES in scene.layers
     return create_label("name", Tone.FAINT, name, term=name) if is_named else NO_LABEL
@@ -164,7 +167,7 @@ GUESTS = Box(
     rank=2,
 )
 CLIENT = Box(("client",), "client", {Layer.CLIENT}, lambda _, node: node.client, PMXCFS.widths, noun="client ")
-"""The client is above the main row. So are HA and the guests, if the storage takes their place."""
+"""The client's box, which is above the main row. HA and the guests move there too if the disk is shown."""
 
 _create_set = partial(Box, widths=(11, 14, 16, 18, 22), border="┬─╮│┴╯", alignment=LEFT)
 _create_list = partial(_create_set, widths=(15, 24, 26, 28, 32))
