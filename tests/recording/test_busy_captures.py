@@ -1,4 +1,4 @@
-"""The steps and the ending of a capture depend on what happens in it, and not on the amount of traffic."""
+"""Tests that a capture's steps and outcome depend on what happens in it, rather than on the amount of traffic."""
 
 from __future__ import annotations
 
@@ -287,7 +287,7 @@ def list_true_rings(world: World, since_ns: int = START_NS) -> set[object]:
 
 
 def measure_true_outage_s(world: World) -> float:
-    """Return the longest time for which the Totem of any node wasn't operational."""
+    """Return the longest time for which Totem wasn't operational on any one node."""
     left_ns: dict[int, int] = {}
     durations_ns = [0]
     for event in world.timeline:
@@ -302,7 +302,7 @@ def measure_true_outage_s(world: World) -> float:
 
 @st.composite
 def draw_faults(draw: st.DrawFn) -> list[str]:
-    """Draw up to two periods of loss or of a split, which end by 45 s."""
+    """Generate up to two periods of packet loss or network partition, which end within the first 45 s."""
     faults = []
     for start_s in draw(st.sampled_from([[8], [8, 27]])):
         end_s = start_s + draw(st.integers(2, 18))

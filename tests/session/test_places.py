@@ -1,6 +1,7 @@
-"""The boxes of the rack predict what a node has after a power cut, and after a restart of pmxcfs.
+"""Tests that the rack's boxes predict a node's files after a power failure and after a restart of pmxcfs.
 
-Each run is interrupted at a storage event of node C. Their values are then compared with the tree that SQLite loads.
+Each run is interrupted at a storage event of node C. The values in the boxes are then compared with the tree that
+SQLite loads.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""What the rack and the trail show while the user steps through a write, a stall, and a resync."""
+"""Tests what the rack and the trail show while the user steps through a write, a stall, and a resync."""
 
 from __future__ import annotations
 

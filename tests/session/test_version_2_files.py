@@ -1,4 +1,4 @@
-"""Scenarios and lessons from version 2.2 still load, although they have another name for the rack."""
+"""Tests that scenarios and lessons from version 2.2 still load, although they use an older name for the rack."""
 
 from __future__ import annotations
 

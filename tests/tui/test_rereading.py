@@ -1,4 +1,4 @@
-"""Tests that reread a lesson, read an answer beside its explanation, and skip a run."""
+"""Tests rereading a lesson, showing an answer beside its explanation, and skipping a run."""
 
 from __future__ import annotations
 

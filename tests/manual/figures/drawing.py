@@ -1,4 +1,4 @@
-"""Draws one moment of a figure with the Cluster view, and finds the parts that its caption is about."""
+"""Draws one moment of a figure with the Cluster view, and finds the parts that the caption refers to."""
 
 from __future__ import annotations
 

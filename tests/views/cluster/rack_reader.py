@@ -1,4 +1,4 @@
-"""Reads back what the rack has drawn, and where."""
+"""Extracts the labels and their positions from a drawn rack."""
 
 from __future__ import annotations
 
