@@ -213,7 +213,7 @@ def test_local_lock(form: str, path: str) -> None:
 )
 def test_unknown_task_error_is_admitted(error: str) -> None:
     summary = explain(f"TASK ERROR: {error}")["summary"]
-    assert "doesn't know" in summary and "local" not in summary
+    assert "doesn't recognize" in summary and "local" not in summary
 
 
 @pytest.mark.parametrize(("name", "is_restarted"), [("power-loss", True), ("partition", False)])
