@@ -205,7 +205,7 @@ def label_token_fields(state: ClusterState, ring: RingGroup, layers: Collection[
     if token is None or Layer.SEQ not in layers:
         return (create_label("token", Tone.TOKEN, "token", term="token"),)
     visit = state.visit
-    if visit and visit.received and token is visit.received:
+    if visit and token is visit.received:
         token = visit.apply_stages(visit.received)
     fields = [create_label("seq", Tone.TOKEN, f"seq {shorten_seq(token.seq)}", term="seq")]
     if Layer.ARU in layers and token.aru != NO_ARU:

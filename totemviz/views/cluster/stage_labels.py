@@ -36,7 +36,7 @@ TURN_IS_OVER = create_label(
 def label_stages(state: ClusterState, visit: TokenVisit, layers: Collection[Layer]) -> list[list[Label]]:
     """Return the labels of each of the four stages. A stage has none until the node has completed it."""
     stages = (
-        visit.received and _label_receive(visit.received),
+        _label_receive(visit.received),
         visit.checked and _label_retransmit_check(state, visit.checked),
         visit.multicast and _label_multicast(state, visit.node, visit.multicast),
         visit.passed and _label_pass(state, visit, visit.passed, layers),
@@ -92,7 +92,7 @@ def _label_multicast(state: ClusterState, nodeid: int, multicast: totem.Messages
 def _label_pass(
     state: ClusterState, visit: TokenVisit, token: totem.TokenPassed, layers: Collection[Layer]
 ) -> Iterator[Label]:
-    if Layer.ARU in layers and visit.received:
+    if Layer.ARU in layers:
         aru = shorten_seq(token.aru)
         if token.aru != visit.received.aru:
             yield create_label("changes_aru", Tone.TEXT, f"aru {format_aru(visit.received.aru, shorten_seq)} → {aru}")

@@ -56,7 +56,7 @@ def list_resync_values(state: ClusterState, event: Event) -> tuple[Value, ...]:
 def get_incoming_token(state: ClusterState, passed: totem.TokenPassed) -> totem.TokenReceived | totem.TokenPassed:
     """Return the `TokenReceived` event of the visit that ended with `passed`, or `passed` if none was captured."""
     visit = state.visit
-    return visit.received if visit and visit.received and visit.passed == passed else passed
+    return visit.received if visit and visit.passed == passed else passed
 
 
 def _format_fields(fields: _Fields) -> tuple[Value, ...]:
@@ -75,7 +75,7 @@ def _format_nodes(state: ClusterState, nodeids: Iterable[int]) -> str:
 def _read_check(state: ClusterState, event: Event, check: totem.RetransmitChecked) -> _Fields:
     fields: _Fields = {"resent": list(check.resent), "requested": list(check.requested)}
     visit = state.visit
-    if visit and visit.received and (visit.node, visit.started_ns) == (event.node, event.time_ns):
+    if visit and (visit.node, visit.started_ns) == (event.node, event.time_ns):
         token = visit.received
         rtr = _Change(list(token.rtr), list(visit.apply_stages(token).rtr))
         fields = {"token.rtr": rtr, "token.seq": token.seq, "node.aru": token.my_aru}
