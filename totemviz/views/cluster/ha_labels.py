@@ -31,7 +31,7 @@ def label_master(state: ClusterState, node: NodeSnapshot) -> Label:
 
 def label_guest_problem(state: ClusterState, nodeid: int, problems: Sequence[Span], now_ns: int) -> Label:
     """Return a label for a node's worst-affected guests, or `NO_LABEL`."""
-    spans = [span for span in problems if span.status.part is Part.GUEST and nodeid in span.status.peers]
+    spans = _list_guest_problems(nodeid, problems)
     if not spans:
         return NO_LABEL
     status = label_span(state, spans[0], now_ns)
@@ -41,14 +41,17 @@ def label_guest_problem(state: ClusterState, nodeid: int, problems: Sequence[Spa
 
 def label_guests(state: ClusterState, nodeid: int, problems: Sequence[Span]) -> tuple[Label, ...]:
     """Return labels for the healthy guests on a node. Each label's `kind` lists the service IDs that it covers."""
-    statuses = (span.status for span in problems if span.status.part is Part.GUEST)
-    troubled = {status.name for status in statuses if nodeid in status.peers}
+    troubled = {span.status.name for span in _list_guest_problems(nodeid, problems)}
     hosted = (guest.name for guest in state.guests.values() if nodeid in _list_hosts(state, guest))
     running = [name for name in hosted if name not in troubled]
     groups = [running] if len(running) > _MAX_LISTED_GUESTS else [[name] for name in running]
     # If the node is off, a separate step reports that its guests are down.
     mark, tone = ("", Tone.FAINT) if state.nodes[nodeid].is_powered_off else ("● ", Tone.TEXT)
     return tuple(create_label(" ".join(group), tone, *_list_names(group)).add_prefix(mark) for group in groups)
+
+
+def _list_guest_problems(nodeid: int, problems: Sequence[Span]) -> list[Span]:
+    return [span for span in problems if span.status.part is Part.GUEST and nodeid in span.status.peers]
 
 
 def _list_hosts(state: ClusterState, guest: GuestSnapshot) -> Collection[int]:
