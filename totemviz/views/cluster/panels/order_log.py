@@ -136,19 +136,22 @@ class _BlockPainter:
         longest_name = max(cell_len(self._scene.nodes[nodeid].short_name) for nodeid in nodeids)
         name_width = min(12, max(len(_TITLE), longest_name + 3 if self._line_count >= len(nodeids) else 12))
         columns = self._place_columns(name_width + 2)
-        cells = {nodeid: tuple(self._table.get_outcome(nodeid, each.item) for each in columns) for nodeid in nodeids}
-        contents = {nodeid: (cells[nodeid], self._scene.nodes[nodeid].is_offline) for nodeid in nodeids}
+        nodes = self._scene.nodes
+        contents = {nodeid: (*self._list_cells(nodeid, columns), nodes[nodeid].is_offline) for nodeid in nodeids}
         lines = group_nodes(contents, self._line_count)
         draw_node_names(canvas, self._scene, lines, Region(1, 1, name_width, len(lines)))
         rows = {line.nodeids[0]: y for y, line in enumerate(lines, 1) if line.are_alike}
         self._draw_columns(columns, 0, rows)
+
+    def _list_cells(self, nodeid: int, columns: list[_Column]) -> list[Item | Absence]:
+        return [self._table.get_outcome(nodeid, column.item) for column in columns]
 
     def _draw_columns(self, columns: list[_Column], heading_y: int, rows: Mapping[int, int]) -> None:
         messages = [column.item for column in columns if isinstance(column.item, Message)]
         for column in columns:
             self._draw_heading(column, heading_y, messages)
         for nodeid, y in rows.items():
-            cells = [self._table.get_outcome(nodeid, column.item) for column in columns]
+            cells = self._list_cells(nodeid, columns)
             if self._shows_places:  # Pending messages go last, because the delivered ones have overtaken them.
                 cells.sort(key=lambda cell: cell in (Absence.ON_ITS_WAY, Absence.MISSING))
             for column, cell in zip(columns, cells, strict=True):
