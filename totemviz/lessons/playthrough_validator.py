@@ -76,8 +76,8 @@ def _validate_phase(run: LessonRun) -> Iterator[str]:
     """Complete the current phase, try its possible mistakes, and yield a message for each problem."""
     step = run.step
     assert step is not None
-    if run.phase is Phase.OBSERVE and step.saw is not None and not run.needs_new_session:
-        _try_wrong_answers(run, step.saw)
+    if run.phase is Phase.OBSERVE and run.question is not None:
+        _try_wrong_answers(run, run.question)
     if run.phase is not Phase.TASK or run.needs_new_session:
         complete_phase(run)
         return

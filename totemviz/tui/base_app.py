@@ -64,7 +64,7 @@ class BaseApp(App[None]):
         self._color_filter = NearestColorFilter()
         self.color_depth = ColorDepth.TRUECOLOR
         self._colors: dict[str, str] = {}
-        self.set_keymap({name: keys for name, keys in settings.keys.items() if keys})
+        self.set_keymap(settings.keys)
 
     # Appearance
 

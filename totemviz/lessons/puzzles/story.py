@@ -266,7 +266,7 @@ class Story:
         self._arrived.add(copy)
         if self._verbs.get(copy) is Verb.DELAY:
             yield NotableMoment(MomentKind.LATE, step_end, (node,))
-        if packet.cue.kind is CueKind.TOKEN or packet.is_recovery or packet.message is None or machine is None:
+        if packet.message is None or packet.is_recovery or machine is None:
             return
         if machine.high_delivered < packet.message.seq and machine.config.rules.total_order:
             kind = MomentKind.HELD if machine.config.quirks.only_agreed_delivery else MomentKind.HELD_UNTIL_SAFE

@@ -135,7 +135,7 @@ class FilesPage(ScrollingPage):
 
     def move(self, rows: int) -> None:
         if self._paths:
-            index = self._paths.index(self.selected_path) + rows if self.selected_path in self._paths else 0
+            index = self._paths.index(self.selected_path) + rows
             self.selected_path = self._paths[max(0, min(len(self._paths) - 1, index))]
             self.request_redraw()
 
