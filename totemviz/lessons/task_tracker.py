@@ -6,7 +6,7 @@ an action because they did something else first.
 
 from __future__ import annotations
 
-from totemviz.events.events import Event, NodeInfo
+from totemviz.events.events import BODY_BY_KIND, Event, NodeInfo
 from totemviz.lessons.event_patterns import EventMatcher
 from totemviz.lessons.learner_actions import TIMED_COMMANDS
 from totemviz.lessons.schema import AnticipatedMistake, LessonStep, TaskCheck
@@ -108,9 +108,7 @@ class TaskTracker:
         self._was_forming = False
         # A recording doesn't show the votes of each node, so its memberships never appear to be complete.
         self._can_end_while_forming = step.at_once or bool(session.example_name)
-        matchers = [tracked.matcher for tracked in self._checks if tracked.matcher is not None]
-        matchers += [matcher for _, matcher in self._near_misses]
-        self._relevant_types = {matcher.body_type for matcher in matchers}
+        self._relevant_types = {BODY_BY_KIND[pattern.event] for pattern in (*step.check, *step.near) if pattern.event}
 
     def is_relevant(self, event: Event, session: Session) -> bool:
         """Return whether an event of `session` could affect the task. If not, the caller can skip `update`."""

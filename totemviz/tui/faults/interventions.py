@@ -160,7 +160,7 @@ class InterventionController:
         """
         nodes = self.workspace.state.sorted_nodes
         suggestion = suggest_write(self.workspace.state, nodeid)
-        default_node = next((get_node_letter(node) for node in nodes if node.info.nodeid == suggestion.node), "")
+        default_node = format_node(self.workspace.state, suggestion.node)
         fields = (
             PromptField(f"Node ({', '.join(map(get_node_letter, nodes))})", default_node),
             PromptField("Path in /etc/pve", suggestion.path),
@@ -226,7 +226,7 @@ class InterventionController:
         state = self.workspace.state
         if reason := describe_missing_response(state.nodes[nodeid], self.workspace.session.cursor.state.spans):
             return reason
-        epoch_ns = state.run.effective_epoch_ns if state.run is not None else 0
+        epoch_ns = session.timeline.start.effective_epoch_ns
         now_s = (epoch_ns + session.cursor_time_ns + state.nodes[nodeid].clock_ahead_ns) // SECOND
         return "\n".join(render_ha_manager_status(state.nodes[nodeid], state.files.get_tree(nodeid), now_s))
 

@@ -295,7 +295,7 @@ def draw_status_commands(context: RenderContext, nodeid: int) -> list[Line]:
     tree = context.state.files.get_tree(nodeid)
     last = find_last_event(context.timeline, "quorum_changed", nodeid, context.position)
     quorum = context.timeline[last].body if last is not None else None
-    began_ns = context.state.run.effective_epoch_ns if context.state.run is not None else 0
+    began_ns = context.timeline.start.effective_epoch_ns
     now_s = (began_ns + context.now_ns + node.clock_ahead_ns) // SECOND
     assert isinstance(quorum, QuorumChanged | None)
     outputs = {
