@@ -45,7 +45,6 @@ from totemviz.tui.widgets.dialogs import PromptDialog, PromptField
 from totemviz.tui.workspace.notices import describe_pause
 from totemviz.tui.workspace.state import Workspace
 from totemviz.units import SECOND
-from totemviz.views.drawing.node_glyphs import get_node_letter
 
 
 class InterventionController:
@@ -162,7 +161,7 @@ class InterventionController:
         suggestion = suggest_write(self.workspace.state, nodeid)
         default_node = format_node(self.workspace.state, suggestion.node)
         fields = (
-            PromptField(f"Node ({', '.join(map(get_node_letter, nodes))})", default_node),
+            PromptField(f"Node ({', '.join(node.info.label for node in nodes)})", default_node),
             PromptField("Path in /etc/pve", suggestion.path),
             PromptField(r"Content (\n starts a new line)", suggestion.content.replace("\n", r"\n")),
         )

@@ -22,7 +22,6 @@ from totemviz.sim.interventions import Intervention
 from totemviz.sim.storage.disk_profiles import DISK_PROFILES
 from totemviz.tui.faults.catalog import FaultMenuEntry, contains_search_terms
 from totemviz.tui.widgets.dialogs import Dialog, MenuItem, PromptDialog, PromptField, build_menu_options
-from totemviz.views.drawing.node_glyphs import get_node_letter
 
 ALL_NODES = 0
 """The node ID that selects all nodes in the menu."""
@@ -89,7 +88,7 @@ class FaultMenu(Dialog[tuple[Intervention, ...] | None]):
         self._groups = groups
         self._cluster_nodes = nodes
         self._check = check
-        self._labels = {node.info.nodeid: get_node_letter(node) for node in nodes}
+        self._labels = {node.info.nodeid: node.info.label for node in nodes}
         self._chosen_nodeid = nodeid if nodeid in self._labels else nodes[0].info.nodeid
         self._named_nodeid: int | None = None
         self._search = search
@@ -125,9 +124,7 @@ class FaultMenu(Dialog[tuple[Intervention, ...] | None]):
     def _apply_search(self) -> None:
         """Choose the node that the search text names, and list the faults that contain all other words."""
         names = {
-            name.lower(): node.info.nodeid
-            for node in self._cluster_nodes
-            for name in (get_node_letter(node), node.info.name)
+            name.lower(): node.info.nodeid for node in self._cluster_nodes for name in (node.info.label, node.info.name)
         }
         words = self._search.lower().strip().replace(" a ", " ").split()  # In "run a backup," the article isn't node A.
         terms = [word for word in words if word not in names]

@@ -16,7 +16,6 @@ from totemviz.session.jobs import run_world_job
 from totemviz.sim.host.threads import HostModel
 from totemviz.tui.widgets.dialogs import MenuChoice, MenuDialog, MenuItem, TextDialog
 from totemviz.tui.workspace.state import Workspace
-from totemviz.views.drawing.node_glyphs import get_node_letter
 from totemviz.views.drawing.text import fit_text, wrap_text
 
 HOST_MODEL_DESCRIPTIONS = {
@@ -161,7 +160,7 @@ class BranchController:
         items += [
             MenuItem(
                 partial(self._compare_nodes, first, node),
-                f"Node {get_node_letter(first)} and node {get_node_letter(node)}",
+                f"Node {first.info.label} and node {node.info.label}",
             )
             for node in nodes
             if node is not first
@@ -175,9 +174,7 @@ class BranchController:
 
     def _compare_nodes(self, first: NodeSnapshot, second: NodeSnapshot) -> None:
         rows = compare_nodes(self.workspace.state, first.info.nodeid, second.info.nodeid)
-        lines = format_comparison_table(
-            rows, get_node_letter(first), get_node_letter(second), self.workspace.text_width
-        )
+        lines = format_comparison_table(rows, first.info.label, second.info.label, self.workspace.text_width)
         self.workspace.show_dialog(TextDialog("Comparison of two nodes", lines))
 
     def _compare_branches(

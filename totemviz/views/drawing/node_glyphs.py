@@ -5,14 +5,8 @@ from __future__ import annotations
 from collections.abc import Collection
 
 from totemviz.model.state.cluster import ClusterState
-from totemviz.model.state.node import NodeSnapshot
 
 MAX_LISTED_NODES = 8
-
-
-def get_node_letter(node: NodeSnapshot) -> str:
-    """Return the letter that labels a node, or its name if it has no letter."""
-    return node.info.letter or node.info.name
 
 
 def format_node_set(state: ClusterState, nodeids: Collection[int]) -> str:

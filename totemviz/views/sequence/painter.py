@@ -17,7 +17,6 @@ from totemviz.protocols.totem.states import COMMIT, GATHER, RECOVERY
 from totemviz.views.drawing.canvas import Canvas, Hotspot
 from totemviz.views.drawing.context import RenderContext
 from totemviz.views.drawing.geometry import Region
-from totemviz.views.drawing.node_glyphs import get_node_letter
 from totemviz.views.drawing.palette import CURSOR_BACKGROUND, TINT, Blend, Paint, Tone
 from totemviz.views.drawing.text import choose_label, truncate
 from totemviz.views.sequence.rows import SIMULTANEOUS_NS, Emphasis, Row, RowKind, has_arrived
@@ -86,7 +85,7 @@ class SequencePainter:
     def _draw_heading(self) -> None:
         for node in self._context.nodes:
             nodeid = node.info.nodeid
-            letter = get_node_letter(node)
+            letter = node.info.label
             x = self._columns[nodeid]
             is_selected = nodeid == self._context.selected_node
             names = [f"{letter} {node.info.name}"] if node.info.name != letter else []

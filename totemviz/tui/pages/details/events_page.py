@@ -22,7 +22,6 @@ from totemviz.tui.widgets.scrolling_page import SCROLLBAR_WIDTH, ScrollingPage
 from totemviz.views.drawing.canvas import Canvas, Hotspot
 from totemviz.views.drawing.context import RenderContext
 from totemviz.views.drawing.geometry import Region
-from totemviz.views.drawing.node_glyphs import get_node_letter
 from totemviz.views.drawing.palette import CURSOR_BACKGROUND, Tone
 from totemviz.views.drawing.text import Line, fit_text, wrap_text
 
@@ -232,7 +231,7 @@ def compile_event_filter(query: str, session: Session) -> Callable[[Event], bool
     must be those of `session`.
     """
     state = session.cursor.state
-    letters = {get_node_letter(node): nodeid for nodeid, node in state.nodes.items()}
+    letters = {node.info.label: nodeid for nodeid, node in state.nodes.items()}
     nodes = {letters[word] for word in query.split() if word in letters}
     patterns = [_compile_search_term(word) for word in query.split() if word not in letters]
     if not query.strip():

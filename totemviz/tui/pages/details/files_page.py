@@ -13,7 +13,6 @@ from totemviz.model.narration.formatting import format_node
 from totemviz.model.state.file_trees import FileTree
 from totemviz.protocols.pmxcfs.tree_entry import TreeEntry
 from totemviz.tui.widgets.scrolling_page import SCROLLBAR_WIDTH, ScrollingPage
-from totemviz.views.drawing import node_glyphs
 from totemviz.views.drawing.canvas import Canvas
 from totemviz.views.drawing.context import RenderContext, choose_displayed_node
 from totemviz.views.drawing.palette import CURSOR_BACKGROUND, Tone
@@ -149,14 +148,14 @@ def _draw_heading(
     context: RenderContext, nodeid: int, peer_id: int, tree: FileTree, peer_tree: FileTree | None, marks: dict[str, str]
 ) -> Line:
     node = context.state.nodes[nodeid]
-    line: Line = [(f" {node_glyphs.get_node_letter(node)} ", Tone.HEAD)]
+    line: Line = [(f" {node.info.label} ", Tone.HEAD)]
     line.append((f" /etc/pve, version {node.version}, {len(tree)} entries", Tone.TEXT))
     if peer_tree is not None:
         peer = context.state.nodes[peer_id]
         different = [mark for mark in marks.values() if mark != SAME]
         line += [
             ("   compared with ", Tone.DIM),
-            (node_glyphs.get_node_letter(peer), Tone.HEAD),
+            (peer.info.label, Tone.HEAD),
             (f" (version {peer.version}): ", Tone.DIM),
         ]
         verdict = f"{len(different)} {pluralize(different, 'differs', 'differ')}"

@@ -32,7 +32,6 @@ from totemviz.tui.terminal.delayed_call import call_after_delay
 from totemviz.tui.widgets.canvas_widget import INDEXING_DELAY_S
 from totemviz.tui.widgets.scrolling_page import TextPage
 from totemviz.units import MS, SECOND
-from totemviz.views.drawing import node_glyphs
 from totemviz.views.drawing.context import RenderContext, choose_displayed_node
 from totemviz.views.drawing.palette import Tone
 from totemviz.views.drawing.text import Line
@@ -104,7 +103,7 @@ class NodePage(TextPage):
 
 
 def _draw_title(node: NodeSnapshot, state: ClusterState) -> Line:
-    title: Line = [(f" {node_glyphs.get_node_letter(node)} ", Tone.HEAD)]
+    title: Line = [(f" {node.info.label} ", Tone.HEAD)]
     if node.info.letter:
         title.append((f"{node.info.name}, ", Tone.TEXT))
     if not state.is_from_logs:  # For logs, the ID can be a guess.
@@ -230,7 +229,7 @@ def _draw_quorum(node: NodeSnapshot, state: ClusterState) -> list[Line]:
 def _format_vote_sum(node: NodeSnapshot, state: ClusterState) -> str:
     """Return a prefix such as `A 1 + B 1 = `, or "" if the members' votes don't add up to the node's count."""
     members = (state.nodes[nodeid] for nodeid in node.members if nodeid in state.nodes)
-    votes = {node_glyphs.get_node_letter(member): member.info.votes for member in members}
+    votes = {member.info.label: member.info.votes for member in members}
     if node.qdevice_votes:
         votes["QDevice"] = node.qdevice_votes
     if len(votes) < 2 or sum(votes.values()) != node.votes:
