@@ -68,7 +68,7 @@ class Recording:
     @property
     def nodes(self) -> tuple[str, ...]:
         """The host names of the nodes, in the order of their IDs."""
-        return tuple(info.name for info in self._list_node_infos())
+        return tuple(info.name for info in self._session.cursor.state.node_infos)
 
     def events(self, *kinds: str, node: int | str | None = None) -> list[Event]:
         """Return the events so far, oldest first.
@@ -142,11 +142,8 @@ class Recording:
     def _repr_svg_(self) -> str:
         return self.picture("timeline" if self.chain() else "cluster").svg
 
-    def _list_node_infos(self) -> list[ev.NodeInfo]:
-        return [node.info for node in self._session.cursor.state.sorted_nodes]
-
     def _find_nodeid(self, node: object) -> int:
-        return find_nodeid(node, self._list_node_infos())
+        return find_nodeid(node, self._session.cursor.state.node_infos)
 
     def _iter_events(self, kinds: tuple[str, ...], nodeid: int | None) -> Iterator[Event]:
         timeline = self._session.timeline

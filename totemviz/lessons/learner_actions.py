@@ -96,7 +96,7 @@ def perform_action(session: Session, action: LessonAction, layers: frozenset[Lay
         ValueError: The action isn't possible in the current state of the cluster, or it would change a recording.
     """
     if isinstance(action, WaitAction) and action.goal:
-        nodes = [node.info for node in session.cursor.state.nodes.values()]
+        nodes = session.cursor.state.node_infos
         run_job(session.run_until_job(compile_condition(action.goal, nodes), action.duration))
     elif isinstance(action, WaitAction):
         session.advance(action.duration)

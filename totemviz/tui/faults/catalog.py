@@ -27,7 +27,7 @@ VALUE_ALIASES = {"here": HOST_PATH}
 _HA_COMMAND_WITH_NODE = re.compile(r"(crm-command\s+(?:(?:migrate|relocate)\s+\S+|node-maintenance\s+\S+)\s+)(.+)")
 
 
-def parse_write_prompt(nodes: list[NodeSnapshot], node: str, path: str, content: str) -> tuple[WriteFile]:
+def parse_write_prompt(nodes: list[NodeInfo], node: str, path: str, content: str) -> tuple[WriteFile]:
     """Build the intervention that writes a file to /etc/pve, from the three fields of the write prompt.
 
     Args:
@@ -47,7 +47,7 @@ def parse_write_prompt(nodes: list[NodeSnapshot], node: str, path: str, content:
         raise UserError("Enter a path, such as qemu-server/100.conf.")
     if any(part in ("", ".", "..") for part in path.split("/")):
         raise UserError(f"“{path}” isn't a valid path. Remove any “//”, “.”, or “..” from it.")
-    nodeid = find_nodeid(node, [snapshot.info for snapshot in nodes])
+    nodeid = find_nodeid(node, nodes)
     return (WriteFile(node=nodeid, path=path, content=content.replace(r"\n", "\n")),)
 
 

@@ -157,11 +157,11 @@ class InterventionController:
 
         `nodeid` is the node to suggest, as in `write_value`.
         """
-        nodes = self.workspace.state.sorted_nodes
+        nodes = self.workspace.state.node_infos
         suggestion = suggest_write(self.workspace.state, nodeid)
         default_node = format_node(self.workspace.state, suggestion.node)
         fields = (
-            PromptField(f"Node ({', '.join(node.info.label for node in nodes)})", default_node),
+            PromptField(f"Node ({', '.join(node.label for node in nodes)})", default_node),
             PromptField("Path in /etc/pve", suggestion.path),
             PromptField(r"Content (\n starts a new line)", suggestion.content.replace("\n", r"\n")),
         )
