@@ -66,6 +66,11 @@ class HostModel(StrEnum):
         """The value of SQLite's `PRAGMA synchronous` for config.db."""
         return "FULL" if self is HostModel.ARTICLE else "NORMAL"
 
+    @property
+    def other(self) -> HostModel:
+        """The model with which this one is compared."""
+        return HostModel.MEASURED if self is HostModel.ARTICLE else HostModel.ARTICLE
+
 
 class ThreadTask(msgspec.Struct, eq=False):
     """One input to a process, with the function that handles it.

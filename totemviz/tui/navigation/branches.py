@@ -99,7 +99,7 @@ class BranchController:
         session = self.workspace.simulation
         workspace.playback.pause()
         current = session.world.scenario.host_model
-        other = HostModel.MEASURED if current is HostModel.ARTICLE else HostModel.ARTICLE
+        other = current.other
         original = session.branch
         has_interventions = bool(session.world.applied)
 

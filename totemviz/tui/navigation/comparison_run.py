@@ -105,10 +105,9 @@ class ComparisonRunController:
         session = self.workspace.session
         if not isinstance(session, Simulation):
             return self._list_example_options(session)
-        other = HostModel.MEASURED if session.scenario.host_model is HostModel.ARTICLE else HostModel.ARTICLE
         options = [
             _Option(
-                f"The same run in the {other} model",
+                f"The same run in the {session.scenario.host_model.other} model",
                 lambda: compare.compare_with_other_model(session.to_scenario(), session.conf),
             )
         ]
