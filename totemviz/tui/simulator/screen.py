@@ -79,28 +79,28 @@ class SimulatorScreen(WorkspaceScreen):
         choice_counts = (USUAL_CHOICE_COUNT, *(len(question.choices) for question in questions))
         return parameters[0] in range(max(choice_counts))
 
-    def _allow(self, objection: str) -> bool:
-        """Return whether there is no objection to a command. If there is one, show it."""
-        if objection:
+    def _require(self, condition: object, objection: str) -> bool:
+        """Return whether a condition for a command is true. If it isn't, show the objection."""
+        if not condition:
             self.workspace.show_notice(objection)
-        return not objection
+        return bool(condition)
 
     def _can_inspect(self) -> bool:
-        if not self.workspace.state.nodes:
-            return self._allow("No nodes are known at this point.")
-        return self._allow("This command would give away the cause. Read the logs instead." if self.hides_cause else "")
+        has_nodes = self._require(self.workspace.state.nodes, "No nodes are known at this point.")
+        advice = "This command would give away the cause. Read the logs instead."
+        return has_nodes and self._require(not self.hides_cause, advice)
 
-    def _can_move(self, direction: int = 1) -> bool:
-        return self.workspace.lesson is None or self._allow(self.lessons.get_freeze_reason(direction))
+    def _can_move(self, direction: int | None = 1) -> bool:
+        reason = "" if self.workspace.lesson is None else self.lessons.get_freeze_reason(direction)
+        return self._require(not reason, reason)
 
     def _can_change(self) -> bool:
-        if not self.workspace.session.can_intervene:
-            return self._allow("This is a recording, so it can't be changed.")
-        return (self.workspace.lesson is None or self._allow(self.lessons.get_freeze_reason())) and self._can_inspect()
+        is_live = self._require(self.workspace.session.can_intervene, "This is a recording, so it can't be changed.")
+        return is_live and self._can_move(direction=None) and self._can_inspect()
 
     def _can_leave_lesson_path(self) -> bool:
         advice = f"This isn't part of the lesson. To experiment, press {self.workspace.keymap.describe('lesson.free')}."
-        return self._allow(advice if self.workspace.guiding_lesson is not None else "")
+        return self._require(self.workspace.guiding_lesson is None, advice)
 
     # The mouse
 
@@ -339,13 +339,13 @@ class SimulatorScreen(WorkspaceScreen):
             self._page_before_why = previous_page
 
     def action_show_report(self) -> None:
-        if self._allow("" if self.workspace.session.build_report else "Only logs and captures can be diagnosed."):
+        if self._require(self.workspace.session.build_report, "Only logs and captures can be diagnosed."):
             self.workspace.show_report()
 
     def action_show_recording_description(self) -> None:
         from totemviz.tui.files.example_recordings import show_recording_description
 
-        if self._allow("" if self.workspace.session.example_name else "Only example recordings have a description."):
+        if self._require(self.workspace.session.example_name, "Only example recordings have a description."):
             show_recording_description(self.workspace)
 
     def action_links(self) -> None:
@@ -415,7 +415,7 @@ class SimulatorScreen(WorkspaceScreen):
     def action_select_packet(self) -> None:
         if self._follow_timed_task("packets"):
             return
-        if self._allow("" if self.page is Page.CLUSTER else "To select a packet, switch to the Cluster view."):
+        if self._require(self.page is Page.CLUSTER, "To select a packet, switch to the Cluster view."):
             self.context_menus.select_first_packet()
 
     def action_undo(self) -> None:
@@ -484,21 +484,21 @@ class SimulatorScreen(WorkspaceScreen):
             self.lessons.answer(message.number)
 
     def action_hint(self) -> None:
-        if self._allow("" if self.workspace.guiding_lesson else "Hints are available only in a lesson."):
+        if self._require(self.workspace.guiding_lesson, "Hints are available only in a lesson."):
             self.lessons.show_hint()
 
     def action_reread(self) -> None:
-        if self._allow("" if self.workspace.guiding_lesson else "Only the steps of a lesson can be reread."):
+        if self._require(self.workspace.guiding_lesson, "Only the steps of a lesson can be reread."):
             self.lessons.reread_previous_page()
 
     async def action_open_level(self) -> None:
         """Open the first unsolved level of "Break the protocol" that the lesson names."""
         levels = self.workspace.lesson.lesson.levels if self.workspace.lesson is not None else ()
-        if self._allow("" if levels else "No puzzle belongs to this screen. All puzzles are on the start screen."):
+        if self._require(levels, "No puzzle belongs to this screen. All puzzles are on the start screen."):
             self.workspace.save_progress()
             name = min(levels, key=self.workspace.progress.finished_names.__contains__)
             await self.run_action(f"app.open_lesson({name!r})")
 
     def action_toggle_free_play(self) -> None:
-        if self._allow("" if self.workspace.lesson else "You aren't in a lesson, so all commands are available."):
+        if self._require(self.workspace.lesson, "You aren't in a lesson, so all commands are available."):
             self.lessons.toggle_free_play()
