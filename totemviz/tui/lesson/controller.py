@@ -267,14 +267,8 @@ class LessonController:
             workspace.show_notice(self.get_freeze_reason() or advice)
             return
         workspace.playback.pause()
-        if run.finished and is_challenge(run.lesson):
-            self._close_challenge(run)
-        elif run.finished and run.lesson.name == PAPER_LESSON:
-            self.paper_differences.show_menu(self.continue_course)
-        elif run.finished and run.lesson.name == FIRST_TRACK.lessons[-1]:
-            self._show_first_track_summary()
-        elif run.finished:
-            self.continue_course()
+        if run.finished:
+            self._leave_finished_lesson()
         else:
             if not run.needs_new_session:
                 run.next_step()
@@ -285,6 +279,17 @@ class LessonController:
                 return
             workspace.save_progress()
             workspace.show_notice("")
+
+    def _leave_finished_lesson(self) -> None:
+        lesson = self.run.lesson
+        if is_challenge(lesson):
+            self._close_challenge(self.run)
+        elif lesson.name == PAPER_LESSON:
+            self.paper_differences.show_menu(self.continue_course)
+        elif lesson.name == FIRST_TRACK.lessons[-1]:
+            self._show_first_track_summary()
+        else:
+            self.continue_course()
 
     def _skip_playback(self) -> None:
         workspace = self.workspace
