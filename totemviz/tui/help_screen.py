@@ -75,6 +75,10 @@ def _draw_section(section: HelpSection, width: int) -> Iterator[Content]:
     yield Content()
 
 
+def _draw_sections(sections: Sequence[HelpSection], width: int) -> list[Content]:
+    return [line for section in sections for line in _draw_section(section, width)]
+
+
 class HelpDialog(Dialog[None]):
     """The searchable help dialog, which lists the keys, the mouse actions, the symbols, and the glossary.
 
@@ -91,17 +95,12 @@ class HelpDialog(Dialog[None]):
         self, keymap: Keymap, view_help: tuple[str, str] | None = None, search: str = "", screen_help: str | None = None
     ) -> None:
         super().__init__("Help and glossary", {"down": "scroll", "escape": "close"})
-        keys = {
-            group: [
-                (command.key_label, command.title)
-                for command in keymap.values()
-                if command.keys and command.group is group
-            ]
-            for group in CommandGroup
-        }
-        for group, entries in keys.items():
+        self._key_sections: list[HelpSection] = []
+        for group in CommandGroup:
+            entries = [(each.key_label, each.title) for each in keymap.values() if each.keys and each.group is group]
             entries += [(key.lower(), title) for key, title in keymap.list_other_keys(group)]
-        self._key_sections = [HelpSection(group.value, entries) for group, entries in keys.items() if entries]
+            if entries:
+                self._key_sections.append(HelpSection(group.value, entries))
         self._text_sections = [
             *([HelpSection("This view", [view_help])] if view_help else []),
             HelpSection("Mouse", MOUSE_ACTIONS),
@@ -150,15 +149,13 @@ class HelpDialog(Dialog[None]):
         texts = self._filter(self._text_sections)
         if self._search or not keys or width < 2 * KEY_COLUMN_WIDTH:
             sections = [*reversed(texts), *keys] if self._search else [*keys, *texts]
-            lines = [line for section in sections for line in _draw_section(section, width)]
+            lines = _draw_sections(sections, width)
         else:
-            left, right = (
-                [line for section in column for line in _draw_section(section, KEY_COLUMN_WIDTH)]
-                for column in ([keys[0], *keys[2:4]], [keys[1], *keys[4:]])
-            )
+            left = _draw_sections([keys[0], *keys[2:4]], KEY_COLUMN_WIDTH)
+            right = _draw_sections([keys[1], *keys[4:]], KEY_COLUMN_WIDTH)
             pairs = zip_longest(left, right, fillvalue=Content())
             lines = [first.pad_right(KEY_COLUMN_WIDTH + 1 - first.cell_length) + second for first, second in pairs]
-            lines += [line for section in texts for line in _draw_section(section, width)]
+            lines += _draw_sections(texts, width)
         self._text.update(Content("\n").join(lines) if lines else "Nothing matches your search.")
 
     def action_scroll_text(self, lines: int) -> None:
