@@ -8,7 +8,7 @@ from typing import NamedTuple
 
 from totemviz.lessons.puzzles.attack import PuzzleAttack
 from totemviz.lessons.puzzles.level import Level
-from totemviz.lessons.puzzles.moves import Move, Target, Verb
+from totemviz.lessons.puzzles.moves import Move, Target, Verb, list_playable
 from totemviz.lessons.puzzles.story import DAMAGE_BY_RULE, NotableMoment
 from totemviz.session.session import Session
 
@@ -157,12 +157,12 @@ class Game:
 
     def select(self, index: int) -> None:
         """Choose a target of the current turn. A target without possible moves can't be chosen."""
-        if 0 <= index < len(self.targets) and self.targets[index].verbs:
+        if index in list_playable(self.targets):
             self.selected = index
 
     def select_next(self, step: int) -> None:
         """Choose the next (`step` is 1) or previous (-1) target that has a possible move, wrapping around."""
-        indexes = [index for index, target in enumerate(self.targets) if target.verbs]
+        indexes = list_playable(self.targets)
         if self.selected is not None:
             self.selected = indexes[(indexes.index(self.selected) + step) % len(indexes)]
         elif indexes:

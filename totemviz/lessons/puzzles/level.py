@@ -17,7 +17,7 @@ from totemviz.fileio.input_streams import read_small_text
 from totemviz.lessons.lessons_directory import find_lessons_dir
 from totemviz.lessons.puzzles.cluster import GUEST_NODE_ID, VMID
 from totemviz.lessons.puzzles.goals import Goal
-from totemviz.lessons.puzzles.moves import CueKind, Node, Turn, Verb
+from totemviz.lessons.puzzles.moves import CueKind, Node, Turn, Verb, list_playable
 from totemviz.lessons.tracks import PUZZLE_TRACK
 from totemviz.model.narration.formatting import RULE_NAMES
 from totemviz.protocols.totem.config import Quirks, Rules
@@ -134,7 +134,7 @@ class Level(_LevelFile, frozen=True, kw_only=True):
 
     def preselect(self, turn: Turn) -> int | None:
         """Return the index of the target that is selected when a turn begins, or None if the learner must choose."""
-        indexes = [index for index, target in enumerate(turn.targets) if target.verbs]
+        indexes = list_playable(turn.targets)
         return indexes[0] if len(indexes) == 1 or self.is_tutorial else None
 
     @property

@@ -6,6 +6,7 @@ ID. The same moves can therefore be replayed after a rule has changed the timing
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from enum import StrEnum
 from typing import Literal, NamedTuple, TypeAlias
 
@@ -120,6 +121,11 @@ class Target(NamedTuple):
     def make_move(self, verb: Verb) -> Move:
         """Return the move that applies `verb` to this target."""
         return Move(self.cue, self.node, verb)
+
+
+def list_playable(targets: Sequence[Target]) -> list[int]:
+    """Return the indexes of the targets on which a move is possible."""
+    return [index for index, target in enumerate(targets) if target.verbs]
 
 
 class Turn(NamedTuple):

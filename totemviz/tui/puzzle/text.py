@@ -10,7 +10,7 @@ from totemviz.formatting import format_count, join_with_and
 from totemviz.lessons.progress import GLYPH_FINISHED, GLYPH_NOT_STARTED
 from totemviz.lessons.puzzles.game import Game, Phase, Review
 from totemviz.lessons.puzzles.level import MAX_MOVES, PUZZLE_RULE_NAMES, SAFE_DELIVERY, Level
-from totemviz.lessons.puzzles.moves import CueKind, Target, Verb
+from totemviz.lessons.puzzles.moves import CueKind, Target, Verb, list_playable
 from totemviz.lessons.puzzles.story import DAMAGE_BY_RULE, NotableMoment
 from totemviz.model.narration.formatting import format_sentence
 from totemviz.tui.commands.table import Keymap
@@ -207,10 +207,11 @@ class _TextBuilder:
     def _build_turn(self) -> PuzzleText:
         game = self._game
         cue = game.targets[0].cue
+        playable = list_playable(game.targets)
         detail = self._level.effect
         if cue.is_packet:
             prompt = "Delivering costs no move."
-            passing = "deliver" if sum(bool(target.verbs) for target in game.targets) == 1 else "deliver all"
+            passing = "deliver" if len(playable) == 1 else "deliver all"
         elif cue.kind is CueKind.OK:
             detail = f"The write just got its OK. {self._describe_values()}"
             prompt = "Continuing costs no move."
@@ -219,9 +220,7 @@ class _TextBuilder:
             prompt = "Waiting ends your attack."
             passing = "wait"
         targets = tuple(
-            Button(str(index + 1), describe_target(target), index == game.selected)
-            for index, target in enumerate(game.targets)
-            if target.verbs
+            Button(str(index + 1), describe_target(game.targets[index]), index == game.selected) for index in playable
         )
         verbs = game.chosen.verbs if game.chosen else ()
         actions = (*(Button(*VERB_KEYS[verb]) for verb in verbs), self._enter(passing))
