@@ -30,7 +30,8 @@ from totemviz.tui.widgets.dialogs import JobRunner, MenuItem, build_menu_options
 from totemviz.tui.widgets.footer import KeyFooter, KeyHint
 from totemviz.tui.widgets.messages import CommandRequested
 from totemviz.views.drawing.context import RenderContext
-from totemviz.views.drawing.palette import Palette
+from totemviz.views.drawing.palette import Palette, create_palette
+from totemviz.views.drawing.theme import DARK
 
 LOGO = (
     ("▄█▄ ▄▄▄ ▄█▄ ▄▄▄ ▄▄▄▄▄ ", "▄ ▄ ▀ ▄▄▄"),
@@ -92,7 +93,7 @@ class StartScreen(Screen[None]):
 
     AUTO_FOCUS = "OptionList"
 
-    palette: var[Palette | None] = var(None)
+    palette: var[Palette] = var(lambda: create_palette(DARK), init=False)
 
     def __init__(self, keymap: Keymap, entries: Sequence[Command], *, can_return: bool) -> None:
         super().__init__()
@@ -129,9 +130,8 @@ class StartScreen(Screen[None]):
         self._fill_menu()
         self.call_after_refresh(self._draw_picture)
 
-    def watch_palette(self, palette: Palette | None) -> None:
-        if palette is not None:
-            self._picture.palette = palette
+    def watch_palette(self, palette: Palette) -> None:
+        self._picture.palette = palette
 
     def _fill_menu(self) -> None:
         """Fill the menu, with descriptions only if all of them fit. The user's progress makes the titles longer."""
