@@ -318,11 +318,8 @@ class PuzzleScreen(Screen[None]):
             self._play(seen_count if game.review is review else 0, game.review.index)
 
     def _save_progress(self) -> None:
-        progress = self._workspace.progress
-        progress.save_solution(self.game.level.name, len(self.game.attack.moves))
-        if progress.warning:
-            self.notify(progress.warning, severity="warning", timeout=15, markup=False)
-            progress.warning = ""
+        self._workspace.progress.save_solution(self.game.level.name, len(self.game.attack.moves))
+        self._workspace.show_progress_warning()
 
     # Playback
 
