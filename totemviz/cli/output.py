@@ -117,8 +117,10 @@ def print_report(report: Report, output_format: str | None) -> None:
 
     if output_format == "json":
         print_json(render_json(report))
-    elif output_format == "markdown" or not is_terminal() or is_dumb_terminal():
-        print_lines(render_markdown(report) if output_format == "markdown" else render_text(report))
+    elif output_format == "markdown":
+        print_lines(render_markdown(report))
+    elif not is_terminal() or is_dumb_terminal():
+        print_lines(render_text(report))
     else:
         columns, rows = shutil.get_terminal_size()
         width = min(DEFAULT_WIDTH, columns)

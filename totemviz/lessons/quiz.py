@@ -218,8 +218,10 @@ def parse_typed_duration(text: str) -> int:
             unit_ns = units[word]
             total_ns += sum(numbers or [1]) * unit_ns
             numbers = []
-        elif word in NUMBER_WORDS or word[0].isdigit():
-            numbers.append(NUMBER_WORDS[word] if word in NUMBER_WORDS else float(word.replace(",", ".")))
+        elif word in NUMBER_WORDS:
+            numbers.append(NUMBER_WORDS[word])
+        elif word[0].isdigit():
+            numbers.append(float(word.replace(",", ".")))
         else:
             raise ValueError(f"“{text.strip()}” isn't a duration. Type a value such as 5 s or 20 ms.")
     # A fraction at the end, as in "a minute and a half", belongs to the unit before it.

@@ -134,7 +134,7 @@ def choose_answers(run: LessonRun, correct: bool) -> Sequence[int]:
             ahead.answer(number)
         run_job(solve_task_job(ahead))
         named_events = ahead.named_events
-    correct_answer = question.get_correct_answer(named_events)
+    correct_answer = question.get_correct_answer(named_events) or 0
     if isinstance(correct_answer, tuple):
         return correct_answer if correct else correct_answer[::-1]
-    return [(correct_answer or 0) if correct else 2 * (correct_answer or 0) + SECOND]
+    return [correct_answer if correct else 2 * correct_answer + SECOND]

@@ -85,18 +85,13 @@ class InterventionController:
         is_write = isinstance(applied[0], WriteFile | WriteInPlace)
         state = session.cursor.state
         # A write isn't done yet. The narration describes its first stage, and why a command failed.
-        write = state.writes[state.write_step.write] if state.write_step else None
-        is_rejected = is_write and write is not None and write.failed
+        is_rejected = is_write and state.write_step is not None and state.writes[state.write_step.write].failed
         has_failed = is_rejected or find_refusal(state.spans, state.time_ns) is not None
-        is_narrated = (
-            is_write or has_failed or workspace.playback.step is not None or workspace.guiding_lesson is not None
-        )
+        step = workspace.playback.step
+        is_guided = workspace.guiding_lesson is not None
+        is_narrated = is_write or has_failed or step is not None or is_guided
         sentences = [] if is_narrated else [f"Action: {self._describe(applied)}."]
-        if (
-            (step := workspace.playback.step) is not None
-            and step.kind is StepKind.ACTION
-            and workspace.guiding_lesson is None
-        ):
+        if step is not None and step.kind is StepKind.ACTION and not is_guided:
             # The notice replaces all but the first sentence of the headline, so repeat the rest by default.
             sentences = self._describe_passed_steps(actions) or workspace.stepper.headline[1:]
         if isinstance(applied[0], SendMessage) and state.nodes[applied[0].node].queue > 1:
@@ -105,7 +100,7 @@ class InterventionController:
             sentences = [f"{format_node(state, state.token.node)} has queued the message in time for this visit."]
         if is_new_branch:
             sentences.append("This is a new branch.")
-        if workspace.guiding_lesson is None and not (has_failed or workspace.playback.is_moving):
+        if not (is_guided or has_failed or workspace.playback.is_moving):
             forward, play = map(workspace.keymap.describe, ("step.next", "play"))
             sentences.append(describe_pause(workspace) or f"Press {forward} or {play} to see what happens.")
         else:
@@ -180,6 +175,7 @@ class InterventionController:
         If `nodeid` is 0, the menu opens for the node that was used last, or else for a node that needs a repair.
         """
         groups = self.list_fault_groups()
+        nodeid = nodeid or self._last_nodeid
         if (run := self.workspace.guiding_lesson) is not None:
             # The faults of the whole lesson are listed first, so that the list doesn't give away this step's answer.
             actions = [
@@ -189,8 +185,8 @@ class InterventionController:
             others = {name: tuple(fault for fault in group if fault not in needed) for name, group in groups.items()}
             groups = {"In this lesson": needed, **others}
         else:
-            nodeid = nodeid or self._last_nodeid or choose_default_node(self.workspace.state)
-        self._show_menu("Inject a fault", groups, nodeid or self._last_nodeid, search)
+            nodeid = nodeid or choose_default_node(self.workspace.state)
+        self._show_menu("Inject a fault", groups, nodeid, search)
 
     def _show_menu(
         self, heading: str, groups: Mapping[str, Sequence[FaultMenuEntry]], nodeid: int = 0, search: str = ""

@@ -250,12 +250,10 @@ class _TextBuilder:
         actions = [self._enter("try again"), self._button("undo", "undo")]
         if defense is not None:
             rule = PUZZLE_RULE_NAMES.get(defense.kind.rule, "")
-            reason = Row(
-                "Saved by" if rule else "Why",
-                f"**{format_sentence(rule)}** {defense.text}" if rule else defense.text,
-                "safe",
-            )
-            others.insert(0, reason)
+            if rule:
+                others.insert(0, Row("Saved by", f"**{format_sentence(rule)}** {defense.text}", "safe"))
+            else:
+                others.insert(0, Row("Why", defense.text, "safe"))
             actions.append(self._button("tab.why", "show me"))
         headline = "The cluster survived your attack." if game.attack.moves else "You made no move, so nothing broke."
         return PuzzleText(headline, game.attack.verdict.text, "safe", (goal, *others), actions=tuple(actions))

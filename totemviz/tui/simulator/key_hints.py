@@ -99,12 +99,12 @@ def choose_footer_hints(
         page_keys = tuple(hint for hint in page_keys if hint.command_id != "compare.next")
     if not session.can_intervene:
         return *hints, KeyHint("problem.next", priority=1), *page_keys
+    # A narrow screen has space for only one of these beside the comparison, and the fault menu has the repairs.
+    priority = 0 if suggested_model else 1
     if page is Page.CLUSTER and picture is Picture.RACK:
-        hints += [KeyHint("write", priority=0 if suggested_model else 1), KeyHint("fault", priority=1)]
+        hints += [KeyHint("write", priority=priority), KeyHint("fault", priority=1)]
         return *hints, *page_keys, KeyHint("packets")
     if page is Page.CLUSTER:
-        # A narrow screen has space for only one of these beside the comparison, and the fault menu has the repairs.
-        priority = 0 if suggested_model else 1
         hints += [KeyHint("send", priority=priority), KeyHint("packets"), KeyHint("write", priority=priority)]
         return *hints, KeyHint("fault", priority=1), *page_keys
     return *hints, *page_keys, KeyHint("write"), KeyHint("fault")
