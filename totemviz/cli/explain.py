@@ -83,8 +83,10 @@ def _list_replay_arguments(
         return ["--example", example.name]
     if not files or not all(os.path.isfile(file) or os.path.isdir(file) for file in files):
         return []
-    options = [("--conf", conf)] * bool(conf) + [("--authkey", key) for key in authkeys]
-    return [*files, *(word for option in options for word in option if word)]
+    arguments = [*files, "--conf", conf] if conf else [*files]
+    for key in authkeys:
+        arguments += ["--authkey", key]
+    return arguments
 
 
 def _add_picture_hint(report: Report, arguments: Sequence[str]) -> Report:

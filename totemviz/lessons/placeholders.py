@@ -82,12 +82,11 @@ def fill_placeholders(text: str, named_events: Mapping[str, Event], timeouts_ms:
             names = argument.split("+")
             return f"{sum(timeouts_ms[name] for name in names)} ms" if timeouts_ms.keys() >= {*names} else "…"
         name, _, field = argument.partition(".")
-        events = [named_events.get(part.strip()) for part in name.split(",")]
-        if None in events:
+        names = [part.strip() for part in name.split(",")]
+        if not named_events.keys() >= {*names}:
             return "…"
-        first = events[0]
-        last = events[-1]
-        assert first is not None and last is not None
+        first = named_events[names[0]]
+        last = named_events[names[-1]]
         if kind == "span":
             return format_duration(abs(last.time_ns - first.time_ns))
         # Lessons are untrusted, and text from a variant reaches this point without being validated.

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from enum import StrEnum
+from itertools import permutations
 from typing import NamedTuple
 
 from totemviz.formatting import join_with_and, pluralize
@@ -94,11 +95,10 @@ def _check_write_hangs(cluster: PuzzleCluster) -> Verdict:
 
 def _check_both_sides_write(cluster: PuzzleCluster) -> Verdict:
     accepted = [write for write in cluster.writes.values() if write.isolated and write.result == "ok"]
-    for alone in accepted:
-        for other in accepted:
-            if alone.node == alone.isolated == other.isolated != other.node:
-                first, second = (f"{write.node} accepted memory: {write.value}" for write in (alone, other))
-                return Verdict(True, f"{first}, while {second}.")
+    for alone, other in permutations(accepted, 2):
+        if alone.node == alone.isolated == other.isolated != other.node:
+            first, second = (f"{write.node} accepted memory: {write.value}" for write in (alone, other))
+            return Verdict(True, f"{first}, while {second}.")
     if accepted:
         return Verdict(False, "Only one side of the split accepted a write.")
     return Verdict(False, "No write was accepted while the cluster was split.")
