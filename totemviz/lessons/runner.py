@@ -528,7 +528,8 @@ class LessonRun:
     @property
     def _all_hints(self) -> tuple[str, ...]:
         """The step's hints without sentences about actions that are already done. Some can be empty."""
-        return () if self.step is None else list_hints(self.step, self._find_performed_actions())
+        step = self.step
+        return () if step is None else list_hints(step, find_performed_actions(step, self._list_performed()))
 
     def find_requested_interventions(self, command_id: str) -> list[AnyIntervention]:
         """Return the actions for a command such as `write`, or [] if the current task doesn't mention its key.
@@ -579,18 +580,17 @@ class LessonRun:
     def remaining_solution(self) -> tuple[LessonAction, ...]:
         """The actions in the step's solution that the learner hasn't yet performed correctly."""
         remaining = self.step.solution if self.step is not None else ()
-        if isinstance(self.session, Simulation) and not self.near_miss_text:
-            for performed in self._list_task_interventions(self.session):
-                upcoming = next((action for action in remaining if isinstance(action, Intervention)), None)
-                if type(upcoming) is type(performed) and upcoming.arguments == performed.arguments:
-                    remaining = remaining[remaining.index(upcoming) + 1 :]
+        for performed in self._list_performed():
+            upcoming = next((action for action in remaining if isinstance(action, Intervention)), None)
+            if type(upcoming) is type(performed) and upcoming.arguments == performed.arguments:
+                remaining = remaining[remaining.index(upcoming) + 1 :]
         return remaining
 
-    def _find_performed_actions(self) -> set[str]:
-        """Return the tags of the solution's actions that the learner has performed on the right node."""
-        if not isinstance(self.session, Simulation) or self.near_miss_text or self.step is None:
-            return set()
-        return find_performed_actions(self.step, self._list_task_interventions(self.session))
+    def _list_performed(self) -> list[Intervention]:
+        """Return the interventions that count toward the current task. After a near miss, none do."""
+        if not isinstance(self.session, Simulation) or self.near_miss_text:
+            return []
+        return self._list_task_interventions(self.session)
 
     def _list_task_interventions(self, session: Simulation) -> list[Intervention]:
         """Return the interventions that have been applied since the current task began."""
