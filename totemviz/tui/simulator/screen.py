@@ -114,10 +114,7 @@ class SimulatorScreen(WorkspaceScreen):
 
     @on(ClusterView.LinkClicked)
     def show_link_faults(self, message: ClusterView.LinkClicked) -> None:
-        if not self.workspace.session.can_intervene:
-            self.action_links()
-        elif self._can_change():
-            self.interventions.show_link_menu(message.source, message.target)
+        self._show_links(message.source, message.target)
 
     @on(SeekToEvent)
     def seek_to_event(self, message: SeekToEvent) -> None:
@@ -279,7 +276,7 @@ class SimulatorScreen(WorkspaceScreen):
             self._clear_filter()
         elif self._page_before_why is not None and not is_guided:
             self.action_show(self._page_before_why)
-        elif self.page is Page.TIMELINE and self.workspace.is_comparing and not is_guided:
+        elif self.comparison_view is not None and not is_guided:
             self.comparison.set_visible(False)
             self.action_show(self._page_before_comparison)
             self.workspace.show_notice("")
@@ -349,6 +346,9 @@ class SimulatorScreen(WorkspaceScreen):
             show_recording_description(self.workspace)
 
     def action_links(self) -> None:
+        self._show_links(self.selected_node, 0)
+
+    def _show_links(self, source: int, target: int) -> None:
         from totemviz.tui.simulator.link_status import format_link_status
 
         session = self.workspace.session
@@ -357,7 +357,7 @@ class SimulatorScreen(WorkspaceScreen):
                 TextDialog("Links", format_link_status(self.workspace.state, session.cursor_time_ns))
             )
         elif self._can_change():
-            self.interventions.show_link_menu(self.selected_node, 0)
+            self.interventions.show_link_menu(source, target)
 
     def action_copy_view(self) -> None:
         view = self.views.visible_content
@@ -455,7 +455,6 @@ class SimulatorScreen(WorkspaceScreen):
         Without a lesson, it opens the menu of the selected node.
         """
         view = self.views.visible_content
-        run = self.workspace.lesson
         is_guided = self.workspace.guiding_lesson is not None
         # Activating the Timeline view would leave the page that the step is about.
         is_continuing = is_guided and (
@@ -466,10 +465,10 @@ class SimulatorScreen(WorkspaceScreen):
         )
         if isinstance(view, Navigable) and not is_continuing:
             view.activate()
-        elif run is not None and run.in_free_play:
-            self.lessons.toggle_free_play()
-        elif run is not None:
+        elif is_guided:
             self.lessons.advance()
+        elif self.workspace.lesson is not None:
+            self.lessons.toggle_free_play()
         elif not self.selected_node:  # A stray Enter after a dialog must not open a menu of faults.
             self.action_cycle_node(1)
         elif self._can_inspect():
