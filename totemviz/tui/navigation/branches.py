@@ -220,14 +220,15 @@ def format_comparison_table(rows: tuple[DiffRow, ...], first: str, second: str, 
     """
     label_width = min(MAX_LABEL_WIDTH, max((len(row.label) for row in rows), default=0))
     value_width = (width - 2 - label_width - 4) // 2
-    lines = [f"  {fit_text('', label_width)} {fit_text(first, value_width)} │ {fit_text(second, value_width)}"]
+
+    def format_line(mark: str, label: str, left: str, right: str) -> str:
+        return f"{mark} {fit_text(label, label_width)} {fit_text(left, value_width)} │ {fit_text(right, value_width)}"
+
+    lines = [format_line(" ", "", first, second)]
     for row in rows:
         pairs = ((row.label, label_width), (row.first, value_width), (row.second, value_width))
         wrapped = zip_longest(*(wrap_text(text, size, MAX_CELL_ROWS) for text, size in pairs), fillvalue="")
         for number, texts in enumerate(wrapped):
             mark = "≠" if row.differs and not number else " "
-            label, left, right = (
-                fit_text(text, size) for text, size in zip(texts, (label_width, value_width, value_width), strict=True)
-            )
-            lines.append(f"{mark} {label} {left} │ {right}".rstrip())
+            lines.append(format_line(mark, *texts).rstrip())
     return lines
