@@ -809,7 +809,7 @@ class LessonRun:
     def _apply_background_interventions(self, step: LessonStep) -> None:
         """Apply the step's `meanwhile` interventions, except those already applied on this branch."""
         session = self.session
-        if not step.meanwhile or not isinstance(session, Simulation):
+        if not isinstance(session, Simulation):
             return
         applied = self._list_task_interventions(session)
         untimed = [msgspec.structs.replace(intervention.without_position(), at=Duration(0)) for intervention in applied]

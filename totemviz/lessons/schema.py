@@ -381,7 +381,7 @@ def _validate_steps(steps: tuple[LessonStep, ...], conf: CorosyncConf) -> None:
                 raise LessonFieldError(
                     (), f"Step {index + 1} has no task or question. Add a task key or a [steps.predict] table."
                 )
-            if step.recording or any(earlier.recording for earlier in steps[:index]):
+            if any(each.recording for each in steps[: index + 1]):
                 _validate_recorded_step(step)
             _validate_task(step, conf)
             _validate_dial(step)

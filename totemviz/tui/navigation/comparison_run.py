@@ -155,17 +155,17 @@ class ComparisonRunController:
         self.update()
         options = self._list_options()
         session = self.workspace.session
-        if isinstance(session, Simulation) and not session.has_disk_fault and len(options) > 1:
+        if isinstance(session, Simulation) and not session.has_disk_fault:
             options = [*options[1:], options[0]]  # The host models differ only in how they treat a slow disk.
-        keys = [option.key or option.title for option in options]
-        if self._option is None and not options:
-            self.choose()
-        elif self._option is None:
-            self._show(options[0])
-        else:
+        if self._option is not None:
+            keys = [option.key or option.title for option in options]
             key = self._option.key or self._option.title
             following = options[keys.index(key) + 1 :] if key in keys else []
             self._show(following[0] if following else None)
+        elif options:
+            self._show(options[0])
+        else:
+            self.choose()
 
     def choose(self) -> None:
         """Pause playback, open a menu of runs to compare the session with, and show the choice in the Timeline view.
