@@ -10,11 +10,14 @@ import asyncio
 import os
 import sys
 from collections.abc import Awaitable, Callable
-from functools import cache, partial
+from functools import cache
 from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import Any, NamedTuple
 from unittest.mock import patch
+
+from rich.segment import Segment
+from rich.style import Style
 
 from tests.exercises.samples import check_quickly_in_child
 from tests.manual.figures.catalog import FIGURES, IMAGES, record_steps, render_figure_files
@@ -30,7 +33,8 @@ from totemviz.lessons.recordings import find_recording
 from totemviz.lessons.schema import Lesson
 from totemviz.model.debugger.conditions import compile_condition
 from totemviz.model.steps.sizes import StepSize
-from totemviz.protocols.totem.effects import PacketDelivered, RetransmitChecked, TokenReceived
+from totemviz.model.steps.step import StepKind
+from totemviz.protocols.totem.effects import MessagesMulticast, PacketDelivered, RetransmitChecked, TokenPassed
 from totemviz.session.session import Session
 from totemviz.session.simulation import Simulation
 from totemviz.session.stepper import Stepper
@@ -43,20 +47,15 @@ from totemviz.tui.pages.cluster import ClusterView
 from totemviz.units import SECOND
 from totemviz.views.drawing.canvas import Canvas
 from totemviz.views.drawing.transition import Still, Transition
+from totemviz.views.svg.renderer import Frame
 from totemviz.web.manual import NARROW_SUFFIX
 
 PHONE_SIZE = (46, 34)
 MOTION_S = 0.64
 """The duration of a transition. It is longer than in the app, because the reader doesn't know when a step begins."""
 
-STALL_CASCADE = (
-    State.FSYNC_STALLED,
-    State.PMXCFS_BLOCKED,
-    State.COROSYNC_BLOCKED,
-    State.TOKEN_STUCK,
-    State.TOKEN_TIMEOUT,
-)
-"""The states that follow a disk stall in the article model."""
+MAX_STEPS = 40
+"""The number of key presses after which a recording gives up."""
 
 
 def start_ha_cluster() -> Simulation:
@@ -120,7 +119,7 @@ def start_sandbox() -> Session:
 
 async def step_to(recorder: KeyRecorder, is_reached: Callable[[Event], object]) -> None:
     """Press → until the cursor is at some event."""
-    for _ in range(40):
+    for _ in range(MAX_STEPS):
         await recorder.press("right")
         if is_reached(recorder.app.workspace.state.last_event):
             return
@@ -129,12 +128,11 @@ async def step_to(recorder: KeyRecorder, is_reached: Callable[[Event], object]) 
 
 async def show_overview(recorder: KeyRecorder) -> None:
     """Send a message, drop one copy, and follow its repair, with the keys that the README names."""
-    await recorder.press("m")
-    await step_to(recorder, lambda event: isinstance(event.body, TokenReceived))
-    recorder.capture(2)
-    await recorder.step(count=3, duration_s=2)
-    await recorder.step("d", duration_s=1.5)
-    await recorder.step("enter", duration_s=2.5)
+    await recorder.step("m", duration_s=1)
+    await recorder.step(count=2, duration_s=1.2)
+    await recorder.step(count=2, duration_s=1.6)
+    await recorder.step("d", duration_s=1.2)
+    await recorder.step("enter", duration_s=2)
     await step_to(recorder, lambda event: isinstance(event.body, RetransmitChecked) and event.body.missing)
     recorder.capture(2.5)
     await step_to(recorder, lambda event: isinstance(event.body, RetransmitChecked) and event.body.requested)
@@ -143,6 +141,20 @@ async def show_overview(recorder: KeyRecorder) -> None:
     recorder.capture(2.5)
     await step_to(recorder, lambda event: isinstance(event.body, PacketDelivered))
     recorder.capture()
+
+
+async def show_write_path(recorder: KeyRecorder) -> None:
+    """Follow a write from the client to the disks, without the token stages that do nothing to it."""
+    await recorder.step("w", duration_s=1.5)
+    for _ in range(MAX_STEPS):
+        await recorder.press("right")
+        state = recorder.app.workspace.state
+        if len(state.writes[1].list_durable_nodes()) == len(state.nodes):
+            recorder.capture()
+            return
+        if not isinstance(get_simulation(recorder).cursor.event.body, RetransmitChecked | TokenPassed):
+            recorder.capture(2)
+    raise AssertionError("The write doesn't reach every disk")
 
 
 async def show_hung_disk_timeline(recorder: KeyRecorder) -> None:
@@ -160,7 +172,7 @@ async def show_lesson(recorder: KeyRecorder) -> None:
     """Play the first lesson up to its last question, which is about the copies that now disagree."""
     run = recorder.app.workspace.lesson
     assert run is not None
-    for _ in range(40):
+    for _ in range(MAX_STEPS):
         if run.step is run.lesson.steps[-1]:
             return
         if run.question is not None:
@@ -184,7 +196,7 @@ async def show_disks(recorder: KeyRecorder) -> None:
     await recorder.refresh()
 
 
-def is_highlighted(recorder: KeyRecorder, state: State, _event: Event) -> bool:
+def is_highlighted(recorder: KeyRecorder, state: State) -> bool:
     """Return whether the rack marks a state as the change of the current step."""
     scene = recorder.app.simulator.query_one(ClusterView).scene
     assert scene is not None
@@ -197,13 +209,20 @@ async def show_dominoes(recorder: KeyRecorder) -> None:
     experiment.select(experiment.dial.file.values.index("1s"))
     recorder.app.call_later(recorder.app.dials.show, experiment)
     await recorder.refresh()
-    recorder.capture(1.5)
-    await recorder.press("right")
-    await recorder.step(duration_s=2)
+    recorder.capture(1.2)
+    await recorder.step(duration_s=1.2)
+    await recorder.step(duration_s=3.5)
     await recorder.step("enter", duration_s=2)
-    for state in STALL_CASCADE:
-        await step_to(recorder, partial(is_highlighted, recorder, state))
-        recorder.capture(2.5)
+    for _ in range(MAX_STEPS):
+        await recorder.press("right")
+        step = recorder.app.workspace.playback.step
+        assert step is not None
+        # The multicast leads to the fsync, but the other stages of the write would distract from the stall.
+        if step.kind is StepKind.BEGINS or isinstance(get_simulation(recorder).cursor.event.body, MessagesMulticast):
+            recorder.capture(2.2)
+        if is_highlighted(recorder, State.TOKEN_TIMEOUT):
+            return
+    raise AssertionError("The token doesn't time out")
 
 
 async def show_build(recorder: KeyRecorder) -> None:
@@ -259,15 +278,26 @@ class Picture(NamedTuple):
     still_index: int = -1
 
 
-PICTURES = {
-    "overview": Picture("A message is sent, dropped, and resent", start_sandbox, show_overview, (96, 28), 2),
-    "timeline": Picture("A hung disk in the Timeline view", start_ha_cluster, show_hung_disk_timeline, (120, 32)),
+README_PICTURES = {
+    "overview": Picture("A message is sent, dropped, and resent", start_sandbox, show_overview, (92, 28), 3),
+    "write-path": Picture("A write travels from the client to every disk", start_sandbox, show_write_path, (92, 30), 3),
+    "dominoes": Picture("A disk stall becomes a token timeout", lambda: None, show_dominoes, (92, 30), -3),
+    "lesson": Picture(
+        "A question about copies that disagree", lambda: find_lesson("the-problem"), show_lesson, (92, 28)
+    ),
     "recording": Picture(
         "A real recording of a paused corosync",
         lambda: find_recording("corosync-paused").open_session(),
         show_recording,
         (92, 24),
     ),
+    "build": Picture("A lost packet breaks a learner's code", lambda: None, show_build, (100, 26)),
+}
+"""The pictures of the README. They get a margin, because GitHub draws no border around an image."""
+
+PICTURES = {
+    **README_PICTURES,
+    "timeline": Picture("A hung disk in the Timeline view", start_ha_cluster, show_hung_disk_timeline, (120, 32)),
     "what-if-switch": Picture(
         "The switch is down for 30 seconds",
         simulate_what_if(fault=("fail_switch duration=30s",)),
@@ -292,19 +322,25 @@ PICTURES = {
         show_timeline_after(75),
         (120, 32),
     ),
-    "lesson": Picture(
-        "A question about copies that disagree", lambda: find_lesson("the-problem"), show_lesson, (92, 28)
-    ),
-    "dominoes": Picture("A disk stall becomes a token timeout", lambda: None, show_dominoes, (92, 28)),
-    "build": Picture("A lost packet breaks a learner's code", lambda: None, show_build, (100, 26)),
     "disks": Picture("Compare disks", lambda: None, show_disks, (100, 32)),
 }
+
+
+def add_margin(frame: Frame, width: int, style: Style) -> Frame:
+    """Return a frame of `width` columns with an empty row above and below it, and empty columns beside it."""
+    side = Segment(" " if width <= PHONE_SIZE[0] else "  ", style)
+    empty_row = [Segment(" " * width, style)]
+    return frame._replace(rows=[[side, *row, side] for row in (empty_row, *frame.rows, empty_row)])
 
 
 async def render_picture(picture: Picture, size: tuple[int, int]) -> str:
     async with record_keys(picture.open_source(), size) as plain:
         recorder = MotionRecorder(plain.app)
         await picture.show(recorder)
+        if picture in README_PICTURES.values():
+            if not recorder.frames:
+                recorder.capture()
+            recorder.frames = [add_margin(frame, size[0], plain.app.screen.rich_style) for frame in recorder.frames]
         steps = [index for index, frame in enumerate(recorder.frames) if frame.duration_s > MOTION_S] or [-1]
         return recorder.render(picture.title, still_index=steps[picture.still_index])
 

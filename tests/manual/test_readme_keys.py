@@ -1,7 +1,4 @@
-"""Tests that every key that the README names does what the README says.
-
-The key `c` is tested in `tests/tui/test_recordings.py`, with the same recording as in the README.
-"""
+"""Tests that every key that the README names does what the README says."""
 
 from __future__ import annotations
 
@@ -14,6 +11,8 @@ from tests.paths import ROOT
 from tests.tui.harness import drive
 from totemviz.lessons.dials.dial import find_dial
 from totemviz.lessons.dials.experiment import DialExperiment
+from totemviz.lessons.recordings import find_recording
+from totemviz.model.steps.layers import Picture
 from totemviz.protocols.totem.effects import RetransmitChecked
 from totemviz.sim import interventions as do
 from totemviz.tui.app import TotemvizApp
@@ -69,6 +68,32 @@ async def test_other_keys_of_the_sandbox() -> None:
         assert isinstance(user.app.screen, HelpDialog)
         await user.press("escape", "q")
     assert user.app.return_code == 0
+
+
+async def test_write_is_confirmed_before_it_is_on_disk() -> None:
+    async with drive(TotemvizApp(start_sandbox()), SIZE) as user:
+        await user.press("w")
+        assert user.workspace.picture is Picture.RACK
+        progress = []
+        for _ in range(MAX_STEPS):
+            await user.press("right")
+            write = user.workspace.state.writes[1]
+            is_confirmed = write.finished_ns >= 0 and not write.failed
+            progress.append((is_confirmed, write.list_durable_nodes()))
+            if write.list_durable_nodes():
+                break
+        assert progress[0] == (False, [])
+        assert progress[-2:] == [(True, []), (True, [1, 2, 3])]
+
+
+@pytest.mark.slow
+async def test_recording_is_compared_with_a_simulation() -> None:
+    session = find_recording("corosync-paused").open_session()
+    async with drive(TotemvizApp(on_start=lambda app: app.session_opener.open_session(session)), SIZE) as user:
+        await user.press("c")
+        await user.wait_until(user.simulator.comparison.update)
+        runs = user.simulator.views.timeline.scene.runs
+        assert [run.history.is_simulation for run in runs] == [False, True]
 
 
 @pytest.mark.slow
