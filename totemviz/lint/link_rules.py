@@ -7,6 +7,7 @@ from ipaddress import IPv4Address, IPv6Address, ip_address, ip_network
 
 import msgspec
 
+from totemviz.grouping import group_by
 from totemviz.lint.fixes import ConfEdit
 from totemviz.lint.general_rules import is_proxmox, list_sections, suggest_node_id_edits
 from totemviz.lint.warning import LintWarning, make_warning
@@ -172,12 +173,10 @@ def _check_networks(conf: CorosyncConf, links: tuple[LinkSettings, ...]) -> Iter
 
 def _find_network_outlier(conf: CorosyncConf, link: int) -> tuple[str, str] | None:
     """Return (name, address) of the only node that is in a different network than all others, or None."""
-    by_network: dict[str, list[tuple[str, str]]] = {}
-    for node in conf.nodes:
-        address = node.addresses[conf.links.index(link)]
-        by_network.setdefault(_guess_network(address), []).append((node.name, address))
+    index = conf.links.index(link)
+    by_network = group_by(conf.nodes, lambda node: _guess_network(node.addresses[index]))
     fewest, *rest = sorted(by_network.values(), key=len)
-    return fewest[0] if len(fewest) == len(rest) == 1 < len(rest[0]) else None
+    return (fewest[0].name, fewest[0].addresses[index]) if len(fewest) == len(rest) == 1 < len(rest[0]) else None
 
 
 def _check_names_as_addresses(conf: CorosyncConf) -> Iterator[LintWarning]:

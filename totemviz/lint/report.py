@@ -15,6 +15,7 @@ from totemviz.errors import UserError
 from totemviz.fileio.filetypes import detect_encoding
 from totemviz.fileio.input_streams import InputSource
 from totemviz.formatting import format_count
+from totemviz.grouping import group_by
 from totemviz.lint.fault_tolerance import describe_fault_tolerance
 from totemviz.lint.fixes import flatten_edits
 from totemviz.lint.general_rules import WATCHDOG_MS, check_general_rules, is_proxmox
@@ -222,11 +223,8 @@ def _make_edit_section(conf: CorosyncConf, *, has_errors: bool) -> ReportSection
 
 def _group_errors(errors: Sequence[ConfError]) -> Iterator[str]:
     """Yield one message for each distinct error, listing all lines on which it occurs."""
-    by_reason: dict[str, list[ConfError]] = {}
-    for error in errors:
-        # Strip the key before the message. The suggested fix can quote a line that contains a colon.
-        reason = re.split(r": (?=[^']*\Z)", error.message)[-1]
-        by_reason.setdefault(reason, []).append(error)
+    # Strip the key before the message. The suggested fix can quote a line that contains a colon.
+    by_reason = group_by(errors, lambda error: re.split(r": (?=[^']*\Z)", error.message)[-1])
     for reason, group in by_reason.items():
         if len(group) == 1:
             yield f"line {group[0].line}: {group[0].message}"

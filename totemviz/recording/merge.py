@@ -6,7 +6,7 @@ The timeline uses the clock and the time zone of the logs, so that its times mat
 from __future__ import annotations
 
 from array import array
-from collections import defaultdict, deque
+from collections import deque
 from collections.abc import Hashable, Iterable
 from contextlib import suppress
 
@@ -18,6 +18,7 @@ from totemviz.events.compact_token_runs import CompactTokenRun
 from totemviz.events.status import Part, State, Status
 from totemviz.events.timeline import CompressedTimeline, Timeline
 from totemviz.fileio.input_streams import InputWarning
+from totemviz.grouping import group_by
 from totemviz.protocols.corosync.conf import CorosyncConf
 from totemviz.protocols.corosync.effects import QuorumChanged
 from totemviz.protocols.totem.config import TotemConfig
@@ -222,9 +223,7 @@ class _Merger:
 
     def _pair_events(self, captured: Iterable[ev.Event], begin_ns: int) -> None:
         """Find the events that both sources show, so that each of them is appended only once."""
-        by_key = defaultdict(list)
-        for event in captured:
-            by_key[_identify(event.node, event.body)].append(event)
+        by_key = group_by(captured, lambda event: _identify(event.node, event.body))
         by_key.pop(None)
         unpaired: deque[LoggedEvent] = deque()
         for logged in self._pending:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from totemviz.formatting import join_with_and, pluralize
+from totemviz.grouping import group_by
 from totemviz.model.narration.formatting import format_nodes
 from totemviz.model.state.cluster import ClusterState
 from totemviz.model.state.watched_line import Presence, WatchedLine, WatchedValue
@@ -33,10 +34,8 @@ def list_absence_wordings(line: WatchedLine, presence: Presence) -> tuple[str, .
 
 def describe_watched_values(state: ClusterState) -> list[str]:
     """Return a sentence such as "A and C have memory: 4096, but B has memory: 8192," unless no node has the line."""
-    holders: dict[str, list[int]] = {}
-    for nodeid in sorted(state.nodes):
-        if text := format_value(read_watched_value(state, nodeid)):
-            holders.setdefault(text, []).append(nodeid)
+    holders = group_by(sorted(state.nodes), lambda nodeid: format_value(read_watched_value(state, nodeid)))
+    holders.pop("", None)
     clauses = [
         f"{format_nodes(state, nodeids)} {pluralize(nodeids, 'has', 'have')} {text}"
         for text, nodeids in holders.items()

@@ -11,6 +11,7 @@ from enum import Enum, auto
 from totemviz.events import events as ev
 from totemviz.events.message_contents import Purpose
 from totemviz.formatting import join_with_and, pluralize
+from totemviz.grouping import group_by
 from totemviz.model.narration.formatting import format_node, format_nodes
 from totemviz.model.narration.watched_value_text import format_value
 from totemviz.model.state.cluster import ClusterState
@@ -97,9 +98,7 @@ def describe_resync_stage(state: ClusterState) -> list[str]:
 
 
 def _describe_versions(state: ClusterState, sync: FileSync) -> list[str]:
-    holders: dict[int, list[int]] = {}
-    for nodeid, tree in sorted(sync.versions.items()):
-        holders.setdefault(tree.version, []).append(nodeid)
+    holders = group_by(sorted(sync.versions), lambda nodeid: sync.versions[nodeid].version)
     clauses = [
         f"{format_nodes(state, nodeids)} {pluralize(nodeids, 'has', 'have')} version {version}"
         for version, nodeids in sorted(holders.items(), reverse=True)

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections import Counter, defaultdict
+from collections import Counter
 from collections.abc import Iterator, Sequence
 from datetime import UTC, datetime
 from itertools import chain, groupby, pairwise
@@ -14,6 +14,7 @@ from typing import NamedTuple
 from totemviz.events.events import UNNAMED_NODE
 from totemviz.events.logcatalog.rows import LogEvent
 from totemviz.fileio.input_streams import InputSource, InputWarning
+from totemviz.grouping import group_by
 from totemviz.recording.logs.line_reader import LogError
 from totemviz.recording.logs.parser import LogLine, parse_log
 from totemviz.recording.logs.timestamps import DAY_NS, NO_TIME, has_date
@@ -66,9 +67,7 @@ def read_logs(sources: Sequence[InputSource]) -> Logs:
     host_count = len({line.host for line in lines})
     if host_count > MAX_NODES:
         raise LogError(f"The logs are from {host_count} nodes. Pass the logs from only one cluster.")
-    by_host = defaultdict(list)
-    for line in _select_timed(_remove_copies(files)):
-        by_host[line.host].append(line)
+    by_host = group_by(_select_timed(_remove_copies(files)), lambda line: line.host)
     untimed = [line for line in lines if line.time_ns == NO_TIME and line.is_informative]
     for own_lines in by_host.values():
         _sort_by_time(own_lines)

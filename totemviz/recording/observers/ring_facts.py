@@ -9,6 +9,7 @@ from operator import itemgetter
 import msgspec
 
 from totemviz.events.events import UNKNOWN
+from totemviz.grouping import group_by
 from totemviz.protocols.totem import wire
 from totemviz.protocols.totem.effects import RingId
 from totemviz.protocols.totem.seq import U32_MASK, seq_lte
@@ -64,10 +65,7 @@ class ObservedRing(msgspec.Struct):
     @property
     def origins(self) -> dict[RingId, list[int]]:
         """The IDs of the members, by the ring that they came from, as far as the commit token shows it."""
-        origins: dict[RingId, list[int]] = {}
-        for node, entry in sorted(self.entries.items()):
-            origins.setdefault(entry.ring_id, []).append(node)
-        return origins
+        return group_by(sorted(self.entries), lambda node: self.entries[node].ring_id)
 
 
 class Proposal(msgspec.Struct, gc=False):

@@ -8,11 +8,12 @@ from __future__ import annotations
 
 from bisect import bisect_left, bisect_right
 from collections.abc import Callable, Iterator, Sequence
-from itertools import dropwhile, pairwise
+from itertools import chain, dropwhile, pairwise
 from operator import attrgetter
 
 from totemviz.events.logcatalog.rows import LogEvent
 from totemviz.formatting import format_duration
+from totemviz.grouping import group_by
 from totemviz.recording.logs.hosts import STARTUP_NS, Logs
 from totemviz.recording.logs.memberships import parse_changes
 from totemviz.recording.logs.parser import LogLine, select_lines
@@ -55,8 +56,9 @@ def _conclude_retransmissions(line: LogLine, logs: Logs) -> str:
     """Return text that says whether a message is stuck in the retransmit list, or "" if there are too few lists."""
     nearby = [other for other in logs.iter_lines() if abs(other.time_ns - line.time_ns) <= _MAX_INCIDENT_NS]
     hosts = sorted({other.host for other in select_lines(nearby, LogEvent.RETRANSMIT)})
-    by_host = {host: list_retransmissions([other for other in nearby if other.host == host]) for host in hosts}
-    all_series = [series for host in hosts for series in by_host[host]]
+    nearby_by_host = group_by(nearby, lambda other: other.host)
+    by_host = {host: list_retransmissions(nearby_by_host[host]) for host in hosts}
+    all_series = list(chain(*by_host.values()))
     longest = max(all_series, key=_count_lists, default=[])
     if _count_lists(longest) >= _MIN_STUCK_LISTS:
         last = longest[-1]
