@@ -15,3 +15,14 @@ def group_by(items: Iterable[_Item], key: Callable[[_Item], _Key]) -> dict[_Key,
     for item in items:
         groups.setdefault(key(item), []).append(item)
     return groups
+
+
+def split_series(items: Iterable[_Item], continues: Callable[[list[_Item], _Item], bool]) -> list[list[_Item]]:
+    """Split items into consecutive series. `continues` returns whether an item belongs to the current series."""
+    result: list[list[_Item]] = []
+    for item in items:
+        if result and continues(result[-1], item):
+            result[-1].append(item)
+        else:
+            result.append([item])
+    return result

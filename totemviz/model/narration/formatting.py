@@ -14,6 +14,7 @@ from totemviz.formatting import (
     format_time_of_day,
     join_with_and,
 )
+from totemviz.grouping import split_series
 from totemviz.model.state.cluster import ClusterState
 from totemviz.model.state.multicasts import NO_ARU
 from totemviz.model.state.node import NodeSnapshot
@@ -101,12 +102,8 @@ def list_node_labels(state: ClusterState, nodeids: Collection[int]) -> list[str]
     """
     if len(nodeids) <= MAX_LISTED_NODES:
         return [format_node(state, nodeid) for nodeid in nodeids]
-    runs: list[list[str]] = []
-    for label in (format_node(state, nodeid) for nodeid in sorted(nodeids)):
-        if runs and label == _find_next_label(runs[-1][-1]):
-            runs[-1].append(label)
-        else:
-            runs.append([label])
+    labels = (format_node(state, nodeid) for nodeid in sorted(nodeids))
+    runs = split_series(labels, lambda run, label: label == _find_next_label(run[-1]))
     return [label for run in runs for label in (run if len(run) < 3 else [f"{run[0]}–{run[-1]}"])]
 
 
@@ -145,13 +142,8 @@ def shorten_seq(seq: int) -> str:
 
 def format_seqs(seqs: Iterable[int], format_seq: Callable[[int], str] = str) -> str:
     """Format ascending sequence numbers, as in `39`, `39 and 41`, or `39–44`. Return `none` if there are none."""
-    runs: list[list[int]] = []
-    for seq in seqs:
-        if runs and seq == runs[-1][1] + 1:
-            runs[-1][1] = seq
-        else:
-            runs.append([seq, seq])
-    ranges = ("–".join(map(format_seq, sorted({first, last}))) for first, last in runs)
+    runs = split_series(seqs, lambda run, seq: seq == run[-1] + 1)
+    ranges = ("–".join(map(format_seq, sorted({run[0], run[-1]}))) for run in runs)
     return join_with_and(ranges, if_empty="none")
 
 

@@ -6,12 +6,13 @@ recovery.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Iterator, Mapping
 from itertools import pairwise
 
 from totemviz.events.logcatalog.rows import LogEvent
 from totemviz.events.state_table import NEUTRAL_STATES
 from totemviz.events.status import Part, State, Status
+from totemviz.grouping import split_series
 from totemviz.protocols.totem.config import RING_SEQ_STEP
 from totemviz.protocols.totem.effects import MembershipInstalled
 from totemviz.recording.logs.logged_event import LoggedEvent
@@ -62,17 +63,6 @@ def _report(series: list[LogLine], node: int, status: Status) -> Iterator[Logged
     yield LoggedEvent(last.time_ns, node, Status(status.part, afterward), last, Rule.STALL)
 
 
-def _split(lines: list[LogLine], continues: Callable[[list[LogLine], LogLine], bool]) -> list[list[LogLine]]:
-    """Split lines into consecutive series. `continues` returns whether a line belongs to the current series."""
-    result: list[list[LogLine]] = []
-    for line in lines:
-        if result and continues(result[-1], line):
-            result[-1].append(line)
-        else:
-            result.append([line])
-    return result
-
-
 def _is_persistent(series: list[LogLine]) -> bool:
     return len(series) >= _MIN_REPEATS and series[-1].time_ns - series[0].time_ns >= _MIN_STALL_NS
 
@@ -84,7 +74,7 @@ def list_retransmissions(lines: list[LogLine]) -> list[list[LogLine]]:
         is_recent = line.time_ns - series[-1].time_ns <= MAX_ATTEMPT_NS
         return is_recent and "seq" in line.values and series[0].values.get("seq") in line.text.split()
 
-    all_series = _split(select_lines(lines, LogEvent.RETRANSMIT, LogEvent.NEW_MEMBERSHIP), continues)
+    all_series = split_series(select_lines(lines, LogEvent.RETRANSMIT, LogEvent.NEW_MEMBERSHIP), continues)
     return [series for series in all_series if "seq" in series[0].values]
 
 
@@ -95,7 +85,7 @@ def _list_attempts(lines: list[LogLine]) -> list[list[LogLine]]:
         has_failed_again = line.event is series[-1].event is LogEvent.FORMING_FAILED
         return has_failed_again and line.time_ns - series[-1].time_ns <= MAX_ATTEMPT_NS
 
-    return _split(select_lines(lines, LogEvent.NEW_MEMBERSHIP, LogEvent.FORMING_FAILED, *_STARTS), continues)
+    return split_series(select_lines(lines, LogEvent.NEW_MEMBERSHIP, LogEvent.FORMING_FAILED, *_STARTS), continues)
 
 
 def _iter_unfinished_syncs(lines: list[LogLine]) -> Iterator[list[LogLine]]:
@@ -106,7 +96,7 @@ def _iter_unfinished_syncs(lines: list[LogLine]) -> Iterator[list[LogLine]]:
         return is_open and line.event not in _STARTS and line.time_ns - series[-1].time_ns <= _MAX_SYNC_GAP_NS
 
     events = (LogEvent.NEW_MEMBERSHIP, LogEvent.MEMBERS_SYNCING, LogEvent.SYNC_AWAITED, *_SYNC_ENDS, *_STARTS)
-    for series in _split(select_lines(lines, *events), continues):
+    for series in split_series(select_lines(lines, *events), continues):
         if _is_persistent(series) and (_keeps_restarting(series) or select_lines(series, LogEvent.SYNC_AWAITED)):
             yield series
 

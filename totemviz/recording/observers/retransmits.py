@@ -10,17 +10,17 @@ from __future__ import annotations
 import struct
 from collections import OrderedDict, defaultdict
 from collections.abc import Iterable, Iterator
-from itertools import pairwise
 from operator import attrgetter
 
 import msgspec
 
 from totemviz.events.status import Part, State, Status
+from totemviz.grouping import split_series
 from totemviz.protocols.totem import wire
 from totemviz.protocols.totem.effects import RingId
 from totemviz.protocols.totem.seq import U32_MASK, seq_lt
 from totemviz.recording.observers.coverage import Coverage
-from totemviz.recording.observers.traffic import FOREVER_NS, Drop, Inference, Route, Traffic
+from totemviz.recording.observers.traffic import Drop, Inference, Route, Traffic
 from totemviz.recording.packets import knet
 from totemviz.recording.rules import Rule
 from totemviz.units import SECOND
@@ -154,15 +154,14 @@ def find_lossy_periods(reports: Iterable[Inference]) -> Iterator[Inference]:
             case Status(state=State.MESSAGE_LOST | State.TOKEN_LOST) if report.node:
                 losses_ns[report.node].append(report.time_ns)
     for node, times_ns in losses_ns.items():
-        series_ns: list[int] = []
-        for time_ns, next_ns in pairwise([*sorted(times_ns), FOREVER_NS]):
-            series_ns.append(time_ns)
-            if next_ns - time_ns <= MAX_LOSS_INTERVAL_NS:
-                continue
+        for series_ns in split_series(sorted(times_ns), _continues_losses):
             if len(series_ns) >= MIN_LOSSES:
                 yield Inference(series_ns[0], node, Status(Part.NETWORK, State.LOSSY, detail="some"), Rule.RING)
-                yield Inference(time_ns + 1, node, Status(Part.NETWORK, State.UNKNOWN), Rule.RING)
-            series_ns.clear()
+                yield Inference(series_ns[-1] + 1, node, Status(Part.NETWORK, State.UNKNOWN), Rule.RING)
+
+
+def _continues_losses(series_ns: list[int], time_ns: int) -> bool:
+    return time_ns - series_ns[-1] <= MAX_LOSS_INTERVAL_NS
 
 
 class _RingObserver:

@@ -13,7 +13,7 @@ from operator import attrgetter
 
 from totemviz.events.logcatalog.rows import LogEvent
 from totemviz.formatting import format_duration
-from totemviz.grouping import group_by
+from totemviz.grouping import group_by, split_series
 from totemviz.recording.logs.hosts import STARTUP_NS, Logs
 from totemviz.recording.logs.memberships import parse_changes
 from totemviz.recording.logs.parser import LogLine, select_lines
@@ -188,12 +188,8 @@ def _conclude_connection_failures(line: LogLine, logs: Logs) -> str:
     """Return text that says how long pmxcfs failed to connect to corosync, or "" if a normal boot can take as long."""
     own_lines = logs.by_host.get(line.host, [])
     times_ns = [other.time_ns for other in select_lines(own_lines, LogEvent.COROSYNC_UNAVAILABLE)]
-    longest_ns = 0
-    duration_ns = 0
-    for earlier_ns, later_ns in pairwise(times_ns):
-        gap_ns = later_ns - earlier_ns
-        duration_ns = duration_ns + gap_ns if gap_ns <= STARTUP_NS else 0
-        longest_ns = max(longest_ns, duration_ns)
+    all_series = split_series(times_ns, lambda series_ns, time_ns: time_ns - series_ns[-1] <= STARTUP_NS)
+    longest_ns = max((series_ns[-1] - series_ns[0] for series_ns in all_series), default=0)
     if longest_ns <= STARTUP_NS:
         return ""
     return (
