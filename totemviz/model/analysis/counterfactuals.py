@@ -12,6 +12,7 @@ from typing import NamedTuple
 from totemviz.formatting import format_duration, format_seconds
 from totemviz.model.analysis.history import History
 from totemviz.model.narration.status_text import fill_wording
+from totemviz.model.state.periods import select_spans
 from totemviz.model.state.spans import Span
 from totemviz.protocols.ha.daemon_base import ROUND_S
 from totemviz.units import SECOND
@@ -63,7 +64,7 @@ class Problem:
         return self._describe_difference(f"doesn't {verb} in a rerun up to {format_seconds(rerun.end_ns)}")
 
     def _list_occurrences(self, history: History) -> list[Span]:
-        same = [span for span in history.spans if span.state is self.span.state]
+        same = select_spans(history.spans, self.span.state)
         return [span for span in same if span.subject == self.span.subject and span.is_notable(history.end_ns)]
 
     def _has_substitute(self, rerun: History) -> bool:

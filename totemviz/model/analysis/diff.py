@@ -20,6 +20,7 @@ from totemviz.model.narration.formatting import format_guest, format_node_state,
 from totemviz.model.narration.status_text import fill_wording
 from totemviz.model.state.cluster import ClusterState
 from totemviz.model.state.node import STARTUP_NS, DaemonState, NodeSnapshot
+from totemviz.model.state.periods import select_spans
 from totemviz.protocols.totem import effects as totem
 from totemviz.protocols.totem.states import GATHER
 from totemviz.units import SECOND
@@ -129,7 +130,7 @@ def _describe_node(cluster: ClusterState, nodeid: int, now_ns: int) -> str:
 
 def _format_downtime(state: ClusterState, name: str, now_ns: int) -> str:
     """Format a guest's total downtime, rounded down as in the headline, or return an empty string if it had none."""
-    outages = [span for span in state.spans if span.state is State.GUEST_DOWN and span.status.name == name]
+    outages = [span for span in select_spans(state.spans, State.GUEST_DOWN) if span.status.name == name]
     downtime_ns = sum(span.get_duration_ns(now_ns) for span in outages)
     text = format_seconds(downtime_ns) if downtime_ns >= SECOND else format_duration(downtime_ns)
     match state.spans.get_state(WORLD, Part.GUEST, name):
@@ -169,10 +170,10 @@ def _format_write_counts(state: ClusterState, timeline: Timeline, now_ns: int) -
 
 
 def _format_fenced_nodes(state: ClusterState, timeline: Timeline, now_ns: int) -> str:
-    fenced = sorted({span.node for span in state.spans if span.state is State.FENCED})
+    fenced = sorted({span.node for span in select_spans(state.spans, State.FENCED)})
     text = format_nodes(state, fenced)
-    countdowns = (State.WATCHDOG_OVERDUE, State.WATCHDOG_EXPIRED)
-    if threatened := sorted({span.node for span in state.spans.list_current() if span.state in countdowns}):
+    countdowns = select_spans(state.spans.list_current(), State.WATCHDOG_OVERDUE, State.WATCHDOG_EXPIRED)
+    if threatened := sorted({span.node for span in countdowns}):
         text += f", {'and' if fenced else 'but'} the watchdog is counting down on {format_nodes(state, threatened)}"
     return text
 

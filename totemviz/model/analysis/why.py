@@ -25,7 +25,7 @@ from totemviz.model.narration.clauses import Phraser
 from totemviz.model.narration.event_text import describe_event, is_milestone
 from totemviz.model.narration.status_text import SAME_TIME_NS
 from totemviz.model.state.causes import list_ancestors
-from totemviz.model.state.periods import skip_transition
+from totemviz.model.state.periods import select_spans, skip_transition
 from totemviz.model.state.spans import Span
 from totemviz.model.steps.step import Step, StepKind
 from totemviz.protocols.totem import effects as totem
@@ -183,12 +183,12 @@ def _find_result(history: History, tiles: list[Tile], current: ev.Event, now_ns:
     """
     begun = [span for span in history.spans if span.id <= current.id and span.is_notable(now_ns)]
     ongoing = [span for span in begun if not span.has_ended(now_ns)]
-    actions = [span for span in begun if span.state is State.ACTION]
+    actions = select_spans(begun, State.ACTION)
     if actions and not ongoing and all(tile.last_ns < actions[-1].start_ns for tile in tiles):
         return _find_reply(history.timeline, actions[-1], current)
     if not tiles:
         return current
-    countdowns = [span for span in ongoing if span.state is State.WATCHDOG_OVERDUE]
+    countdowns = select_spans(ongoing, State.WATCHDOG_OVERDUE)
     threats = [tile for tile in tiles if tile.is_problem and any(span in countdowns for span in tile.spans)]
     # The latest countdown can depend on every fault so far.
     worst, *others = sorted([*threats[-1:], *list_outcomes(tiles)], key=attrgetter("span.rank")) or tiles[-1:]

@@ -16,7 +16,7 @@ from totemviz.model.narration.problem_text import describe_problems
 from totemviz.model.narration.summary import summarize
 from totemviz.model.state.cluster import ClusterState
 from totemviz.model.state.node import FORMING_STATES
-from totemviz.model.state.periods import collect_roots, group_by_state, list_periods
+from totemviz.model.state.periods import collect_roots, group_by_state, list_periods, select_spans
 from totemviz.model.state.spans import Span, SpanLog
 from totemviz.model.steps.focus import Focus
 from totemviz.model.steps.layers import Layer
@@ -74,7 +74,7 @@ class Situation:
         incident = _list_last_incident(self._state, self._state.spans.event_id, self._focus.parts)
         worse = [span for span in incident if span.rank < problems[0].rank and not roots.isdisjoint(span.roots)]
         # The recovery of the guests is what ends an incident.
-        guests = [span for span in worse if span.state is State.GUEST_DOWN]
+        guests = select_spans(worse, State.GUEST_DOWN)
         return [f"Earlier, {self._phraser.describe_fully(group)}." for group in group_by_state(guests or worse)[:1]]
 
     def _describe_outcome(self) -> list[str]:
@@ -131,7 +131,7 @@ def _list_last_incident(state: ClusterState, version: int, parts: frozenset[Part
     """Return the periods of `parts` that have ended since the last intervention that had an effect."""
     periods = [period for period in list_periods(state.spans, state.time_ns) if period.is_outcome]
     roots = (state.spans[root] for root in collect_roots(periods))
-    since_ns = max((root.start_ns for root in roots if root.state is State.ACTION), default=0)
+    since_ns = max((action.start_ns for action in select_spans(roots, State.ACTION)), default=0)
     recent = (period for period in periods if period.end_ns is not None and period.end_ns >= since_ns)
     return [period for period in recent if period.status.part in parts and not _is_old_reply(state, period)]
 

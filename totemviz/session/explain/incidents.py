@@ -11,7 +11,7 @@ from totemviz.model.analysis.tiles import Edge, Incident, Tile, list_incidents, 
 from totemviz.model.narration.clauses import Phraser
 from totemviz.model.narration.summary import summarize
 from totemviz.model.state.cluster import ClusterState
-from totemviz.model.state.periods import list_periods
+from totemviz.model.state.periods import list_periods, select_spans
 from totemviz.model.state.spans import Span
 from totemviz.recording.logs.parser import LogLine
 from totemviz.recording.merge import MergedRecording
@@ -84,7 +84,7 @@ class RecordedIncidents:
     def _describe_other_fences(self, incident: Incident) -> str:
         """Return a sentence about the nodes that were fenced in other incidents, or "" if there are none."""
         own = self._list_periods(incident)
-        fences = [period for period in self._periods if period.state is State.FENCED and period not in own]
+        fences = [period for period in select_spans(self._periods, State.FENCED) if period not in own]
         return f"At another time, {self._phraser.describe_fully(fences)}." if fences else ""
 
     def _describe_start(self, incident: Incident) -> str:
@@ -101,8 +101,8 @@ class RecordedIncidents:
         worst = _find_worst_tile(incident)
         periods = self._drop_brief_periods(self._list_periods(incident), worst)
         if worst.span.state is State.PMXCFS_BLOCKED:  # It matters more that the other nodes have to wait.
-            stalls = (period for period in periods if period.state is State.PMXCFS_SYNCING and period.status.peers)
-            periods = list(stalls) or periods
+            stalls = [period for period in select_spans(periods, State.PMXCFS_SYNCING) if period.status.peers]
+            periods = stalls or periods
         sentences = summarize(self.state.spans, periods, self._phraser)
         if not sentences or worst.span.state is State.HOST_PROBLEM:
             sentences = [self._phraser.to_sentence(self._describe(worst))]

@@ -8,6 +8,7 @@ from totemviz.events.status import State
 from totemviz.formatting import format_duration
 from totemviz.model.narration.clauses import Phraser
 from totemviz.model.state.outages import list_outages, select_longest
+from totemviz.model.state.periods import select_spans
 from totemviz.model.state.spans import Span
 from totemviz.units import SECOND
 
@@ -20,7 +21,7 @@ def describe_stall(spans: Sequence[Span], phraser: Phraser) -> str:
     nodes = phraser.name_nodes({outage.node for outage in longest})
     wait = format_duration(longest[-1].duration_ns)
     since_ns = longest[0].since_ns
-    stops = [span for span in spans if span.state is State.COROSYNC_DOWN and abs(span.start_ns - since_ns) < SECOND]
+    stops = [span for span in select_spans(spans, State.COROSYNC_DOWN) if abs(span.start_ns - since_ns) < SECOND]
     change = "A membership change"
     if stops:
         change = phraser.fill("The stop of corosync on {who} began a membership change that", stops)
