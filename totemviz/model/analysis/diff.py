@@ -20,7 +20,7 @@ from totemviz.model.narration.formatting import format_guest, format_node_state,
 from totemviz.model.narration.status_text import fill_wording
 from totemviz.model.state.cluster import ClusterState
 from totemviz.model.state.node import STARTUP_NS, DaemonState, NodeSnapshot
-from totemviz.model.state.periods import select_spans
+from totemviz.model.state.periods import collect_nodes, select_spans
 from totemviz.protocols.totem import effects as totem
 from totemviz.protocols.totem.states import GATHER
 from totemviz.units import SECOND
@@ -170,10 +170,10 @@ def _format_write_counts(state: ClusterState, timeline: Timeline, now_ns: int) -
 
 
 def _format_fenced_nodes(state: ClusterState, timeline: Timeline, now_ns: int) -> str:
-    fenced = sorted({span.node for span in select_spans(state.spans, State.FENCED)})
+    fenced = sorted(collect_nodes(select_spans(state.spans, State.FENCED)))
     text = format_nodes(state, fenced)
     countdowns = select_spans(state.spans.list_current(), State.WATCHDOG_OVERDUE, State.WATCHDOG_EXPIRED)
-    if threatened := sorted({span.node for span in countdowns}):
+    if threatened := sorted(collect_nodes(countdowns)):
         text += f", {'and' if fenced else 'but'} the watchdog is counting down on {format_nodes(state, threatened)}"
     return text
 

@@ -13,6 +13,7 @@ from totemviz.events.wordings import remove_note
 from totemviz.model.narration.formatting import add_notes, format_sentence, name_nodes
 from totemviz.model.narration.status_text import fill_wording
 from totemviz.model.state.cluster import ClusterState
+from totemviz.model.state.periods import collect_nodes
 from totemviz.model.state.spans import Span
 
 
@@ -59,7 +60,7 @@ class Phraser:
             notes.append(note)
         if not is_present:
             return self.describe_past(group, *notes)
-        is_universal = row.text_for_all and self._is_whole_cluster({span.node for span in group})
+        is_universal = row.text_for_all and self._is_whole_cluster(collect_nodes(group))
         return self._fill_clause(row.text_for_all if is_universal else row.text, ongoing, *notes)
 
     def describe_past(self, group: Sequence[Span], *notes: str) -> str:

@@ -11,6 +11,7 @@ from totemviz.events.status import State
 from totemviz.events.wordings import NodeFormatter, fill
 from totemviz.formatting import format_countdown, format_duration, join_with_and
 from totemviz.model.narration.formatting import MAX_NAMED_GUESTS, format_guest
+from totemviz.model.state.periods import collect_nodes
 from totemviz.model.state.spans import Span
 from totemviz.units import MS
 
@@ -28,7 +29,7 @@ def fill_wording(
     """
     if "{" not in wording:
         return wording
-    nodes = sorted({span.node for span in spans} - {WORLD})
+    nodes = sorted(collect_nodes(spans) - {WORLD})
     peers = sorted({peer for span in spans for peer in span.status.peers})
     next_peers = sorted({peer for span in spans for peer in span.next_peers})
     names = sorted(set(map(_format_name, spans)))

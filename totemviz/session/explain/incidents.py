@@ -11,7 +11,7 @@ from totemviz.model.analysis.tiles import Edge, Incident, Tile, list_incidents, 
 from totemviz.model.narration.clauses import Phraser
 from totemviz.model.narration.summary import summarize
 from totemviz.model.state.cluster import ClusterState
-from totemviz.model.state.periods import list_periods, select_spans
+from totemviz.model.state.periods import collect_nodes, list_periods, select_spans
 from totemviz.model.state.spans import Span
 from totemviz.recording.logs.parser import LogLine
 from totemviz.recording.merge import MergedRecording
@@ -274,9 +274,9 @@ def _list_earlier_host_problems(incident: Incident) -> list[Tile]:
     worst = _find_worst_tile(incident)
     if worst.span.state is State.HOST_PROBLEM:
         return []
-    nodes = {span.node for span in worst.spans}
+    nodes = collect_nodes(worst.spans)
     problems = (tile for tile in incident.tiles[: worst.number] if tile.span.state is State.HOST_PROBLEM)
-    return [tile for tile in problems if any(span.node in nodes for span in tile.spans)][:_MAX_HOST_PROBLEMS]
+    return [tile for tile in problems if nodes & collect_nodes(tile.spans)][:_MAX_HOST_PROBLEMS]
 
 
 def _list_unrelated_problems(incident: Incident) -> list[Tile]:
