@@ -121,7 +121,7 @@ def choose_topic(
     then by the result of the latest action. `history` must be up to date.
     """
     if step is not None and step.spans:
-        first, *others = (history.spans[span.id] for span in step.spans)
+        first, *others = history.spans.refresh(step.spans)
         is_recovery = step.kind is StepKind.ENDS and first.row.end_tile is not None
         return Change(first, Edge.END if is_recovery else Edge.START, tuple(others))
     event: ev.Event = history.timeline[cursor_id]

@@ -16,7 +16,7 @@ from totemviz.model.narration.problem_text import describe_problems
 from totemviz.model.narration.summary import summarize
 from totemviz.model.state.cluster import ClusterState
 from totemviz.model.state.node import FORMING_STATES
-from totemviz.model.state.periods import collect_roots, group_by_state, list_periods, select_spans
+from totemviz.model.state.periods import collect_roots, group_by_state, list_periods, list_roots, select_spans
 from totemviz.model.state.spans import Span, SpanLog
 from totemviz.model.steps.focus import Focus
 from totemviz.model.steps.layers import Layer
@@ -130,8 +130,8 @@ def find_refusal(spans: SpanLog, now_ns: int) -> Span | None:
 def _list_last_incident(state: ClusterState, version: int, parts: frozenset[Part]) -> list[Span]:
     """Return the periods of `parts` that have ended since the last intervention that had an effect."""
     periods = [period for period in list_periods(state.spans, state.time_ns) if period.is_outcome]
-    roots = (state.spans[root] for root in collect_roots(periods))
-    since_ns = max((action.start_ns for action in select_spans(roots, State.ACTION)), default=0)
+    actions = select_spans(list_roots(state.spans, periods), State.ACTION)
+    since_ns = max((action.start_ns for action in actions), default=0)
     recent = (period for period in periods if period.end_ns is not None and period.end_ns >= since_ns)
     return [period for period in recent if period.status.part in parts and not _is_old_reply(state, period)]
 

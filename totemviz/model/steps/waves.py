@@ -88,7 +88,7 @@ class Wave:
     def _find_nodes_on_the_way(self, log: SpanLog, current: Sequence[Span]) -> set[int]:
         """Return the nodes that are in a state that caused or preceded the change on the wave's first node."""
         first = self.spans[0]
-        causes = [log[cause] for cause in first.causes if log[cause].state is not State.ACTION]
+        causes = [cause for cause in log.list_causes(first) if cause.state is not State.ACTION]
         if any(_get_home(cause) == WORLD for cause in causes):  # A cause such as QNetd affects all nodes.
             return set(map(_get_home, current))
         signs = [cause for cause in causes if _get_home(cause) == _get_home(first)]
@@ -103,7 +103,7 @@ def _get_home(span: Span) -> int:
 
 
 def _list_open_causes(span: Span, log: SpanLog) -> set[State]:
-    return {log[cause].state for cause in span.causes if log[cause].end_ns is None}
+    return {cause.state for cause in log.list_causes(span) if cause.end_ns is None}
 
 
 def _is_alike(span: Span, other: Span, spread_ns: int) -> bool:
