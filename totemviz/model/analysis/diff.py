@@ -162,9 +162,9 @@ def _format_longest_token_gap(state: ClusterState, timeline: Timeline, now_ns: i
 
 
 def _format_write_counts(state: ClusterState, timeline: Timeline, now_ns: int) -> str:
-    done = [write for write in state.writes.values() if write.finished_ns >= 0 and not write.failed]
+    done = sum(write.succeeded for write in state.writes.values())
     failed = sum(write.failed for write in state.writes.values())
-    text = f"{len(done)} of {len(state.writes)} done" + (f", {failed} failed" if failed else "")
+    text = f"{done} of {len(state.writes)} done" + (f", {failed} failed" if failed else "")
     lost = state.files.lost_writes  # Only the latest ones are remembered, so they can't be counted.
     return f"{text}, but {'writes were' if lost[1:] else 'a write was'} lost" if lost else text
 
@@ -181,11 +181,7 @@ def _format_fenced_nodes(state: ClusterState, timeline: Timeline, now_ns: int) -
 def _format_write_latency(state: ClusterState, timeline: Timeline, now_ns: int) -> str:
     from statistics import median  # noqa: PLC0415 - slow to import and rarely needed
 
-    latencies_ns = [
-        write.finished_ns - write.started_ns
-        for write in state.writes.values()
-        if write.result is not None and not write.failed
-    ]
+    latencies_ns = [write.finished_ns - write.started_ns for write in state.writes.values() if write.succeeded]
     return (
         f"{format_duration(round(median(latencies_ns)))}, at most {format_duration(max(latencies_ns))}"
         if latencies_ns

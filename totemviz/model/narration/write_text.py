@@ -140,7 +140,7 @@ def _describe_fsync(step: _Step) -> list[str]:
 
 def _describe_flush(step: _Step) -> list[str]:
     write = step.write
-    is_complete = write.finished_ns >= 0 and not write.failed and step.change is write.changes[-1]
+    is_complete = write.succeeded and step.change is write.changes[-1]
     if is_complete and is_safe_everywhere(step.state, step.change):
         return [f"{_name_write(write)} is now safe on every node.", f"It took {step.age} to reach every disk."]
     durable = f"Message {step.change.seq} is now durable on {format_nodes(step.state, sorted(step.change.durable))}."

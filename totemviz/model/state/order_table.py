@@ -121,7 +121,7 @@ def find_rejected_packets(state: ClusterData) -> set[tuple[RingId | None, int]]:
 
     Only errors about a name count, because a disk error can be limited to one node.
     """
-    writes = (write for write in state.writes.values() if write.failed or write.finished_ns < 0)
+    writes = (write for write in state.writes.values() if not write.succeeded)
     errors = (-Errno.EEXIST, -Errno.ENOENT)
     find_changes = state.write_tracker.find_changes_in_packet
     packets = {(each.ring_id, each.seq) for write in writes for each in write.changes if each.result in errors}
@@ -144,7 +144,7 @@ def find_unapplied_packets(state: ClusterData) -> dict[tuple[RingId | None, int,
             for nodeid in sorted({*change.skipped, *dropped}):
                 outcome = Absence.OVERWRITTEN if nodeid in holders and not write.failed else Absence.NOT_APPLIED
                 outcomes[change.ring_id, change.seq, nodeid] = Absence.COPIED if nodeid in change.copied else outcome
-        if write.changes and write.finished_ns >= 0 and not write.failed:
+        if write.changes and write.succeeded:
             holders.update(write.changes[-1].applied)
     return outcomes
 

@@ -118,6 +118,11 @@ class WriteProgress(msgspec.Struct):
         return self.finished_ns >= 0 and (self.result is None or self.result < 0)
 
     @property
+    def succeeded(self) -> bool:
+        """Whether the write has returned without an error."""
+        return self.finished_ns >= 0 and not self.failed
+
+    @property
     def is_only_temporary(self) -> bool:
         """Whether the client has created a temporary file, and hasn't asked to rename it to `path`."""
         changes = [change for change in self.changes if self.uses_temporary_file(change)]
