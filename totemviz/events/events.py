@@ -13,7 +13,7 @@ from __future__ import annotations
 
 from functools import reduce
 from operator import or_
-from typing import TYPE_CHECKING, Any, TypeAlias
+from typing import TYPE_CHECKING, Any, TypeAlias, TypeGuard
 
 import msgspec
 
@@ -197,6 +197,11 @@ class DatagramSent(Observation, frozen=True, gc=False, tag="datagram_sent"):
     target: int
     kind: str
     data: bytes
+
+
+def is_sending_of(body: object, kind: str) -> TypeGuard[DatagramSent]:
+    """Return whether the body of an event says that a node sent a message of the type `kind`, such as `mcast`."""
+    return isinstance(body, DatagramSent) and body.kind == kind
 
 
 class DatagramReceived(Observation, frozen=True, gc=False, tag="datagram_received"):

@@ -8,7 +8,7 @@ from collections.abc import Iterable
 
 import msgspec
 
-from totemviz.events.events import DatagramSent, Event, FsyncStarted
+from totemviz.events.events import Event, FsyncStarted, is_sending_of
 from totemviz.events.timeline import Timeline, encode_event
 from totemviz.protocols.corosync.effects import CpgDelivered
 from totemviz.protocols.totem.effects import MembershipInstalled
@@ -78,7 +78,7 @@ def summarize_run(timeline: Timeline, virtual_ns: int, wall_seconds: float) -> R
     for event in timeline:
         digest.update(encode_event(event))
         counts[type(event.body)] += 1
-        if isinstance(event.body, DatagramSent) and event.body.kind == "orf_token":
+        if is_sending_of(event.body, "orf_token"):
             token_hops += 1
         elif isinstance(event.body, MembershipInstalled):
             installations.append(event)

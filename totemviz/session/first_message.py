@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from itertools import islice
 
 from totemviz.events.compact_token_runs import CompactTokenRun
-from totemviz.events.events import DatagramDropped, DatagramSent, Event
+from totemviz.events.events import DatagramDropped, DatagramSent, Event, is_sending_of
 from totemviz.events.message_contents import BACKGROUND_PURPOSES, FOREGROUND_PURPOSES, ContentReader, Purpose
 from totemviz.events.status import Part, State, Status
 from totemviz.events.timeline import CompressedTimeline, Timeline
@@ -56,7 +56,7 @@ def _find_first_write(timeline: Timeline) -> Event | None:
     for item in timeline.iter_stored():
         if isinstance(item, Event) and isinstance(item.body, Status) and item.body.state is State.FILE_WRITTEN:
             nearby = timeline.iter_range(max(0, item.id - MAX_VISIT_EVENTS), timeline.position_at(item.time_ns) + 1)
-            sends = [event for event in nearby if isinstance(event.body, DatagramSent) and event.body.kind == "mcast"]
+            sends = [event for event in nearby if is_sending_of(event.body, "mcast")]
             return sends[-1] if sends else None
     return None
 
@@ -75,7 +75,7 @@ def _iter_multicasts(timeline: Timeline, first_id: int) -> Iterator[tuple[Event 
     for item in timeline.iter_stored():
         if isinstance(item, CompactTokenRun):
             yield from ((item, data) for data in item.datagrams if data[3] == wire.MCAST)
-        elif item.id > first_id and isinstance(item.body, DatagramSent) and item.body.kind == "mcast":
+        elif item.id > first_id and is_sending_of(item.body, "mcast"):
             yield item, item.body.data
 
 

@@ -102,7 +102,7 @@ def list_running_timers(node: NodeSnapshot, state: ClusterState, timeline: Timel
 def _find_first_token_ns(node: NodeSnapshot, state: ClusterState, timeline: Timeline) -> int:
     """Return when a node in recovery last created a ring's first token, which restarts the token timers, or -1."""
     for event in _iter_events_backward(node, state, timeline, node.token_armed_ns) if node.state == RECOVERY else ():
-        if isinstance(event.body, ev.DatagramSent) and event.body.kind == "orf_token" and event.cause >= 0:
+        if ev.is_sending_of(event.body, "orf_token") and event.cause >= 0:
             cause = timeline[event.cause].body
             if isinstance(cause, ev.DatagramReceived) and cause.kind == "memb_commit_token":
                 return event.time_ns
@@ -122,7 +122,7 @@ def _find_gather_timer_starts(node: NodeSnapshot, state: ClusterState, timeline:
     join_ns = -1
     for event in _iter_events_backward(node, state, timeline):
         body = event.body
-        if join_ns < 0 and isinstance(body, ev.DatagramSent) and body.kind == "memb_join":
+        if join_ns < 0 and ev.is_sending_of(body, "memb_join"):
             join_ns = event.time_ns
         if isinstance(body, totem.StateEntered):
             return (join_ns if join_ns >= 0 else event.time_ns), event.time_ns

@@ -91,7 +91,7 @@ def _list_messages_of_finished_visit(state: ClusterState) -> list[MulticastProgr
     visit = state.visit
     if event is None or visit is None or not visit.sent_count or not visit.passed:
         return []
-    is_token = isinstance(event.body, ev.DatagramSent) and event.body.kind == "orf_token"
+    is_token = ev.is_sending_of(event.body, "orf_token")
     if not is_token or (event.node, event.time_ns) != (visit.node, state.nodes[visit.node].last_token_ns):
         return []
     seqs = (*(visit.checked.resent if visit.checked else ()), *(visit.multicast.seqs if visit.multicast else ()))
