@@ -40,9 +40,8 @@ def choose_picture_after_action(state: ClusterState, current: Picture, *, keeps_
         current: The picture before the action.
         keeps_picture: Whether to keep the current picture if it can show the result, as after a click in it.
     """
-    assert state.last_intervention is not None
-    action = state.last_intervention.body
-    assert isinstance(action, Intervened)
+    action = state.last_action
+    assert action is not None
     needs_own_picture = action.action in collect_actions(ActionTopic.MESSAGE, ActionTopic.WRITE, ActionTopic.DISK_FAULT)
     is_following_write = current is Picture.RACK and bool(list_followed_writes(state))
     if not needs_own_picture and (keeps_picture or is_following_write):

@@ -69,10 +69,10 @@ def on_intervened(state: ClusterData, event: ev.Event, body: ev.Intervened) -> N
     A power loss is applied immediately, because stepping stops at this event.
     """
     state.spans.apply(event)
-    previous = state.last_intervention and state.last_intervention.body
-    if isinstance(previous, ev.Intervened) and previous.is_scripted != body.is_scripted:
+    if state.last_action is not None and state.last_action.is_scripted != body.is_scripted:
         state.is_script_modified = True
     state.last_intervention = event
+    state.last_action = body
     if body.action == "power_loss":
         on_node_powered_off(state, event, body)
 

@@ -8,7 +8,6 @@ from __future__ import annotations
 
 from functools import lru_cache
 
-from totemviz.events import events as ev
 from totemviz.events.status import Part, State
 from totemviz.model.narration import membership_text, token_text, write_text
 from totemviz.model.narration.clauses import Phraser
@@ -81,8 +80,8 @@ class Situation:
         """Summarize the last incident, unless the user has moved on to a new write."""
         arguments = (self._state, self._state.spans.event_id, self._focus.parts)
         end_ns = max((span.end_ns or 0 for span in _list_last_incident(*arguments)), default=0)
-        action = self._state.last_intervention
-        is_user_action = action is not None and isinstance(action.body, ev.Intervened) and not action.body.is_scripted
+        action = self._state.last_action
+        is_user_action = action is not None and not action.is_scripted
         write = next(reversed(self._state.writes.values()), None)
         has_new_write = write is not None and end_ns < self._state.last_intervention_ns <= write.started_ns
         if is_user_action and has_new_write:
