@@ -113,6 +113,11 @@ class MessageContent(msgspec.Struct, frozen=True, gc=False):
         """Whether the file is in a `priv` directory, which holds keys and passwords. Don't display its data."""
         return "priv" in self.path.split("/")
 
+    @property
+    def shows_start_of_file(self) -> bool:
+        """Whether `data` is the start of the file's new content, and can be displayed."""
+        return self.operation == "write" and not self.offset and not self.is_secret
+
 
 _SERVICE_PURPOSES: dict[type, Purpose] = {
     services.ProcJoin: Purpose.GROUP_JOIN,

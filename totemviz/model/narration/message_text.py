@@ -39,7 +39,7 @@ def _label_file_change(content: MessageContent, watched: WatchedLine | None) -> 
     verb = _OPERATION_VERBS.get(content.operation, content.operation)
     line = ""
     is_watched = watched is not None and watched.matches(content.file)
-    if content.operation == "write" and not content.offset and not content.is_secret:
+    if content.shows_start_of_file:
         line = format_value((watched if watched and is_watched else WatchedLine(content.file)).select(content.data))
     if content.is_temporary:  # The content reaches the file itself only with a later rename.
         longest = f"temp file: {line}" if line and is_watched else f"{verb} temp file for {name}"

@@ -170,7 +170,7 @@ def describe_copy_decision(state: ClusterState, nodeid: int) -> list[str]:
             reason = "It can no longer resend that message."
         case _:
             return []
-    if lacking := sorted(message.lost | message.requested_by):
+    if lacking := sorted(message.lacking):
         return [decision, f"{format_nodes(state, lacking)} still {pluralize(lacking, 'lacks', 'lack')} that message."]
     return [decision, reason]
 

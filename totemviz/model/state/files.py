@@ -145,7 +145,7 @@ class FileTracker:
     def record_captured_send(self, message: Message) -> None:
         """Watch the file that a captured message writes, unless the file is secret."""
         for change in message.file_changes:
-            if change.operation == "write" and not change.offset and not change.is_secret:
+            if change.shows_start_of_file:
                 self.watch_write(message.sender, change.file, change.data)
 
     def record_captured_delivery(self, nodeid: int, message: Message) -> None:

@@ -63,7 +63,7 @@ def get_copy_status(state: ClusterData, nodeid: int, seq: int) -> CopyStatus | N
     message = state.multicasts.messages.get((readings.ring_id, seq))
     if seq <= state.multicasts.get_aru(nodeid, readings.ring_id) or (message and nodeid in message.received):
         return CopyStatus.KEPT
-    is_missing = message is not None and nodeid in message.lost | message.requested_by
+    is_missing = message is not None and nodeid in message.lacking
     return CopyStatus.MISSING if is_missing else CopyStatus.NOT_YET
 
 

@@ -81,6 +81,11 @@ class MulticastProgress(msgspec.Struct):
     provisional: NodeSet = NO_NODES
 
     @property
+    def lacking(self) -> NodeSet:
+        """The nodes that have lost or requested the message since it was last sent, and haven't received it."""
+        return self.lost | self.requested_by
+
+    @property
     def is_delayed(self) -> bool:
         """Whether an action has delayed every copy that is still on its way to another node."""
         copies = {(self.send_event_ids[-1], target) for target in self.in_flight - {self.source}}
@@ -166,7 +171,7 @@ class MulticastTracker:
             {
                 nodeid
                 for message in self.messages.values()
-                for nodeid in message.lost | message.requested_by
+                for nodeid in message.lacking
                 if nodeid in self.receive_states and self.receive_states[nodeid].ring_id == message.ring_id
             }
         )
@@ -214,7 +219,7 @@ class MulticastTracker:
             is_resent = len(message.send_event_ids) > 1 and nodeid in message.in_flight
             if nodeid in message.received:
                 waiting.append(seq)
-            elif is_resent or nodeid in message.lost or nodeid in message.requested_by:
+            elif is_resent or nodeid in message.lacking:
                 missing.append(seq)
         return tuple(sorted(missing)), tuple(sorted(waiting))
 
@@ -271,7 +276,7 @@ class MulticastTracker:
                     receive_state.aru, lowest_aru.get(receive_state.ring_id, receive_state.aru)
                 )
         for message in [*self.messages.values()]:
-            is_pending = bool(message.in_flight or message.lost or message.requested_by)
+            is_pending = bool(message.in_flight or message.lacking)
             is_pending |= message.seq > lowest_aru.get(message.ring_id, message.seq)
             if (
                 not is_pending

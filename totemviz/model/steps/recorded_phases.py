@@ -27,7 +27,7 @@ def is_phase_step(state: ClusterState, event: ev.Event) -> bool:
         return node.ring_id is not None and state.formed_rings.get(node.ring_id) == event.id
     if node.state == GATHER:
         return _is_gather_step(state, node)
-    others = [state.nodes[each] for each in node.ring_members if each != event.node and each in state.nodes]
+    others = state.list_ring_peers(event.node)
     is_first = not any((other.ring_id, other.state) == (node.ring_id, node.state) for other in others)
     return is_first and not any(other.has_later_ring_than(node) for other in others)
 
