@@ -90,7 +90,7 @@ class CapturePreviewSession(Session):
 
     @property
     def warning(self) -> str:
-        if self._error or not self.is_growing:
+        if not self.is_growing:
             return self._error
         return f"Showing the start of the capture while the rest loads ({get_read_fraction(self._sources):.0%})."
 

@@ -73,11 +73,8 @@ def read_csv(lines: NumberedLines) -> Iterator[tuple[int, SplitLogLine | None]]:
         A tuple of (line number, parsed log line) for each row. The parsed line is None if the row has no message.
     """
     columns = _parse_column_names(next(lines)[1])
-    yield from (
-        (number, _convert_record(dict(zip(columns, _split_csv_line(line), strict=False))))
-        for number, line in lines
-        if line
-    )
+    for number, line in lines:
+        yield number, _convert_record(dict(zip(columns, _split_csv_line(line), strict=False)))
 
 
 def read_journal_export(lines: NumberedLines) -> Iterator[tuple[int, SplitLogLine | None]]:
@@ -92,8 +89,7 @@ def read_journal_export(lines: NumberedLines) -> Iterator[tuple[int, SplitLogLin
     binary = ""
     for number, line in lines:
         if (match := _VERBOSE_HEADER.match(line)) is not None:
-            if fields:
-                yield number - 1, _convert_record(fields)
+            yield number - 1, _convert_record(fields)
             fields = {"__REALTIME_TIMESTAMP": str(int(match[1][:_MAX_FIELD_LENGTH], 16))}
             binary = ""
             continue
@@ -110,8 +106,7 @@ def read_journal_export(lines: NumberedLines) -> Iterator[tuple[int, SplitLogLin
             fields.setdefault(name, value)
         else:
             binary = name if name in _MESSAGE_FIELDS else ""
-    if fields:
-        yield number, _convert_record(fields)
+    yield number, _convert_record(fields)
 
 
 def read_json(lines: NumberedLines) -> Iterator[tuple[int, SplitLogLine | None]]:

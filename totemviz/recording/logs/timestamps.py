@@ -107,8 +107,7 @@ class TimestampParser:
 
     def _parse_month(self, stamp: str) -> int:
         match = _TIME_OF_DAY.search(stamp)
-        if match is None:
-            return NO_TIME
+        assert match is not None
         day = stamp[: match.start()]
         base = self._days.get(day)
         if base is None:
@@ -172,9 +171,9 @@ def _parse_iso_datetime(stamp: str) -> datetime:
 
 
 def _to_time_of_day_ns(match: re.Match[str]) -> int:
-    hour, minute, second, fraction = match.groups()
+    hour, minute, second, fraction = match.groups(default="")
     seconds_ns = (int(hour) * 3600 + int(minute) * 60 + int(second)) * SECOND
-    return seconds_ns + int(fraction[:9].ljust(9, "0")) if fraction else seconds_ns
+    return seconds_ns + int(fraction[:9].ljust(9, "0"))
 
 
 def has_date(time_ns: int) -> bool:
