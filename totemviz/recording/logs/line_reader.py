@@ -29,7 +29,7 @@ _CONTROL_SEQUENCES = re.compile(
     r"|[\x00-\x08\x0b-\x1f\x7f-\x9f\u200b-\u200f\u202a-\u202e\u2060\ufeff]"
 )
 _ENDLESS_NUMBER = re.compile(r"(?<!\d)\d{1000}")
-_QUOTE_PREFIX = re.compile(r"[ \t>|│*•`…]+")
+_QUOTE_MARKERS = " \t>|│*•`…"
 _HTML_ENTITY = re.compile(r"&(?:#\d{1,6}|#x[0-9a-fA-F]{1,5}|[a-zA-Z]{2,8});")
 _HTML_TAGS = re.compile(r"</?(?:br|pre|code|p|div|span)\b[^>]*>")
 _BBCODE_TAGS = re.compile(
@@ -84,5 +84,4 @@ def clean_line(line: str) -> str:
         line = _BBCODE_TAGS.sub("", line)
     if not line.isascii() or not line.isprintable():
         line = _CONTROL_SEQUENCES.sub("", line.replace("\t", " ")).replace("\xa0", " ").replace("\u202f", " ")
-    match = _QUOTE_PREFIX.match(line)
-    return line[match.end() :].rstrip(" `|") if match is not None else line.rstrip(" `|")
+    return line.lstrip(_QUOTE_MARKERS).rstrip(" `|")

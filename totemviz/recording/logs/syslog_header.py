@@ -69,8 +69,8 @@ _SYSLOG = re.compile(
     r"(?P<program>[\w@./-]+(?:\([^)\s]*\))?|\([\w@.-]+\))(?:\[(?P<pid>\d+)\])?: ?"
 )
 _RFC5424 = re.compile(r"(?P<node>\S+) (?P<program>[\w@./-]+) (?P<pid>\d+|-) \S+ (?:-|\[.*?\]) (?:\ufeff)?")
-_COROSYNC_FILE_HEADER = re.compile(rf"\[(?P<pid>\d+)\] (?P<node>\S+) corosync ?(?P<level>{_LEVELS})? *(?=\[)")
-_LEVEL_BEFORE_TAG = re.compile(rf"(?P<level>{_LEVELS})? *(?=\[[A-Z]+ *\])")
+_COROSYNC_FILE_HEADER = re.compile(rf"\[(?P<pid>\d+)\] (?P<node>\S+) corosync ?(?P<level>(?:{_LEVELS})?) *(?=\[)")
+_LEVEL_BEFORE_TAG = re.compile(rf"(?P<level>(?:{_LEVELS})?) *(?=\[[A-Z]+ *\])")
 _DAEMON = (
     rf"(?P<program>{'|'.join(sorted(PROGRAMS, reverse=True))})(?:\[(?P<pid>[\d.…]+)\])?"
     r"(?:: ?| (?=\[[A-Z]+ *\]))"
@@ -99,7 +99,7 @@ _EMBEDDED_COROSYNC_LINE = re.compile(
 """A line from `corosync -f` that follows a prefix from the program that runs corosync."""
 _PREFIX_BEFORE_TIMESTAMP = re.compile(rf"(?:[\"\[]|[\w./-]{{1,200}}?[:-](?:\d{{1,9}}[:-])?)(?={TIMESTAMP_PATTERN})")
 """The file name that grep puts before a line, or an opening quote or bracket before the timestamp."""
-_FUNCTION_PREFIX = re.compile(r"(?:[a-z]+_[a-z0-9_]+(?:\.c:\d+)?|[a-z]+\.c:\d+) (?=\S)")
+_FUNCTION_PREFIX = re.compile(r"^(?:[a-z]+_[a-z0-9_]+(?:\.c:\d+)?|[a-z]+\.c:\d+) (?=\S)")
 _COLUMN_SEPARATORS = " |-–—→.…"
 """Characters that people put between the columns of a handwritten table, or in place of a host name."""
 _KERNEL_UPTIME = re.compile(r"\s*\[ *\d{1,9}\.\d{1,9}\] ")
@@ -169,7 +169,7 @@ def _split_after_timestamp(line: str) -> SplitLogLine:
             return _split_program_line(match)
     direct = _NESTED_HEADER.match(line) or _LEVEL_BEFORE_TAG.match(line)
     if direct is not None and (tag := _COROSYNC_MESSAGE.fullmatch(line, direct.end())) is not None:
-        return SplitLogLine("", "", "", COROSYNC, 0, direct["level"] or "", tag["tag"], tag["text"], "stderr")
+        return SplitLogLine("", "", "", COROSYNC, 0, direct["level"], tag["tag"], tag["text"], "stderr")
     if (domain := _PMXCFS_MESSAGE.fullmatch(line)) is not None and domain["tag"] in _PMXCFS_DOMAINS:
         return SplitLogLine("", "", "", PMXCFS, 0, domain["level"], domain["tag"], domain["text"], "stderr")
     return SplitLogLine(text=line)
@@ -213,17 +213,16 @@ def build_split_log_line(
 
 
 def _split_program_line(match: re.Match[str]) -> SplitLogLine:
-    node = (match["node"] or "").strip(_COLUMN_SEPARATORS)
-    return build_split_log_line("", "", node, match["program"], match["pid"] or "", match.string[match.end() :])
+    fields = match.groupdict(default="")
+    node = fields["node"].strip(_COLUMN_SEPARATORS)
+    return build_split_log_line("", "", node, fields["program"], fields["pid"], match.string[match.end() :])
 
 
 def _split_corosync_file_line(header: re.Match[str]) -> SplitLogLine:
     text = header.string[header.end() :]
     tag = _COROSYNC_MESSAGE.fullmatch(text)
     name, message = (tag["tag"], tag["text"]) if tag is not None else ("", text)
-    return SplitLogLine(
-        "", "", header["node"], COROSYNC, int(header["pid"]), header["level"] or "", name, message, "file"
-    )
+    return SplitLogLine("", "", header["node"], COROSYNC, int(header["pid"]), header["level"], name, message, "file")
 
 
 def _split_fragment(line: str) -> SplitLogLine | None:
@@ -243,7 +242,7 @@ def _split_fragment(line: str) -> SplitLogLine | None:
         and (tag := _COROSYNC_MESSAGE.fullmatch(line, direct.end())) is not None
         and tag["tag"] in _COROSYNC_SUBSYSTEMS
     ):
-        return SplitLogLine("", "", "", COROSYNC, 0, direct["level"] or "", tag["tag"], tag["text"], "")
+        return SplitLogLine("", "", "", COROSYNC, 0, direct["level"], tag["tag"], tag["text"], "")
     if (domain := _PMXCFS_MESSAGE.fullmatch(line)) is not None and domain["tag"] in _PMXCFS_DOMAINS:
         return SplitLogLine("", "", "", PMXCFS, 0, domain["level"], domain["tag"], domain["text"], "")
     return None
@@ -251,5 +250,4 @@ def _split_fragment(line: str) -> SplitLogLine | None:
 
 def strip_function_name(text: str) -> str:
     """Remove the prefix that corosync's `function_name: on` option adds to a message."""
-    match = _FUNCTION_PREFIX.match(text)
-    return text[match.end() :] if match is not None else text
+    return _FUNCTION_PREFIX.sub("", text, count=1)
