@@ -104,6 +104,12 @@ def join_with_and(items: Iterable[str], *, if_empty: str = "nobody") -> str:
     return f"{', '.join(leading)} and {last}" if leading else last
 
 
+def join_clauses(clauses: Iterable[str]) -> str:
+    """Join one or more clauses as in `a, and b` or `a, b, and c`."""
+    *leading, last = clauses
+    return f"{', '.join(leading)}, and {last}" if leading else last
+
+
 def pluralize(subjects: Sized, singular: str, plural: str) -> str:
     """Return the form of a word that agrees with the number of `subjects`."""
     return singular if len(subjects) == 1 else plural

@@ -8,12 +8,12 @@ from functools import partial
 from totemviz.events.state_table import get_rank, get_row
 from totemviz.events.status import State
 from totemviz.events.wordings import fill
-from totemviz.formatting import format_duration
+from totemviz.formatting import format_duration, join_clauses
 from totemviz.lessons.dials.disks import describe_verdict, iter_assumptions
 from totemviz.lessons.dials.dominoes import FENCING_STATES, DialRun, Domino
 from totemviz.lessons.dials.experiment import Chain, DialExperiment
 from totemviz.model.analysis.endings import Ending, classify_ending, describe_ending, format_share
-from totemviz.model.analysis.outcome import Outcome, is_close_call, join_clauses
+from totemviz.model.analysis.outcome import Outcome, is_close_call
 from totemviz.model.narration.formatting import format_sentence
 from totemviz.units import SECOND
 

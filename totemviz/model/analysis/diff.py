@@ -13,7 +13,7 @@ from totemviz.events.events import WORLD, Event, Intervened
 from totemviz.events.state_table import Severity
 from totemviz.events.status import Part, State
 from totemviz.events.timeline import Timeline
-from totemviz.formatting import format_duration, format_seconds
+from totemviz.formatting import format_duration, format_seconds, pluralize
 from totemviz.model.analysis.node_values import UNKNOWN_VALUE, format_node_values
 from totemviz.model.debugger.cursor import Cursor
 from totemviz.model.narration.formatting import format_guest, format_node_state, format_nodes
@@ -166,7 +166,7 @@ def _format_write_counts(state: ClusterState, timeline: Timeline, now_ns: int) -
     failed = sum(write.failed for write in state.writes.values())
     text = f"{done} of {len(state.writes)} done" + (f", {failed} failed" if failed else "")
     lost = state.files.lost_writes  # Only the latest ones are remembered, so they can't be counted.
-    return f"{text}, but {'writes were' if lost[1:] else 'a write was'} lost" if lost else text
+    return f"{text}, but {pluralize(lost, 'a write was', 'writes were')} lost" if lost else text
 
 
 def _format_fenced_nodes(state: ClusterState, timeline: Timeline, now_ns: int) -> str:

@@ -30,7 +30,7 @@ from totemviz.events.state_table import get_row, load_table
 from totemviz.events.status import Part, Status
 from totemviz.events.timeline import Timeline
 from totemviz.events.wordings import fill
-from totemviz.formatting import format_count, format_duration, join_with_and
+from totemviz.formatting import format_count, format_duration, join_with_and, pluralize
 from totemviz.model.narration import formatting
 from totemviz.model.narration.message_text import describe_message
 from totemviz.model.narration.templates import ENGINE, load_templates
@@ -240,7 +240,7 @@ def _describe_retransmit_checked(body: totem.RetransmitChecked, node: str, state
         return f"{node} logs the token's retransmit list"
     parts = []
     if body.resent:
-        parts.append(f"resends {'messages' if body.resent[1:] else 'message'} {formatting.format_seqs(body.resent)}")
+        parts.append(f"resends {pluralize(body.resent, 'message', 'messages')} {formatting.format_seqs(body.resent)}")
     if body.requested:
         parts.append(f"adds {formatting.format_seqs(body.requested)} to the retransmit list")
     if body.missing:
