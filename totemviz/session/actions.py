@@ -72,7 +72,7 @@ def _find_held_stage(session: Simulation, intervention: AnyIntervention) -> int:
     if visit.stage > 2 or visit.started_ns != session.cursor_time_ns:
         return 0
     queued_ns = visit.started_ns - intervention.settle_ns - 1
-    earliest_id = session.undo_limit() if session.undo_limit is not None else -1
+    earliest_id = session.undo_limit()
     is_possible = state.last_intervention_ns <= queued_ns and session.timeline.position_at(queued_ns) >= earliest_id
     return visit.stage if is_possible else 0
 
