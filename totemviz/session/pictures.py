@@ -58,7 +58,7 @@ def is_about_storage(session: Session) -> bool:
     experiment = state.experiment or next(reversed(state.ended_experiments), None)
     topics = set(experiment.topics if experiment else ())
     if isinstance(session, Simulation):
-        planned = (each for each in session.scenario.interventions if each.after_event < 0)
+        planned = session.scenario.planned_interventions
         topics.update(load_actions()[str(each.__struct_config__.tag)].topic for each in planned)
     storage_topics = topics & {ActionTopic.WRITE, ActionTopic.DISK_FAULT, ActionTopic.DISK}
     return bool(storage_topics) or ActionTopic.OTHER not in topics

@@ -108,7 +108,7 @@ def prepare_session(scenario: Scenario, conf: CorosyncConf, source: str) -> tupl
         ScenarioError: A saved breakpoint is invalid.
     """
     session = Simulation(msgspec.structs.replace(scenario, session=None), conf)
-    saved_session = scenario.session or SavedSession()
+    saved_session = scenario.saved_session
     if saved_session.branches:
         return session, restore_session_job(session, saved_session, source)
     if saved_session.breakpoints:
@@ -215,7 +215,7 @@ def extract_current_branch(scenario: Scenario) -> Scenario:
     A scenario without a saved session is returned unchanged.
     """
     base_scenario = msgspec.structs.replace(scenario, session=None)
-    saved_session = scenario.session or SavedSession()
+    saved_session = scenario.saved_session
     current = next(
         (branch for branch in saved_session.branches if branch.name == saved_session.current != "main"), None
     )
