@@ -69,7 +69,7 @@ class HaProcess:
         """The main program, followed by any active signal handler. Only the last task runs."""
         self.deferred_resume: Callable[[], None] | None = None
         self.result: Any = None
-        self.on_exit: ExitCallback | None = None
+        self.on_exit: ExitCallback = lambda _: None
         self._processes = processes
         self._on_state_change = on_state_change
 

@@ -187,7 +187,7 @@ class MasterReporter(Reporter):
 
 
 def _is_quorate(host: Host) -> bool:
-    return host.pmxcfs is not None and host.pmxcfs.quorate
+    return host.processes.is_quorate
 
 
 def _list_group(host: Host) -> list[int]:

@@ -45,11 +45,6 @@ class NetworkReporter(Reporter):
             else:
                 self._board.report(node, self._read_quality(node, lossy[node], slow[node]))
 
-    def _find_peers(self, node: int, is_faulty: Callable[[Link, Link], bool]) -> tuple[int, ...]:
-        links = self._world.network.links
-        peers = (peer for peer in self._world.hosts if peer != node)
-        return tuple(peer for peer in peers if is_faulty(links[node, peer], links[peer, node]))
-
     def _blame(self, is_faulty: Callable[[Link, Link], bool]) -> dict[int, tuple[int, ...]]:
         links = self._world.network.links
         return blame_links(self._world.hosts, lambda node, peer: is_faulty(links[node, peer], links[peer, node]))
@@ -105,7 +100,8 @@ class NetworkReporter(Reporter):
         return peers if is_long or is_needed or is_reported else ()
 
     def _reaches_peer(self, node: int) -> bool:
-        return bool(self._find_peers(node, lambda there, _: there.knet_down_event < 0))
+        links = self._world.network.links
+        return any(links[node, peer].knet_down_event < 0 for peer in self._world.hosts if peer != node)
 
     def _report_qnetd(self, _: int) -> None:
         assert self._world.qnetd is not None
