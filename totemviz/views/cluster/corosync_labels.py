@@ -48,6 +48,7 @@ class CorosyncLabels:
     Attributes:
         stop: The current stage of the token visit or of the membership change, from 1, or 0.
         gap: The messages that the node is missing, or `NO_LABEL`.
+        timeout: The countdown to the node's timeout, or `NO_LABEL`. It is faint while the token is moving.
     """
 
     def __init__(self, statuses: StatusLabels, position: TokenPosition | None, layers: Collection[Layer]) -> None:
@@ -58,6 +59,7 @@ class CorosyncLabels:
         self._now_ns = statuses.now_ns
         self._layers = layers
         self.gap = self._label_gap()
+        self.timeout = self._label_timeout()
         token_status = position.status if position and position.node == self._nodeid else ""
         self._visit = state.visit if token_status == "at" and state.visit and state.visit.node == self._nodeid else None
         if node.state in FORMING_STATES:
@@ -72,8 +74,7 @@ class CorosyncLabels:
         queue = self._label_queue()
         if problem := self._statuses.label(Part.COROSYNC):
             return LayerLabels(problem, NO_LABEL, queue)
-        timeout = self.label_timeout()
-        timer = NO_LABEL if timeout.tone is Tone.FAINT else timeout
+        timer = NO_LABEL if self.timeout.tone is Tone.FAINT else self.timeout
         if self._node.state in FORMING_STATES:
             activity = self._statuses.label_wait_for_peers() or self._label_forming(timer)
             return LayerLabels(self._label_phase(), activity, queue)
@@ -91,8 +92,7 @@ class CorosyncLabels:
             return NO_LABEL
         return STAGES[self.stop - 1]._replace(tone=Tone.TOKEN, solid=True)
 
-    def label_timeout(self) -> Label:
-        """Return the countdown to the node's timeout, or `NO_LABEL`. The label is faint while the token is moving."""
+    def _label_timeout(self) -> Label:
         timer = find_timeout(self._node, self._state)
         if timer is None or timer.deadline_ns + MAX_LATENESS_NS < self._now_ns or self._statuses.find(Part.COROSYNC):
             return NO_LABEL
