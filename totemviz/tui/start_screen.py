@@ -8,7 +8,7 @@ from functools import cache
 from itertools import islice
 from typing import ClassVar
 
-from textual import on
+from textual import events, on
 from textual.app import ComposeResult
 from textual.binding import Binding, BindingType
 from textual.containers import Center
@@ -92,6 +92,7 @@ class StartScreen(Screen[None]):
     """
 
     AUTO_FOCUS = "OptionList"
+    BLANK = True  # The screen has nothing of its own to draw, so Textual can skip its styles.
 
     palette: var[Palette] = var(lambda: create_palette(DARK), init=False)
 
@@ -124,11 +125,15 @@ class StartScreen(Screen[None]):
         self._fill_menu()
         if self._can_return:
             self.menu.highlighted = self.entries.index(RETURN_COMMAND)
-        self.call_after_refresh(self._prepare_picture, _get_step_recorder())
+        # While the app is starting, a screen's own `call_after_refresh` doesn't wait for the first frame.
+        self.app.call_after_refresh(self.call_later, self._prepare_picture, _get_step_recorder())
 
     def on_resize(self) -> None:
         self._fill_menu()
         self.call_after_refresh(self._draw_picture)
+
+    def on_screen_resume(self, event: events.ScreenResume) -> None:
+        event.refresh_styles = False  # The widgets were styled when they were mounted.
 
     def watch_palette(self, palette: Palette) -> None:
         self._picture.palette = palette
