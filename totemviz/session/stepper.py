@@ -25,7 +25,6 @@ from totemviz.model.steps.recorded_stages import RecordedStages
 from totemviz.model.steps.sizes import StepSize
 from totemviz.model.steps.stages import find_stage, has_work
 from totemviz.model.steps.step import Moment, Step, StepKind
-from totemviz.model.steps.text import narrate
 from totemviz.protocols.totem.effects import TokenReceived
 from totemviz.protocols.totem.states import RECOVERY
 from totemviz.session.jobs import Job, run_job
@@ -100,6 +99,8 @@ class Stepper:
     @property
     def headline(self) -> list[str]:
         """The sentences that describe the position of the cursor."""
+        from totemviz.model.steps.text import narrate  # noqa: PLC0415 - not needed for the first frame
+
         return narrate(self.session.cursor.state, self.session.cursor_time_ns, self.focus, self.step)
 
     @property

@@ -13,7 +13,6 @@ from textual.reactive import var
 from textual.strip import Strip
 from textual.widget import Widget
 
-from totemviz.model.narration.glossary import GLOSSARY
 from totemviz.sanitize import escape_controls
 from totemviz.tui.terminal.line_filters import SanitizingFilter
 from totemviz.tui.widgets.messages import CommandRequested, NodeClicked, SeekToEvent
@@ -159,6 +158,8 @@ class CanvasWidget(Widget):
         return self._canvas.find_hotspots(*event.offset)
 
     def on_mouse_move(self, event: events.MouseMove) -> None:
+        from totemviz.model.narration.glossary import GLOSSARY  # noqa: PLC0415 - not needed for the first frame
+
         hotspot = next((hotspot for hotspot in self.find_hotspots(event) if hotspot.tooltip or hotspot.term), None)
         tooltip = None
         if hotspot is not None:
