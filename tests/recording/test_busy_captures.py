@@ -11,8 +11,7 @@ import pytest
 from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
-from tests.recording.recordings import DATA
-from tests.recording.test_replay_opening import open_paths
+from tests.recording.recordings import DATA, open_paths
 from tests.recording.wire_tap import WireTap, write_packets
 from tests.session.tour import Tour
 from tests.tiers import IS_NIGHTLY

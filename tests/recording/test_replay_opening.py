@@ -4,8 +4,6 @@ from __future__ import annotations
 
 import json
 import re
-from collections.abc import Iterable
-from itertools import combinations
 from pathlib import Path
 
 import pytest
@@ -13,9 +11,9 @@ from msgspec.structs import replace
 
 from tests.commands import run_totemviz
 from tests.recording.capture_files import read_frames, write_frames
-from tests.recording.recordings import DATA, SHIPPED
+from tests.recording.recordings import CAPTURES, LOST, SETTINGS, SHIPPED, SUBSETS, open_paths
 from tests.recording.timelines import collect_spans
-from tests.views.cluster.test_round_ring import SMALL, draw, read_node
+from tests.views.cluster.ring_reader import SMALL, draw, read_node
 from totemviz.api.scenario_builder import ClusterOptions, build_scenario
 from totemviz.events.events import DatagramDropped, DatagramSent
 from totemviz.events.status import State
@@ -24,26 +22,14 @@ from totemviz.model.state.slots import SlotStatus, list_slots
 from totemviz.model.steps.layers import PICTURE_LAYERS, Picture
 from totemviz.protocols.totem import wire
 from totemviz.protocols.totem.effects import MembershipInstalled, RetransmitChecked
-from totemviz.recording.input_files import InputOpener
 from totemviz.recording.packets.pcapng import encode_packet_block, write_capture
 from totemviz.session.comparison_runs import compare_with_scenario
-from totemviz.session.input_loading import open_session
 from totemviz.session.jobs import run_job
 from totemviz.session.serialize import restore_session, serialize_session
 from totemviz.session.session import Session
 from totemviz.short_names import shorten_names
 from totemviz.sim.scenario import dump_scenario
 from totemviz.units import MS
-
-LOST = DATA / "lost-messages"
-SETTINGS = (LOST / "authkey", LOST / "corosync.conf")
-CAPTURES = sorted(LOST.glob("*.pcap.gz"))
-SUBSETS = [subset for count in (1, 2, 3) for subset in combinations(CAPTURES, count)]
-
-
-def open_paths(paths: Iterable[Path]) -> Session:
-    with InputOpener() as opener:
-        return open_session(opener.open_inputs(map(str, paths)))
 
 
 def find_next_message(session: Session) -> int:

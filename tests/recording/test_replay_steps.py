@@ -9,8 +9,7 @@ from pathlib import Path
 import pytest
 
 from tests.recording.capture_files import read_frames, write_frames
-from tests.recording.recordings import SHIPPED
-from tests.recording.test_replay_opening import CAPTURES, SETTINGS, SUBSETS, open_paths
+from tests.recording.recordings import CAPTURES, SETTINGS, SHIPPED, SUBSETS, open_paths
 from tests.recording.wire_tap import WireTap, write_packets
 from tests.session.tour import Tour
 from tests.tiers import mark_all_but

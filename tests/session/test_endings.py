@@ -8,12 +8,11 @@ import pytest
 from hypothesis import Phase, given, settings
 from hypothesis import strategies as st
 
-from tests.session.tour import Tour
+from tests.session.tour import Tour, start
 from tests.tiers import IS_NIGHTLY, mark_all_but
-from totemviz.api.scenario_builder import ClusterOptions, build_scenario
 from totemviz.events import events as ev
 from totemviz.events.status import State
-from totemviz.model.steps.layers import CASCADE_LAYERS, PICTURE_LAYERS, Picture
+from totemviz.model.steps.layers import CASCADE_LAYERS, Picture
 from totemviz.model.steps.resync import ResyncStage
 from totemviz.model.steps.step import StepKind
 from totemviz.protocols.totem import effects as totem
@@ -47,12 +46,6 @@ DAMAGE = {
     do.RepairGuest: do.CrashGuest(node=3, can_start="nowhere"),
 }
 """What each kind of repair needs to repair."""
-
-
-def start(picture: Picture = Picture.RING, **options) -> Tour:
-    session = Simulation(*build_scenario(ClusterOptions(**options)))
-    session.warm_up()
-    return Tour(Stepper(session, PICTURE_LAYERS[picture]))
 
 
 def build(tour: Tour, entry: FaultMenuEntry, nodeid: int) -> do.Intervention:

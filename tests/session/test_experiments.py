@@ -13,11 +13,9 @@ from typing import NamedTuple
 
 import pytest
 
-from tests.session.test_endings import start
-from tests.session.test_rack import read_scene
-from tests.session.tour import Tour
+from tests.session.tour import Tour, read_scene, start
 from tests.tui.snapshots import TextSnapshot
-from tests.views.cluster.test_pictures import get_context
+from tests.views.cluster.situations import get_context
 from totemviz.model.steps.layers import SHOW_NAMES, Picture, resolve_layers
 from totemviz.sim import interventions as do
 from totemviz.units import SECOND, Duration

@@ -7,8 +7,7 @@ from itertools import pairwise
 
 import pytest
 
-from tests.session.test_endings import start
-from tests.session.tour import VIEW_SIZES, Frame, Tour
+from tests.session.tour import VIEW_SIZES, Frame, Tour, read_scene, start
 from tests.views.cluster.rack_reader import DrawnRack
 from totemviz.events.events import NO_CAUSE
 from totemviz.events.state_table import Severity
@@ -23,18 +22,12 @@ from totemviz.session.stepper import Stepper
 from totemviz.sim import interventions as do
 from totemviz.tui.faults.suggested_write import suggest_write
 from totemviz.units import SECOND, US, Duration
-from totemviz.views.cluster.scene import ClusterScene
 from totemviz.views.cluster.scene_builder import build_scene
 from totemviz.views.drawing.context import RenderContext
 
 OLD = "cores: 2"
 NEW = "cores: 4"
 STALL = do.StallDisk(node=3, duration=Duration(30 * SECOND))
-
-
-def read_scene(tour: Tour) -> ClusterScene:
-    context = RenderContext(tour.session, tour.session.cursor_time_ns, step=tour.stepper.step)
-    return build_scene(context, tour.stepper.layers)
 
 
 def draw_racks(tour: Tour) -> list[DrawnRack]:

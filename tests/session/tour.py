@@ -8,11 +8,13 @@ from itertools import pairwise
 from typing import NamedTuple
 
 from tests.stories.statements import PLACEHOLDER
+from totemviz.api.scenario_builder import ClusterOptions, build_scenario
 from totemviz.events.status import Part, State
 from totemviz.model.narration.clauses import Phraser
 from totemviz.model.narration.formatting import format_clock
 from totemviz.model.state.periods import is_part_of, list_periods
 from totemviz.model.state.spans import Span
+from totemviz.model.steps.layers import PICTURE_LAYERS, Picture
 from totemviz.model.steps.step import Moment, Step, StepKind
 from totemviz.model.steps.trail import Crumb
 from totemviz.session.actions import apply_actions_job, show_actions
@@ -214,3 +216,14 @@ def _find_stale_alarms(session: Simulation, steps: Sequence[Step]) -> Iterator[s
         is_over = is_settled and log.get_state(*key) is State.OK and span.status.part is not Part.CLIENT
         if is_over and span.row.end_text:
             yield f"{_name(span)} is never withdrawn"
+
+
+def start(picture: Picture = Picture.RING, **options) -> Tour:
+    session = Simulation(*build_scenario(ClusterOptions(**options)))
+    session.warm_up()
+    return Tour(Stepper(session, PICTURE_LAYERS[picture]))
+
+
+def read_scene(tour: Tour) -> ClusterScene:
+    context = RenderContext(tour.session, tour.session.cursor_time_ns, step=tour.stepper.step)
+    return build_scene(context, tour.stepper.layers)

@@ -12,6 +12,8 @@ from textual.geometry import Size
 from textual.keys import _character_to_key, key_to_character
 from textual.pilot import Pilot
 
+from tests.tui.sessions import started
+from totemviz.sim.scenario import make_default_scenario
 from totemviz.tui.app import TotemvizApp
 from totemviz.tui.headless.idle_wait import wait_until_settled
 from totemviz.tui.terminal.input_queue import flush_messages
@@ -123,3 +125,7 @@ async def drive(app: TotemvizApp, size: tuple[int, int] = (120, 40)) -> AsyncIte
         user = User(app, pilot)
         await user.settle()
         yield user
+
+
+def open_sandbox() -> TotemvizApp:
+    return TotemvizApp(started(make_default_scenario()))

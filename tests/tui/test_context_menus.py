@@ -10,12 +10,12 @@ from textual.widgets import Tooltip
 from tests.paths import TESTS
 from tests.tui.harness import User, drive
 from tests.tui.lesson_player import open_lesson
+from tests.tui.menus import list_actions, list_drops, list_results, multicast_from_a
 from tests.tui.sessions import started
-from totemviz.events.events import MANUAL_DROP_REASON, DatagramDropped, DatagramReceived, Event
+from totemviz.events.events import MANUAL_DROP_REASON, DatagramDropped, DatagramReceived
 from totemviz.model.steps.sizes import StepSize
-from totemviz.protocols.totem.effects import MessageOrdered, MessagesMulticast, RetransmitChecked
+from totemviz.protocols.totem.effects import MessageOrdered, RetransmitChecked
 from totemviz.session.session import Session
-from totemviz.session.simulation import Simulation
 from totemviz.session.stepper import Stepper
 from totemviz.sim import interventions as do
 from totemviz.sim.scenario import ClusterSpec, Scenario
@@ -23,30 +23,10 @@ from totemviz.tui.app import TotemvizApp
 from totemviz.tui.faults.catalog import list_node_faults
 from totemviz.tui.faults.menu import FaultMenu
 from totemviz.tui.pages.cluster import ClusterView
-from totemviz.units import MS, SECOND, Duration
+from totemviz.units import SECOND, Duration
 from totemviz.views.cluster.scene import TokenMotion
 from totemviz.views.cluster.selection import Selection, list_visible_packets, locate_selections
 from totemviz.views.drawing.palette import Tone
-
-
-def multicast_from_a(nodes: int = 3) -> Simulation:
-    """Return a cluster at the end of the stage in which A multicasts a test message."""
-    session = started(Scenario(cluster=ClusterSpec(nodes=nodes)))
-    session.intervene(do.SendMessage(node=1))
-    while not (isinstance(body := session.cursor.event.body, MessagesMulticast) and body.count):
-        Stepper(session, size=StepSize.EVENT).forward()
-    return session
-
-
-def list_results(session: Simulation, kind: type) -> list[Event]:
-    """Run for a moment, and return the events of a kind since the first intervention."""
-    session.advance(10 * MS)
-    first = session.world.applied[0].after_event
-    return [event for event in session.timeline if event.id > first and isinstance(event.body, kind)]
-
-
-def list_drops(session: Simulation) -> list[tuple[str, int]]:
-    return [(event.body.kind, event.body.target) for event in list_results(session, DatagramDropped)]
 
 
 async def click(user: User, selection: Selection) -> None:
@@ -163,10 +143,6 @@ async def test_lesson_waits_for_the_learner_and_offers_only_the_requested_drop()
         assert user.workspace.lesson.has_performed_task
         applied = user.workspace.simulation.world.applied
         assert [type(each) for each in applied] == [do.SendMessage, do.DropPacket]
-
-
-def list_actions(user: User) -> list[do.Intervention]:
-    return list(user.workspace.simulation.world.applied)
 
 
 @pytest.mark.parametrize("subject_keys", ["", "vv"])

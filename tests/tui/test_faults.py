@@ -4,12 +4,10 @@ from __future__ import annotations
 
 import pytest
 
-from tests.tui.harness import drive
+from tests.tui.harness import drive, open_sandbox
+from tests.tui.menus import NODES
 from tests.tui.sessions import started
-from tests.tui.test_steps import open_sandbox
 from totemviz.errors import UserError
-from totemviz.events.events import NodeInfo
-from totemviz.model.state.node import NodeSnapshot
 from totemviz.model.steps.sizes import StepSize
 from totemviz.protocols.pmxcfs.corosync_conf import HOST_PATH
 from totemviz.session.simulation import Simulation
@@ -20,8 +18,6 @@ from totemviz.sim.interventions import Intervention
 from totemviz.tui.app import TotemvizApp
 from totemviz.tui.faults.catalog import ALL_FAULTS
 from totemviz.units import SECOND, Duration, SignedDuration
-
-NODES = [NodeSnapshot(NodeInfo(index + 1, f"pve{index + 1}", 1, letter="ABC"[index]), 1000) for index in range(3)]
 
 
 def build(label: str, text: str) -> Intervention:

@@ -5,10 +5,9 @@ from __future__ import annotations
 import pytest
 
 from tests.tui.harness import User, drive
+from tests.tui.menus import NODES, list_actions, list_drops, list_results, multicast_from_a
 from tests.tui.sessions import started
 from tests.tui.snapshots import TextSnapshot
-from tests.tui.test_context_menus import list_actions, list_drops, list_results, multicast_from_a
-from tests.tui.test_faults import NODES
 from totemviz.events.events import DatagramReceived
 from totemviz.events.status import State
 from totemviz.model.state.token import InFlightPacket

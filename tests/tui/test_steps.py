@@ -7,15 +7,13 @@ import time
 import pytest
 from textual import events
 
-from tests.tui.harness import User, drive
-from tests.tui.sessions import started
+from tests.tui.harness import User, drive, open_sandbox
 from totemviz.events.status import State
 from totemviz.lessons.recordings import find_recording
 from totemviz.model.steps.layers import Picture
 from totemviz.model.steps.sizes import StepSize
 from totemviz.model.steps.step import StepKind
 from totemviz.sim import interventions as do
-from totemviz.sim.scenario import make_default_scenario
 from totemviz.tui.app import TotemvizApp
 from totemviz.tui.workspace import playback
 from totemviz.tui.workspace.playback import Motion
@@ -29,10 +27,6 @@ HANG = do.InjectDiskFault(node=3, fault="stuck")
 @pytest.fixture(autouse=True)
 def fast_frames(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(playback, "FRAMES_PER_SECOND", 200)
-
-
-def open_sandbox() -> TotemvizApp:
-    return TotemvizApp(started(make_default_scenario()))
 
 
 def open_example(name: str) -> TotemvizApp:

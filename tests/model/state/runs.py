@@ -14,6 +14,9 @@ from totemviz.model.state.guarantees import Guarantee, GuaranteeStatus, check_gu
 from totemviz.model.state.watched_values import read_watched_value
 from totemviz.protocols.pmxcfs.effects import ChangeApplied, ChangeCommitted, TreeLoaded
 from totemviz.protocols.totem.config import Rules
+from totemviz.protocols.totem.state_machine import TotemStateMachine
+from totemviz.protocols.totem.states import RECOVERY
+from totemviz.protocols.totem.wire import decode
 from totemviz.sim import interventions as do
 from totemviz.sim.scenario import Scenario, build_cluster_conf, load_scenario
 from totemviz.sim.world import World
@@ -125,3 +128,11 @@ def simulate_demo(name: str) -> Timeline:
     world = World(scenario, conf)
     world.run_until(int(scenario.stop_after))
     return world.timeline
+
+
+def get_buffered_seqs(machine: TotemStateMachine) -> set[int]:
+    """Return the sequence numbers that a ring still buffers, including those received in recovery."""
+    if machine.state is not RECOVERY:
+        return {*machine.regular.slots}
+    recovered = (decode(slot.mcast.payload) for slot in machine.recovery.slots.values())
+    return {*machine.regular.slots} | {message.seq for message in recovered if message.ring_id == machine.old_ring_id}

@@ -7,14 +7,13 @@ from random import Random
 
 import pytest
 
+from tests.model.state.runs import get_buffered_seqs
 from totemviz.model.debugger.conditions import compile_condition
 from totemviz.model.debugger.cursor import Cursor
 from totemviz.model.state.multicasts import MulticastTracker
 from totemviz.model.steps.step import StepKind
 from totemviz.protocols.totem import effects as totem
-from totemviz.protocols.totem.state_machine import TotemStateMachine
 from totemviz.protocols.totem.states import GATHER, OPERATIONAL, RECOVERY
-from totemviz.protocols.totem.wire import decode
 from totemviz.session.jobs import run_job
 from totemviz.session.simulation import Simulation
 from totemviz.session.stepper import Stepper
@@ -48,14 +47,6 @@ def make_lossy_world(seed: int) -> World:
         ),
     )
     return World(scenario, build_cluster_conf(scenario))
-
-
-def get_buffered_seqs(machine: TotemStateMachine) -> set[int]:
-    """Return the sequence numbers that a ring still buffers, including those received in recovery."""
-    if machine.state is not RECOVERY:
-        return {*machine.regular.slots}
-    recovered = (decode(slot.mcast.payload) for slot in machine.recovery.slots.values())
-    return {*machine.regular.slots} | {message.seq for message in recovered if message.ring_id == machine.old_ring_id}
 
 
 @pytest.mark.slow

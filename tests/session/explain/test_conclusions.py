@@ -9,9 +9,7 @@ import pytest
 
 from tests.commands import run_totemviz
 from tests.paths import ROOT
-from tests.session.explain.reading import CASES
-from tests.session.explain.test_excerpts import START
-from tests.session.explain.test_explain import explain, make_log
+from tests.session.explain.reading import CASES, START, explain, make_log
 
 TIMEOUT = (
     "corosync[8]: [TOTEM ] A processor failed, forming new configuration: token timed out (3000ms), waiting 3600ms for "

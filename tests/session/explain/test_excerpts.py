@@ -11,8 +11,7 @@ from random import Random
 import pytest
 
 from tests.commands import run_totemviz
-from tests.session.explain.reading import CASES, open_logs
-from tests.session.explain.test_explain import BOOT, CRON, EXPIRY, explain, make_log
+from tests.session.explain.reading import BOOT, CASES, CRON, EXPIRY, START, explain, make_log, open_logs
 from totemviz.events.logcatalog.matcher import match_line
 from totemviz.events.status import Part, State
 from totemviz.lessons.recordings import find_recording
@@ -23,7 +22,6 @@ from totemviz.session.explain.report import build_explain_report
 from totemviz.units import SECOND
 
 EXCERPTS = Path(__file__).with_name("excerpts")
-START = "corosync[9]: [MAIN  ] Corosync Cluster Engine 3.1.7 starting up"
 STOP = "corosync[8]: [MAIN  ] Corosync Cluster Engine exiting normally"
 SAME_MEMBERS = "corosync[8]: [TOTEM ] A new membership (1.d) was formed. Members"
 CONSENSUS = "corosync[8]: [TOTEM ] The consensus timeout expired."

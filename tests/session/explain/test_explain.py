@@ -5,14 +5,13 @@ from __future__ import annotations
 import json
 import re
 from pathlib import Path
-from typing import Any
 
 import pytest
 
 import totemviz
 from tests.commands import run_totemviz
 from tests.recording.capture_files import read_frames, write_frames
-from tests.session.explain.reading import CASES, SAMPLE_LOGS, open_logs
+from tests.session.explain.reading import BOOT, CASES, CRON, EXPIRY, SAMPLE_LOGS, explain, make_log, open_logs
 from totemviz.events.status import State
 from totemviz.lessons.recordings import find_recording
 from totemviz.model.analysis.outcome import Outcome
@@ -22,23 +21,8 @@ from totemviz.session.explain.report import build_explain_report
 
 WARNING = "watchdog-mux[7]: client (PID 9) watchdog is about to expire"
 UPDATE = "watchdog-mux[7]: client (PID 9) watchdog was updated before expiring"
-EXPIRY = "watchdog-mux[7]: client (PID 9) watchdog expired - disable watchdog updates"
-BOOT = "kernel: Linux version 6.8.12-4-pve"
 REBOOT = "systemd-logind[5]: System is rebooting."
 MUX_START = "watchdog-mux[2]: Watchdog driver 'Software Watchdog', version 0"
-CRON = "CRON[3]: (root) CMD (true)"
-
-
-def make_log(lines: dict[float, str], host: str = "pve1") -> str:
-    """Return a log with a line at each number of seconds after 03:00 UTC."""
-    return "".join(
-        f"2026-09-09T03:{int(seconds // 60):02}:{seconds % 60:06.3f}+00:00 {host} {text}\n"
-        for seconds, text in lines.items()
-    )
-
-
-def explain(*logs: str) -> dict[str, Any]:
-    return render_json(build_explain_report(open_logs(*logs)))
 
 
 @pytest.mark.parametrize(

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable
+from functools import cache
 from pathlib import Path
 from typing import Any
 
@@ -173,3 +174,9 @@ def render(context: RenderContext, size: tuple[int, int], layers=ALL_LAYERS) -> 
     """Return the picture as it looks without color."""
     canvas = draw_scene(build_scene(context, layers), *size, flat=True)
     return "\n".join(canvas.get_text(y).rstrip() for y in range(canvas.height)).strip("\n") + "\n"
+
+
+@cache
+def get_context(situation: str) -> RenderContext:
+    session = SITUATIONS[situation]()
+    return RenderContext(session, session.cursor_time_ns)

@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import re
 from dataclasses import replace
-from functools import cache
 from itertools import product
 
 import pytest
@@ -21,6 +20,7 @@ from tests.views.cluster.situations import (
     HANG,
     SITUATIONS,
     at,
+    get_context,
     open_files,
     render,
     seek,
@@ -50,12 +50,6 @@ LARGE = (120, 33)
 SMALL = (80, 19)
 PHONE = (45, 30)
 LESSON = (80, 14)
-
-
-@cache
-def get_context(situation: str) -> RenderContext:
-    session = SITUATIONS[situation]()
-    return RenderContext(session, session.cursor_time_ns)
 
 
 @pytest.mark.parametrize(

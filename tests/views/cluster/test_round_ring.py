@@ -9,10 +9,11 @@ from itertools import product
 
 import pytest
 
-from tests.model.state.test_multicasts import get_buffered_seqs
+from tests.model.state.runs import get_buffered_seqs
 from tests.recording.recordings import SHIPPED
 from tests.tui.sessions import started
 from tests.views.cluster.mechanism_situations import open_files
+from tests.views.cluster.ring_reader import RING, SMALL, draw, read, read_node
 from tests.views.cluster.situations import at, seek, simulate
 from totemviz.events.events import DatagramSent
 from totemviz.model.state.slots import SlotStatus, list_slots
@@ -35,23 +36,9 @@ from totemviz.views.drawing.context import RenderContext
 from totemviz.views.drawing.geometry import Region
 from totemviz.views.drawing.palette import Tone
 
-RING = resolve_layers(["token"])
 LARGE = (120, 34)
-SMALL = (80, 19)
 LESSON = (80, 13)
 PHONE_LESSON = (45, 14)
-
-
-def draw(session: Session, size: tuple[int, int], layers=RING) -> Canvas:
-    return draw_scene(build_scene(RenderContext(session, session.cursor_time_ns), layers), *size)
-
-
-def read(canvas: Canvas, region: Region) -> list[str]:
-    return [canvas.get_text(y)[region.x : region.right] for y in region.line_range]
-
-
-def read_node(canvas: Canvas, nodeid: int) -> list[str]:
-    return read(canvas, locate_selections(canvas)[Selection(nodeid)])
 
 
 def read_numbers(canvas: Canvas, term: str) -> list[int]:
