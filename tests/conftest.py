@@ -8,9 +8,12 @@ from uuid import uuid4
 
 import pytest
 from hypothesis import HealthCheck, settings
+from hypothesis.internal.conjecture import providers
 
 from tests.requirements import REQUIREMENTS, is_available
 from tests.tiers import IS_NIGHTLY
+
+pytest_plugins = ["tests.cpu_budget"]
 
 # Disable the deadline and the speed check, because they depend on machine load. Benchmarks cover speed.
 # Only the nightly tier tries new examples, so that an unrelated change doesn't fail by chance.
@@ -22,6 +25,11 @@ settings.register_profile(
     derandomize=not IS_NIGHTLY,
 )
 settings.load_profile("patient")
+
+# Hypothesis also draws the constants that it finds in the project's source. Parsing all modules takes seconds, and any
+# new constant would change the examples, so only the nightly tier does that.
+if not IS_NIGHTLY:
+    providers.is_local_module_file = lambda _: False
 
 # Use the app's thresholds. With the defaults, garbage collection takes 10% of the time.
 gc.set_threshold(200_000, 20, 100)

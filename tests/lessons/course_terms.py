@@ -11,6 +11,9 @@ from totemviz.lessons.tracks import COURSE_ORDER
 from totemviz.model.narration.glossary import GLOSSARY
 from totemviz.tui.lesson.markup import COLORED_TERM
 
+load_course = cache(load_all_lessons)
+"""Loads all lessons once for the tests that only read them."""
+
 EVERYDAY_WORDS = {
     "applied",
     "disk",
@@ -50,7 +53,7 @@ def list_course_texts() -> list[tuple[str, int, str]]:
 
     Titles, hints, code, and quoted labels are left out.
     """
-    lessons = load_all_lessons()
+    lessons = load_course()
     result = []
     for name in COURSE_ORDER:
         lesson = lessons[name]

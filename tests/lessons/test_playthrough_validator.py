@@ -10,15 +10,17 @@ from pathlib import Path
 import pytest
 
 from tests.commands import run_totemviz
+from tests.lessons.course_terms import load_course
 from tests.paths import ROOT
 from tests.tiers import mark_all_but
 from totemviz.events.events import WatchdogExpired
-from totemviz.lessons.catalog import find_lesson, load_all_lessons
+from totemviz.lessons.catalog import find_lesson
 from totemviz.lessons.learner_actions import StepBackAction, StepForwardAction, UndoAction
 from totemviz.lessons.playthrough_validator import validate_lesson
 from totemviz.lessons.runner import LessonRun, Phase
 from totemviz.lessons.schema import load_lesson, parse_lesson
 from totemviz.lessons.task_solver import choose_answers, complete_phase, perform_actions_job
+from totemviz.lessons.tracks import COURSE_ORDER
 from totemviz.model.steps.sizes import StepSize
 from totemviz.session.jobs import run_job
 from totemviz.session.stepper import Stepper
@@ -27,7 +29,6 @@ from totemviz.tui.lesson.fit import find_overflows
 from totemviz.tui.lesson.placeholders import validate_ui_references
 from totemviz.units import SECOND, Duration
 
-LESSONS = load_all_lessons()
 SLOW_LESSONS = (
     *("domino", "hung-disk", "checkpoint", "dead-node", "ha-error", "expected-votes", "write-safety", "system-disk"),
     *("quorum", "maintenance", "partition", "failover", "watchdog"),
@@ -35,7 +36,7 @@ SLOW_LESSONS = (
 SOURCE = Path(__file__).parent / "data" / "stalled-disk.toml"
 
 
-@pytest.mark.parametrize("name", mark_all_but(set(LESSONS) - set(SLOW_LESSONS), LESSONS, pytest.mark.nightly))
+@pytest.mark.parametrize("name", mark_all_but(set(COURSE_ORDER) - set(SLOW_LESSONS), COURSE_ORDER, pytest.mark.nightly))
 @pytest.mark.slow
 def test_bundled_lesson_is_valid(name: str) -> None:
     """Validate a lesson. Slow ones are in the nightly tier, because the TUI tests also play them."""
@@ -127,7 +128,7 @@ def test_correct_answers_are_spread_over_the_letters() -> None:
     """Check that the order of the choices is evenly distributed, and deterministic for each attempt."""
     letters = Counter()
     for number in range(20):
-        for lesson in LESSONS.values():
+        for lesson in load_course().values():
             shuffled = lesson.for_attempt(number)
             assert shuffled == shuffled.for_attempt(number)
             for question in (question for step in shuffled.steps for question in (step.predict, step.saw) if question):
@@ -195,7 +196,7 @@ def test_text_cannot_refer_to_unknown_ui_elements(new: str, fragment: str, tmp_p
 
 
 def test_bundled_texts_fit_on_a_small_screen() -> None:
-    assert [(name, problem) for name, lesson in LESSONS.items() for problem in find_overflows(lesson)] == []
+    assert [(name, problem) for name, lesson in load_course().items() for problem in find_overflows(lesson)] == []
 
 
 @pytest.mark.parametrize(

@@ -12,7 +12,7 @@ from hypothesis import strategies as st
 
 from totemviz.events import events as ev
 from totemviz.events.timeline import Timeline
-from totemviz.lessons.catalog import find_lesson, load_all_lessons
+from totemviz.lessons.catalog import find_lesson
 from totemviz.lessons.event_patterns import EventMatcher, EventPattern
 from totemviz.lessons.learner_actions import UndoAction
 from totemviz.lessons.quiz import Question, QuizChoice, parse_typed_duration
@@ -27,10 +27,9 @@ from totemviz.session.session import Session
 from totemviz.sim.interventions import CutLinks
 from totemviz.units import SECOND, Duration
 
-from .test_schema import VALID_LESSON
-
 NODES = (ev.NodeInfo(1, "pve1"), ev.NodeInfo(2, "pve2"))
 
+VALID_LESSON = (Path(__file__).parent / "data" / "valid_lesson.toml").read_text(encoding="utf-8")
 LESSON = parse_lesson(VALID_LESSON, Path("x.toml"))
 
 
@@ -188,7 +187,7 @@ def test_invalid_duration_is_rejected(typed: str) -> None:
 
 @pytest.mark.slow
 def test_hints_omit_completed_actions() -> None:
-    run = LessonRun.open(load_all_lessons()["quorum"])
+    run = LessonRun.open(find_lesson("quorum"))
     hints = ("Select “{fault:partition}.”", "Press {key:play}.")
     run.lesson = make_lesson(msgspec.structs.replace(run.step, hints=hints))
     run.session.intervene(CutLinks(nodes=(3,)))

@@ -42,7 +42,7 @@ def list_example_commands() -> list[str]:
         block.content
         for path in DOCUMENTS
         if path.name != "what-if.md"  # `test_what_if.py` runs these commands, and also checks their output.
-        for block in MarkdownIt().parse(path.read_text(encoding="utf-8"))
+        for block in MarkdownIt().disable("inline").parse(path.read_text(encoding="utf-8"))
         if block.type == "fence" and block.info == "sh"
     )
     commands = (part.strip() for block in blocks for line in block.splitlines() for part in line.split("&&"))
