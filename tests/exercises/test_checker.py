@@ -25,7 +25,14 @@ from totemviz.lessons.catalog import find_lesson
 from totemviz.views.drawing.canvas import Canvas
 
 SOLUTION = compile_source(assemble_solution())
-COSTLY = ("discards-only-when-idle", "discards-after-three-laps", "remembers-seq", "hides-its-copies")
+COSTLY = (
+    "discards-only-when-idle",
+    "discards-after-three-laps",
+    "remembers-seq",
+    "hides-its-copies",
+    "discards-after-eight-laps",
+    "repairs-only-when-idle",
+)
 """Answers that take long to refute, and whose kind of test another answer covers."""
 
 

@@ -137,6 +137,7 @@ def test_healthy_cluster_takes_as_many_presses_for_ten_minutes_as_for_two(tmp_pa
     assert abs(len(long) - len(short)) <= 5
 
 
+@pytest.mark.slow
 def test_each_purpose_is_shown_once_and_one_step_counts_all_other_messages(tmp_path: Path) -> None:
     session = export_healthy_cluster(tmp_path, 20)
     start = session.moment
@@ -162,6 +163,7 @@ def test_each_purpose_is_shown_once_and_one_step_counts_all_other_messages(tmp_p
     assert counted == [len(seqs) - len(shown)]
 
 
+@pytest.mark.slow
 def test_rack_shows_the_first_write_and_counts_the_others(tmp_path: Path) -> None:
     session = capture_all_nodes(tmp_path, ["write node=1 count=8 interval=500ms at=8s"], 13).session
     kinds = [step.kind for step in Stepper(session, PICTURE_LAYERS[Picture.RACK]).iter_steps()]
@@ -202,6 +204,7 @@ def test_ending_gives_the_real_outage_instead_of_a_survived_stall() -> None:
     assert "survived" not in ending + session.build_report().headline
 
 
+@pytest.mark.slow
 def test_ending_counts_memberships_that_no_fault_explains(tmp_path: Path) -> None:
     faults = [
         "edit_conf node=1 key=totem.token value=20000 file=/etc/corosync/corosync.conf increment_version=false at=7s",
@@ -220,8 +223,9 @@ def test_real_partition_is_not_blamed_on_a_lost_token() -> None:
         assert re.search(r"because pve3 was isolated for 15\.\d s", text)
 
 
-@pytest.mark.parametrize("transport", [Transport.UDPU, pytest.param(Transport.KNET, marks=pytest.mark.slow)])
-@pytest.mark.parametrize("nodes", [3, pytest.param(4, marks=pytest.mark.slow)])
+@pytest.mark.slow
+@pytest.mark.parametrize("transport", [Transport.UDPU, Transport.KNET])
+@pytest.mark.parametrize("nodes", [3, 4])
 def test_partition_has_a_cause_in_the_network(transport: Transport, nodes: int, tmp_path: Path) -> None:
     faults = ["partition nodes=1,2 at=8s", "heal at=18s"]
     session = capture_all_nodes(tmp_path, faults, 24, transport, nodes).session
@@ -232,6 +236,7 @@ def test_partition_has_a_cause_in_the_network(transport: Transport, nodes: int, 
     assert roots <= {State.ISOLATED, State.CUT, State.KNET_DOWN}
 
 
+@pytest.mark.slow
 def test_node_that_never_gets_a_message_is_said_to_give_up(tmp_path: Path) -> None:
     faults = ["partition_one_way source=1 target=3 at=8s", "send node=1 at=8s"]
     world, session = capture_all_nodes(tmp_path, faults, 16, Transport.UDPU, totem=("fail_recv_const=50",))
@@ -242,6 +247,7 @@ def test_node_that_never_gets_a_message_is_said_to_give_up(tmp_path: Path) -> No
     assert "never arrived" in read_ending(session)
 
 
+@pytest.mark.slow
 def test_restarted_corosync_is_not_said_to_have_formed_a_ring_meanwhile(tmp_path: Path) -> None:
     faults = ["kill_permanently node=3 process=corosync at=8s", "restart_service node=3 process=corosync at=22s"]
     session = capture_all_nodes(tmp_path, faults, 28).session

@@ -138,6 +138,7 @@ def list_events_since(tour: Tour, event_id: int, *kinds: type) -> list[ev.Event]
     return [event for event in tour.session.timeline[event_id + 1 :] if isinstance(event.body, kinds)]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("stage", [1, 2, 3])
 def test_holder_that_dies_takes_the_token_and_its_unsent_message_with_it(stage: int) -> None:
     tour = start()
@@ -170,6 +171,7 @@ def test_holder_sends_in_its_own_visit(stage: int) -> None:
     assert len(tour.session.branches) == 1
 
 
+@pytest.mark.slow
 def test_stepping_by_stage_changes_no_event() -> None:
     tour = start(fault=("loss percent=20 at=4.7s",))
     while tour.session.cursor_time_ns < 9 * SECOND:
@@ -194,6 +196,7 @@ def test_action_does_not_come_back_after_a_step_back(detour: str) -> None:
     assert [nodeid for nodeid, node in tour.session.cursor.state.nodes.items() if node.is_powered_off] == [2]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("presses", [0, 3])
 def test_impossible_action_is_refused_and_creates_no_branch(presses: int) -> None:
     tour = start()
@@ -260,6 +263,7 @@ def test_saved_run_has_the_same_outcome() -> None:
     assert Stepper(restored).headline == tour.frames[-1].headline
 
 
+@pytest.mark.slow
 def test_new_action_gives_recurring_trouble_its_steps_again() -> None:
     tour = start(Picture.RACK, ha=False)
     tour.act(do.FlapLink(node=3, duration=Duration(60 * SECOND)))
@@ -311,6 +315,7 @@ def test_versions_are_compared_in_one_step() -> None:
     assert sum(step.kind is StepKind.SYNC for step in tour.steps) == len(ResyncStage)
 
 
+@pytest.mark.slow
 def test_removal_comes_before_the_loss_of_quorum() -> None:
     tour = start(Picture.RACK)
     tour.act(do.CutLinks(nodes=(3,)))
@@ -318,6 +323,7 @@ def test_removal_comes_before_the_loss_of_quorum() -> None:
     assert states.index(State.REMOVED) < states.index(State.NO_QUORUM)
 
 
+@pytest.mark.slow
 def test_refused_write_is_reported_at_once_and_only_once() -> None:
     tour = start(Picture.RACK)
     tour.act(do.CutLinks(nodes=(1,)))

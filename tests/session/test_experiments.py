@@ -14,6 +14,7 @@ from typing import NamedTuple
 import pytest
 
 from tests.session.tour import Tour, read_scene, start
+from tests.tiers import mark_all_but
 from tests.tui.snapshots import TextSnapshot
 from tests.views.cluster.situations import get_context
 from totemviz.model.steps.layers import SHOW_NAMES, Picture, resolve_layers
@@ -110,8 +111,9 @@ def check_against_daemons(tour: Tour, scene: ClusterScene) -> None:
             assert memory.wordings[0] in dict(host.pmxcfs.memdb.walk())[PATH].data.decode().splitlines()
 
 
-@pytest.mark.parametrize("experiment", EXPERIMENTS.values(), ids=EXPERIMENTS)
-def test_experiment(experiment: Experiment, snapshot) -> None:
+@pytest.mark.parametrize("name", mark_all_but(["lost-message", "lost-write"], EXPERIMENTS, pytest.mark.slow))
+def test_experiment(name: str, snapshot) -> None:
+    experiment = EXPERIMENTS[name]
     tour = start(experiment.picture, **experiment.options)
     lines = []
     shown = []
@@ -133,6 +135,7 @@ def format_hotspots(canvas: Canvas) -> Iterator[str]:
         yield f"[{' '.join(text.split())}] " + " ".join(f"{name}={getattr(spot, name)!r}" for name in fields)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("situation", ["write", "write-returned", "hung-disk", "partition"])
 def test_each_set_of_layers_that_a_lesson_can_show(situation: str, snapshot) -> None:
     """Each picture lists only the rows and the areas that no earlier picture has."""

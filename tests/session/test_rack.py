@@ -82,6 +82,7 @@ def test_new_value_moves_one_box_at_a_time(model: str, at_ok: tuple[str, ...]) -
     assert distinct == [(OLD, OLD, OLD), (NEW, OLD, OLD), (NEW, NEW, OLD), (NEW, NEW, NEW)]
 
 
+@pytest.mark.slow
 def test_power_cut_on_all_nodes_is_one_step_that_leaves_only_the_old_value() -> None:
     tour = start(Picture.RACK)
     write(tour, 1)
@@ -105,6 +106,7 @@ def test_write_that_is_still_in_flight_survives_a_reboot_of_its_writer() -> None
     assert State.WRITE_LOST not in {span.state for span in tour.session.cursor.state.spans}
 
 
+@pytest.mark.slow
 def test_stall_blocks_a_write_to_the_log_while_the_token_moves_and_messages_queue_up() -> None:
     tour = start(Picture.RACK)
     tour.act(STALL)
@@ -124,6 +126,7 @@ def test_stall_blocks_a_write_to_the_log_while_the_token_moves_and_messages_queu
     assert [step.kind for step in tour.steps].count(StepKind.UNAFFECTED_TOKEN) == 1
 
 
+@pytest.mark.slow
 def test_stall_in_the_article_model_blocks_an_fsync_and_the_token() -> None:
     tour = start(Picture.RACK, host_model="article")
     tour.act(STALL)
@@ -134,7 +137,8 @@ def test_stall_in_the_article_model_blocks_an_fsync_and_the_token() -> None:
     assert all(part in crumb.text for part, crumb in zip(expected, read_scene(tour).trail, strict=True))
 
 
-@pytest.mark.parametrize("picture", [Picture.RING, pytest.param(Picture.RACK, marks=pytest.mark.slow)])
+@pytest.mark.slow
+@pytest.mark.parametrize("picture", [Picture.RING, Picture.RACK])
 def test_trail_is_drawn_at_every_step_of_a_fault_and_starts_at_its_root(picture: Picture) -> None:
     tour = start(picture)
     tour.act(do.CutLinks(nodes=(3,)))
@@ -148,6 +152,7 @@ def test_trail_is_drawn_at_every_step_of_a_fault_and_starts_at_its_root(picture:
     assert sum(before != after for before, after in pairwise(trails)) >= 6
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("node", "keep_qnetd", "root", "loser"),
     [
@@ -168,7 +173,8 @@ def test_trail_calls_a_node_isolated_only_if_it_loses_the_qnetd_host_too(
     assert re.findall(r"\d+", tour.stepper.headline[-1]) == ["1", "3", "2"], "the votes, their total, and the quorum"
 
 
-@pytest.mark.parametrize(("count", "away"), [(3, 1), pytest.param(5, 4, marks=pytest.mark.slow)])
+@pytest.mark.slow
+@pytest.mark.parametrize(("count", "away"), [(3, 1), (5, 4)])
 def test_resync_compares_versions_chooses_a_leader_and_sends_the_value(count: int, away: int) -> None:
     tour = start(Picture.RACK, nodes=count)
     tour.act(do.CutLinks(nodes=(away,)))
@@ -221,6 +227,7 @@ def test_direct_cause_is_visible_beside_two_broken_guarantees(picture: Picture) 
     assert frame.trail[-2].text in line
 
 
+@pytest.mark.slow
 def test_trail_follows_the_write_that_the_step_is_about() -> None:
     tour = start(Picture.RACK)
     write(tour, 1)
@@ -239,6 +246,7 @@ def test_trail_follows_the_write_that_the_step_is_about() -> None:
     assert writers == {"A", "B"}
 
 
+@pytest.mark.slow
 def test_trail_and_rack_show_a_dropped_copy_of_a_write() -> None:
     tour = start(Picture.RACK)
     tour.act(do.DropMessage(target=2))
@@ -258,6 +266,7 @@ def test_later_fsyncs_of_a_lying_disk_are_not_steps_of_the_write() -> None:
     tour.finish(25)
 
 
+@pytest.mark.slow
 def test_network_fault_without_a_write_replaces_the_storage_with_ha_and_then_moves_no_box() -> None:
     tour = start(Picture.RACK)
     tour.act(do.CutLinks(nodes=(3,)))
@@ -281,6 +290,7 @@ def test_recording_shows_no_value_in_a_blocked_pmxcfs_and_no_page_cache() -> Non
     assert not read_scene(tour).nodes[3].values.memory
 
 
+@pytest.mark.slow
 def test_trail_of_a_failed_write_ends_with_the_failure() -> None:
     tour = start(Picture.RACK)
     tour.act(do.InjectDiskFault(node=3, fault="full"))
@@ -300,6 +310,7 @@ def test_trail_of_a_flush_does_not_end_with_the_earlier_failure_of_the_client() 
     assert read_scene(tour).trail[-1].severity is Severity.HEALTHY
 
 
+@pytest.mark.slow
 def test_lost_token_is_not_said_to_move_during_a_stall() -> None:
     tour = start(Picture.RACK)
     tour.act(STALL)
@@ -346,6 +357,7 @@ def test_trail_of_a_rejoin_follows_the_return_of_the_node() -> None:
     assert "101.conf" in tour.frames[-2].headline[1], "the leader sends its files before they are adopted"
 
 
+@pytest.mark.slow
 def test_pmxcfs_that_is_stopping_has_no_value() -> None:
     tour = start(Picture.RACK)
     write(tour, 1)
@@ -425,6 +437,7 @@ def list_named_nodes(tour: Tour) -> list[str]:
     return ["".join(re.findall(r"\b[A-D]\b", crumb.text)) for crumb in read_scene(tour).trail]
 
 
+@pytest.mark.slow
 def test_trail_of_the_moving_token_ignores_a_later_fault_on_another_node() -> None:
     tour = kill_pmxcfs_on_a_while_b_is_blocked()
     step_to(tour, StepKind.UNAFFECTED_TOKEN)
@@ -453,6 +466,7 @@ def test_trail_has_one_entry_for_a_state_that_follows_from_itself() -> None:
     assert len(build_scene(context, tour.stepper.layers).trail) == 1
 
 
+@pytest.mark.slow
 def test_resync_mentions_a_name_once_even_if_two_directories_have_it() -> None:
     tour = start(Picture.RACK, ha=False)
     tour.act(do.KillPermanently(node=3, process="pmxcfs"))
@@ -464,6 +478,7 @@ def test_resync_mentions_a_name_once_even_if_two_directories_have_it() -> None:
     assert re.findall("notes|plans", " ".join(sent.headline)) == ["notes", "plans"]
 
 
+@pytest.mark.slow
 def test_ha_is_hidden_during_a_write_and_returns_with_the_next_action() -> None:
     tour = start(Picture.RACK)
     write(tour, 1)
@@ -484,6 +499,7 @@ def test_boxes_stay_in_place_for_a_power_cut_after_a_flushed_write() -> None:
     assert read_values(tour, 1) == ("erased", "erased", NEW)
 
 
+@pytest.mark.slow
 def test_new_disk_is_named_in_its_box() -> None:
     tour = start(Picture.RACK)
     tour.act(do.SetDiskProfile(node=3, profile="usb-stick"))
@@ -491,6 +507,7 @@ def test_new_disk_is_named_in_its_box() -> None:
     assert all("USB" in rack.read_box(3, "disk") for rack in draw_racks(tour))
 
 
+@pytest.mark.slow
 def test_long_key_is_wrapped_instead_of_shortened() -> None:
     tour = start(Picture.RACK)
     tour.act(do.WriteFile(node=1, path="datacenter.cfg", content="keyboard: en-us\n"))
@@ -498,6 +515,7 @@ def test_long_key_is_wrapped_instead_of_shortened() -> None:
     assert "keyboard: en-us" in DrawnRack(read_scene(tour), (80, 19)).read_box(1, "pmxcfs")
 
 
+@pytest.mark.slow
 def test_phone_shows_the_disk() -> None:
     tour = start(Picture.RACK)
     tour.act(STALL)
@@ -514,6 +532,7 @@ def test_master_lights_up_when_it_waits_for_a_lock() -> None:
     assert not any(rack.find(1, "lock_age") for rack in draw_racks(tour)), "its own lock would be confusing"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("nodeids", "walls"), [((3, 4), ((2, 3),)), ((2,), ((1, 2), (2, 3))), ((1, 3), ())])
 def test_walls_enclose_whole_partitions(nodeids: tuple[int, ...], walls: tuple[tuple[int, int], ...]) -> None:
     tour = start(Picture.RACK, nodes=4, ha=False)
@@ -538,6 +557,7 @@ def test_needed_votes_are_omitted_if_they_do_not_decide() -> None:
     assert [label.kind for label in read_scene(tour).find_ring(1).vote_counts] == ["vote_count"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("is_crowded", [False, True])
 def test_current_step_keeps_its_noun_in_a_small_terminal(is_crowded: bool) -> None:
     tour = start(Picture.RACK, host_model="article")
@@ -548,6 +568,7 @@ def test_current_step_keeps_its_noun_in_a_small_terminal(is_crowded: bool) -> No
     assert all("fsync" in rack.read_label(3, State.FSYNC_STALLED) for rack in draw_racks(tour))
 
 
+@pytest.mark.slow
 def test_votes_are_counted_once_if_the_loop_is_too_narrow_for_them() -> None:
     tour = start(Picture.RACK, ha=False)
     write(tour, 2)

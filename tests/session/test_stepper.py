@@ -68,6 +68,7 @@ def test_steps_of_a_recording(recording: ExampleRecording) -> None:
     check_steps(open_stepper(session))
 
 
+@pytest.mark.slow
 def test_article_stall_topples_one_domino_per_step_and_explains_each() -> None:
     faults = do.StallDisk(at=at(5), node=3, duration=at(7)), do.WriteFile(at=at(5), node=1)
     steps = check_steps(Stepper(simulate(4.9, *faults, ha=True, host_model=HostModel.ARTICLE), FAULT), at(25))
@@ -84,6 +85,7 @@ def test_steps_have_a_highlight_in_other_cluster_sizes(nodes: int) -> None:
     check_steps(Stepper(simulate(4.9, do.CutLinks(at=at(5), nodes=(1,)), nodes=nodes, ha=True), FAULT), at(22))
 
 
+@pytest.mark.slow
 def test_guest_stays_on_its_node_until_its_own_step() -> None:
     scenario = make_default_scenario()
     session = Simulation(scenario, build_cluster_conf(scenario))
@@ -95,6 +97,7 @@ def test_guest_stays_on_its_node_until_its_own_step() -> None:
     assert next(stepper.iter_steps()).spans[0].state is State.GUEST_DOWN
 
 
+@pytest.mark.slow
 def test_last_step_is_followed_by_the_outcome_where_a_fault_needs_no_branch() -> None:
     session = simulate(4.9, CUT)
     stepper = Stepper(session, FAULT)
@@ -147,6 +150,7 @@ def test_write_that_waits_and_then_fails_has_no_recovery_and_no_resends() -> Non
     assert {StepKind.ENDS, StepKind.VISIT}.isdisjoint(step.kind for step in steps)
 
 
+@pytest.mark.slow
 def test_fault_just_before_the_events_of_the_latest_instant_needs_no_branch() -> None:
     """A state that becomes notable by lasting has its step there."""
     session = start_write()
@@ -173,6 +177,7 @@ def send_and_lose() -> Simulation:
     return session
 
 
+@pytest.mark.slow
 def test_message_behind_a_lost_one_is_held_back_and_then_both_are_delivered() -> None:
     session = send_and_lose()
     steps = check_steps(Stepper(session, TOKEN, skips_idle_ring=True), at(3.5))
@@ -209,6 +214,7 @@ def test_lap_ends_on_another_node_if_its_first_node_has_left() -> None:
     assert len(session.cursor.state.nodes[stepper.visited_node].members) == 2
 
 
+@pytest.mark.slow
 def test_stepping_back_stops_at_the_latest_of_several_outcomes() -> None:
     tour = Tour(Stepper(simulate(3), FAULT))
     for action in do.CutLinks(nodes=(3,)), do.RestoreLinks():
@@ -229,6 +235,7 @@ def test_problem_counts_as_recurring_the_second_time_during_an_intermittent_faul
     assert earlier.count(recurring.spans[0].state) == 1
 
 
+@pytest.mark.slow
 def test_outcome_does_not_claim_that_a_removed_node_answered_in_time() -> None:
     tour = Tour(Stepper(simulate(3), FAULT))
     tour.act(do.PauseProcess(node=3, duration=at(10)))

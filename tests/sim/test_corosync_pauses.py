@@ -82,6 +82,7 @@ def test_five_second_pause_forms_a_membership_with_the_same_nodes() -> None:
     assert formed.rstrip().endswith("was formed. Members")
 
 
+@pytest.mark.slow
 def test_ten_second_pause_removes_the_node_until_it_rejoins() -> None:
     formed = [line for line in get_log_lines(10.0, "pve2") if line.startswith("A new membership")]
     assert formed[-1].endswith("Members joined: 1 3 left: 1 3")

@@ -32,6 +32,7 @@ def test_flapping_ends_with_its_duration() -> None:
     assert changes == {(seconds(5), True), (seconds(5.1), False)}
 
 
+@pytest.mark.slow
 def test_node_with_flapping_nic_leaves_and_rejoins() -> None:
     cut = CutLinkOneWay(at=seconds(4), source=3, target=1)
     flap = FlapLink(at=seconds(5), node=3, duration=seconds(20))

@@ -94,6 +94,7 @@ async def test_first_exercise(monkeypatch: pytest.MonkeyPatch) -> None:
         assert (course.exercise, course.phase) == (1, Phase.TASK)
 
 
+@pytest.mark.slow
 async def test_unrelated_file_that_replaces_the_watched_file_is_not_run() -> None:
     async with build(STARTER) as (user, course):
         FILE.write_text("open('ran', 'w')")
@@ -122,6 +123,7 @@ async def test_unreadable_file_is_an_error_until_it_is_fixed() -> None:
         assert (course.exercise, course.phase) == (2, Phase.TASK)
 
 
+@pytest.mark.slow
 async def test_finale_shows_the_code_beside_the_rack_and_ends_with_a_lesson() -> None:
     async with build(assemble_solution(), (80, 24)) as (user, course):
         await user.press("enter")

@@ -106,6 +106,7 @@ def test_node_menu_offers_the_repair_instead_of_the_fault() -> None:
             assert kinds & {type(fault), repair} == {expected}
 
 
+@pytest.mark.slow
 async def test_menus_of_a_recording_only_inspect() -> None:
     simulation = multicast_from_a()
     recording = Session(simulation.timeline)
@@ -129,6 +130,7 @@ async def test_simultaneous_writes_default_to_different_values() -> None:
         assert first.content != second.content
 
 
+@pytest.mark.slow
 async def test_lesson_waits_for_the_learner_and_offers_only_the_requested_drop() -> None:
     async with drive(open_lesson("lost-packet"), (80, 24)) as user:
         await user.press("right", "d")
@@ -155,6 +157,7 @@ async def test_fault_key_and_enter_cut_the_power_and_then_restore_it(subject_key
         assert not user.simulator.selected_node
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("keys", "nodeid"), [("xx", 3), ("nxx", 1), ("xdisk", 3), ("3x", 3)])
 async def test_second_key_or_another_view_lists_all_faults(keys: str, nodeid: int) -> None:
     async with drive(TotemvizApp(started()), (80, 24)) as user:
@@ -169,6 +172,7 @@ def test_only_node_is_not_offered_a_repair() -> None:
     assert list_node_faults(state, 1)[0].kind is do.CutPower
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("nodes", [2, 3, 5])
 async def test_message_without_a_selection_is_multicast_in_the_next_visit(nodes: int) -> None:
     async with drive(TotemvizApp(session := started(Scenario(cluster=ClusterSpec(nodes=nodes)))), (80, 24)) as user:
@@ -177,12 +181,14 @@ async def test_message_without_a_selection_is_multicast_in_the_next_visit(nodes:
         assert [event.node for event in list_results(session, MessageOrdered)] == [successor]
 
 
+@pytest.mark.slow
 async def test_message_without_a_selection_skips_a_node_that_is_off() -> None:
     async with drive(TotemvizApp(started()), (80, 24)) as user:
         await user.press("x", "enter", "m")
         assert [each.node for each in list_actions(user)] == [3, 1]
 
 
+@pytest.mark.slow
 async def test_open_menu_follows_its_node_when_the_terminal_is_resized() -> None:
     async with drive(TotemvizApp(started())) as user:
         await click(user, Selection(2))
@@ -191,6 +197,7 @@ async def test_open_menu_follows_its_node_when_the_terminal_is_resized() -> None
             assert_menu_is_beside(user, Selection(2))
 
 
+@pytest.mark.slow
 async def test_menu_leaves_the_other_nodes_visible_if_there_is_room() -> None:
     async with drive(TotemvizApp(started())) as user:
         await user.press("x")
@@ -201,6 +208,7 @@ async def test_menu_leaves_the_other_nodes_visible_if_there_is_room() -> None:
             await user.press("tab")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("is_click", [True, False])
 async def test_tooltip_that_is_about_to_appear_does_not_outlive_a_click_or_a_step(is_click: bool) -> None:
     async with drive(TotemvizApp(multicast_from_a()), (80, 24)) as user:
@@ -214,6 +222,7 @@ async def test_tooltip_that_is_about_to_appear_does_not_outlive_a_click_or_a_ste
         assert not user.simulator.query_one(Tooltip).display
 
 
+@pytest.mark.slow
 async def test_delayed_token_is_shown_in_flight_while_the_timers_drain(monkeypatch: pytest.MonkeyPatch) -> None:
     async with drive(TotemvizApp(started()), (80, 24)) as user:
         await user.press("d", "down")
@@ -231,6 +240,7 @@ async def test_delayed_token_is_shown_in_flight_while_the_timers_drain(monkeypat
             assert all(node.timeout.tone is Tone.TOKEN for node in scene.nodes.values())
 
 
+@pytest.mark.slow
 async def test_held_token_stays_at_its_node_while_a_step_waits_for_it(monkeypatch: pytest.MonkeyPatch) -> None:
     async with drive(TotemvizApp(started()), (80, 24)) as user:
         for _ in range(100):
@@ -245,6 +255,7 @@ async def test_held_token_stays_at_its_node_while_a_step_waits_for_it(monkeypatc
         assert motions and TokenMotion.CIRCLING not in motions
 
 
+@pytest.mark.slow
 async def test_node_menu_has_the_faults_if_a_lesson_leaves_the_choice_to_the_learner() -> None:
     async with drive(open_lesson(str(TESTS / "lessons" / "data" / "stalled-disk.toml"))) as user:
         await click(user, Selection(3))
@@ -258,6 +269,7 @@ async def test_token_of_a_single_node_cannot_be_dropped() -> None:
         assert not session.world.applied
 
 
+@pytest.mark.slow
 async def test_menu_leaves_the_headline_visible() -> None:
     async with drive(TotemvizApp(started(Scenario(cluster=ClusterSpec(nodes=5)))), (80, 24)) as user:
         picture = user.simulator.query_one(ClusterView).region
@@ -267,6 +279,7 @@ async def test_menu_leaves_the_headline_visible() -> None:
             await user.press("tab")
 
 
+@pytest.mark.slow
 async def test_click_in_the_row_above_or_below_a_packet_selects_it() -> None:
     async with drive(TotemvizApp(multicast_from_a()), (50, 40)) as user:
         view = user.simulator.query_one(ClusterView)

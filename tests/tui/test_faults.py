@@ -117,6 +117,7 @@ async def test_article_in_a_search_does_not_choose_node_a() -> None:
         assert "Run a backup on C" in user.text
 
 
+@pytest.mark.slow
 async def test_starting_all_nodes_skips_the_nodes_that_are_online() -> None:
     session = started()
     session.intervene(do.CutPower(node=3))
@@ -154,6 +155,7 @@ async def test_fault_on_all_nodes_is_undone_and_redone_as_one_change() -> None:
         assert len(list_applied(session)) == 3
 
 
+@pytest.mark.slow
 async def test_write_key_and_menu_change_one_value_in_place_on_the_selected_node() -> None:
     async with drive(open_sandbox(), (80, 24)) as user:
         await user.press("n", "n", "w")
@@ -181,6 +183,7 @@ async def test_write_key_creates_a_guest_if_there_is_none() -> None:
         assert not any(write.failed for write in session.cursor.state.writes.values())
 
 
+@pytest.mark.slow
 async def test_form_saves_a_file_on_the_selected_node_and_rejects_a_bad_path() -> None:
     async with drive(TotemvizApp(session := started())) as user:
         await user.press("n", "n", "x", *"save", "enter", "tab")
@@ -260,6 +263,7 @@ async def test_fault_on_all_nodes_in_the_past_skips_a_node_on_which_it_has_no_ef
         assert "A and C" in user.text
 
 
+@pytest.mark.slow
 async def test_a_refused_command_is_not_reported_as_done() -> None:
     async with drive(TotemvizApp(started())) as user:
         for votes in (1, 9):

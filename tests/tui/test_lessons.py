@@ -287,6 +287,7 @@ def test_writer_is_the_next_node_to_get_the_token(name: str) -> None:
     assert session.cursor.event.node == 1
 
 
+@pytest.mark.slow
 async def test_playback_of_a_recording_pauses_when_the_task_is_complete() -> None:
     async with drive(open_lesson("real-recording")) as user:
         await user.press("space")
@@ -536,6 +537,7 @@ async def test_free_play_lifts_the_freeze_and_returns_to_the_question() -> None:
         assert user.workspace.session.cursor.position == position
 
 
+@pytest.mark.slow
 async def test_course_does_not_skip_ahead_to_a_finished_lesson_that_has_moved() -> None:
     for name in (*TRACKS["protocol"].lessons, "real-recording"):
         ProgressStore().save_solution(name, 1)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import pytest
 
+from tests.tiers import mark_all_but
 from tests.tui.harness import User, drive
 from tests.tui.menus import NODES, list_actions, list_drops, list_results, multicast_from_a
 from tests.tui.sessions import started
@@ -44,6 +45,7 @@ def test_action_of_every_entry(snapshot) -> None:
     assert text == snapshot(extension_class=TextSnapshot)
 
 
+@pytest.mark.slow
 async def test_node_menu_causes_each_fault_and_then_repairs_it() -> None:
     async with drive(TotemvizApp(started()), SIZE) as user:
         await user.press("n", "n")
@@ -60,6 +62,7 @@ async def test_node_menu_causes_each_fault_and_then_repairs_it() -> None:
             assert (2, state) not in list_problems(user)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("keys", "travel_times_us"),
     [("enter", []), ("down enter", [550]), ("end enter down down down enter", [50, 100])],
@@ -97,11 +100,11 @@ def read_menu(user: User) -> list[str]:
     return [line[box.x : box.right].rstrip() for line in user.lines[box.y : box.bottom]]
 
 
-@pytest.mark.parametrize("walk", WALKS.values(), ids=WALKS)
+@pytest.mark.parametrize("walk", mark_all_but(["nodes"], WALKS, pytest.mark.slow))
 async def test_walk_through_the_menus(walk: str, snapshot) -> None:
     lines = []
     async with drive(TotemvizApp(multicast_from_a()), SIZE) as user:
-        for keys in walk.split(", "):
+        for keys in WALKS[walk].split(", "):
             await user.press(*keys.split())
             actions = (f"applied: {format_action(action)}" for action in list_actions(user)[1:])
             lines += [f"=== {keys}", *read_menu(user), *actions, ""]

@@ -267,6 +267,7 @@ async def test_click_outside_closes_a_menu_but_not_a_prompt() -> None:
         assert "Path in /etc/pve" in user.text
 
 
+@pytest.mark.slow
 async def test_hovering_over_a_term_explains_it() -> None:
     async with drive(TotemvizApp(started())) as user:
         user.send_mouse(events.MouseMove, *user.find("logical ring"), 0)

@@ -12,6 +12,7 @@ from hypothesis import strategies as st
 from syrupy.assertion import SnapshotAssertion
 
 from tests.lessons.solutions import LEVELS, SOLUTIONS
+from tests.tiers import mark_all_but
 from tests.tui.harness import User, drive
 from tests.tui.lesson_player import locate_nodes, read_boxes
 from tests.tui.sessions import started
@@ -80,7 +81,7 @@ async def test_the_whole_track_can_be_played_from_the_start_screen() -> None:
 
 
 @pytest.mark.parametrize(
-    "size", [(80, 24), (120, 40), pytest.param((200, 60), marks=pytest.mark.slow)], ids="{0[0]}x{0[1]}".format
+    "size", mark_all_but([(80, 24)], [(80, 24), (120, 40), (200, 60)], pytest.mark.slow), ids="{0[0]}x{0[1]}".format
 )
 async def test_pictures(size: tuple[int, int], snapshot: SnapshotAssertion) -> None:
     async with drive(open_level("break-lost-token"), size) as user:

@@ -82,6 +82,7 @@ async def test_rereading_shows_each_page_with_its_picture_and_loses_nothing() ->
         await play_until(user, 2, Phase.EXPLAIN)
 
 
+@pytest.mark.slow
 async def test_resumed_lesson_can_be_reread_while_it_asks_for_a_time() -> None:
     async with drive(open_lesson(), (80, 24)) as user:
         await play_until(user, 1, Phase.OBSERVE)
@@ -94,6 +95,7 @@ async def test_resumed_lesson_can_be_reread_while_it_asks_for_a_time() -> None:
         assert "Second explanation" in user.text
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("choice", ["The otter", "The heron"])
 async def test_run_can_be_skipped_and_the_answer_stays_beside_the_explanation(choice: str) -> None:
     long_explanation = "word " * 15 * (6 if choice == "The otter" else 5)

@@ -10,6 +10,7 @@ import pytest
 from syrupy.assertion import SnapshotAssertion
 from textual import timer
 
+from tests.tiers import mark_all_but
 from tests.tui.harness import drive
 from tests.tui.lesson_player import open_lesson
 from tests.tui.sessions import started
@@ -22,7 +23,8 @@ from totemviz.tui.app import TotemvizApp
 from totemviz.tui.settings import Settings
 from totemviz.tui.terminal.delayed_call import call_after_delay
 
-ALL_SIZES = pytest.mark.parametrize("size", [(45, 30), (80, 24), (120, 40), (200, 60)], ids="{0[0]}x{0[1]}".format)
+SIZES = [(45, 30), (80, 24), (120, 40), (200, 60)]
+ALL_SIZES = pytest.mark.parametrize("size", SIZES, ids="{0[0]}x{0[1]}".format)
 
 
 @pytest.mark.slow
@@ -58,7 +60,7 @@ async def test_delayed_call_happens_once_although_the_process_is_held_up(monkeyp
         assert calls == ["call"]
 
 
-@ALL_SIZES
+@pytest.mark.parametrize("size", mark_all_but([(80, 24)], SIZES, pytest.mark.slow), ids="{0[0]}x{0[1]}".format)
 async def test_simulator(size: tuple[int, int], snapshot: SnapshotAssertion) -> None:
     session = started()
     session.intervene(WriteFile(node=1))

@@ -74,6 +74,7 @@ async def test_time_lapse_advances_the_clock_in_each_frame() -> None:
     assert len({"".join(segment.text for segment in frame.rows[0]) for frame in recorder.frames}) == 3
 
 
+@pytest.mark.slow
 async def test_recording_a_lesson_leaves_no_progress() -> None:
     lesson = find_lesson("token")
     async with record_keys(lesson) as recorder:

@@ -50,6 +50,7 @@ def test_compare_runs_reports_differences_between_branches(session: Simulation, 
     assert early["longest time in which no node received a token"].differs, "it is missing still"
 
 
+@pytest.mark.slow
 def test_runs_are_equal_before_they_diverge(session: Simulation) -> None:
     main, branch = session.branch_tree.branches
     comparison = compare_runs(main.cursor, branch.cursor, 3 * SECOND)

@@ -51,6 +51,7 @@ def test_the_dominoes_of_the_article_form_one_chain():
     assert not incident.is_uncertain
 
 
+@pytest.mark.slow
 def test_an_arrow_bridges_the_tiles_that_are_left_out():
     (incident,) = run_demo(1, 90, HostModel.ARTICLE).incidents
     ((cause, effect),) = incident.list_arrows(incident.main_chain(2))

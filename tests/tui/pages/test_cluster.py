@@ -32,6 +32,7 @@ async def test_sandbox_invites_a_click_until_the_first_action(nodes: int) -> Non
         assert "click" not in user.text
 
 
+@pytest.mark.slow
 async def test_lessons_recordings_and_exports_do_not_invite_a_click() -> None:
     simulation = started()
     recording = Session(simulation.timeline)

@@ -79,6 +79,7 @@ def test_a_recording_lists_only_what_the_packets_show():
     assert {value.name for value in values}.isdisjoint({"node.aru", "freed", "len(queue)", "miss_count_const"})
 
 
+@pytest.mark.slow
 async def test_the_code_follows_the_stages_and_keeps_its_place():
     async with drive(TotemvizApp(started()), size=(170, 24)) as user:
         names = []

@@ -72,6 +72,7 @@ def test_the_table_of_copies_names_its_message_and_marks_discarded_copies(size):
     assert len(re.findall(f"┄ ?{seq}", picture)) == picture.count("discarded")
 
 
+@pytest.mark.slow
 def test_the_sets_show_why_the_nodes_cannot_leave_gather():
     rack = DrawnRack(build_scene(get_context("sets-converge"), resolve_layers(["membership"])), (120, 30))
 

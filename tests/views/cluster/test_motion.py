@@ -7,6 +7,7 @@ from itertools import groupby
 
 import pytest
 
+from tests.tiers import mark_all_but
 from tests.views.cluster.motion_audit import Press, audit, find_node, iter_presses, list_visited_nodes, locate_nodes
 from tests.views.cluster.situations import at, simulate
 from totemviz.lessons.recordings import find_recording
@@ -69,7 +70,7 @@ def read_row(frame: Canvas, y: int, columns: range) -> str:
     return "".join(frame.get_cell(x, y)[0] for x in columns)
 
 
-@pytest.mark.parametrize("name", RUNS)
+@pytest.mark.parametrize("name", mark_all_but(["lost message", "lost write"], RUNS, pytest.mark.slow))
 def test_every_move_is_in_the_event_log(name: str) -> None:
     picture, node_count, script, expected = RUNS[name]
     legs = set()
@@ -79,6 +80,7 @@ def test_every_move_is_in_the_event_log(name: str) -> None:
     assert legs >= expected - ({Leg.QUEUE, Leg.SEND} if script[0] == WRITE else set())
 
 
+@pytest.mark.slow
 def test_joins_and_the_commit_token_move() -> None:
     presses = iter_presses(start(Picture.RING, 3, [do.CutPower(node=3)]), [SIZE])
     sprites = [move.sprite for press in presses for move in press.transition.moves]
@@ -127,6 +129,7 @@ def test_slide_does_not_add_a_token_to_a_picture_that_has_another_one() -> None:
     assert all(frame.has_same_row(later, y) for y in range(frame.height))
 
 
+@pytest.mark.slow
 def test_copy_reaches_the_socket_of_a_paused_corosync() -> None:
     stepper = start(Picture.RING, 3, [MESSAGE])
     find_press(stepper, Leg.SEND)
@@ -157,6 +160,7 @@ def test_commit_token_and_copies_stop_in_time_during_a_one_way_cut() -> None:
         audit(press)
 
 
+@pytest.mark.slow
 def test_token_does_not_circle_past_a_dead_node() -> None:
     session = start(Picture.RING, 4, [do.CutPower(node=3)]).session
     scene = build_scene(RenderContext(session, session.cursor_time_ns, is_time_lapse=True))
@@ -174,6 +178,7 @@ def test_copies_leave_the_rack_together_behind_the_token_and_a_lost_one_is_not_r
     assert not any(moves[1].sprite.text in row for row in rows)
 
 
+@pytest.mark.slow
 def test_applied_value_stays_while_the_red_line_grows() -> None:
     stepper = start(Picture.RACK, 3, [do.InjectDiskFault(node=2, fault="full"), WRITE])
     press = find_press(stepper, Leg.STALL)
@@ -181,6 +186,7 @@ def test_applied_value_stays_while_the_red_line_grows() -> None:
     assert applied.sprite.text in press.list_frames()[-1].get_text(applied.cells[-1].y)
 
 
+@pytest.mark.slow
 def test_copy_keeps_its_route_and_fills_its_slot_when_it_lands() -> None:
     press = find_press(start(Picture.RING, 3, [MESSAGE]), Leg.FLIGHT)
     still = press.after.canvas
@@ -221,6 +227,7 @@ def test_no_box_keeps_the_value_of_another_file() -> None:
     assert all(move.sprite.leg <= Leg.SEND for move in Transition(press.before, press.after).moves)
 
 
+@pytest.mark.slow
 def test_copy_stops_in_front_of_a_blocked_pmxcfs() -> None:
     legs = Counter[Leg]()
     for press in iter_presses(start(Picture.RACK, 3, [STALL, 2, WRITE]), [SIZE], limit=13):
@@ -229,6 +236,7 @@ def test_copy_stops_in_front_of_a_blocked_pmxcfs() -> None:
     assert (legs[Leg.FLIGHT], legs[Leg.DELIVER], legs[Leg.APPLY]) == (1, 1, 0)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("model", HostModel)
 def test_red_line_grows_from_the_disk(model: HostModel) -> None:
     stepper = start(Picture.RACK, 3, [do.StallDisk(node=3, duration=at(20))], host_model=model)
