@@ -31,6 +31,7 @@ def read_toml(name: str) -> dict:
     return tomllib.loads((PACKAGE / name).read_text(encoding="utf-8"))
 
 
+@pytest.mark.slow
 def test_narration_templates_compile_and_use_only_attributes_of_their_subject():
     templates = [
         *(

@@ -164,12 +164,14 @@ def test_ctrl_c_prints_the_finished_runs_and_ends_the_child_processes() -> None:
         os.killpg(process.pid, signal.SIGCONT)
 
 
+@pytest.mark.slow
 def test_outcome_names_the_nodes_whose_token_timeouts_differ() -> None:
     edit = "edit_conf node=2 key=totem.token value=10000 file=/etc/corosync/corosync.conf increment_version=false at=3s"
     run = totemviz.simulate(faults=[edit, "restart_service node=2 process=corosync at=4s"], ha=False).advance("15s")
     assert run.outcome().token_timeouts_s == {"pve1": 3.125, "pve2": 10.125, "pve3": 3.125}
 
 
+@pytest.mark.slow
 def test_outcome_has_the_side_that_lacked_the_qdevice_vote_before_a_repair() -> None:
     faults = ["partition nodes=1 keep_qnetd=true at=5s", "heal at=30s"]
     outcome = totemviz.simulate(nodes=2, qdevice=True, ha=False, faults=faults).advance("40s").outcome()

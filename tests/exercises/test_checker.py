@@ -95,6 +95,7 @@ def test_request_that_has_become_unnecessary_can_stay_unanswered() -> None:
     assert AttackTrial(compile_source(RIGHT["resends-two-per-visit"].source), DISCARD, attack).run() is None
 
 
+@pytest.mark.slow
 def test_full_search_finds_what_the_quick_one_misses() -> None:
     source = WRONG["sends-only-eight"].source.replace(":8", ":30")
     quick, full = (update for update in Checker(Request(source)).iter_updates() if isinstance(update, Report))
@@ -231,6 +232,7 @@ def attacks(draw: st.DrawFn) -> Attack:
     return Attack(members, tuple(sends), tuple(draw(st.lists(fault, max_size=6))))
 
 
+@pytest.mark.slow
 @settings(max_examples=12)
 @given(attacks())
 def test_solution_delivers_the_sentence_under_any_attack(attack: Attack) -> None:
@@ -246,6 +248,7 @@ def test_solution_delivers_the_sentence_under_any_attack(attack: Attack) -> None
     assert all(re.search(rf" {name} +◆? +aru {last.token.seq}", picture) for name in attack.members)
 
 
+@pytest.mark.slow
 def test_finale_fails_without_resends() -> None:
     run = run_finale(compile_source(STARTER + assemble_solution(RESEND - 1)))
     assert isinstance(run, Run) and run.exercise == FINALE

@@ -94,6 +94,7 @@ def test_each_variant_is_a_challenge_with_a_name_that_hides_the_cause() -> None:
     assert lessons[4].for_attempt(1).variant == lessons[4].variant, "a second attempt plays the same outage"
 
 
+@pytest.mark.slow
 def test_the_lesson_command_lists_and_finds_challenges() -> None:
     _, _, listed = run_totemviz("lesson").stdout.partition("\nChallenges (")
     assert listed.count("challenge-") == len(EXPECTED_STATES)

@@ -60,6 +60,7 @@ def test_first_lesson_tolerates_extra_steps_and_undo(steps: int) -> None:
     assert {write.node for write in run.session.cursor.state.writes.values()} == {1, 3}
 
 
+@pytest.mark.slow
 def test_undo_is_limited_to_the_current_task() -> None:
     run = LessonRun.open(load_lesson(SOURCE))
     run.session.intervene(StallDisk(node=3, duration=Duration(10 * SECOND)))
@@ -76,6 +77,7 @@ def test_undo_is_limited_to_the_current_task() -> None:
     assert run.step_counter == (2, 4)
 
 
+@pytest.mark.slow
 def test_fault_happens_at_the_moment_on_the_screen_and_completes_its_task() -> None:
     run = LessonRun.open(find_lesson("quorum"))
     while run.phase is not Phase.TASK:
@@ -195,6 +197,7 @@ def test_text_cannot_refer_to_unknown_ui_elements(new: str, fragment: str, tmp_p
         validate_ui_references(parse_lesson(path.read_text(), path))
 
 
+@pytest.mark.slow
 def test_bundled_texts_fit_on_a_small_screen() -> None:
     assert [(name, problem) for name, lesson in load_course().items() for problem in find_overflows(lesson)] == []
 

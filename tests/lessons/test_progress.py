@@ -44,6 +44,7 @@ def test_resume_restores_the_same_cluster(tmp_path: Path, index: int, phase: Pha
         complete_phase(new)
 
 
+@pytest.mark.slow
 def test_resume_reopens_the_recording_of_the_step(tmp_path: Path) -> None:
     old = LessonRun.open(find_lesson("real-recording"))
     while old.index < 2:
@@ -128,6 +129,7 @@ def test_corrupt_file_is_renamed(tmp_path: Path) -> None:
         assert not path.exists()
 
 
+@pytest.mark.slow
 def test_revised_lesson_continues_at_the_same_step_on_its_new_scenario(tmp_path: Path) -> None:
     old = play_until(1)
     ProgressStore(tmp_path).save(old)
@@ -138,6 +140,7 @@ def test_revised_lesson_continues_at_the_same_step_on_its_new_scenario(tmp_path:
     assert (new.index, new.session.scenario.seed) == (1, scenario.seed)
 
 
+@pytest.mark.slow
 def test_resume_does_not_repeat_the_write_of_the_first_step(tmp_path: Path) -> None:
     old = LessonRun.open(find_lesson("the-problem"))
     while (old.index, old.phase) != (1, Phase.EXPLAIN):
@@ -153,6 +156,7 @@ def old_state_dir(tmp_path: Path) -> Path:
     return shutil.copytree(Path(__file__).parent / "data" / "version-2.2", tmp_path / "state")
 
 
+@pytest.mark.slow
 def test_both_parts_of_a_split_lesson_stay_finished(old_state_dir: Path) -> None:
     finished = {"domino", "hung-disk", "write-safety", "checkpoint"}
     progress = ProgressStore(old_state_dir)

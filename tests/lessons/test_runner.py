@@ -222,6 +222,7 @@ STEPS = (
 )
 
 
+@pytest.mark.slow
 @given(ROWS, MOVES)
 def test_progress_is_monotonic_and_uses_only_seen_events(rows: list[tuple[int, Any]], moves: list[int]) -> None:
     timeline = make_timeline(*((i + 1, node, i, body) for i, (node, body) in enumerate(rows)))
@@ -249,6 +250,7 @@ def test_rebuttal_follows_the_wrong_choice_and_not_the_correct_one() -> None:
     assert verdict.index("A wall.") < verdict.index("ahead")
 
 
+@pytest.mark.slow
 def test_one_disk_waits_for_the_restart() -> None:
     run = LessonRun.open(find_lesson("one-disk"))
     while run.progress_key[:2] != (1, Phase.TASK):

@@ -55,6 +55,7 @@ def test_generated_page_is_current(page: str) -> None:
     assert (DOCS / page).read_text(encoding="utf-8") == render_page(page), "run: python -m tests.update_golden manual"
 
 
+@pytest.mark.slow
 def test_links_and_anchors_exist() -> None:
     broken = []
     for path in DOCUMENTS:

@@ -183,6 +183,7 @@ def test_burst_is_sent_before_it_is_lost_or_held_back() -> None:
     assert not re.search("message to pve3 was lost|holds it back", before)
 
 
+@pytest.mark.slow
 def test_panel_does_not_show_another_visit_while_an_uncaptured_node_sends() -> None:
     session = open_real("hung-disk")
     stepper = Stepper(session)

@@ -157,6 +157,7 @@ def test_holder_that_dies_takes_the_token_and_its_unsent_message_with_it(stage: 
     assert restored.timeline.digest() == tour.session.timeline.digest()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("stage", [1, 2])
 def test_holder_sends_in_its_own_visit(stage: int) -> None:
     tour = start()
@@ -213,6 +214,7 @@ def test_impossible_action_is_refused_and_creates_no_branch(presses: int) -> Non
 # Before and after an experiment
 
 
+@pytest.mark.slow
 def test_clock_stays_if_nothing_is_going_to_happen() -> None:
     tour = Tour(Stepper(start().session, CASCADE_LAYERS))
     assert (tour.forward(), len(tour.frames)) == (MoveResult.IDLE, 1)
@@ -222,6 +224,7 @@ def test_clock_stays_if_nothing_is_going_to_happen() -> None:
     assert outcome.time_ns < 6 * SECOND
 
 
+@pytest.mark.slow
 def test_every_stage_is_a_step_again_after_the_outcome() -> None:
     tour = start()
     check_ending(tour, do.DropMessage(target=1), Picture.RING)
@@ -238,6 +241,7 @@ def play(tour: Tour, until_ns: int) -> MoveResult:
     return result
 
 
+@pytest.mark.slow
 def test_playback_continues_after_a_brief_experiment_and_its_laps_do_not_count_as_skipped() -> None:
     tour = start()
     tour.act(do.SendMessage(node=1))
@@ -256,6 +260,7 @@ def test_outcome_comes_once_even_if_no_event_follows() -> None:
     assert tour.stepper.back() and tour.session.moment == outcome
 
 
+@pytest.mark.slow
 def test_saved_run_has_the_same_outcome() -> None:
     tour = start()
     check_ending(tour, do.DropToken(), Picture.RING)

@@ -411,6 +411,7 @@ def test_phone_shows_the_values_while_they_differ() -> None:
     assert OLD in rack.read_box(3, "pmxcfs")
 
 
+@pytest.mark.slow
 def test_delayed_copy_is_marked() -> None:
     tour = start(Picture.RACK)
     write(tour, 1)

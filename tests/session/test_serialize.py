@@ -117,6 +117,7 @@ def test_headless_run_reproduces_the_current_branch(session: Simulation) -> None
         assert world.timeline.digest() == branch.timeline.digest()
 
 
+@pytest.mark.slow
 def test_damaged_share_string_gives_one_line_error(session: Simulation) -> None:
     good = encode_share_string(serialize_session(session))
     rng = random.Random(3)

@@ -206,6 +206,7 @@ def test_hops_and_laps_stop_at_arrivals_of_the_token(size: StepSize, nodes: int)
     assert stepper.back() and session.cursor.event == events[-2]
 
 
+@pytest.mark.slow
 def test_lap_ends_on_another_node_if_its_first_node_has_left() -> None:
     session = simulate(3)
     stepper = Stepper(session, TOKEN, StepSize.LAP, is_endless=True)
@@ -250,6 +251,7 @@ def test_four_sizes_remain_and_the_old_names_still_work() -> None:
     assert [StepSize("activity"), StepSize("rotation")] == [StepSize.STEP, StepSize.LAP]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("speed", [1, 2])
 def test_playback_holds_the_same_steps_and_then_runs_by_the_clock(speed: float) -> None:
     expected = list(Stepper(send_and_lose(), skips_idle_ring=True).iter_steps(at(4)))

@@ -235,6 +235,7 @@ def test_held_packet_is_overtaken_by_the_next() -> None:
     assert received.index(flight.send_event_id) > 0
 
 
+@pytest.mark.slow
 def test_restart_is_accepted_if_only_an_ha_daemon_is_missing() -> None:
     scenario = make_default_scenario()
     session = Simulation(scenario, build_cluster_conf(scenario))

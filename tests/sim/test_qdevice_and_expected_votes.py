@@ -98,6 +98,7 @@ def test_qdevice_must_be_configured() -> None:
 # pvecm expected
 
 
+@pytest.mark.slow
 def test_pvecm_expected_can_grant_quorum_but_not_remove_it() -> None:
     world = run_conf(
         make_conf(3),

@@ -51,6 +51,7 @@ def test_invalid_rate_is_rejected(name: str) -> None:
         get_profile(name)
 
 
+@pytest.mark.slow
 def test_fast_sampling_gives_the_results_of_decimal_arithmetic(monkeypatch) -> None:
     def draw_samples() -> list[int]:
         rng = Random(1)

@@ -90,6 +90,7 @@ def test_causal_chain_of_fencing_starts_at_the_cut(partitioned: World) -> None:
     assert [kind for kind in kinds if kind in tail] == tail
 
 
+@pytest.mark.slow
 def test_watchdog_mux_logs_the_real_messages(partitioned: World) -> None:
     pid = next(
         body.pid for _, body in find_events(partitioned.timeline, ev.ProcessStarted, 3) if body.process == "pve-ha-lrm"
@@ -172,6 +173,7 @@ def test_lrm_logs_a_pmxcfs_outage_and_regains_its_lock() -> None:
     assert not get_event_times(world, ev.WatchdogWarned)
 
 
+@pytest.mark.slow
 def test_starting_the_daemons_after_an_expiry_does_not_prevent_the_reset() -> None:
     world = run_with_ha(
         22, KillPermanently(at=seconds(8), node=3, process="pve-ha-lrm"), StartNode(at=seconds(10), node=3)

@@ -15,6 +15,7 @@ def story(tmp_path: Path) -> Path:
     return tmp_path / "story.txt"
 
 
+@pytest.mark.slow
 def test_outdated_output_fails_until_it_is_updated(story: Path) -> None:
     text = SETUP + "headline\n----\noutdated\n"
     story.write_text(text)

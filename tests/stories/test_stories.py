@@ -7,7 +7,7 @@ import pytest
 from tests.stories.runner import check_story
 
 DIRECTORY = Path(__file__).parent
-QUICK_PATTERNS = ("protocol/*", "demos/3-dead-node.txt", "recordings/partition.txt")
+QUICK_PATTERNS = ("protocol/[1-5]-*", "demos/3-dead-node.txt", "recordings/partition.txt")
 """The stories in the quick tier. CI runs all of them."""
 
 

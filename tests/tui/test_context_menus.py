@@ -48,6 +48,7 @@ def assert_menu_is_beside(user: User, selection: Selection) -> None:
     assert region.grow((1, 4, 1, 4)).overlaps(menu)
 
 
+@pytest.mark.slow
 async def test_two_nodes_queue_one_message_each_before_the_next_step() -> None:
     async with drive(TotemvizApp(session := started()), (80, 24)) as user:
         await user.press("m", "down", "m")
@@ -263,6 +264,7 @@ async def test_node_menu_has_the_faults_if_a_lesson_leaves_the_choice_to_the_lea
         assert [(type(each), each.node) for each in list_actions(user)][-1] == (do.StallDisk, 3)
 
 
+@pytest.mark.slow
 async def test_token_of_a_single_node_cannot_be_dropped() -> None:
     async with drive(TotemvizApp(session := started(Scenario(cluster=ClusterSpec(nodes=1)))), (80, 24)) as user:
         await user.press("d", "enter")

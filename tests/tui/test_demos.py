@@ -82,6 +82,7 @@ async def test_escape_closes_the_causes_and_the_comparison_and_returns_to_the_pr
         assert "ARTICLE MODEL" not in user.text
 
 
+@pytest.mark.slow
 async def test_header_explains_the_article_model() -> None:
     async with drive(TotemvizApp(simulate(1, host_model=HostModel.ARTICLE)), (120, 40)) as user:
         assert "article model (claim: fsync stops token)" in user.lines[0]

@@ -110,6 +110,7 @@ async def test_typing_keeps_a_node_that_was_chosen_after_the_search_named_anothe
         assert "Stall the disk on C" in user.text
 
 
+@pytest.mark.slow
 async def test_article_in_a_search_does_not_choose_node_a() -> None:
     async with drive(TotemvizApp(started()), (80, 24)) as user:
         await user.press("x", "x")
@@ -174,6 +175,7 @@ async def test_write_key_and_menu_change_one_value_in_place_on_the_selected_node
         ] * 2
 
 
+@pytest.mark.slow
 async def test_write_key_creates_a_guest_if_there_is_none() -> None:
     async with drive(TotemvizApp(session := started())) as user:
         for _ in range(2):

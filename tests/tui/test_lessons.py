@@ -578,6 +578,7 @@ async def test_nodes_disagree_before_the_token_appears() -> None:
         assert ["differs" in box for box in read_boxes(user, "pmxcfs")] == [False, True, False]
 
 
+@pytest.mark.slow
 def test_each_level_is_linked_from_a_lesson() -> None:
     assert {level for name in COURSE_ORDER for level in find_lesson(name).levels} == set(PUZZLE_TRACK.lessons)
 

@@ -25,6 +25,7 @@ from totemviz.units import MS, SECOND
 from totemviz.views.names import DETAILS_PAGES, Page
 
 
+@pytest.mark.slow
 async def test_arrow_keys_step_by_the_chosen_size() -> None:
     async with drive(TotemvizApp(session := started())) as user:
         await user.press("s", "down", "enter")
@@ -52,6 +53,7 @@ async def test_going_to_a_distant_time_stops_at_the_event_limit(monkeypatch: pyt
         assert session.cursor.at_end
 
 
+@pytest.mark.slow
 async def test_next_and_previous_problem_leave_the_current_problem() -> None:
     session = started()
     for node in (3, 2):
@@ -95,6 +97,7 @@ async def test_playback_moves_an_idle_ring_in_proportion_to_real_time(speed: flo
         assert session.cursor_time_ns - start_ns == (-1 if backward else 1) * round(speed * 500 * MS)
 
 
+@pytest.mark.slow
 async def test_playback_reports_lag_instead_of_blocking_a_frame() -> None:
     async with drive(TotemvizApp(started())) as user:
         playback = Playback(user.workspace, count(step=0.05).__next__)
@@ -222,6 +225,7 @@ async def test_filter_takes_letters_and_escape_clears_it() -> None:
         assert len(user.simulator.views.visible_content.index) == len(user.workspace.session.timeline)
 
 
+@pytest.mark.slow
 async def test_event_list_is_browsed_without_moving_until_enter() -> None:
     async with drive(TotemvizApp(session := started())) as user:
         position = session.cursor.position
@@ -231,6 +235,7 @@ async def test_event_list_is_browsed_without_moving_until_enter() -> None:
         assert session.cursor.position == position - 2
 
 
+@pytest.mark.slow
 async def test_copy_view_copies_what_is_on_the_screen() -> None:
     async with drive(TotemvizApp(started())) as user:
         await user.command("copy")
@@ -299,6 +304,7 @@ async def test_escape_clears_the_selection_before_it_leaves() -> None:
         assert user.app.screen is user.simulator
 
 
+@pytest.mark.slow
 async def test_details_pages_scroll_with_the_keys_and_the_wheel() -> None:
     async with drive(TotemvizApp(started()), (80, 16)) as user:
         await user.command("tab.node")

@@ -131,6 +131,7 @@ async def test_a_failed_attack_is_explained_and_can_be_undone() -> None:
         assert len(user.app.screen.game.attack.moves) == 2
 
 
+@pytest.mark.slow
 async def test_columns_without_total_order_are_headed_by_their_place() -> None:
     async with drive(open_level("break-order"), (100, 30)) as user:
         await user.press("enter", "d", "enter")  # A delivers its own write while the earlier one is delayed.
@@ -182,6 +183,7 @@ async def test_a_phone_shows_the_three_nodes_with_their_values(name: str) -> Non
         assert all("2048" in box for box in read_boxes(user, "pmxcfs"))
 
 
+@pytest.mark.slow
 async def test_the_web_page_gets_a_button_for_every_choice() -> None:
     async with drive(open_level("break-order")) as user:
         await user.press("enter")

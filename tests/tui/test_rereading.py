@@ -115,6 +115,7 @@ async def test_run_can_be_skipped_and_the_answer_stays_beside_the_explanation(ch
         assert not user.simulator.lesson_panel.can_scroll, user.text
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("size", [(80, 24), (100, 30)])
 async def test_long_title_leaves_room_for_the_counter(size: tuple[int, int]) -> None:
     async with drive(open_lesson(), size) as user:

@@ -46,6 +46,7 @@ async def test_start_picture_appears_although_the_process_is_held_up(monkeypatch
         assert "pve1" in user.text
 
 
+@pytest.mark.slow
 async def test_delayed_call_happens_once_although_the_process_is_held_up(monkeypatch: pytest.MonkeyPatch) -> None:
     calls: list[str] = []
     async with drive(TotemvizApp(started()), (80, 24)) as user:

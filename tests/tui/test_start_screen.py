@@ -69,6 +69,7 @@ async def test_picture_shows_the_ring_and_escape_has_nowhere_to_go() -> None:
         assert "Resume" not in user.text
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("width", [70, 80])
 async def test_menu_shows_each_description_in_full_or_not_at_all(width: int) -> None:
     ProgressStore().save_solution("break-order", 1)

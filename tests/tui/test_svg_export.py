@@ -62,6 +62,7 @@ async def test_replayed_frame_equals_the_screen_after_seeking() -> None:
     assert recorder.frames[5].rows == recorder.frames[-1].rows != recorder.frames[4].rows
 
 
+@pytest.mark.slow
 async def test_time_lapse_advances_the_clock_in_each_frame() -> None:
     session = started()
     start_ns = session.cursor_time_ns

@@ -50,6 +50,7 @@ async def test_next_frame_waits_until_the_terminal_has_displayed_the_last(monkey
         assert user.simulator.render_context is not skipped
 
 
+@pytest.mark.slow
 async def test_frame_is_acknowledged_although_a_menu_closes_before_it_is_painted(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:

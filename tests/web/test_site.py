@@ -48,10 +48,12 @@ def test_build_errors_are_one_line(
     assert message in result.stderr
 
 
+@pytest.mark.slow
 def test_pages_are_small(pages: dict[str, str]) -> None:
     assert max(len(gzip.compress(text.encode())) for text in pages.values()) <= 13_000
 
 
+@pytest.mark.slow
 def test_pages_invent_no_address() -> None:
     pages = render_pages(Addresses(), "release", DOWNLOAD_MB, [])
     assert {*pages} == {"index.html", "analyze.html", "404.html"}

@@ -93,6 +93,7 @@ def test_mistakes_are_one_line_with_the_place(text: str, words: str) -> None:
     assert "\n" not in str(caught.value)
 
 
+@pytest.mark.slow
 def test_no_condition_is_true_at_every_moment(timeline: Timeline) -> None:
     """Whatever stands alone can be false, or is refused: nobody waits for what holds anyway."""
     words = [word for words in ENUM_VALUES.values() for word in words] + [

@@ -124,6 +124,7 @@ def test_capture_shows_the_deliveries_and_the_written_line():
         ]
 
 
+@pytest.mark.slow
 def test_capture_shows_the_configurations_of_a_partition():
     session = open_files(TESTS / "recording/data/partition-pmxcfs-pve3.pcap.gz")
     session.cursor.move_to(len(session.timeline) - 1)
@@ -206,6 +207,7 @@ def test_same_files_is_pending_if_an_online_node_without_pmxcfs_misses_a_write()
     assert check_guarantees(state)[Guarantee.SAME_FILES].status is GuaranteeStatus.HOLDING
 
 
+@pytest.mark.slow
 def test_same_files_holds_if_pmxcfs_has_stopped_everywhere_with_the_same_version():
     kills = (do.KillPermanently(at=at(3), node=nodeid, process="pmxcfs") for nodeid in (1, 2, 3))
     assert Run(4, *kills).verdicts[Guarantee.SAME_FILES].status is GuaranteeStatus.HOLDING

@@ -147,6 +147,7 @@ def test_members_are_not_the_same_if_another_node_saw_a_change() -> None:
     assert "same members" not in explain(unchanged, make_log({0: TIMEOUT, 2: f"{FORMED} left: 3"}, "pve2"))["summary"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("duration", "is_same"), [("3.5s", True), ("12s", False), ("1s", False)])
 def test_simulated_pause_ends_with_the_same_members(duration: str, is_same: bool) -> None:
     result = run_totemviz(

@@ -18,11 +18,13 @@ from totemviz.tui.app import TotemvizApp
 from totemviz.tui.headless.recorder import record_app
 
 
+@pytest.mark.slow
 async def test_idle_sandbox_has_at_most_100_words() -> None:
     async with drive(TotemvizApp(started(make_default_scenario()))) as user:
         assert len(re.findall(r"[\w.]+", user.text)) <= 100
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("nodes", [1, 3, 5])
 async def test_sandbox_invites_a_click_until_the_first_action(nodes: int) -> None:
     async with drive(TotemvizApp(started(Scenario(cluster=ClusterSpec(nodes=nodes)))), (80, 24)) as user:

@@ -78,6 +78,7 @@ async def test_cut_link_can_be_clicked():
         assert app.received == [ClusterView.LinkClicked(1, 3)]
 
 
+@pytest.mark.slow
 async def test_widgets_follow_steps_notices_and_resizes():
     app = Host(SITUATIONS["write"]())
     async with app.run_test(size=(120, 30)) as pilot:

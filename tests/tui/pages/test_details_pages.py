@@ -88,6 +88,7 @@ def test_a_directory_counts_only_its_own_entries(snapshot):
     assert line[0][0] == snapshot
 
 
+@pytest.mark.slow
 def test_files_are_compared_with_a_node_whose_copy_differs():
     session = simulate(15, do.CutLinks(at=at(2), nodes=(3,)), do.WriteFile(at=at(12), node=1))
     session.cursor.move_to(len(session.timeline) - 1)

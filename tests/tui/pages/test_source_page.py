@@ -121,6 +121,7 @@ def test_every_event_has_a_listed_function_or_none(open_session):
         assert decision.function in {*FUNCTIONS, None}
 
 
+@pytest.mark.slow
 def test_the_function_belongs_to_the_node_and_the_process_that_act():
     session = started()
     session.intervene(do.CutPower(node=3))

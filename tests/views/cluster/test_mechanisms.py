@@ -54,6 +54,7 @@ def test_only_the_mechanism_at_work_is_drawn(situation, word):
     assert word not in render(context, (160, 46), resolve_layers(["order", "pmxcfs"]))
 
 
+@pytest.mark.slow
 def test_an_aru_that_covers_a_missing_message_is_labeled_as_a_reading():
     def covers_a_gap(state):
         readings = ((nodeid, node.aru_readings.latest) for nodeid, node in state.nodes.items())

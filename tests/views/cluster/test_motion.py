@@ -98,6 +98,7 @@ def test_token_waits_at_the_sender_if_one_press_covers_the_whole_visit() -> None
     assert find_node(sent.after.canvas, moves[0].cells[-1]) == MESSAGE.node
 
 
+@pytest.mark.slow
 def test_token_does_not_pass_a_node_that_has_died_since_it_was_there() -> None:
     stepper = start(Picture.RING, 4, [])
     before = next(iter_presses(stepper, [SIZE])).before
@@ -138,12 +139,14 @@ def test_copy_reaches_the_socket_of_a_paused_corosync() -> None:
     assert {move.key[1] for move in moves if move.has_arrived} == {1, 2}
 
 
+@pytest.mark.slow
 def test_change_passes_the_page_cache_in_the_article_model() -> None:
     press = find_press(start(Picture.RACK, 3, [WRITE], host_model=HostModel("article")), Leg.CACHE)
     audit(press)
     assert press.scene.nodes[1].values.cache.solid and not press.scene.nodes[1].values.disk.solid
 
 
+@pytest.mark.slow
 def test_copies_leave_without_overlapping() -> None:
     press = find_press(start(Picture.RING, 3, [MESSAGE]), Leg.SEND)
     sprite = press.list_moves(Leg.SEND)[0].sprite
@@ -167,6 +170,7 @@ def test_token_does_not_circle_past_a_dead_node() -> None:
     assert scene.active_ring.token.motion is not TokenMotion.CIRCLING
 
 
+@pytest.mark.slow
 def test_copies_leave_the_rack_together_behind_the_token_and_a_lost_one_is_not_red_yet() -> None:
     press = find_press(start(Picture.RACK, 3, [WRITE, 2, do.CutLinks(nodes=(3,))]), Leg.SEND)
     moves = press.list_moves(Leg.SEND)
@@ -199,6 +203,7 @@ def test_copy_keeps_its_route_and_fills_its_slot_when_it_lands() -> None:
         assert frames[-1].get_cell(*behind) == press.before.canvas.get_cell(*behind) != still.get_cell(*behind)
 
 
+@pytest.mark.slow
 def test_no_title_is_lit_while_the_token_makes_a_lap() -> None:
     presses = iter_presses(start(Picture.RING, 3, [LOSS, MESSAGE]), [SIZE])
     press = next(press for press in presses if press.step.skipped_laps)
@@ -211,6 +216,7 @@ def test_no_title_is_lit_while_the_token_makes_a_lap() -> None:
     assert count_lit_titles(press.after.canvas) == 1
 
 
+@pytest.mark.slow
 def test_value_reaches_the_boxes_in_order() -> None:
     presses = iter_presses(start(Picture.RACK, 3, [WRITE]), [SIZE])
     press = next(press for press in presses if len(press.list_moves(Leg.CACHE)) == 2)

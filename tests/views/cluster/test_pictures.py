@@ -226,6 +226,7 @@ def test_rack_has_the_places_of_a_value_in_order_with_the_fsync_between_the_last
     assert client.region.y < pmxcfs.y
 
 
+@pytest.mark.slow
 def test_file_contents_cannot_control_the_terminal_or_shift_the_picture():
     content = "\x1b[2J値: " + "値" * 40
     session = simulate(3.1, do.WriteFile(at=at(3), node=2, path="\x07ファイル", content=content))
@@ -281,6 +282,7 @@ def test_token_of_an_idle_ring_keeps_turning_during_playback():
     assert not any(node.stop for node in scenes[0].nodes.values()), "no node claims a token that is only symbolic"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("situation", "size"), [("hung-disk", LARGE), ("partition", SMALL)])
 def test_token_never_hides_the_captions_of_its_ring(situation, size):
     session = get_context(situation).session
@@ -294,6 +296,7 @@ def test_token_never_hides_the_captions_of_its_ring(situation, size):
     assert len(captions) == 1
 
 
+@pytest.mark.slow
 def test_stalled_token_does_not_turn_during_playback():
     session = get_context("article").session
     (ring,) = build_scene(RenderContext(session, session.cursor_time_ns, is_time_lapse=True), phase=1.0).rings
@@ -332,6 +335,7 @@ def test_node_names_cannot_control_the_terminal_or_shift_the_picture():
     assert any("ノード二" in line for line in lines)
 
 
+@pytest.mark.slow
 def test_failed_write_shows_the_linux_error_message_on_any_host(monkeypatch):
     session = simulate(15, CUT, do.WriteFile(at=at(14), node=3))
     monkeypatch.setattr("os.strerror", lambda number: f"Unknown error: {number}")
@@ -360,6 +364,7 @@ def test_the_rack_and_the_headline_agree_on_a_timer_and_nothing_is_unknown():
         assert "unknown" not in labels
 
 
+@pytest.mark.slow
 def test_a_guest_with_a_problem_does_not_hide_a_running_one():
     session = simulate(15, ha=True)
     twice = Status(Part.GUEST, State.GUEST_TWICE, "vm:120", peers=(1, 2))

@@ -11,6 +11,7 @@ import pytest
 
 from tests.headlines import read_headline
 from tests.recording.recordings import DATA
+from tests.tiers import mark_all_but
 from tests.tui.snapshots import TextSnapshot
 from tests.views import mechanism_runs
 from tests.views.cluster.situations import at, open_capture, seek, simulate
@@ -91,7 +92,7 @@ def test_picture(name, size, snapshot):
     assert text == snapshot(extension_class=TextSnapshot)
 
 
-@pytest.mark.parametrize("name", RUNS)
+@pytest.mark.parametrize("name", mark_all_but(["lost-message", "capture"], RUNS, pytest.mark.slow))
 def test_every_packet_has_one_row(name):
     sent = [event.id for event in get_session(name).timeline if isinstance(event.body, ev.DatagramSent)]
     assert [row.event.id for row in get_rows(name) if row.kind is not RowKind.EVENT] == sent
