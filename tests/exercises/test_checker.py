@@ -11,6 +11,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from tests.exercises.samples import RIGHT, WRONG, check_quickly
+from tests.tiers import mark_all_but
 from totemviz.exercises.attacks import Attack, Fault, FaultKind, iter_random_attacks
 from totemviz.exercises.catalog import DISCARD, EXERCISES, FINALE, RESEND, STARTER, WORDS, assemble_solution
 from totemviz.exercises.checker import Checker
@@ -34,6 +35,8 @@ COSTLY = (
     "repairs-only-when-idle",
 )
 """Answers that take long to refute, and whose kind of test another answer covers."""
+TYPICAL_RIGHT = ("delivers-on-token", "keeps-own-copy-when-sending", "only-the-sender-resends", "random-and-print")
+"""The right answers that CI checks with the quick search. The others get only some attacks there."""
 
 
 def fail(name: str) -> Run:
@@ -58,7 +61,7 @@ def test_wrong_answer_fails_with_a_short_run(name: str) -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("name", WRONG)
+@pytest.mark.parametrize("name", mark_all_but(set(WRONG) - set(COSTLY), WRONG, pytest.mark.nightly))
 def test_wrong_answer_passes_the_earlier_exercises(name: str) -> None:
     assert check_quickly(WRONG[name].source).passed == WRONG[name].exercise - 1
 
@@ -71,7 +74,7 @@ def test_right_answer_survives_some_attacks(name: str) -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("name", RIGHT)
+@pytest.mark.parametrize("name", mark_all_but(TYPICAL_RIGHT, RIGHT, pytest.mark.nightly))
 def test_right_answer_passes_the_quick_search_and_the_finale(name: str) -> None:
     report = check_quickly(RIGHT[name].source)
     assert report.failure is None

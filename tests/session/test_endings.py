@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from itertools import islice
+from collections.abc import Iterator
+from itertools import islice, product
 
 import pytest
 from hypothesis import Phase, given, settings
@@ -37,7 +38,6 @@ from totemviz.units import MS, SECOND, Duration
 
 MAX_PRESSES = {Picture.RACK: 25, Picture.RING: 40}
 MAX_RANDOM_PRESSES = 50
-RACK_AND_RING = pytest.mark.parametrize("picture", [Picture.RACK, Picture.RING])
 
 DAMAGE = {
     do.StartNode: do.CutPower(node=3),
@@ -71,9 +71,19 @@ def step_to_stage(tour: Tour, stage: int) -> int:
 # Every menu
 
 
+TYPICAL_KINDS = (do.CutPower, do.StartNode, do.StallDisk, do.CutLinks, do.DropToken, do.DropMessage, do.WriteFile)
+"""CI follows every entry on the rack. It adds the ring and the way back only for these kinds of entry."""
+
+
+def list_menu_cases() -> Iterator[object]:
+    for entry in *ALL_FAULTS, *list_link_faults(3, 1, "the link"):
+        yield pytest.param(entry, Picture.RACK, id=f"{entry.label}-rack")
+        marks = [] if entry.kind in TYPICAL_KINDS else [pytest.mark.nightly]
+        yield pytest.param(entry, Picture.RING, id=f"{entry.label}-ring", marks=marks)
+
+
 @pytest.mark.slow
-@RACK_AND_RING
-@pytest.mark.parametrize("entry", [*ALL_FAULTS, *list_link_faults(3, 1, "the link")], ids=lambda entry: entry.label)
+@pytest.mark.parametrize(("entry", "picture"), list(list_menu_cases()))
 def test_entry_of_the_fault_menu(entry: FaultMenuEntry, picture: Picture) -> None:
     has_qdevice = entry in FAULT_GROUPS[QDEVICE_GROUP]
     tour = start(picture, nodes=2 if has_qdevice else 3, qdevice=has_qdevice)
@@ -86,7 +96,7 @@ def test_entry_of_the_fault_menu(entry: FaultMenuEntry, picture: Picture) -> Non
         tour.session.advance(30 * SECOND)
         tour = Tour(tour.stepper)
     check_ending(tour, intervention, picture)
-    if picture is Picture.RACK and damage is None:
+    if picture is Picture.RACK and damage is None and (IS_NIGHTLY or entry.kind in TYPICAL_KINDS):
         tour.check_way_back()
         assert tour.session.moment == tour.frames[0].moment
 
@@ -98,11 +108,19 @@ def test_way_back_through_a_split_on_the_ring() -> None:
     tour.check_way_back()
 
 
+MOMENTS = [(1, 0, True), (2, 0, True), (3, 0, True), (4, 0, True), (2, 0, False), (4, 3, True), (4, 1, False)]
+"""The stage of the visit, the number of steps back from it, and whether the node holds the token."""
+
+
 @pytest.mark.slow
-@pytest.mark.parametrize("entry", range(4))
 @pytest.mark.parametrize(
-    ("stage", "backward", "is_holder"),
-    [(1, 0, True), (2, 0, True), (3, 0, True), (4, 0, True), (2, 0, False), (4, 3, True), (4, 1, False)],
+    ("entry", "stage", "backward", "is_holder"),
+    [
+        # CI tries each moment with one entry, and the entries take turns.
+        pytest.param(entry, *moment, marks=[] if entry == index % 4 else [pytest.mark.nightly])
+        for index, moment in enumerate(MOMENTS)
+        for entry in range(4)
+    ],
 )
 def test_entry_of_the_node_menu(entry: int, stage: int, backward: int, is_holder: bool) -> None:
     tour = start()
@@ -282,12 +300,17 @@ def test_new_action_gives_recurring_trouble_its_steps_again() -> None:
 
 # Repeats and order
 
+RESTARTS = list(product([3, 4, 5], range(14_000, 15_000, 125)))
+"""The number of nodes, and the time in milliseconds at which the last node starts again."""
+PROMPT_LINKS = (3, 14_000)
+LATE_LINK = (4, 14_375)
+
 
 @pytest.mark.slow
-@pytest.mark.parametrize("nodes", [3, 4, 5])
-@pytest.mark.parametrize("restart_ms", range(14_000, 15_000, 125))
-def test_restart_takes_few_presses(nodes: int, restart_ms: int) -> None:
+@pytest.mark.parametrize("restart", mark_all_but([PROMPT_LINKS, LATE_LINK], RESTARTS, pytest.mark.nightly), ids=str)
+def test_restart_takes_few_presses(restart: tuple[int, int]) -> None:
     """Depending on the phase of knet's pings, one link comes up only after the node has rejoined."""
+    nodes, restart_ms = restart
     session = start(nodes=nodes, fault=(f"power_loss node={nodes} at=5s",)).session
     session.advance(restart_ms * MS - session.cursor_time_ns)
     tour = Tour(Stepper(session))
@@ -298,6 +321,7 @@ def test_restart_takes_few_presses(nodes: int, restart_ms: int) -> None:
     repeats = sum(seq != resent[0] for seq in resent)
     counts = [frame.headline[0] for frame in tour.frames[1:] if frame.step.kind is StepKind.REPEATS]
     assert len(counts) == bool(repeats)
+    assert repeats or restart != LATE_LINK, "choose another restart with a late link, so that CI covers one"
     if repeats:
         assert f" {repeats} " in counts[0]
         tour.check_way_back()
@@ -424,7 +448,7 @@ _PAIRED_ENTRIES = [entry for entry in ALL_FAULTS if entry not in FAULT_GROUPS[QD
 
 
 @pytest.mark.slow
-@settings(max_examples=150 if IS_NIGHTLY else 12, phases=[Phase.generate])  # Shrinking would take hours.
+@settings(max_examples=150 if IS_NIGHTLY else 4, phases=[Phase.generate])  # Shrinking would take hours.
 @given(data=st.data())
 def test_any_two_actions(data: st.DataObject) -> None:
     node_count = data.draw(st.integers(2, 5), label="nodes")
