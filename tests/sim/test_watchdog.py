@@ -110,6 +110,7 @@ def test_watchdog_mux_logs_the_real_messages(partitioned: World) -> None:
     assert format_log_line(line, EPOCH_S).startswith("Nov 14 22:13:23 pve1 watchdog-mux[100")
 
 
+@pytest.mark.slow
 def test_fenced_node_reboots_and_its_guest_is_recovered(partitioned: World) -> None:
     """Check that the rebooted node takes no lock, because it has no guests left."""
     fenced = get_event_times(partitioned, ev.NodeFenced)[0]

@@ -43,6 +43,7 @@ RUNS = {
     "recovery": (mechanism_runs.recover_a_message, None),
     "capture": (lambda: open_capture(20), None),
 }
+EACH_RUN = pytest.mark.parametrize("name", mark_all_but(["lost-message", "capture"], RUNS, pytest.mark.slow))
 
 
 @cache
@@ -92,7 +93,7 @@ def test_picture(name, size, snapshot):
     assert text == snapshot(extension_class=TextSnapshot)
 
 
-@pytest.mark.parametrize("name", mark_all_but(["lost-message", "capture"], RUNS, pytest.mark.slow))
+@EACH_RUN
 def test_every_packet_has_one_row(name):
     sent = [event.id for event in get_session(name).timeline if isinstance(event.body, ev.DatagramSent)]
     assert [row.event.id for row in get_rows(name) if row.kind is not RowKind.EVENT] == sent
@@ -163,7 +164,7 @@ def test_ha_traffic_is_hidden_by_default_but_its_numbers_are_accounted_for():
     assert set(background) <= set(fold_rows(rows, Detail.ALL_MESSAGES))
 
 
-@pytest.mark.parametrize("name", RUNS)
+@EACH_RUN
 def test_only_routine_rows_are_folded(name):
     rows = get_rows(name)
     shown = set(fold_rows(rows, Detail.ESSENTIAL))
