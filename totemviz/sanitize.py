@@ -11,9 +11,10 @@ also keeps valid JSON valid.
 from __future__ import annotations
 
 import io
+import os
 import re
 import sys
-from typing import TextIO
+from typing import Any, TextIO
 
 _CONTROL_CHARS = r"\x00-\x1f\x7f-\x9f\u2028\u2029\ufff9-\ufffb\ud800-\udfff"
 """C0 and C1 controls, DEL, line separators, annotation marks, and surrogates (which can't be encoded)."""
@@ -120,11 +121,20 @@ class _SanitizingBuffer(io.RawIOBase):
         return len(data)
 
 
+def _print_plain_traceback(*exception_info: Any) -> None:
+    import traceback  # noqa: PLC0415 - rarely needed
+
+    traceback.print_exception(*exception_info)
+
+
 def install_sanitizer() -> None:
     """Wrap standard output and standard error in a `SanitizingStream`, unless they already are.
 
-    This also covers tracebacks and the output of third-party code.
+    This also covers tracebacks and the output of third-party code. Python's colors are turned off, because their codes
+    would be escaped too.
     """
+    os.environ["PYTHON_COLORS"] = "0"
+    sys.excepthook = _print_plain_traceback  # With `-E`, which pipx adds, Python ignores that variable.
     if not isinstance(sys.stdout, SanitizingStream):
         sys.stdout = SanitizingStream(sys.stdout)
     if not isinstance(sys.stderr, SanitizingStream):

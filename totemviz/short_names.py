@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Collection
-from os.path import commonprefix
+from itertools import takewhile
 
 
 def shorten_names(names: Collection[str], width: int) -> dict[str, str]:
@@ -25,11 +25,17 @@ def shorten_names(names: Collection[str], width: int) -> dict[str, str]:
 def _remove_common_ending(names: Collection[str], width: int) -> dict[str, str]:
     """Map each name to a form without the suffix that all long names share, such as their domain."""
     long_names = [name for name in names if len(name) > width]
-    ending = commonprefix([name[::-1] for name in long_names])[::-1]  # noqa: RUF071 - not paths
+    ending = _find_common_ending(long_names)
     words = re.search(r"\.(?![\d.]*$).*", ending)  # Don't treat the end of an IP address as a domain.
     if words is None and len(long_names) > 1:
         words = re.search(r"[-_]\D*$", ending)
     return {name: name.removesuffix(words[0]) or name if words else name for name in names}
+
+
+def _find_common_ending(names: Collection[str]) -> str:
+    columns_from_end = zip(*map(reversed, names), strict=False)
+    shared_columns = takewhile(lambda column: len(set(column)) == 1, columns_from_end)
+    return "".join(column[0] for column in shared_columns)[::-1]
 
 
 def _cut(text: str, width: int, head: int) -> str:
