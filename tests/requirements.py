@@ -1,4 +1,4 @@
-"""The things outside Python that some tests need. A test names one with `pytest.mark.needs`.
+"""The programs and other things that some tests need. A test names one with `pytest.mark.needs`.
 
 CI runs this module, which fails if a test would be left out.
 """
@@ -49,6 +49,7 @@ REQUIREMENTS = {
     "corosync": _can_run_corosync,
     "journal": lambda: _has_programs("journalctl", JOURNAL_REMOTE),
     "linux": lambda: hasattr(os, "sched_getaffinity"),
+    "lz4": lambda: find_spec("lz4") is not None,
     "mount": lambda: _succeeds("unshare", "--mount", "mount", "-t", "tmpfs", "tmpfs", tempfile.gettempdir()),
     "tshark": _can_run_dissector,
     "two-cpus": lambda: is_available("linux") and len(os.sched_getaffinity(0)) >= 2,

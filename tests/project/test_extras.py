@@ -4,19 +4,17 @@ from __future__ import annotations
 
 import sys
 
-import lz4.frame
 import pytest
-import zstandard
 
 from tests.commands import run_totemviz
 from totemviz.errors import UserError
 from totemviz.recording.packets.knet import decompress
 
 
-@pytest.mark.parametrize("library", [zstandard, lz4.frame], ids=["zstd", "lz4"])
-def test_compressed_file_names_the_extra(library, tmp_path, monkeypatch) -> None:
-    (tmp_path / "syslog").write_bytes(library.compress(b"text"))
-    monkeypatch.setitem(sys.modules, library.__name__, None)
+@pytest.mark.parametrize(("module", "magic"), [("zstandard", "28b52ffd"), ("lz4.frame", "04224d18")])
+def test_compressed_file_names_the_extra(module, magic, tmp_path, monkeypatch) -> None:
+    (tmp_path / "syslog").write_bytes(bytes.fromhex(magic) + bytes(16))
+    monkeypatch.setitem(sys.modules, module, None)
     result = run_totemviz("explain", tmp_path / "syslog")
     assert result.returncode == 2
     assert "totemviz[compression]" in result.stderr

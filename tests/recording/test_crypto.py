@@ -7,13 +7,13 @@ import lzma
 import zlib
 from pathlib import Path
 
-import lz4.block
 import lzallright
 import pytest
 import zstandard
 
 from tests.recording.capture_files import KEY, read_frames, write_encrypted_capture, write_frames
 from tests.recording.recordings import COLDBOOT, DATA, KNET, LAB
+from tests.tiers import mark_all_but
 from totemviz.errors import UserError
 from totemviz.protocols.totem import wire
 from totemviz.recording.capture_loader import Recording, load_recording
@@ -67,13 +67,19 @@ def test_real_compressed_message_is_decoded() -> None:
     assert message.system_from == 2
 
 
-@pytest.mark.parametrize("model", range(1, 8))
+def compress_with_lz4(data: bytes, mode: str) -> bytes:
+    import lz4.block
+
+    return lz4.block.compress(data, mode, store_size=False)
+
+
+@pytest.mark.parametrize("model", mark_all_but({1, 4, 5, 6, 7}, range(1, 8), pytest.mark.needs("lz4")))
 def test_every_compression_model_is_decompressed(model: int) -> None:
     data = b"the same, and the same again; " * 100
     compressed = {
         1: zlib.compress,
-        2: lambda data: lz4.block.compress(data, store_size=False),
-        3: lambda data: lz4.block.compress(data, "high_compression", store_size=False),
+        2: lambda data: compress_with_lz4(data, "default"),
+        3: lambda data: compress_with_lz4(data, "high_compression"),
         4: lambda data: lzallright.LZOCompressor().compress(data),
         5: lambda data: lzma.compress(data, check=lzma.CHECK_NONE),
         6: bz2.compress,

@@ -12,7 +12,6 @@ import zipfile
 from pathlib import Path
 from threading import Thread
 
-import lz4.frame
 import pytest
 import zstandard
 
@@ -90,6 +89,8 @@ def test_every_file_type_is_detected_and_unsupported_ones_are_reported(tmp_path)
 
 def write_input_variants(directory: Path) -> list[tuple[str, ...]]:
     """Write one log and corosync.conf in every supported form, and return the argument lists."""
+    import lz4.frame
+
     (directory / "log").write_bytes(LOG)
     (directory / "c.conf").write_bytes(CONF)
     compressors = gzip.compress, bz2.compress, lzma.compress, zstandard.compress, lz4.frame.compress
@@ -110,6 +111,7 @@ def write_input_variants(directory: Path) -> list[tuple[str, ...]]:
     return [*pairs, *(names[::-1] for names in pairs), ("tar",), ("tgz",), ("all",), ("all/below/zip",)]
 
 
+@pytest.mark.needs("lz4")
 @pytest.mark.slow
 def test_order_and_packaging_do_not_affect_the_result(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
