@@ -218,3 +218,55 @@ def test_example_in_the_authoring_guide_passes_the_check(tmp_path: Path) -> None
     path.write_text(example, encoding="utf-8")
     result = run_totemviz("lesson", "--check", path)
     assert (result.returncode, result.stderr) == (0, ""), result.stdout
+
+
+REWINDING_LESSON = """
+title = "A rewind"
+summary = "For tests"
+
+[[steps]]
+title = "One node"
+text = "The first step."
+task = "Cut the power to A."
+solution = [{ action = "power_loss", node = 1 }]
+check = [{ event = "intervened" }]
+why = "A is off."
+
+[[steps]]
+title = "Two nodes"
+rewind = true
+text = "The second step."
+task = "Cut the power to A and B, and start A."
+solution = [{ action = "power_loss", node = 1 }, { action = "power_loss", node = 2 }, { action = "restart", node = 1 }]
+check = [{ event = "intervened", count = 3 }]
+why = "B is off."
+"""
+
+
+def test_action_before_a_rewind_does_not_count_as_performed() -> None:
+    run = LessonRun.open(parse_lesson(REWINDING_LESSON, Path("mine.toml")))
+    while not run.is_at_task(1):
+        complete_phase(run)
+    assert run.remaining_solution == run.step.solution
+    complete_phase(run)
+    assert run.phase is Phase.EXPLAIN
+
+
+@pytest.mark.slow
+def test_solution_that_is_impossible_for_a_slow_learner_is_reported() -> None:
+    text = """
+        title = "Too late"
+        summary = "For tests"
+        scenario.interventions = [{ at = "15s", action = "restart", node = 2 }]
+
+        [[steps]]
+        title = "Start B"
+        text = "The only step."
+        task = "Start B, and write a file."
+        meanwhile = [{ action = "power_loss", node = 2 }]
+        solution = [{ action = "write", node = 1 }, { action = "restart", node = 2 }]
+        check = [{ event = "write_finished" }, { event = "intervened", where = { action = "restart" }, name = "on" }]
+        goal = "time < 15s"
+        why = "B is on."
+    """
+    assert "a delay" in [*validate_lesson(parse_lesson(text, Path("mine.toml")))][-1]

@@ -54,10 +54,12 @@ def validate_lesson(lesson: Lesson) -> Iterator[str]:
         if wrong_run.phase is Phase.TASK:
             restore_before_delay = wrong_run.snapshot()
             run_job(perform_actions_job(wrong_run, [IDLE_ACTION]))
-            complete_phase(wrong_run)
+            with suppress(ValueError):  # The next attempt fails in the same way, and is reported.
+                complete_phase(wrong_run)
             if wrong_run.near_miss_text:  # The lesson tells the learner that they were too late, which is acceptable.
                 wrong_run = restore_before_delay()
-        complete_phase(wrong_run, correct=False)
+        with suppress(ValueError):  # If an action of the solution is impossible, the step stays incomplete.
+            complete_phase(wrong_run, correct=False)
         if wrong_run.progress_key == before:
             yield (
                 f"{_format_step_label(wrong_run)}: The step can't be completed with wrong predictions, "

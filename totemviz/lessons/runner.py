@@ -587,10 +587,14 @@ class LessonRun:
         return remaining
 
     def _list_performed(self) -> list[Intervention]:
-        """Return the interventions that count toward the current task. After a near miss, none do."""
+        """Return the interventions that count toward the current task. After a near miss, none do.
+
+        After a rewind, those of the previous step still lie ahead of the cursor, so they don't count either.
+        """
         if not isinstance(self.session, Simulation) or self.near_miss_text:
             return []
-        return self._list_task_interventions(self.session)
+        reached_id = max(self.session.cursor.position, self._tracker.last_seen_id if self._tracker else -1)
+        return [each for each in self._list_task_interventions(self.session) if each.after_event < reached_id]
 
     def _list_task_interventions(self, session: Simulation) -> list[Intervention]:
         """Return the interventions that have been applied since the current task began."""

@@ -130,6 +130,11 @@ class TaskTracker:
             self._evaluate_goals(session, position)
         return self.done
 
+    @property
+    def last_seen_id(self) -> int:
+        """The ID of the last event that `update` has processed, or else of the event at which the task began."""
+        return self._next_event_id - 1
+
     def list_check_results(self, session: Session) -> tuple[bool, ...]:
         """Return whether each entry of the step's `check` list is met at the cursor of `session`.
 
