@@ -270,6 +270,12 @@ async def test_first_track_ends_with_its_claims_and_leads_to_the_next_track() ->
         assert re.findall(r"│ +(\d)\. ", user.text) == [*"123456", *"123"], user.text
         assert user.app.screen.query_one(VerticalScroll).max_scroll_y == 0
         assert TRACKS["failures"].title in user.text
+        wide_text = user.text
+        await user.resize(50, 60)
+        table = user.app.screen.query_one(".scrolling > Static")
+        assert table.size.height == len(str(table.content).split("\n")), "a row of the table is broken in two"
+        await user.resize(80, 24)
+        assert user.text == wide_text
         await user.press("escape")
         assert user.workspace.lesson is run
         await user.press("enter")

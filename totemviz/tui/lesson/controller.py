@@ -26,7 +26,7 @@ from totemviz.tui.lesson.paper_differences import PaperDifferenceController
 from totemviz.tui.lesson.placeholders import find_mentioned_commands, find_mentioned_step_size, validate_ui_references
 from totemviz.tui.lesson.repairs import RepairController
 from totemviz.tui.lesson.text import LessonText, build_lesson_text
-from totemviz.tui.widgets.dialogs import TextDialog
+from totemviz.tui.widgets.dialogs import ReflowingTextDialog
 from totemviz.tui.workspace.playback import Motion
 from totemviz.tui.workspace.state import Workspace
 
@@ -107,8 +107,9 @@ class LessonController:
     def _show_first_track_summary(self) -> None:
         from totemviz.lessons.course_summary import format_first_track_summary  # noqa: PLC0415 - slow to import
 
-        lines = format_first_track_summary(min(76, self.workspace.text_width))
-        dialog = TextDialog(FIRST_TRACK.title, lines, "continue the course")
+        dialog = ReflowingTextDialog(
+            FIRST_TRACK.title, lambda width: format_first_track_summary(min(76, width)), "continue the course"
+        )
         self.workspace.show_dialog(dialog, lambda _: self.continue_course())
 
     def _show_course_summary(self) -> None:
@@ -121,7 +122,7 @@ class LessonController:
         conf = own.conf if isinstance(own, Simulation) and own.conf.nodes != default.nodes else default
         summary = build_course_summary(conf, is_own_cluster=conf is not default)
         self.workspace.show_dialog(
-            TextDialog("Course summary", render_text(summary, min(76, self.workspace.text_width)))
+            ReflowingTextDialog("Course summary", lambda width: render_text(summary, min(76, width)))
         )
 
     # What the lesson shows

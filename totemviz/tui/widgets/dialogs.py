@@ -292,7 +292,26 @@ class TextDialog(Dialog[bool | None]):
             yield Static(Content("\n".join(self._lines)))
 
     def on_mount(self) -> None:
+        self._fit_box()
+
+    def _fit_box(self) -> None:
         self.query(".box").set_styles(width=max(map(cell_len, (self._heading, *self._lines))) + self.CHROME_WIDTH)
+
+
+class ReflowingTextDialog(TextDialog):
+    """A `TextDialog` that lays out its text again whenever the screen is resized.
+
+    Instead of the lines, the constructor takes `lay_out`, which returns the lines for a maximum width in cells.
+    """
+
+    def __init__(self, heading: str, lay_out: Callable[[int], Iterable[str]], verb: str = "") -> None:
+        super().__init__(heading, lay_out(self.get_text_width(self.app.size.width)), verb)
+        self._lay_out = lay_out
+
+    def on_resize(self) -> None:
+        self._lines = tuple(self._lay_out(self.get_text_width(self.size.width)))
+        self.query_one(".scrolling > Static", Static).update(Content("\n".join(self._lines)))
+        self._fit_box()
 
 
 class JobRunner:
