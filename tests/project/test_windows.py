@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import io
 import re
-from unittest.mock import patch
+import signal
+from unittest.mock import Mock, patch
 
 import pytest
 
@@ -14,6 +15,7 @@ from totemviz.cli.tui_launch import require_terminal
 from totemviz.fileio.filetypes import FileType, detect_file_type
 from totemviz.sanitize import SanitizingStream
 from totemviz.tui.files.session_opener import _parse_inputs
+from totemviz.tui.shutdown import ShutdownGuard
 from totemviz.web.dependencies import run_build_tool
 
 
@@ -65,6 +67,14 @@ def test_piped_replay_reads_keys_from_the_console(monkeypatch) -> None:
         require_terminal(reopen_stdin=True)
     os.open.assert_called_once_with("CONIN$", os.O_RDWR)
     os.dup2.assert_called_once_with(os.open.return_value, 0)
+
+
+def test_app_exits_without_sighup_if_the_console_disappears(monkeypatch) -> None:
+    monkeypatch.delattr(signal, "SIGHUP", raising=False)
+    monkeypatch.setattr(ShutdownGuard, "_handle_signal", handle_signal := Mock())
+    with patch("sys.stdin"), patch("os.isatty", return_value=False):
+        ShutdownGuard(Mock(), Mock()).poll()
+    handle_signal.assert_called_once_with(signal.SIGTERM)
 
 
 def test_no_module_needs_unix_to_be_imported() -> None:

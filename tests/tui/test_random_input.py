@@ -1,24 +1,34 @@
 """Random keys, clicks, commands, and resizes must never crash the app, even if they arrive in one burst.
 
-`TOTEMVIZ_SEARCH=deep` sends 10,000 inputs instead of a few hundred.
+`TOTEMVIZ_SEARCH=deep` sends 10,000 inputs instead of a few hundred. The tests also run in tiny terminals, and
+with directories that can't be written.
 """
 
 from __future__ import annotations
 
+import sys
+from collections.abc import Awaitable, Callable, Sequence
+from pathlib import Path
 from random import Random
 
 import pytest
 from textual import events
 
+from tests.exercises.samples import check_quickly_in_child
 from tests.tiers import IS_NIGHTLY
 from tests.tui.harness import User, drive
 from tests.tui.sessions import started
 from tests.views.synthetic import recording
+from totemviz.exercises.catalog import STARTER, assemble_solution
 from totemviz.lessons.catalog import find_lesson
+from totemviz.lessons.dials.experiment import DialExperiment
+from totemviz.lessons.task_solver import complete_phase
+from totemviz.model.steps.step import StepKind
 from totemviz.session.session import Session
 from totemviz.tui.app import TotemvizApp
 from totemviz.tui.commands.table import COMMANDS, CommandGroup
 from totemviz.tui.pages.cluster import ClusterView
+from totemviz.tui.settings import load_settings
 from totemviz.tui.widgets import dialogs
 from totemviz.tui.widgets.messages import CommandRequested
 from totemviz.tui.workspace import playback
@@ -36,6 +46,10 @@ KEYS = [
     *("backspace", "shift+tab", "ctrl+c", "a", "b", "c", "d", "r", "5", "#", "["),
 ]
 SIZES = [(80, 24), (120, 40), (200, 60), (45, 30), (100, 32), (60, 16), (12, 4), (1, 1)]
+TINY_LENGTHS = range(1, 11) if IS_NIGHTLY else (1, 2, 6)
+TINY_SIZES = [size for length in TINY_LENGTHS for size in ((length, 40), (120, length), (length, length))]
+TOO_LONG_NAME = "x" * 300
+"""Even root can't create a directory with this name. As without permission, `stat` fails too."""
 APPS = {
     "start screen": lambda: TotemvizApp(start_screen=True),
     "simulation": lambda: TotemvizApp(started()),
@@ -57,7 +71,7 @@ def choose_cell(user: User, random: Random) -> tuple[int, int]:
     return random.randrange(user.app.size.width), random.randrange(user.app.size.height)
 
 
-def send_random_input(user: User, random: Random) -> None:
+def send_random_input(user: User, random: Random, sizes: Sequence[tuple[int, int]]) -> None:
     kind = random.random()
     if kind < 0.7:
         user.send_keys(random.choice(KEYS))
@@ -70,28 +84,93 @@ def send_random_input(user: User, random: Random) -> None:
     elif kind < 0.96:
         user.app.post_message(CommandRequested(random.choices(USABLE_COMMANDS, COMMAND_WEIGHTS)[0].id))
     else:
-        user.send_resize(*random.choice(SIZES))
+        user.send_resize(*random.choice(sizes))
 
 
-@pytest.mark.usefixtures("painting")
-@pytest.mark.parametrize("name", APPS)
-@pytest.mark.parametrize("seed", range(SEED_COUNT))
-@pytest.mark.slow
-async def test_random_input_does_not_crash_the_app(name: str, seed: int, monkeypatch: pytest.MonkeyPatch) -> None:
+async def send_random_bursts(user: User, random: Random, count: int, sizes: Sequence[tuple[int, int]]) -> None:
+    while count > 0:
+        for _ in range(burst := random.choice((1, 1, 1, 2, 5, 12))):
+            send_random_input(user, random, sizes)
+        count -= burst
+        await user.wait_for_input()
+        assert user.app.is_running
+        assert not user.app._exit
+
+
+@pytest.fixture
+def ready_for_any_input(monkeypatch: pytest.MonkeyPatch, painting: None) -> None:
     monkeypatch.setattr(dialogs, "PROGRESS_DELAY_S", 0.05)  # Long jobs get a dialog, which the input then cancels.
     monkeypatch.setattr(playback, "FRAMES_PER_SECOND", 2)  # On a busy computer, playback would take all the time.
     for action in "action_quit", "action_suspend_process":  # A click on the footer or in the palette can run these.
         monkeypatch.setattr(TotemvizApp, action, lambda self: None)
-    random = Random(f"{name}/{seed}")
-    remaining = INPUT_COUNT
+
+
+@pytest.mark.usefixtures("ready_for_any_input")
+@pytest.mark.parametrize("name", APPS)
+@pytest.mark.parametrize("seed", range(SEED_COUNT))
+@pytest.mark.slow
+async def test_random_input_does_not_crash_the_app(name: str, seed: int) -> None:
     async with drive(APPS[name](), (80, 24)) as user:
-        while remaining > 0:
-            for _ in range(burst := random.choice((1, 1, 1, 2, 5, 12))):
-                send_random_input(user, random)
-            remaining -= burst
-            await user.wait_for_input()
-            assert user.app.is_running
-            assert not user.app._exit
+        await send_random_bursts(user, Random(f"{name}/{seed}"), INPUT_COUNT, SIZES)
+
+
+async def show_outcome(user: User, _: Path) -> None:
+    await user.press("m", *["right"] * 6)
+    assert user.workspace.playback.step.kind is StepKind.OUTCOME
+
+
+async def show_rack(user: User, _: Path) -> None:
+    await user.press("w", "right", "right", "right")
+
+
+async def show_dial(user: User, _: Path) -> None:
+    await user.command("dial.stall")
+    await user.wait_until(lambda: user.app.screen.experiment.chain.runs)
+
+
+async def show_end_of_lesson(user: User, _: Path) -> None:
+    user.app.call_later(user.app.action_open_lesson, "the-problem")
+    await user.wait_until(lambda: user.workspace.lesson)
+    while not user.workspace.lesson.finished:
+        complete_phase(user.workspace.lesson)
+    user.app.call_later(user.workspace.refresh)
+
+
+async def show_puzzle(user: User, _: Path) -> None:
+    user.app.call_later(user.app.action_open_lesson, "break-order")
+    await user.press("enter")
+
+
+async def show_exercise(user: User, directory: Path) -> None:
+    (directory / "my_totem.py").write_text(STARTER + assemble_solution(1))
+    user.app.call_later(user.app.open_build, directory / "my_totem.py")
+
+
+@pytest.mark.usefixtures("ready_for_any_input")
+@pytest.mark.parametrize("show", [show_outcome, show_rack, show_dial, show_end_of_lesson, show_puzzle, show_exercise])
+@pytest.mark.parametrize("seed", range(SEED_COUNT))
+@pytest.mark.slow
+async def test_content_survives_tiny_terminals_and_unwritable_directories(
+    show: Callable[[User, Path], Awaitable[None]], seed: int, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("totemviz.tui.exercises.screen.check_in_child", check_quickly_in_child)
+    monkeypatch.setattr(
+        DialExperiment,
+        "find_next_chain",
+        lambda self: None if self.chain.runs or self.chain.is_complete else self.chain,
+    )
+    for name in "TOTEMVIZ_STATE_DIR", "TOTEMVIZ_CACHE_DIR", "TOTEMVIZ_CONFIG":
+        monkeypatch.setenv(name, str(tmp_path / TOO_LONG_NAME / name))
+    monkeypatch.chdir("/proc" if sys.platform == "linux" else tmp_path)
+    random = Random(f"{show.__name__}/{seed}")
+    async with drive(TotemvizApp(started(), load_settings())) as user:
+        await show(user, tmp_path)
+        await user.settle()
+        for size in TINY_SIZES:
+            await user.resize(*size)
+        await user.resize(*random.choice(TINY_SIZES))
+        await send_random_bursts(user, random, INPUT_COUNT // 4, TINY_SIZES)
+    user.workspace.save_all()  # The program also does this after the app has ended.
 
 
 async def test_paging_a_menu_in_a_tiny_window_is_harmless() -> None:
@@ -134,3 +213,13 @@ async def test_input_after_a_quit_key_is_dropped(keys: tuple[str, ...]) -> None:
         await user.wait_until(lambda: False)
     assert user.app.return_code == 0
     assert not user.workspace.simulation.world.applied
+
+
+@pytest.mark.needs("unix")
+@pytest.mark.parametrize("command_id", ["screenshot", "share", "export.timeline"])
+async def test_saving_in_a_deleted_directory_is_harmless(command_id: str, tmp_path: Path) -> None:
+    async with drive(TotemvizApp(started()), (80, 24)) as user:
+        tmp_path.rmdir()  # This is the working directory.
+        await user.command(command_id)
+        await user.press("enter")
+        assert user.app.is_running

@@ -13,6 +13,7 @@ from unittest.mock import Mock
 
 import pytest
 
+from tests.paths import ROOT
 from tests.untrusted_input import editing_app
 from tests.untrusted_input.pty_process import LEAVE_ALTERNATE_SCREEN, PtyProcess, PtyShell
 from totemviz.exercises.catalog import STARTER
@@ -182,6 +183,30 @@ def test_closing_terminal_ends_the_app_behind_the_editor(tmp_path):
     with start_editor(tmp_path / "mine.py") as terminal:
         terminal.close()
         assert terminal.wait_for_exit() is not None
+
+
+@pytest.mark.slow
+def test_quitting_a_lesson_warns_if_its_progress_cannot_be_saved(tmp_path):
+    (tmp_path / "state").touch()  # Even root can't create a directory below a file.
+    with PtyProcess("lesson", "the-problem") as terminal:
+        terminal.wait_until_shown("memory: 2048")
+        assert terminal.quit() == 0
+    last_words = terminal.output.rpartition(LEAVE_ALTERNATE_SCREEN.encode())[2].decode()
+    assert last_words.count(str(tmp_path / "state")) == 1
+
+
+@pytest.mark.slow
+def test_traceback_has_no_color_codes():
+    """Python 3.13 and later color a traceback in a terminal. With -E, they ignore the variables that prevent this."""
+
+    class CrashingProcess(PtyProcess):
+        PROGRAM = (sys.executable, "-E", "-c")
+
+    code = "from totemviz.sanitize import install_sanitizer; install_sanitizer(); 1 / 0"
+    with CrashingProcess(f"import sys; sys.path.insert(0, {str(ROOT)!r}); {code}") as terminal:
+        assert terminal.wait_for_exit() == 1
+    assert b"ZeroDivisionError: division by zero" in terminal.output
+    assert b"u001b" not in terminal.output
 
 
 @pytest.mark.slow

@@ -9,6 +9,7 @@ the lessons that it changed. An unreadable file is renamed, never overwritten.
 
 from __future__ import annotations
 
+import os
 from contextlib import suppress
 from pathlib import Path
 
@@ -22,7 +23,7 @@ from totemviz.lessons.schema import Lesson
 from totemviz.lessons.task_solver import complete_phase
 from totemviz.protocols.corosync.conf import ConfError
 from totemviz.session.jobs import Job, run_job
-from totemviz.session.storage_paths import PROGRESS_SUBDIR, get_state_dir, write_private_file
+from totemviz.session.storage_paths import PROGRESS_SUBDIR, get_state_dir, list_files, write_private_file
 from totemviz.sim.scenario import Scenario, ScenarioError, dump_scenario, parse_scenario, validate_scenario
 
 GLYPH_FINISHED = "✓"
@@ -99,6 +100,7 @@ class ProgressStore:
     Attributes:
         records: The progress by lesson name, with the most recently saved lesson last.
         warning: A message for the user if a file couldn't be read or written, otherwise "".
+        save_error: A message for the user if the last attempt to save failed, otherwise "".
     """
 
     def __init__(self, directory: Path | None = None) -> None:
@@ -106,7 +108,7 @@ class ProgressStore:
         self.warning = ""
         self.records: dict[str, ProgressRecord] = {}
         self._unsaved: dict[str, ProgressRecord] = {}
-        self._save_error = ""
+        self.save_error = ""
         self.reload()
 
     def get_path(self, name: str) -> Path:
@@ -116,7 +118,7 @@ class ProgressStore:
     def reload(self) -> None:
         """Reread the progress files, to pick up changes from other instances of the app."""
         records = {}
-        for path in sorted((self._state_dir / PROGRESS_SUBDIR).glob("*.json"), key=_get_mtime_ns):
+        for path in list_files(self._state_dir / PROGRESS_SUBDIR, "*.json"):
             if (record := self._read_record(path)) is not None:
                 records[path.stem] = record
         self.records = records | self._unsaved
@@ -152,19 +154,19 @@ class ProgressStore:
         self._write_unsaved()
 
     def _write_unsaved(self) -> None:
-        previous_error = self._save_error
-        self._save_error = ""
+        previous_error = self.save_error
+        self.save_error = ""
         try:
             for name, record in [*self._unsaved.items()]:
                 write_private_file(self.get_path(name), msgspec.json.format(msgspec.json.encode(record)).decode())
                 del self._unsaved[name]
         except OSError as error:
-            self._save_error = (
+            self.save_error = (
                 f"Can't save your progress in {self._state_dir / PROGRESS_SUBDIR}: {error.strerror}. "
                 "Check the free space and the permissions."
             )
-            if self._save_error != previous_error:
-                self.warning = self._save_error
+            if self.save_error != previous_error:
+                self.warning = self.save_error
 
     def get_glyph(self, lesson: Lesson | Level) -> str:
         """Return `✓` if the lesson was ever finished, `▸` if it was started, and `·` otherwise."""
@@ -225,7 +227,7 @@ class ProgressStore:
             reason = error.strerror if isinstance(error, OSError) else f"This is not a valid progress file ({error})"
             self.warning = f"{path}: {reason}"
         number = 1
-        while (backup := path.with_name(f"{path.name}.broken-{number}")).exists():
+        while os.path.exists(backup := path.with_name(f"{path.name}.broken-{number}")):
             number += 1
         with suppress(OSError):
             path.rename(backup)
@@ -239,12 +241,6 @@ def _credit_split_lesson(name: str, record: ProgressRecord) -> ProgressRecord:
     if record.ever_finished and record.revision <= last_revision:
         return msgspec.structs.replace(record, also_finished=(other_name,))
     return record
-
-
-def _get_mtime_ns(path: Path) -> int:
-    with suppress(OSError):  # The file might have been deleted since it was listed.
-        return path.stat().st_mtime_ns
-    return 0
 
 
 def _list_step_titles(lesson: Lesson) -> tuple[str, ...]:

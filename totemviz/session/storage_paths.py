@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 from contextlib import suppress
+from glob import glob
 from pathlib import Path
 
 from totemviz.fileio import atomic
@@ -45,12 +46,18 @@ def get_autosave_dir() -> Path:
 
 def list_autosave_paths() -> list[Path]:
     """Return the paths of the autosaved sessions, newest first."""
+    return list_files(get_autosave_dir(), "*.toml")[::-1]
+
+
+def list_files(directory: Path, pattern: str) -> list[Path]:
+    """Return the visible files that match a pattern, oldest first. An inaccessible directory has none."""
     files = []
-    for path in get_autosave_dir().glob("[!.]*.toml"):
+    for name in glob(pattern, root_dir=directory):  # `Path.glob` raises an error for such a directory.
+        path = directory / name
         with suppress(OSError):  # Another instance of the app might have deleted the file.
             if path.is_file():  # Skip named pipes, because reading one could block forever.
                 files.append((path.stat().st_mtime_ns, path))
-    return [path for _, path in sorted(files, reverse=True)]
+    return [path for _, path in sorted(files)]
 
 
 def get_settings_path() -> Path:

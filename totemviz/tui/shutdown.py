@@ -34,7 +34,7 @@ class ExitResult(NamedTuple):
     Attributes:
         code: The process exit code.
         message: Text to print after the terminal has been restored.
-        warning: A warning to print before the message, or "".
+        warning: The warnings to print before the message, one on each line.
     """
 
     code: int
@@ -73,7 +73,7 @@ class ShutdownGuard:
         If the terminal was closed without a SIGHUP, the app exits instead.
         """
         if self._has_terminal and not os.isatty(sys.stdin.fileno()):
-            self._handle_signal(signal.SIGHUP)
+            self._handle_signal(getattr(signal, "SIGHUP", signal.SIGTERM))  # Windows has no SIGHUP.
             return
         if (autosaver := self._workspace.autosaver) is None:
             return
@@ -146,7 +146,8 @@ def _handle_signals(names: Iterable[str], handle: Callable[[int], None]) -> Iter
 async def run_with_shutdown_guard(app: App[Any], workspace: Workspace) -> ExitResult:
     """Run an app until it exits for any reason, and return its exit code and final messages.
 
-    If the autosave failed, the message contains the session as a share string, so that no work is lost.
+    If the autosave failed, the message contains the session as a share string, so that no work is lost. If the
+    progress in a lesson couldn't be saved, a warning says so.
     """
     guard = ShutdownGuard(app, workspace)
     app.call_later(guard.start)
@@ -160,7 +161,7 @@ async def run_with_shutdown_guard(app: App[Any], workspace: Workspace) -> ExitRe
         resume_hint = (
             "Your session is saved. To continue it, run `totemviz --resume`." if workspace.has_autosaved else ""
         )
-        return ExitResult(code, f"{workspace.exit_message}\n{resume_hint}")
+        return ExitResult(code, f"{workspace.exit_message}\n{resume_hint}", workspace.progress_error)
     from totemviz.session import serialize  # noqa: PLC0415 - the simulator isn't needed for the first frame
 
     session = serialize.serialize_session(autosaver.session)
@@ -169,4 +170,6 @@ async def run_with_shutdown_guard(app: App[Any], workspace: Workspace) -> ExitRe
     )
     private = serialize.describe_private_data(session)
     privacy_note = f"\nThe string contains {private}. Share it only with people you trust." if private else ""
-    return ExitResult(code, serialize.encode_share_string(session), warning + privacy_note)
+    return ExitResult(
+        code, serialize.encode_share_string(session), f"{workspace.progress_error}\n{warning}{privacy_note}"
+    )

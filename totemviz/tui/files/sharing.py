@@ -118,7 +118,7 @@ def find_unused_filename(stem: str, suffix: str) -> str:
     `suffix` includes the dot.
     """
     names = chain([stem + suffix], (f"{stem}-{number}{suffix}" for number in count(2)))
-    return next(name for name in names if not Path(name).exists())
+    return next(name for name in names if not os.path.lexists(name))
 
 
 def validate_new_filename(name: str) -> str:
