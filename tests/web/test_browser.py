@@ -162,6 +162,23 @@ def test_menus_leave_the_ring_visible_on_a_small_phone(site: Path) -> None:
         check_menu_leaves_the_ring_visible(user, "pve3")
 
 
+def test_small_phone_has_buttons_to_drop_a_packet_and_to_switch_the_picture(site: Path) -> None:
+    with open_site(site, (390, 664)) as user:
+        page = user.page
+        page.goto(".")
+        page.tap("text=Open the simulator")
+        user.wait_for_text("tap a node")
+        check_buttons_fit_a_finger(user, "#toolbar")
+        page.tap("#toolbar >> text=Ring/rack")
+        user.wait_for_text("pmxcfs")
+        page.tap("#toolbar >> text=Ring/rack")
+        page.tap("#toolbar >> text=Send message")
+        user.wait_for_text("Step or Play/pause")
+        page.tap("#toolbar >> text=Drop packet")
+        page.tap("#dialog >> text=Drop it")
+        user.wait_for_text("✕")
+
+
 def test_start_screen_links_to_the_exercises(site: Path) -> None:
     with open_site(site, (390, 664)) as user:
         user.page.goto("#play")

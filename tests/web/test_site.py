@@ -22,13 +22,15 @@ from tests.web.browser import ADDRESSES, serve
 from totemviz.lessons.catalog import find_lesson, find_level, load_all_lessons
 from totemviz.lessons.tracks import PUZZLE_TRACK
 from totemviz.tui.app import TotemvizApp
+from totemviz.tui.commands.table import Keymap
 from totemviz.tui.terminal.frame_throttle import FrameThrottle
 from totemviz.views.names import Page
 from totemviz.web import bundler
 from totemviz.web.__main__ import main
+from totemviz.web.build import WEB_PACKAGE
 from totemviz.web.html_panels import render_page_state
 from totemviz.web.pages import Addresses, render_pages
-from totemviz.web.textual_driver import BrowserDriver, dispatch_input, set_color_scheme
+from totemviz.web.textual_driver import TOUCH_BUTTONS, BrowserDriver, dispatch_input, set_color_scheme
 
 DOWNLOAD_MB = {"simulator": 12, "analyzer": 9}
 
@@ -126,6 +128,33 @@ async def test_dialog_is_mirrored_as_buttons_that_work() -> None:
         driver.select_option(int(option[1]))
         await user.settle()
         assert user.workspace.simulation.world.applied[0].nodes == (2,)
+
+
+def test_texts_name_only_buttons_that_the_toolbar_has() -> None:
+    keymap = Keymap()
+    toolbar = (WEB_PACKAGE / "site/app.html").read_text(encoding="utf-8")
+    buttons = re.findall(r'data-(key|command)="(.*?)"[^>]*>(.*?)</button>', toolbar)
+    ids_by_key = {key: command.id for command in keymap.values() for key in command.key_names}
+    labels = {ids_by_key[name] if kind == "key" else name: label.strip("◀▶ ") for kind, name, label in buttons}
+    assert labels | {"lesson.hint": keymap["lesson.hint"].caption} == TOUCH_BUTTONS
+
+
+@pytest.mark.slow
+async def test_texts_name_buttons_and_taps_on_a_touch_screen(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(BrowserDriver, "has_touch_screen", True)
+    app = TotemvizApp(started())
+    BrowserDriver(app)
+    async with drive(app, (54, 38)) as user:
+        assert "tap a node" in user.text
+        assert "space" not in user.lines[-1]
+        await user.command("send")
+        assert "Step or Play/pause" in render_page_state(app)["headline"]
+        app.call_later(app.action_open_lesson, "lost-packet")
+        await user.wait_until(lambda: user.workspace.lesson)
+        await user.settle()
+        lesson = render_page_state(app)["lesson"]
+        assert "Tap that packet" in lesson
+        assert '<button data-key="d">Drop packet</button>' in lesson
 
 
 @pytest.mark.slow

@@ -225,7 +225,8 @@ def _render_markdown(text: str, keymap: Keymap | None = None) -> str:
             definition = f'data-definition="{escape(GLOSSARY[term])}"'
             buttons[start] = f'<button class="term" popovertarget="definition" {definition}>{escape(words)}</button>'
         elif keymap and style == CODE_STYLE and (command := commands.get(words)):
-            buttons[start] = _render_command(keymap, command.id, words if command.keys else command.title)
+            label = words.rpartition(" ▸ ")[2]  # The button runs the command without the command palette.
+            buttons[start] = _render_command(keymap, command.id, label)
     return _render_text(content, buttons)
 
 

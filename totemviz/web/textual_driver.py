@@ -43,6 +43,29 @@ HTML_LESSON_CLASS = "-outside"
 HTML_MENU_CLASS = "-touch"
 """The CSS class that hides context menus in the terminal, because the page shows them as HTML."""
 
+TOUCH_BUTTONS = {
+    "step.back": "Back",
+    "step.next": "Step",
+    "play": "Play/pause",
+    "send": "Send message",
+    "packets": "Drop packet",
+    "subject": "Ring/rack",
+    "write": "Write file",
+    "fault": "Inject fault",
+    "lesson.next": "Enter",
+    "back": "Esc",
+    "view.cluster": "Cluster",
+    "view.timeline": "Timeline",
+    "view.sequence": "Sequence",
+    "view.details": "Details",
+    "tab.why": "Why?",
+    "menu": "Menu",
+    "palette": "Commands",
+    "share": "Share",
+    "lesson.hint": "hint",
+}
+"""The labels of the buttons by command ID. The hint's button is below the lesson, and `site/app.html` has the rest."""
+
 POLL_INTERVAL_S = 0.04
 """How often the page state is checked for changes right after a frame."""
 POLLS_AFTER_FRAME = 4
@@ -77,6 +100,7 @@ class BrowserDriver(Driver):
         self._polls_since_frame = 0
         app.add_class(HTML_LESSON_CLASS)
         app.set_class(self.has_touch_screen, HTML_MENU_CLASS)
+        cast("TotemvizApp", app).workspace.keymap.buttons = TOUCH_BUTTONS if self.has_touch_screen else {}
 
     def write(self, data: str) -> None:
         self._polls_since_frame = 0

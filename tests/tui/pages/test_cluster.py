@@ -41,7 +41,7 @@ async def test_lessons_recordings_and_exports_do_not_invite_a_click() -> None:
     recording.cursor.move_to(simulation.cursor.position)
     for app in open_lesson("four-stages"), TotemvizApp(recording):
         async with drive(app) as user:
-            assert not user.simulator.render_context.invites_click
+            assert not user.simulator.render_context.invitation
     async with record_app(simulation) as recorder:
         recorder.replay(range(simulation.cursor.position - 1, simulation.cursor.position + 1))
         assert not any("click" in segment.text for frame in recorder.frames for row in frame.rows for segment in row)

@@ -315,6 +315,10 @@ class Keymap(dict[str, Command]):
     Args:
         custom_keys: Comma-separated Textual key names by command ID, such as `{"step.next": "right,l"}`, or None for
             the default keys.
+
+    Attributes:
+        buttons: On a touch screen, the labels of the buttons that replace the keys, by command ID. Otherwise, it is
+            empty.
     """
 
     def __init__(self, custom_keys: Mapping[str, str] | None = None) -> None:
@@ -322,15 +326,22 @@ class Keymap(dict[str, Command]):
         super().__init__(
             (command.id, command._replace(keys=keys.get(command.id, command.keys))) for command in COMMANDS
         )
+        self.buttons: Mapping[str, str] = {}
 
     def describe(self, command_id: str) -> str:
         """Return the text that follows the word "Press" in an instruction to run a command.
 
-        This is the command's key, such as "Ctrl+Z", or its place in the command palette, such as "Ctrl+P ▸ Redo". An
-        unknown ID raises `KeyError`.
+        This is the command's key, such as "Ctrl+Z", or its place in the command palette, such as "Ctrl+P ▸ Redo". On a
+        touch screen, buttons take the place of the keys. An unknown ID raises `KeyError`.
         """
-        command = self[command_id]
-        return command.prose_label or f"{self['palette'].prose_label} ▸ {command.title}"
+        return self._get_label(command_id) or f"{self._get_label('palette')} ▸ {self[command_id].title}"
+
+    def _get_label(self, command_id: str) -> str:
+        return self.buttons.get(command_id, "") if self.buttons else self[command_id].prose_label
+
+    def reword_clicks(self, text: str) -> str:
+        """Return an instruction with "tap" in place of "click" on a touch screen, and otherwise unchanged."""
+        return text.replace("Click ", "Tap ").replace("click ", "tap ") if self.buttons else text
 
     def list_other_keys(self, group: CommandGroup) -> list[tuple[str, str]]:
         """Return the (key, title) pairs that belong to a section of the help, but have no command of their own."""

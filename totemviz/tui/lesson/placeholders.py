@@ -73,7 +73,7 @@ def fill_ui_placeholders(text: str, keymap: Keymap) -> str:
     """Replace the `{key:...}`, `{fault:...}`, and `{see:...}` placeholders in a lesson text.
 
     A key becomes the user's key for that command in backticks, a fault becomes its label in the fault menu, and
-    `{see:TEXT}` becomes TEXT. Other placeholders are left unchanged.
+    `{see:TEXT}` becomes TEXT. Other placeholders are left unchanged. On a touch screen, a click becomes a tap.
     """
 
     def substitute(match: re.Match[str]) -> str:
@@ -84,7 +84,7 @@ def fill_ui_placeholders(text: str, keymap: Keymap) -> str:
             return get_fault_labels()[name]
         return name if kind == "see" else match[0]
 
-    return PLACEHOLDER_PATTERN.sub(substitute, text)
+    return PLACEHOLDER_PATTERN.sub(substitute, keymap.reword_clicks(text))
 
 
 def validate_ui_references(lesson: Lesson) -> None:

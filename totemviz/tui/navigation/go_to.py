@@ -28,7 +28,8 @@ def seek_to_problem(workspace: Workspace, times_ns: Iterable[int], direction: in
     if candidates := [time_ns for time_ns in times_ns if (time_ns - now_ns) * direction > 0]:
         workspace.playback.seek_to_time(min(candidates) if direction > 0 else max(candidates))
     elif direction > 0 and workspace.session.can_intervene:
-        workspace.show_notice("No later problem has been simulated yet. Press Space to run the simulation.")
+        play = workspace.keymap.describe("play")
+        workspace.show_notice(f"No later problem has been simulated yet. Press {play} to run the simulation.")
     else:
         workspace.show_notice(f"No problems were found {'after' if direction > 0 else 'before'} this point.")
 

@@ -32,7 +32,7 @@ DETAIL_NOTICES = {
     Detail.ALL_PACKETS: "Showing every packet.",
 }
 
-_NO_LOGGED_ROWS = "This view draws none of these log lines. Press 4 to read them."
+_NO_LOGGED_ROWS = "This view draws none of these log lines. Read them in the Details view."
 
 
 class SequenceDiagramView(CanvasWidget, Navigable):

@@ -62,6 +62,9 @@ class KeyFooter(Widget):
 
     def _draw_hint(self, hint: KeyHint, gap: int) -> Iterator[tuple[Content, str]]:
         """Yield the parts of a hint, each with the command that a click on it runs."""
+        if self._keymap.buttons and len(hint.command_ids) == 1:  # Only a pair needs its symbols on a touch screen.
+            yield Content.styled(f" {self.get_caption(hint)}{' ' * gap}", "bold $foreground"), hint.command_id
+            return
         for command_id in hint.command_ids:
             label = self._keymap[command_id].key_label or f"{self._keymap['palette'].key_label} ▸"
             yield Content.styled(f" {label}", "bold $foreground"), command_id
