@@ -41,8 +41,8 @@ def find_accusations(capture: Path, key: Path) -> set[tuple[State, int]]:
 @pytest.mark.slow
 @pytest.mark.parametrize(
     ("capture", "sample"),
-    # The samples of the first capture are pongs, a leave message, and a commit token.
-    [(KNET, [340, 341, 403, 412, 418]), (PAUSED, range(0, 240, 12))],
+    # The samples of the first capture are pongs, a leave message, a commit token, and a packet of the second shutdown.
+    [(KNET, [340, 341, 403, 412, 418, 531]), (PAUSED, range(0, 240, 12))],
     ids=["clean shutdown", "pause"],
 )
 def test_one_missing_frame_accuses_no_healthy_node(capture: Path, sample, tmp_path: Path, exhaustive: bool) -> None:

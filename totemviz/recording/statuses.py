@@ -396,6 +396,8 @@ class StatusWriter:
         self._board.report(node, Status(Part.QDEVICE, State.OK if body.vote == "granted" else State.NO_QDEVICE_VOTE))
 
     def _on_link(self, node: int, body: ev.HostLinkChanged) -> None:
+        if body.change == "down" and self._board.get_state(node, Part.COROSYNC) in _COROSYNC_STOPPED:
+            return  # knet is part of corosync, so it can't lose a link after corosync has stopped.
         links = self._links[node]
         if body.change in ("up", "down"):
             links[body.host, body.link] = body.change == "up"
