@@ -131,7 +131,7 @@ class RecordedStages:
             return create_step(event, StepKind.EVENT) if is_step else None
         stage = find_stage(self.state, self.focus)
         stage_kind = stage.kind if stage else None
-        if self._tells_cascade():
+        if self._is_showing_fault():
             return stage if stage_kind in (StepKind.SYNC, StepKind.MEMBERSHIP) else None
         if stage is not None and stage.kind is not StepKind.VISIT:
             return stage
@@ -140,18 +140,18 @@ class RecordedStages:
         if isinstance(event.body, VISIT_STAGE_TYPES):
             return self._find_fold(event) or (stage and self._filter_visit_stage(stage))
         if stage is not None:
-            return stage if self._answers_shown_loss(stage, event.node) else None
+            return stage if self._is_first_resend_of_shown_loss(stage, event.node) else None
         kind = self._classify_packet(event)
         return None if kind is None else create_step(event, kind)
 
-    def _tells_cascade(self) -> bool:
+    def _is_showing_fault(self) -> bool:
         """Return whether the rack is showing a fault, in which case stepping skips writes."""
         if Layer.FILE not in self.focus.layers or not self.focus.has_visits:
             return False
         problems = self.state.spans.list_problems(self.state.time_ns)
         return any(span.row.severity is Severity.FAULT for span in problems)
 
-    def _answers_shown_loss(self, resend: Step, sender: int) -> bool:
+    def _is_first_resend_of_shown_loss(self, resend: Step, sender: int) -> bool:
         """Return whether this is the first resend of a token whose loss was shown as a step."""
         latest = next(self.cascade.iter_before(resend.moment), None)
         has_step = latest is not None and latest.moment.time_ns >= self.state.nodes[sender].last_token_ns
