@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from itertools import groupby
-from typing import Any, ClassVar
+from typing import ClassVar
 
 from textual import events
 from textual.content import Content
@@ -106,7 +106,7 @@ class CanvasWidget(Widget):
             # With `call_next`, Textual would inspect the method's signature each time, which is slow.
             self.post_message(events.Callback(self._refresh_changed_rows))
 
-    def watch_render_context(self, context: Any) -> None:  # Only the narration bar is ever given None.
+    def watch_render_context(self) -> None:
         self.request_redraw()
 
     def watch_palette(self) -> None:

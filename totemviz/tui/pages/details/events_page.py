@@ -213,9 +213,9 @@ class EventListPage(ScrollingPage):
 class EventsPage(EventListPage):
     """The Events page. Assign to `render_context` to list the events that match the context's `event_filter`."""
 
-    def watch_render_context(self, context: RenderContext) -> None:
-        if context.event_filter is not self.index.predicate:
-            self.set_filter(context.event_filter)
+    def watch_render_context(self) -> None:
+        if self.render_context is not None and self.render_context.event_filter is not self.index.predicate:
+            self.set_filter(self.render_context.event_filter)
         else:
             self.request_redraw()
 

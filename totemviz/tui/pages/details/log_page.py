@@ -33,8 +33,9 @@ class LogPage(EventListPage):
         self._node = self._since_ns = 0
         self._clock_changes = FilteredEventIndex(lambda event: isinstance(event.body, ev.ClockSet))
 
-    def watch_render_context(self, context: RenderContext) -> None:
-        if (context.selected_node, context.hides_cause) != (self._node, self._since_ns > 0):
+    def watch_render_context(self) -> None:
+        context = self.render_context
+        if context is not None and (context.selected_node, context.hides_cause) != (self._node, self._since_ns > 0):
             self._node = context.selected_node
             self._since_ns = 0
             if context.hides_cause:

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from totemviz.tui.widgets.code_panel import CodePanel
 from totemviz.views.drawing.canvas import Canvas
-from totemviz.views.drawing.context import RenderContext
 from totemviz.views.drawing.palette import Tone
 from totemviz.views.source.decision import create_listing
 
@@ -15,8 +14,9 @@ class SourcePanel(CodePanel):
     Assign to `render_context` to draw the panel.
     """
 
-    def watch_render_context(self, context: RenderContext) -> None:
-        self.listing = create_listing(context)
+    def watch_render_context(self) -> None:
+        assert self.render_context is not None
+        self.listing = create_listing(self.render_context)
 
 
 class SourceCodePage(SourcePanel):
