@@ -41,6 +41,13 @@ def test_state_does_not_outlast_its_process_or_its_log(writer: StatusWriter, end
     assert writer.get_state(1, Part.QUORUM) is State.UNKNOWN
 
 
+@pytest.mark.parametrize(("add", "is_reported"), [(log, True), (capture, False)])
+def test_only_a_log_shows_a_lost_link_after_corosync_has_stopped(writer: StatusWriter, add, is_reported: bool) -> None:
+    add(writer, 1, Status(Part.COROSYNC, State.COROSYNC_DOWN))
+    add(writer, 1, ev.HostLinkChanged(2, 0, "down", ev.UNKNOWN))
+    assert (writer.get_state(1, Part.KNET) is not State.UNKNOWN) == is_reported
+
+
 def test_state_lasts_while_any_source_shows_it(writer: StatusWriter) -> None:
     capture(writer, 1, NO_QUORUM)
     log(writer, 1, NO_QUORUM, ev.SourceEnded())

@@ -396,8 +396,9 @@ class StatusWriter:
         self._board.report(node, Status(Part.QDEVICE, State.OK if body.vote == "granted" else State.NO_QDEVICE_VOTE))
 
     def _on_link(self, node: int, body: ev.HostLinkChanged) -> None:
-        if body.change == "down" and self._board.get_state(node, Part.COROSYNC) in _COROSYNC_STOPPED:
-            return  # knet is part of corosync, so it can't lose a link after corosync has stopped.
+        is_captured = self._board.source is _Source.CAPTURE
+        if is_captured and body.change == "down" and self._board.get_state(node, Part.COROSYNC) in _COROSYNC_STOPPED:
+            return  # knet is part of corosync, so it is silent too. A logged loss shows that corosync is running again.
         links = self._links[node]
         if body.change in ("up", "down"):
             links[body.host, body.link] = body.change == "up"
@@ -405,7 +406,7 @@ class StatusWriter:
             links.setdefault((body.host, body.link), True)
         # A capture shows all links, whereas a log reports the loss of the last link in a separate line.
         has_link = any(is_up for (host, _), is_up in links.items() if host == body.host)
-        if not has_link and self._board.source is _Source.CAPTURE:
+        if not has_link and is_captured:
             self._unreachable[node].add(body.host)
         elif body.change == "up" and body.host in self._unreachable[node]:
             self._unreachable[node].remove(body.host)
