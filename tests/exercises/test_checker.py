@@ -115,6 +115,7 @@ def test_full_search_finds_what_the_quick_one_misses() -> None:
     [
         ("1 / 0", "ZeroDivisionError"),
         ("raise SystemExit", "SystemExit"),
+        ("print(token, flush=True); exit()", "SystemExit"),
         ("update_and_pass(node, token)", "RecursionError"),
         ("while True: token.seq += 0", "endless loop"),
         ("while True: pass", "endless loop"),
@@ -140,6 +141,11 @@ def test_error_has_one_message_and_its_line(statement: str, says: str) -> None:
     mistake = check_quickly(f"{STARTER}def update_and_pass(node, token):\n    {statement}\n").failure.mistake
     assert says in mistake.text
     assert mistake.line == STARTER.count("\n") + 2
+
+
+def test_error_in_a_chain_of_methods_has_the_line_of_its_method() -> None:
+    chain = "('a'\n.upper()\n.index('z'))\n"
+    assert check_quickly(chain + STARTER).failure.mistake.line == 3
 
 
 def test_endless_loop_is_stopped_even_if_it_catches_everything() -> None:

@@ -148,3 +148,11 @@ def test_editor_opens_at_the_line(editor: str, expected: str, file: Path, monkey
     monkeypatch.setattr("shutil.which", lambda _: None)
     with pytest.raises(UserError):
         build_editor_command(file, 7)
+
+
+def test_editor_is_not_started_in_a_deleted_directory(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("shutil.which", lambda name: name)
+    monkeypatch.chdir(tmp_path)
+    tmp_path.rmdir()
+    with pytest.raises(UserError, match=r"mine\.py"):
+        build_editor_command(Path("mine.py"), 7)

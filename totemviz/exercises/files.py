@@ -98,13 +98,17 @@ def build_editor_command(path: Path, line: int) -> list[str]:
     """Return the command that opens a file at a line, in `$VISUAL`, `$EDITOR`, or a common editor.
 
     Raises:
-        UserError: The editor isn't installed.
+        UserError: The editor isn't installed, or the current directory has been deleted.
     """
+    try:
+        absolute_path = path.absolute()
+    except OSError:
+        raise UserError(f"The directory of {path} no longer exists. Quit, and start in another directory.") from None
     default = next(filter(shutil.which, _DEFAULT_EDITORS), _DEFAULT_EDITORS[1])
     editor = os.environ.get("VISUAL") or os.environ.get("EDITOR") or default
     with suppress(ValueError):  # The variable is blank, or has an unclosed quotation mark.
         name, *options = [editor] if shutil.which(editor) else shlex.split(editor, posix=os.name == "posix")
         if program := shutil.which(name.strip('"')):
             arguments = _EDITOR_ARGUMENTS.get(Path(program).stem.lower(), ("+{line}", "{path}"))
-            return [program, *options, *(each.format(path=path.absolute(), line=line) for each in arguments)]
+            return [program, *options, *(each.format(path=absolute_path, line=line) for each in arguments)]
     raise UserError(f"Can't find the editor “{editor}.” Set EDITOR, or edit {path} in another window.")

@@ -41,6 +41,8 @@ def compile_source(source: str) -> CodeType:
                 node.body.insert(0, ast.Expr(_create_step(node)))
             case ast.comprehension():
                 node.ifs.insert(0, _create_step(node.target))
+            case ast.Call(func=ast.Attribute() as method):  # Python reports a method's line only if the call is direct.
+                method.value = ast.BoolOp(ast.And(), [_create_step(node), method.value])
             case ast.Call():
                 node.func = ast.BoolOp(ast.And(), [_create_step(node), node.func])
     return compile(ast.fix_missing_locations(tree), FILENAME, "exec", dont_inherit=True)
@@ -72,6 +74,9 @@ class _Console(io.TextIOBase):
         self._stop("Your code has no terminal, so it can't read input or start a debugger. To see a value, use print.")
 
     read = readline
+
+    def close(self) -> None:
+        """Stay open for later calls, although the built-in `exit` closes the standard input."""
 
 
 _CONSOLE = _Console()
