@@ -99,3 +99,11 @@ async def test_current_view_and_menu_item_stand_out(theme: str, no_color: str, m
         assert abs(get_brightness("Cluster") - get_brightness(" 4 ")) > 400
         await user.press("x", "x")
         assert abs(get_brightness("Kill corosync") - get_brightness("Start C again")) > 400
+
+
+@pytest.mark.slow
+async def test_margins_of_the_start_screen_obey_no_color(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("NO_COLOR", "1")
+    async with drive(TotemvizApp(start_screen=True), (200, 60)) as user:
+        for corner in (0, 0), (199, 0), (0, 30):
+            assert len(set(user.app.screen.get_style_at(*corner).bgcolor.get_truecolor())) == 1

@@ -92,7 +92,6 @@ class StartScreen(Screen[None]):
     """
 
     AUTO_FOCUS = "OptionList"
-    BLANK = True  # The screen has nothing of its own to draw, so Textual can skip its styles.
 
     palette: var[Palette] = var(lambda: create_palette(DARK), init=False)
 
