@@ -96,7 +96,7 @@ def _describe_failure(failed: int, total: int) -> str:
 
 
 def _describe_from_trials(names: dict[int, str], trials: Sequence[NodeFailureTrialResult]) -> Iterator[str]:
-    baseline = trials[0]
+    baseline = next(trial for trial in trials if not trial.isolated)
     if not baseline.others_quorate:
         yield "The cluster is never quorate, because the nodes don't have enough votes even if all are online."
         return

@@ -375,14 +375,14 @@ def test_a_guest_with_a_problem_does_not_hide_a_running_one():
 
 @pytest.mark.parametrize("size", [(80, 13), (120, 22), (200, 42)], ids=str)
 def test_third_packet_of_a_puzzle_moves_no_box(size):
-    scene = replace(build_scene(get_context("write"), resolve_layers(["client", "order"])), is_puzzle=True)
+    scene = build_scene(get_context("write"), resolve_layers(["client", "order"]))
     packets = [MarkedPacket(1, target, number, "4096", number) for number, target in enumerate((2, 3, 3), 1)]
     layouts = [lay_out_rack(replace(scene, marked_packets=tuple(packets[:count])), *size) for count in range(4)]
     assert all(layout == layouts[0] for layout in layouts)
 
 
 def test_returning_token_of_a_puzzle_does_not_cover_the_third_packet():
-    scene = replace(build_scene(get_context("write"), resolve_layers(["client", "order"])), is_puzzle=True)
+    scene = build_scene(get_context("write"), resolve_layers(["client", "order"]))
     packets = [MarkedPacket(1, target, number, "4096", number) for number, target in enumerate((2, 3, 3), 1)]
     rack = DrawnRack(replace(scene, marked_packets=(*packets, MarkedPacket(3, 1, 4, "", 4))), (80, 13))
     assert [rack.read_label(nodeid, "marked_packet") for nodeid in (1, 2, 3)] == ["token", "4096", "4096 4096"]

@@ -72,7 +72,6 @@ def on_intervened(state: ClusterData, event: ev.Event, body: ev.Intervened) -> N
     if state.last_action is not None and state.last_action.is_scripted != body.is_scripted:
         state.is_script_modified = True
     state.last_intervention = event
-    state.last_action = body
     if body.action == "power_loss":
         on_node_powered_off(state, event, body)
 

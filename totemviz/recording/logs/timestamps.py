@@ -107,7 +107,8 @@ class TimestampParser:
 
     def _parse_month(self, stamp: str) -> int:
         match = _TIME_OF_DAY.search(stamp)
-        assert match is not None
+        if match is None:
+            return NO_TIME
         day = stamp[: match.start()]
         base = self._days.get(day)
         if base is None:

@@ -25,7 +25,6 @@ from totemviz.views.drawing.palette import Palette, create_palette
 from totemviz.views.drawing.text import truncate
 from totemviz.views.drawing.theme import DARK
 
-_GAP = Paragraph("")
 _DEFAULT_PALETTE = create_palette(DARK)
 _MIN_TEXT_HEIGHT = 2
 _MARK_STYLES = {"right": "$success", "done": "$success", "wrong": "bold $error", "later": "$frame-title"}
@@ -57,16 +56,14 @@ class ParagraphList(Widget):
     paragraphs: reactive[tuple[Paragraph, ...]] = reactive((), layout=True)
     palette: reactive[Palette] = reactive(_DEFAULT_PALETTE)
 
-    def _wrap(self, width: int, height: int) -> list[tuple[Content, Paragraph]]:
+    def _wrap(self, width: int, height: int) -> list[tuple[Content, Paragraph | None]]:
         """Return (line, paragraph) pairs. Blank lines are omitted unless everything fits in `height` rows."""
-        lines: list[tuple[Content, Paragraph]] = []
+        lines: list[tuple[Content, Paragraph | None]] = []
         for paragraph in self.paragraphs:
             if paragraph.has_gap and lines:
-                lines.append((Content(), _GAP))
+                lines.append((Content(), None))
             lines += [(line, paragraph) for line in wrap_paragraph(paragraph, width, self.palette)]
-        if len(lines) <= height:
-            return lines
-        return [(line, paragraph) for line, paragraph in lines if paragraph is not _GAP]
+        return lines if len(lines) <= height else [(line, paragraph) for line, paragraph in lines if paragraph]
 
     def get_content_height(self, container: Size, viewport: Size, width: int) -> int:
         return len(self._wrap(width, 0))
@@ -80,10 +77,10 @@ class ParagraphList(Widget):
 
     async def on_click(self, event: events.Click) -> None:
         lines = self._wrap(*self.size)
-        paragraph = lines[event.y][1] if 0 <= event.y < len(lines) else _GAP
-        if paragraph.kind == "choice":
+        paragraph = lines[event.y][1] if 0 <= event.y < len(lines) else None
+        if paragraph is not None and paragraph.kind == "choice":
             self.post_message(QuestionAnswered(CHOICE_KEYS.index(paragraph.mark)))
-        elif paragraph.command_id:
+        elif paragraph is not None and paragraph.command_id:
             self.post_message(CommandRequested(paragraph.command_id))
         elif term := event.style.meta.get("term"):
             await self.run_action(f"app.help({term!r})")

@@ -90,13 +90,19 @@ class SimulatorScreen(WorkspaceScreen):
         advice = "This command would give away the cause. Read the logs instead."
         return has_nodes and self._require(not self.hides_cause, advice)
 
-    def _can_move(self, direction: int | None = 1) -> bool:
-        reason = "" if self.workspace.lesson is None else self.lessons.get_freeze_reason(direction)
-        return self._require(not reason, reason)
+    def _can_move(self, direction: int = 1) -> bool:
+        return self._is_allowed_by_lesson(direction)
+
+    def _is_allowed_by_lesson(self, direction: int | None) -> bool:
+        """Return whether a move (1 or -1) or a change to the cluster (None) is allowed. If it isn't, show why."""
+        if self.workspace.lesson is not None and (reason := self.lessons.get_freeze_reason(direction)):
+            self.workspace.show_notice(reason)
+            return False
+        return True
 
     def _can_change(self) -> bool:
         is_live = self._require(self.workspace.session.can_intervene, "This is a recording, so it can't be changed.")
-        return is_live and self._can_move(direction=None) and self._can_inspect()
+        return is_live and self._is_allowed_by_lesson(direction=None) and self._can_inspect()
 
     def _can_leave_lesson_path(self) -> bool:
         advice = f"This isn't part of the lesson. To experiment, press {self.workspace.keymap.describe('lesson.free')}."
