@@ -3,12 +3,13 @@
 import asyncio
 import gc
 import sys
+from contextlib import suppress
 from functools import cache
+from importlib import import_module
 from uuid import uuid4
 
 import pytest
 from hypothesis import HealthCheck, settings
-from hypothesis.internal.conjecture import providers
 
 from tests.requirements import REQUIREMENTS, is_available
 from tests.tiers import IS_NIGHTLY
@@ -29,7 +30,8 @@ settings.load_profile("patient")
 # Hypothesis also draws the constants that it finds in the project's source. Parsing all modules takes seconds, and any
 # new constant would change the examples, so only the nightly tier does that.
 if not IS_NIGHTLY:
-    providers.is_local_module_file = lambda _: False
+    with suppress(ImportError):  # The module is private, so another version of Hypothesis might lack it.
+        import_module("hypothesis.internal.conjecture.providers").is_local_module_file = lambda _: False
 
 # Use the app's thresholds. With the defaults, garbage collection takes 10% of the time.
 gc.set_threshold(200_000, 20, 100)

@@ -86,7 +86,6 @@ async def test_write_is_confirmed_before_it_is_on_disk() -> None:
         assert progress[-2:] == [(True, []), (True, [1, 2, 3])]
 
 
-@pytest.mark.slow
 async def test_recording_is_compared_with_a_simulation() -> None:
     session = find_recording("corosync-paused").open_session()
     async with drive(TotemvizApp(on_start=lambda app: app.session_opener.open_session(session)), SIZE) as user:
@@ -96,7 +95,6 @@ async def test_recording_is_compared_with_a_simulation() -> None:
         assert [run.history.is_simulation for run in runs] == [False, True]
 
 
-@pytest.mark.slow
 async def test_arrows_vary_the_stall_and_enter_opens_its_run() -> None:
     experiment = DialExperiment(find_dial("fsync-stall"), run_count=1)
     async with drive(TotemvizApp(on_start=lambda app: app.dials.show(experiment)), SIZE) as user:

@@ -118,9 +118,7 @@ class Traveler:
 
 def list_journeys():
     for path in sorted(DIRECTORY.glob("*.txt")):
-        yield pytest.param(
-            path, id=path.stem, marks=[] if path.stem in ("readme-message", "readme-source") else [pytest.mark.slow]
-        )
+        yield pytest.param(path, id=path.stem, marks=[] if path.stem.startswith("readme-") else [pytest.mark.slow])
 
 
 @pytest.mark.parametrize("path", list(list_journeys()))
