@@ -54,7 +54,7 @@ class _Channel:
 def _watch(checker: Checker, channel: _Channel, thread_id: int) -> None:
     """Report progress periodically, and exit if the learner's code spends `MAX_TEST_S` on one test.
 
-    This catches code that the limit on steps can't stop, such as a call to `time.sleep`.
+    This catches code that the limit on loop iterations and calls can't stop, such as `time.sleep`.
     """
     samples = Counter[int]()
     while True:

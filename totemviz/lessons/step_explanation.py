@@ -31,10 +31,9 @@ def format_verdict(question: Question, prediction: QuizAnswer, correct: QuizAnsw
 
 
 def format_step_explanation(step: LessonStep, verdict: str) -> str:
-    """Return the feedback on a step's last question, followed by its `why` text, or "" if there is nothing to explain.
+    """Return `verdict` (the feedback on the last answer), followed by the step's `why` text.
 
-    `verdict` is that feedback, or "". A correct answer after the task needs no explanation unless the step has a `why`
-    text. Placeholders aren't filled in.
+    If the step has a `saw` question but no `why` text, the result is "". Placeholders aren't filled in.
     """
     why = step.why.strip()
     if step.saw is not None and not why:

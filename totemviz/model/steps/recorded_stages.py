@@ -1,7 +1,7 @@
 """Detects the protocol stages in a recording. They match a simulation's stages as far as the packets allow.
 
-Only the *followed* messages have steps, and `recorded_messages` chooses them. Token visits are known only for nodes on
-which a capture was made. For any other node, only its packets and its changes to the token can be steps.
+Stepping shows only the *followed* messages, which `recorded_messages` selects. Token visits are known only for captured
+nodes. For other nodes, stepping shows only their packets and their changes to the token.
 """
 
 from __future__ import annotations

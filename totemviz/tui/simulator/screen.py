@@ -493,7 +493,7 @@ class SimulatorScreen(WorkspaceScreen):
             self.lessons.show_hint()
 
     def action_reread(self) -> None:
-        if self._require(self.workspace.guiding_lesson, "Only the steps of a lesson can be reread."):
+        if self._require(self.workspace.guiding_lesson, "You can reread steps only during a lesson."):
             self.lessons.reread_previous_page()
 
     async def action_open_level(self) -> None:
