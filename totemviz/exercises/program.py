@@ -1,7 +1,8 @@
 """Runs the learner's functions, and records the executed lines, the output, and any errors.
 
-To catch endless loops, the code is compiled with a counter of steps. A step is a loop iteration or a call. Only
-recorded runs are traced, because switching a tracer on and off is very slow in Python 3.12 and later.
+To catch endless loops, the code is compiled with a counter of steps. A step is a loop iteration, or a call to one of
+the learner's functions. Only recorded runs are traced, because switching a tracer on and off is very slow in Python
+3.12 and later.
 """
 
 from __future__ import annotations
@@ -41,10 +42,10 @@ def compile_source(source: str) -> CodeType:
                 node.body.insert(0, ast.Expr(_create_step(node)))
             case ast.comprehension():
                 node.ifs.insert(0, _create_step(node.target))
-            case ast.Call(func=ast.Attribute() as method):  # Python reports a method's line only if the call is direct.
-                method.value = ast.BoolOp(ast.And(), [_create_step(node), method.value])
-            case ast.Call():
-                node.func = ast.BoolOp(ast.And(), [_create_step(node), node.func])
+            case ast.FunctionDef() | ast.AsyncFunctionDef():
+                node.body.insert(0, ast.Expr(_create_step(node.body[0])))
+            case ast.Lambda():
+                node.body = ast.BoolOp(ast.And(), [_create_step(node), node.body])
     return compile(ast.fix_missing_locations(tree), FILENAME, "exec", dont_inherit=True)
 
 
