@@ -15,6 +15,7 @@ from totemviz.events import events as ev
 from totemviz.events.status import State
 from totemviz.model.steps.layers import CASCADE_LAYERS, Picture
 from totemviz.model.steps.resync import ResyncStage
+from totemviz.model.steps.stages import VISIT_STAGE_TYPES
 from totemviz.model.steps.step import StepKind
 from totemviz.protocols.totem import effects as totem
 from totemviz.session.jobs import run_job
@@ -472,7 +473,10 @@ def test_any_two_actions(data: st.DataObject) -> None:
         action = session.world.applied[-1]
         assert action.at == seen.time_ns
         unseen = session.timeline[seen.event_id + 1 : action.after_event + 1]
-        assert not any(isinstance(event.body, totem.MessagesMulticast | totem.TokenPassed) for event in unseen)
+        stages = [type(event.body) for event in unseen if isinstance(event.body, VISIT_STAGE_TYPES)]
+        # A node installs a membership during the last stage of a visit, and an action can't interrupt a stage.
+        is_in_last_stage = isinstance(session.timeline[seen.event_id].body, totem.MembershipInstalled)
+        assert not stages or (is_in_last_stage and stages == [totem.TokenPassed])
         expected = [*(each for each in expected if each.after_event < seen.event_id), action]
         assert list(session.world.applied) == expected
     if session.cursor.state.experiment is not None and not tour.stepper.is_at_outcome:
