@@ -9,6 +9,7 @@ from tests.invariants.facts import Facts
 from totemviz.events.events import DatagramSent, Event
 from totemviz.protocols.totem.effects import ConfigurationChange, RingId, StateEntered
 from totemviz.protocols.totem.wire import CommitToken, WireError, decode
+from totemviz.sim.host.join_storm import MAX_COMMIT_DELAY_NS
 
 
 class CommitAgreement(Invariant):
@@ -35,7 +36,10 @@ class CommitAgreement(Invariant):
 
 
 class CompleteCommitToken(Invariant):
-    """Invariant 28: the commit token is complete and sorted when a node enters RECOVERY."""
+    """Invariant 28: the commit token that a node passes on when it enters RECOVERY is complete and sorted.
+
+    A host can delay that token briefly (`MergeLoopBreaker`), so the two events are matched by their cause at the end.
+    """
 
     number = 28
     name = "commit token"
@@ -43,7 +47,8 @@ class CompleteCommitToken(Invariant):
 
     def __init__(self, facts: Facts) -> None:
         super().__init__(facts)
-        self._last: dict[int, CommitToken] = {}
+        self._sent_by_cause: dict[int, CommitToken] = {}
+        self._entries: list[tuple[Event, RingId]] = []
 
     def get_handlers(self) -> Mapping[type, Handler]:
         return {DatagramSent: self._on_datagram_sent, StateEntered: self._on_state_entered}
@@ -55,14 +60,21 @@ class CompleteCommitToken(Invariant):
             except WireError:
                 return
             if isinstance(token, CommitToken):
-                self._last[event.node] = token
+                self._sent_by_cause[event.cause] = token
 
     def _on_state_entered(self, event: Event, body: StateEntered) -> None:
-        if body.state != "RECOVERY":
-            return
-        token = self._last.get(event.node)
-        if token is None or token.ring_id != body.ring_id:
-            self.fail(event, f"enters RECOVERY of ring {body.ring_id} without passing on its commit token")
+        if body.state == "RECOVERY":
+            self._entries.append((event, body.ring_id))
+
+    def finish(self, last: Event, end_ns: int) -> None:
+        for event, ring_id in self._entries:
+            if event.cause in self._sent_by_cause or event.time_ns + MAX_COMMIT_DELAY_NS < end_ns:
+                self._check_entry(event, ring_id)
+
+    def _check_entry(self, event: Event, ring_id: RingId) -> None:
+        token = self._sent_by_cause.get(event.cause)
+        if token is None or token.ring_id != ring_id:
+            self.fail(event, f"enters RECOVERY of ring {ring_id} without passing on its commit token")
             return
         if token.memb_index != len(token.addr):
             self.fail(event, f"the commit token has {token.memb_index} of {len(token.addr)} entries")
