@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import sqlite3
+from contextlib import closing
 from pathlib import Path
 
 import pytest
@@ -10,7 +12,7 @@ from tests.sim.database_rows import get_tree_rows, read_rows
 from tests.sim.runs import run_cluster, seconds
 from totemviz.sim.host.initial_database import CONFIG_DB
 from totemviz.sim.interventions import WriteFile
-from totemviz.sim.scenario import load_scenario
+from totemviz.sim.scenario import ScenarioError, load_scenario
 from totemviz.sim.world import World
 
 
@@ -44,3 +46,11 @@ def test_scenario_starts_from_an_exported_database(written: World, tmp_path: Pat
     for node in (1, 2, 3):
         assert get_tree_rows(world, node) == before
         assert read_rows(export(world, node, tmp_path / f"{node}.db")) == before
+
+
+def test_database_with_a_name_that_is_not_utf_8_is_rejected(written: World, tmp_path: Path) -> None:
+    with closing(sqlite3.connect(export(written, 2, tmp_path / "config.db"))) as connection, connection:
+        connection.execute("UPDATE tree SET name = CAST(? AS TEXT) WHERE name = 'user.cfg'", [b"caf\xe9.cfg"])
+    (tmp_path / "again.toml").write_text('[start]\ndatabase = "config.db"\n')
+    with pytest.raises(ScenarioError, match=r"again\.toml:2: .*caf\\xe9\.cfg"):
+        load_scenario(tmp_path / "again.toml")

@@ -18,6 +18,7 @@ from totemviz.protocols.corosync.conf import CorosyncConf, dump
 from totemviz.protocols.ha.file_formats import RESOURCES_PATH, get_guest_config_path
 from totemviz.protocols.pmxcfs.database import Database, DatabaseError
 from totemviz.protocols.pmxcfs.memdb import Memdb
+from totemviz.protocols.pmxcfs.tree_entry import encode_name
 from totemviz.sim.host.pve_commands import DEFAULT_GUEST_CONFIG, list_node_directories
 from totemviz.sim.scenario_limits import MAX_DATABASE_BYTES
 from totemviz.sim.storage.disk import Disk
@@ -82,7 +83,7 @@ def load_memdb(content: bytes, wal: bytes) -> Memdb:
     Databases with views, triggers, or generated columns are rejected, because reading them might never end.
 
     Raises:
-        DatabaseError: The database is invalid or empty.
+        DatabaseError: The database is invalid or empty, or has a file name that isn't valid UTF-8.
         DuplicateVmidError: Two guests have the same VMID.
     """
     disk = make_scratch_disk(content, wal)
@@ -95,11 +96,21 @@ def load_memdb(content: bytes, wal: bytes) -> Memdb:
         entries, fresh = Database(lambda: disk.connect(CONFIG_DB), disk.drain_io).open(0)
         if fresh:
             raise DatabaseError("it has no tree table")
+        for entry in entries.values():
+            _check_name(encode_name(entry.name))
         return Memdb(entries)
     except (apsw.Error, UnicodeDecodeError) as error:
         raise DatabaseError(f"init database failed: {error}") from None
     finally:
         disk.close()
+
+
+def _check_name(name: bytes) -> None:
+    """Reject a file name that isn't valid UTF-8. pmxcfs allows one, but the timeline can't store it."""
+    try:
+        name.decode()
+    except UnicodeDecodeError:
+        raise DatabaseError(f"the name {repr(name[:40])[1:]} isn't valid UTF-8, so rename that file") from None
 
 
 def compress_database(content: bytes, wal: bytes) -> str:
