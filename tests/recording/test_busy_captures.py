@@ -355,7 +355,9 @@ def test_replay_has_the_true_outage_and_a_step_for_every_fault_and_membership(
     assert moments == [step.moment for step in iter_steps_that_look_at_every_event(Stepper(session))]
     ending = read_ending(session)
     state = session.cursor.state
-    assert read_outage_s(ending) == pytest.approx(measure_true_outage_s(world), abs=1)
+    true_outage_s = measure_true_outage_s(world)
+    # The ending omits an outage of less than 1 s. While knet's links are down, a node's first joins aren't captured.
+    assert (read_outage_s(ending) or min(true_outage_s, 1)) == pytest.approx(true_outage_s, abs=1)
     assert read_membership_count(ending) == len(list_true_rings(world))
     assert rings == {ring_id for ring_id, each in state.new_memberships.items() if len(each.members) > 1}
     periods = list_periods(state.spans, state.time_ns)
