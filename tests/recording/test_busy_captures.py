@@ -287,9 +287,10 @@ def test_long_outage_is_reported_up_to_the_last_line_that_shows_it(tmp_path: Pat
 # Simulated outages
 
 
-def list_true_rings(world: World, since_ns: int = START_NS) -> set[object]:
-    events = (event for event in world.timeline if event.time_ns > since_ns)
-    return {event.body.ring_id for event in events if isinstance(event.body, MembershipInstalled)}
+def list_true_rings(world: World, since_ns: int = START_NS, min_members: int = 1) -> set[object]:
+    bodies = (event.body for event in world.timeline if event.time_ns > since_ns)
+    installed = (body for body in bodies if isinstance(body, MembershipInstalled))
+    return {body.ring_id for body in installed if len(body.members) >= min_members}
 
 
 def measure_true_outage_s(world: World) -> float:
@@ -358,7 +359,9 @@ def test_replay_has_the_true_outage_and_a_step_for_every_fault_and_membership(
     true_outage_s = measure_true_outage_s(world)
     # The ending omits an outage of less than 1 s. While knet's links are down, a node's first joins aren't captured.
     assert (read_outage_s(ending) or min(true_outage_s, 1)) == pytest.approx(true_outage_s, abs=1)
-    assert read_membership_count(ending) == len(list_true_rings(world))
+    assert read_membership_count(ending) == len(state.new_memberships)
+    # A ring of one node might send nothing that a capture could show.
+    assert list_true_rings(world, min_members=2) <= state.new_memberships.keys() <= list_true_rings(world)
     assert rings == {ring_id for ring_id, each in state.new_memberships.items() if len(each.members) > 1}
     periods = list_periods(state.spans, state.time_ns)
     assert not any(period.state is State.COROSYNC_BLOCKED for period in periods)
