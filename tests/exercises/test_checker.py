@@ -151,6 +151,13 @@ def test_error_in_a_chain_of_methods_has_the_line_of_its_method() -> None:
     assert check_quickly(chain + STARTER).failure.mistake.line == 3
 
 
+def test_docstring_and_declarations_are_not_executed_lines() -> None:
+    function = 'def fail():\n    """Fail."""\n    global x\n    raise ValueError(fail.__doc__)\nfail()\n'
+    run = check_quickly(function + STARTER).failure
+    assert "ValueError: Fail." in run.mistake.text
+    assert set(run.frames[-1].lines) == {1, 4, 5}
+
+
 def test_endless_loop_is_stopped_even_if_it_catches_everything() -> None:
     loop = "while True:\n    try:\n        int()\n    except BaseException:\n        pass\n"
     assert "endless loop" in check_quickly(loop + STARTER).failure.mistake.text

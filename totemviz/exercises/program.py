@@ -15,6 +15,7 @@ import traceback
 from collections.abc import Callable
 from contextlib import suppress
 from difflib import get_close_matches
+from itertools import takewhile
 from types import CodeType, FrameType, FunctionType, ModuleType
 from typing import Any, NoReturn
 
@@ -43,10 +44,18 @@ def compile_source(source: str) -> CodeType:
             case ast.comprehension():
                 node.ifs.insert(0, _create_step(node.target))
             case ast.FunctionDef() | ast.AsyncFunctionDef():
-                node.body.insert(0, ast.Expr(_create_step(node.body[0])))
+                start = len(list(takewhile(_is_declaration, node.body[:-1])))
+                node.body.insert(start, ast.Expr(_create_step(node.body[start])))
             case ast.Lambda():
                 node.body = ast.BoolOp(ast.And(), [_create_step(node), node.body])
     return compile(ast.fix_missing_locations(tree), FILENAME, "exec", dont_inherit=True)
+
+
+def _is_declaration(statement: ast.stmt) -> bool:
+    """Return whether a statement is never executed, like a docstring or `global`."""
+    if isinstance(statement, ast.Expr):
+        return isinstance(statement.value, ast.Constant)
+    return isinstance(statement, ast.Global | ast.Nonlocal)
 
 
 def _create_step(location: ast.AST) -> ast.expr:
