@@ -64,6 +64,7 @@ def build_intervention(
         UserError: A field or a node doesn't exist, or a field is missing or has the wrong type.
     """
     _check_field_names(kind, fields)
+    _check_encoding(fields)
     values = {name: _convert_value(name, value, nodes) for name, value in fields.items()}
     try:
         return msgspec.convert(values, kind, strict=False, dec_hook=decode_duration)
@@ -89,6 +90,15 @@ def find_nodeid(node: object, nodes: Collection[NodeInfo]) -> int:
             return nodeids[label]
     known = ", ".join(info.label for info in nodes)
     raise UserError(f"There is no node “{node}”. Use a node ID, a host name, or one of these: {known}.")
+
+
+def _check_encoding(fields: Mapping[str, object]) -> None:
+    """Reject the invalid bytes that a command line can contain, because the timeline can't store them."""
+    for name, value in fields.items():
+        try:
+            str(value).encode()
+        except UnicodeEncodeError:
+            raise UserError(f"{name} isn't valid UTF-8; retype its special characters") from None
 
 
 def _check_field_names(kind: type[Intervention], names: Collection[str]) -> None:
