@@ -357,11 +357,16 @@ def test_replay_has_the_true_outage_and_a_step_for_every_fault_and_membership(
     ending = read_ending(session)
     state = session.cursor.state
     true_outage_s = measure_true_outage_s(world)
-    # The ending omits an outage of less than 1 s. While knet's links are down, a node's first joins aren't captured.
-    assert (read_outage_s(ending) or min(true_outage_s, 1)) == pytest.approx(true_outage_s, abs=1)
+    outage_s = read_outage_s(ending) or min(true_outage_s, 1)  # The ending omits an outage of less than 1 s.
+    is_example = faults in (HEAVY_LOSS, REPEATED_SPLIT)
+    # Packet loss can take all of a node's knet links down, and then its first joins never reach the wire.
+    can_hide_joins = transport is Transport.KNET and any(fault.startswith("loss") for fault in faults)
+    assert outage_s <= true_outage_s + 1
+    assert outage_s >= true_outage_s - 1 or (can_hide_joins and not is_example)
     assert read_membership_count(ending) == len(state.new_memberships)
     # A ring of one node might send nothing that a capture could show.
-    assert list_true_rings(world, min_members=2) <= state.new_memberships.keys() <= list_true_rings(world)
+    required_rings = list_true_rings(world, min_members=1 if is_example else 2)
+    assert required_rings <= state.new_memberships.keys() <= list_true_rings(world)
     assert rings == {ring_id for ring_id, each in state.new_memberships.items() if len(each.members) > 1}
     periods = list_periods(state.spans, state.time_ns)
     assert not any(period.state is State.COROSYNC_BLOCKED for period in periods)
