@@ -102,7 +102,7 @@ def _describe_stuck_message(series: Sequence[LogLine], *, is_last: bool) -> str:
     only_grows = lists[0] < lists[-1] and all(earlier <= later for earlier, later in pairwise(lists))
     growth = " The list only grows." if only_grows else ""
     return (
-        f"{finding}, and is still missing in the last list.{growth} The token got through, but a node wasn't "
+        f"{finding}, and is still missing when the lists end.{growth} The token got through, but a node wasn't "
         "receiving the listed messages, so it couldn't deliver any later message. Check the MTU and the firewall. "
         "With the udp transport, also check that the switch forwards multicast packets."
     )
