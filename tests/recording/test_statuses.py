@@ -6,7 +6,8 @@ from totemviz.events import events as ev
 from totemviz.events.status import Part, State, Status
 from totemviz.events.timeline import Timeline
 from totemviz.protocols.corosync.effects import QuorumChanged
-from totemviz.protocols.totem.effects import MembershipInstalled, RingId
+from totemviz.protocols.totem.effects import MembershipInstalled, RingId, StateEntered
+from totemviz.protocols.totem.states import RECOVERY
 from totemviz.recording.rules import Rule
 from totemviz.recording.statuses import StatusWriter
 
@@ -46,6 +47,13 @@ def test_only_a_log_shows_a_lost_link_after_corosync_has_stopped(writer: StatusW
     add(writer, 1, Status(Part.COROSYNC, State.COROSYNC_DOWN))
     add(writer, 1, ev.HostLinkChanged(2, 0, "down", ev.UNKNOWN))
     assert (writer.get_state(1, Part.KNET) is not State.UNKNOWN) == is_reported
+
+
+def test_late_token_of_a_recovery_does_not_end_the_membership_change(writer: StatusWriter) -> None:
+    capture(writer, 1, StateEntered(RECOVERY, -1, "", RING, (1, 2, 3), ()))
+    for state in State.TOKEN_LATE, State.OK:
+        capture(writer, 1, Status(Part.TOKEN, state))
+        assert writer.get_state(1, Part.TOKEN) is State.FORMING
 
 
 def test_state_lasts_while_any_source_shows_it(writer: StatusWriter) -> None:

@@ -201,6 +201,8 @@ class StatusWriter:
             self._board.begin(time_ns, cause, body.rule if rule is None else rule.label)
             if rule is Rule.STALL and body.part is Part.TOKEN:
                 self._stalls[node] = _TOKEN_OK if body.state in NEUTRAL_STATES else body
+            if rule is Rule.RING and self._is_lateness_in_recovery(node, body):
+                return cause
             if (rule, body.state) == (Rule.LOGGED_SYNC, State.UNKNOWN):
                 return self._apply_doubt(node, body)  # A capture might show that the stall continues.
             return self._apply(node, body)
@@ -302,6 +304,11 @@ class StatusWriter:
         self._apply(node, Status(Part.COROSYNC, State.COROSYNC_DOWN if was_requested else State.COROSYNC_EXITED))
 
     # The ring
+
+    def _is_lateness_in_recovery(self, node: int, status: Status) -> bool:
+        """Return whether a status starts or ends a late token before the node has installed its new membership."""
+        is_lateness = status.part is Part.TOKEN and status.state in (State.TOKEN_LATE, State.OK)
+        return is_lateness and self._board.get_state(node, Part.TOKEN) in (State.FORMING, State.TOKEN_TIMEOUT)
 
     def _on_state_entered(self, node: int, body: StateEntered) -> None:
         board = self._board
