@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator, Sequence
+from collections import Counter
+from collections.abc import Collection, Iterator, Sequence
 from pathlib import Path
 from typing import NamedTuple
 
@@ -293,14 +294,21 @@ def list_true_rings(world: World, since_ns: int = START_NS, min_members: int = 1
     return {body.ring_id for body in installed if len(body.members) >= min_members}
 
 
-def measure_true_outage_s(world: World) -> float:
+def list_completed_rings(world: World) -> set[object]:
+    """Return the IDs of the rings of several nodes that all of their members have installed."""
+    bodies = (event.body for event in world.timeline if event.time_ns > START_NS)
+    counts = Counter((body.ring_id, len(body.members)) for body in bodies if isinstance(body, MembershipInstalled))
+    return {ring_id for (ring_id, size), count in counts.items() if count == size > 1}
+
+
+def measure_true_outage_s(world: World, ignored_rings: Collection[object] = ()) -> float:
     """Return the longest time for which Totem wasn't operational on any one node."""
     left_ns: dict[int, int] = {}
     durations_ns = [0]
     for event in world.timeline:
         if event.time_ns < START_NS or not isinstance(event.body, StateEntered):
             continue
-        if event.body.state == OPERATIONAL:
+        if event.body.state == OPERATIONAL and event.body.ring_id not in ignored_rings:
             durations_ns.append(event.time_ns - left_ns.pop(event.node))
         else:
             left_ns.setdefault(event.node, event.time_ns)
@@ -356,18 +364,22 @@ def test_replay_has_the_true_outage_and_a_step_for_every_fault_and_membership(
     assert moments == [step.moment for step in iter_steps_that_look_at_every_event(Stepper(session))]
     ending = read_ending(session)
     state = session.cursor.state
+    is_example = faults in (HEAVY_LOSS, REPEATED_SPLIT)
+
+    # A ring of one node might send nothing that a capture could show.
+    true_rings = list_true_rings(world)
+    required_rings = true_rings if is_example else list_true_rings(world, min_members=2)
+    assert required_rings <= state.new_memberships.keys() <= true_rings
+    assert read_membership_count(ending) == len(state.new_memberships)
+    assert list_completed_rings(world) <= rings <= list_true_rings(world, min_members=2)
+
     true_outage_s = measure_true_outage_s(world)
     outage_s = read_outage_s(ending) or min(true_outage_s, 1)  # The ending omits an outage of less than 1 s.
-    is_example = faults in (HEAVY_LOSS, REPEATED_SPLIT)
+    assert outage_s <= measure_true_outage_s(world, ignored_rings=true_rings - state.new_memberships.keys()) + 1
     # Packet loss can take all of a node's knet links down, and then its first joins never reach the wire.
     can_hide_joins = transport is Transport.KNET and any(fault.startswith("loss") for fault in faults)
-    assert outage_s <= true_outage_s + 1
     assert outage_s >= true_outage_s - 1 or (can_hide_joins and not is_example)
-    assert read_membership_count(ending) == len(state.new_memberships)
-    # A ring of one node might send nothing that a capture could show.
-    required_rings = list_true_rings(world, min_members=1 if is_example else 2)
-    assert required_rings <= state.new_memberships.keys() <= list_true_rings(world)
-    assert rings == {ring_id for ring_id, each in state.new_memberships.items() if len(each.members) > 1}
+
     periods = list_periods(state.spans, state.time_ns)
     assert not any(period.state is State.COROSYNC_BLOCKED for period in periods)
     for period in periods:
