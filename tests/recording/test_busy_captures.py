@@ -29,7 +29,7 @@ from totemviz.model.steps.sizes import StepSize
 from totemviz.model.steps.step import Step, StepKind
 from totemviz.protocols.totem.config import Transport
 from totemviz.protocols.totem.effects import MembershipInstalled, MessagesMulticast, StateEntered
-from totemviz.protocols.totem.states import OPERATIONAL
+from totemviz.protocols.totem.states import COMMIT, OPERATIONAL
 from totemviz.recording.packets.pcapng import iter_packet_blocks, write_capture
 from totemviz.session.session import Session
 from totemviz.session.stepper import MoveResult, Stepper
@@ -193,6 +193,20 @@ def test_panel_does_not_show_another_visit_while_an_uncaptured_node_sends() -> N
     picture = "\n".join(map("".join, draw_scene(scene, 120, 33)._characters))
     assert "token at pve2" in picture
     assert "nothing to send" not in picture
+
+
+@pytest.mark.slow
+def test_node_delivers_nothing_during_a_membership_change(tmp_path: Path) -> None:
+    faults = ["loss percent=36 at=8s", "loss percent=0 at=21s", "loss percent=5 at=27s", "loss percent=0 at=31s"]
+    session = capture_all_nodes(tmp_path, faults, 36, nodes=4, seed=24).session
+    session.seek(0, 0)
+    stepper = Stepper(session)
+    headlines = {}
+    for step in stepper.iter_steps():
+        if step.kind is StepKind.ARRIVAL and "missed" in stepper.headline[0]:
+            node = session.cursor.state.nodes[session.cursor.event.node]
+            headlines[node.state] = stepper.headline[0]
+    assert "delivers" not in headlines[COMMIT]
 
 
 # The ending
