@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import re
-from collections import Counter
 from collections.abc import Collection, Iterator, Sequence
 from pathlib import Path
 from typing import NamedTuple
@@ -29,13 +28,13 @@ from totemviz.model.steps.sizes import StepSize
 from totemviz.model.steps.step import Step, StepKind
 from totemviz.protocols.totem.config import Transport
 from totemviz.protocols.totem.effects import MembershipInstalled, MessagesMulticast, StateEntered
-from totemviz.protocols.totem.states import COMMIT, OPERATIONAL
+from totemviz.protocols.totem.states import COMMIT, GATHER, OPERATIONAL
 from totemviz.recording.packets.pcapng import iter_packet_blocks, write_capture
 from totemviz.session.session import Session
 from totemviz.session.stepper import MoveResult, Stepper
 from totemviz.sim.scenario import generate_proxmox_conf
 from totemviz.sim.world import World
-from totemviz.units import SECOND
+from totemviz.units import MS, SECOND
 from totemviz.views.cluster.scene_builder import build_scene
 from totemviz.views.cluster.scene_renderer import draw_scene
 from totemviz.views.drawing.context import RenderContext
@@ -308,11 +307,20 @@ def list_true_rings(world: World, since_ns: int = START_NS, min_members: int = 1
     return {body.ring_id for body in installed if len(body.members) >= min_members}
 
 
-def list_completed_rings(world: World) -> set[object]:
-    """Return the IDs of the rings of several nodes that all of their members have installed."""
-    bodies = (event.body for event in world.timeline if event.time_ns > START_NS)
-    counts = Counter((body.ring_id, len(body.members)) for body in bodies if isinstance(body, MembershipInstalled))
-    return {ring_id for (ring_id, size), count in counts.items() if count == size > 1}
+def list_lasting_rings(world: World) -> set[object]:
+    """Return the IDs of the rings of several nodes that every member installed, and then kept for at least 1 ms."""
+    waiting = {}
+    formed_ns = {}
+    left_ns = {}
+    for event in world.timeline:
+        match event.body:
+            case MembershipInstalled(ring_id=ring_id, members=members) if event.time_ns > START_NS and len(members) > 1:
+                waiting.setdefault(ring_id, set(members)).discard(event.node)
+                formed_ns[ring_id] = event.time_ns
+            case StateEntered(state=state, ring_id=ring_id) if state == GATHER:
+                left_ns.setdefault(ring_id, event.time_ns)
+    formed = (ring_id for ring_id, nodes in waiting.items() if not nodes)
+    return {ring_id for ring_id in formed if left_ns.get(ring_id, world.now_ns) - formed_ns[ring_id] >= MS}
 
 
 def measure_true_outage_s(world: World, ignored_rings: Collection[object] = ()) -> float:
@@ -385,7 +393,7 @@ def test_replay_has_the_true_outage_and_a_step_for_every_fault_and_membership(
     required_rings = true_rings if is_example else list_true_rings(world, min_members=2)
     assert required_rings <= state.new_memberships.keys() <= true_rings
     assert read_membership_count(ending) == len(state.new_memberships)
-    assert list_completed_rings(world) <= rings <= list_true_rings(world, min_members=2)
+    assert list_lasting_rings(world) <= rings <= list_true_rings(world, min_members=2)
 
     true_outage_s = measure_true_outage_s(world)
     outage_s = read_outage_s(ending) or min(true_outage_s, 1)  # The ending omits an outage of less than 1 s.
