@@ -91,7 +91,7 @@ def test_events_can_be_listed_and_explained(isolated: totemviz.Run) -> None:
         (lambda run: run.inject("power_loss", node=1, after_step=3), "has no field 'after_step'"),
         (lambda run: run.inject("power_loss", node=1, at="1min"), "acts immediately"),
         (lambda run: run.inject("fail_switch", duration=30), "30 needs a unit"),
-        (lambda run: run.inject("mkdir", node=1, path="caf\udce9"), "path isn't valid UTF-8"),
+        (lambda run: run.inject("mkdir", node=1, path="user\udce9"), "path isn't valid UTF-8"),
         (lambda run: run.inject("loss", percent=200), "use 0 to 100"),
         (lambda run: run.inject("partition", nodes=["qnetd"]), "has no QDevice"),
         (lambda run: run.inject("restart", node=1), "already running"),

@@ -50,7 +50,7 @@ def test_scenario_starts_from_an_exported_database(written: World, tmp_path: Pat
 
 def test_database_with_a_name_that_is_not_utf_8_is_rejected(written: World, tmp_path: Path) -> None:
     with closing(sqlite3.connect(export(written, 2, tmp_path / "config.db"))) as connection, connection:
-        connection.execute("UPDATE tree SET name = CAST(? AS TEXT) WHERE name = 'user.cfg'", [b"caf\xe9.cfg"])
+        connection.execute("UPDATE tree SET name = CAST(? AS TEXT) WHERE name = 'user.cfg'", [b"user\xe9.cfg"])
     (tmp_path / "again.toml").write_text('[start]\ndatabase = "config.db"\n')
-    with pytest.raises(ScenarioError, match=r"again\.toml:2: .*caf\\xe9\.cfg"):
+    with pytest.raises(ScenarioError, match=r"again\.toml:2: .*user\\xe9\.cfg"):
         load_scenario(tmp_path / "again.toml")
