@@ -201,7 +201,7 @@ class StatusWriter:
             self._board.begin(time_ns, cause, body.rule if rule is None else rule.label)
             if rule is Rule.STALL and body.part is Part.TOKEN:
                 self._stalls[node] = _TOKEN_OK if body.state in NEUTRAL_STATES else body
-            if rule is Rule.RING and self._is_lateness_in_recovery(node, body):
+            if rule is Rule.RING and self._is_late_token_while_forming(node, body):
                 return cause
             if (rule, body.state) == (Rule.LOGGED_SYNC, State.UNKNOWN):
                 return self._apply_doubt(node, body)  # A capture might show that the stall continues.
@@ -305,10 +305,10 @@ class StatusWriter:
 
     # The ring
 
-    def _is_lateness_in_recovery(self, node: int, status: Status) -> bool:
-        """Return whether a status starts or ends a late token before the node has installed its new membership."""
-        is_lateness = status.part is Part.TOKEN and status.state in (State.TOKEN_LATE, State.OK)
-        return is_lateness and self._board.get_state(node, Part.TOKEN) in (State.FORMING, State.TOKEN_TIMEOUT)
+    def _is_late_token_while_forming(self, node: int, status: Status) -> bool:
+        """Return whether a status says that the token is late, or moving again, during a membership change."""
+        is_about_delay = status.part is Part.TOKEN and status.state in (State.TOKEN_LATE, State.OK)
+        return is_about_delay and self._board.get_state(node, Part.TOKEN) in (State.FORMING, State.TOKEN_TIMEOUT)
 
     def _on_state_entered(self, node: int, body: StateEntered) -> None:
         board = self._board
@@ -404,8 +404,9 @@ class StatusWriter:
 
     def _on_link(self, node: int, body: ev.HostLinkChanged) -> None:
         is_captured = self._board.source is _Source.CAPTURE
+        # A stopped corosync has no links to lose. However, if a log reports a loss, corosync must be running again.
         if is_captured and body.change == "down" and self._board.get_state(node, Part.COROSYNC) in _COROSYNC_STOPPED:
-            return  # knet is part of corosync, so it is silent too. A logged loss shows that corosync is running again.
+            return
         links = self._links[node]
         if body.change in ("up", "down"):
             links[body.host, body.link] = body.change == "up"
