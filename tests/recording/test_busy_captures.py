@@ -16,7 +16,7 @@ from tests.recording.wire_tap import WireTap, write_packets
 from tests.session.tour import Tour
 from tests.tiers import IS_NIGHTLY
 from totemviz.api.scenario_builder import ClusterOptions, build_scenario
-from totemviz.events.events import DatagramSent
+from totemviz.events.events import DatagramDropped, DatagramSent
 from totemviz.events.message_contents import Purpose
 from totemviz.events.multicast_dissector import decode_multicast
 from totemviz.events.state_table import Severity
@@ -323,6 +323,13 @@ def list_lasting_rings(world: World) -> set[object]:
     return {ring_id for ring_id in formed if left_ns.get(ring_id, world.now_ns) - formed_ns[ring_id] >= MS}
 
 
+def has_unsent_join(world: World) -> bool:
+    """Return whether knet discarded a copy of a join message after the start of the captures."""
+    bodies = (event.body for event in world.timeline if event.time_ns > START_NS)
+    drops = (body for body in bodies if isinstance(body, DatagramDropped))
+    return any(drop.kind == "memb_join" and drop.reason == "the knet link is down" for drop in drops)
+
+
 def measure_true_outage_s(world: World, ignored_rings: Collection[object] = ()) -> float:
     """Return the longest time for which Totem wasn't operational on any one node."""
     left_ns: dict[int, int] = {}
@@ -399,7 +406,7 @@ def test_replay_has_the_true_outage_and_a_step_for_every_fault_and_membership(
     outage_s = read_outage_s(ending) or min(true_outage_s, 1)  # The ending omits an outage of less than 1 s.
     assert outage_s <= measure_true_outage_s(world, ignored_rings=true_rings - state.new_memberships.keys()) + 1
     # Packet loss can take all of a node's knet links down, and then its first joins never reach the wire.
-    can_hide_joins = transport is Transport.KNET and any(fault.startswith("loss") for fault in faults)
+    can_hide_joins = any(fault.startswith("loss") for fault in faults) and has_unsent_join(world)
     assert outage_s >= true_outage_s - 1 or (can_hide_joins and not is_example)
 
     periods = list_periods(state.spans, state.time_ns)
