@@ -1,36 +1,32 @@
-"""Computes the results that ship with the bundled dials: `python -m tests.lessons.dial_results`."""
+"""Computes the results that ship with the bundled dials: `python -m tests.lessons.dial_results [DIAL...]`."""
 
 from __future__ import annotations
 
-import shutil
+import sys
 
-from totemviz.lessons.dials.cache import BUNDLED_DIR, encode_run, get_file_name
+import msgspec
+
+from totemviz.lessons.dials.cache import BUNDLED_DIR, encode_run, hash_inputs
 from totemviz.lessons.dials.dial import find_dial, list_dial_names
-from totemviz.lessons.dials.experiment import Chain, DialExperiment, complete_chains
-from totemviz.version import DIGEST_FILE, get_code_digest
+from totemviz.lessons.dials.experiment import DialExperiment, complete_chains
 
 
-def list_bundled_chains() -> list[Chain]:
-    """Return the chains of all bundled dials, without any results."""
-    return [chain for name in list_dial_names() for chain in DialExperiment(find_dial(name)).list_all_chains()]
-
-
-def main() -> None:
-    """Simulate every run, and then replace the old results."""
-    digest = get_code_digest()
-    chains = list_bundled_chains()
+def update_results(name: str) -> None:
+    """Simulate every run of a bundled dial, and then replace its file of results."""
+    chains = DialExperiment(find_dial(name)).list_all_chains()
     total = sum(chain.run_count for chain in chains)
     for count, _ in enumerate(complete_chains(chains), start=1):
-        print(f"\rSimulated {count} of {total} runs.", end="", flush=True)
+        print(f"\r{name}: simulated {count} of {total} runs.", end="", flush=True)
     print()
 
-    shutil.rmtree(BUNDLED_DIR, ignore_errors=True)
-    BUNDLED_DIR.mkdir()
-    for chain in chains:
-        for repetition, run in enumerate(chain.runs):
-            (BUNDLED_DIR / get_file_name(chain.list_inputs(repetition))).write_bytes(encode_run(run))
-    (BUNDLED_DIR / DIGEST_FILE).write_text(digest, encoding="utf-8")
+    runs = {
+        hash_inputs(chain.list_inputs(repetition)): encode_run(run)
+        for chain in chains
+        for repetition, run in enumerate(chain.runs)
+    }
+    (BUNDLED_DIR / f"{name}.runs").write_bytes(msgspec.msgpack.encode(runs))
 
 
 if __name__ == "__main__":
-    main()
+    for dial_name in sys.argv[1:] or list_dial_names():
+        update_results(dial_name)

@@ -5,7 +5,6 @@ from __future__ import annotations
 import json
 import multiprocessing
 import os
-import random
 import shutil
 import textwrap
 import time
@@ -179,35 +178,28 @@ def test_digest_is_the_same_after_installation_and_after_a_change_to_the_screens
     assert version.get_code_digest.__wrapped__() != digest
 
 
+def test_every_file_of_results_belongs_to_a_dial() -> None:
+    assert sorted(path.stem for path in cache.BUNDLED_DIR.iterdir()) == list_dial_names()
+
+
 @pytest.mark.slow
 @pytest.mark.parametrize("name", list_dial_names())
-def test_bundled_dial_has_all_its_results_on_first_use(name: str) -> None:
-    dial = find_dial(name)
-    for variant in (dial, *map(dial.limit_to, dial.chains)):  # A lesson shows only one host model.
-        experiment = DialExperiment(variant, cache=RunCache())
-        assert not experiment.list_waiting_chains(), "The dials or the simulator changed. Run `poe update dials`."
+def test_bundled_results_equal_new_simulations(name: str) -> None:
+    advice = f"The results of the dial {name} have changed. Run `poe update dials`."
+    for chain in DialExperiment(find_dial(name), cache=RunCache()).list_all_chains():
+        assert chain.is_complete, advice
+        for repetition, run in enumerate(chain.runs):
+            is_equal = encode_run(run) == encode_run(run_trial(chain.create_trial(repetition)))
+            assert is_equal, advice
     assert not RunCache().directory.exists()
 
 
-@pytest.mark.slow
-@pytest.mark.parametrize("name", list_dial_names())
-def test_bundled_results_equal_new_simulations(name: str, exhaustive: bool) -> None:
-    chains = DialExperiment(find_dial(name), cache=RunCache()).list_all_chains()
-    runs = [(chain, repetition) for chain in chains for repetition in range(len(chain.runs))]
-    for chain, repetition in runs if exhaustive else random.Random(name).sample(runs, 2):
-        assert encode_run(chain.runs[repetition]) == encode_run(run_trial(chain.create_trial(repetition)))
-
-
-def test_bundled_results_are_ignored_for_other_code_or_another_cluster(monkeypatch: pytest.MonkeyPatch) -> None:
-    digest = (cache.BUNDLED_DIR / version.DIGEST_FILE).read_text(encoding="utf-8")
-    monkeypatch.setattr(cache, "get_code_digest", lambda: digest)
+def test_bundled_results_depend_on_the_cluster_but_not_on_the_source_code(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(cache, "get_code_digest", lambda: "other")
     assert DialExperiment(find_dial("fsync-stall"), cache=RunCache()).chain.runs
 
     own_cluster = parse(generate_proxmox_conf(3, {"token": 9000}), "own.conf")
     assert not DialExperiment(find_dial("fsync-stall", own_cluster), cache=RunCache()).chain.runs
-
-    monkeypatch.setattr(cache, "get_code_digest", lambda: "other")
-    assert not DialExperiment(find_dial("fsync-stall"), cache=RunCache()).chain.runs
 
 
 def test_cache_keeps_the_repetitions_apart(example: Path) -> None:

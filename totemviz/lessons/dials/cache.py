@@ -5,6 +5,7 @@ from __future__ import annotations
 import hashlib
 import zlib
 from contextlib import suppress
+from functools import cache
 from pathlib import Path
 from typing import Any
 
@@ -14,10 +15,10 @@ from totemviz.fileio.atomic import write_atomic
 from totemviz.lessons.dials.dominoes import DialRun
 from totemviz.lessons.lessons_directory import find_lessons_dir
 from totemviz.session.storage_paths import get_cache_dir
-from totemviz.version import DIGEST_FILE, get_code_digest
+from totemviz.version import get_code_digest
 
 BUNDLED_DIR = find_lessons_dir() / "dials" / "results"
-"""The results of the bundled dials, and the digest of the code that computed them. `poe update dials` writes them."""
+"""The results of the bundled dials, in one file per dial. `poe update dials` writes them, and a test checks them."""
 
 MAX_CACHE_BYTES = 5_000_000
 """The size above which the oldest results are deleted. One result takes a few kilobytes."""
@@ -34,7 +35,7 @@ class RunCache:
         self.directory = get_cache_dir() / "dials"
 
     def load(self, inputs: object) -> DialRun | None:
-        """Return the result that this version of the code has computed for `inputs`, or None."""
+        """Return the bundled result for `inputs`, or one that this version of the code has stored, or None."""
         return load_bundled_run(inputs) or _read_run(self._get_path(inputs))
 
     def store(self, inputs: object, run: DialRun) -> None:
@@ -45,7 +46,7 @@ class RunCache:
             self._trim()
 
     def _get_path(self, inputs: object) -> Path:
-        return self.directory / get_file_name((get_code_digest(), inputs))
+        return self.directory / f"{hash_inputs((get_code_digest(), inputs))}.run"
 
     def _trim(self) -> None:
         files = {path: path.stat() for path in self.directory.glob("*.run")}
@@ -57,28 +58,42 @@ class RunCache:
 
 
 def load_bundled_run(inputs: object) -> DialRun | None:
-    """Return the result that ships with totemviz, or None if there is none or if other code computed it."""
-    with suppress(OSError):
-        if (BUNDLED_DIR / DIGEST_FILE).read_bytes() == get_code_digest().encode():
-            return _read_run(BUNDLED_DIR / get_file_name(inputs))
-    return None
+    """Return the result that ships with totemviz, or None if there is none for these inputs."""
+    return _decode_run(_read_bundled_runs().get(hash_inputs(inputs), b""))
 
 
-def get_file_name(key: object) -> str:
-    """Return the name of the file that holds the result for a JSON-serializable key."""
-    return f"{hashlib.sha256(msgspec.json.encode(key)).hexdigest()[:32]}.run"
+@cache
+def _read_bundled_runs() -> dict[str, bytes]:
+    """Return the encoded results of all bundled dials, by the hash of their inputs."""
+    runs: dict[str, bytes] = {}
+    for path in BUNDLED_DIR.glob("*.runs"):
+        with suppress(OSError, msgspec.DecodeError):
+            runs |= msgspec.msgpack.decode(path.read_bytes(), type=dict[str, bytes])
+    return runs
+
+
+def hash_inputs(inputs: object) -> str:
+    """Return the key under which the result for JSON-serializable inputs is stored."""
+    return hashlib.sha256(msgspec.json.encode(inputs)).hexdigest()[:32]
 
 
 def encode_run(run: DialRun) -> bytes:
-    """Return the content of the file that holds a result."""
+    """Return a result in the form in which it is stored."""
     return zlib.compress(msgspec.msgpack.encode(run, enc_hook=vars))
 
 
 def _read_run(path: Path) -> DialRun | None:
     try:
-        content = zlib.decompress(path.read_bytes())  # This also verifies a checksum.
+        return _decode_run(path.read_bytes())
+    except OSError:
+        return None
+
+
+def _decode_run(encoded: bytes) -> DialRun | None:
+    try:
+        content = zlib.decompress(encoded)  # This also verifies a checksum.
         return msgspec.msgpack.decode(content, type=DialRun, dec_hook=_restore_series)
-    except (OSError, zlib.error, msgspec.DecodeError):
+    except (zlib.error, msgspec.DecodeError):
         return None
 
 
