@@ -83,6 +83,12 @@ def _validate_phase(run: LessonRun) -> Iterator[str]:
     if run.phase is not Phase.TASK or run.needs_new_session:
         complete_phase(run)
         return
+    if run.live is not None:
+        index = run.index
+        complete_phase(run)
+        if run.is_at_task(index):
+            yield f"{_format_step_label(run)}: The goal of this live step can't be reached."
+        return
     if run.update():
         if step.saw is None:  # A step with an observation question doesn't need anything to happen.
             yield (

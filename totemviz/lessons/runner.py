@@ -14,6 +14,7 @@ from totemviz.events.events import Event
 from totemviz.lessons.free_play_bookmark import Bookmark
 from totemviz.lessons.hints import find_performed_actions, list_hints
 from totemviz.lessons.learner_actions import TIMED_COMMANDS, LessonAction, StepForwardAction, WaitAction, get_command_id
+from totemviz.lessons.live_tasks import LiveTask, create_live_task
 from totemviz.lessons.placeholders import fill_placeholders
 from totemviz.lessons.quiz import Question, QuizAnswer
 from totemviz.lessons.recordings import find_recording
@@ -130,8 +131,7 @@ class LessonRun:
         """The event that met each named check, by check name."""
         self.retry_feedback = ""
         """The feedback for the last answer to an observation question if it was wrong, otherwise ""."""
-        self.has_dial_result = False
-        """Whether the step's dial has shown the learner a final result."""
+        self._live_tasks: dict[int, LiveTask] = {}
         self._pause_event_id = -1
         self._asked_at: tuple[int, int] | None = None
         self._tracker: TaskTracker | None = None
@@ -146,6 +146,8 @@ class LessonRun:
             self.predictions = dict(progress.predictions)
             self.completed_at = dict(progress.completed_at)
             self.named_events = dict(progress.named_events)
+            if self.step is not None and self.step.live:  # Its run isn't saved, so the task is open again.
+                self.completed_at.pop(self.index, None)
             for index in range(min(self.completed_at, default=self.index), self.index):
                 self._remember_pages(index)
         self._enter_phase()
@@ -216,6 +218,22 @@ class LessonRun:
         return self.step is None
 
     @property
+    def live(self) -> LiveTask | None:
+        """The task of the live step that is shown, or None. The end of a lesson shows its last step."""
+        index = min(self.index, len(self.lesson.steps) - 1)
+        return self._get_live_task(index) if self.lesson.steps[index].live else None
+
+    def _get_live_task(self, index: int) -> LiveTask:
+        if index not in self._live_tasks:
+            setup = self.lesson.steps[index].live
+            assert setup is not None
+            previous = self._get_live_task(index - 1) if setup.continues else None
+            if previous is not None and not previous.is_done:  # The lesson has been resumed.
+                run_job(previous.solve_job())
+            self._live_tasks[index] = create_live_task(setup, previous)
+        return self._live_tasks[index]
+
+    @property
     def layers(self) -> frozenset[Layer]:
         """The layers that determine where the arrow keys and playback stop in the current lesson step."""
         return resolve_step_layers(self.lesson.get_shown_names(min(self.index, len(self.lesson.steps) - 1)))
@@ -263,16 +281,6 @@ class LessonRun:
         return {Phase.PREDICT: self.step.predict, Phase.OBSERVE: self.step.saw}.get(self.phase)
 
     @property
-    def offers_dial(self) -> bool:
-        """Whether the learner is to find the answer to the open question on the step's dial."""
-        return self.step is not None and bool(self.step.dial) and self.phase is Phase.OBSERVE
-
-    @property
-    def awaits_dial_result(self) -> bool:
-        """Whether the UI must hide the choices of the open question, because the dial has no final result yet."""
-        return self.offers_dial and not self.has_dial_result
-
-    @property
     def is_paused(self) -> bool:
         """Whether the lesson currently prevents the simulation from advancing."""
         return not self.in_free_play and not self.finished and (self.phase is not Phase.TASK or self.needs_new_session)
@@ -314,8 +322,10 @@ class LessonRun:
     def near_miss_text(self) -> str:
         """The feedback on a mistake that the learner made in the current task, or "" if there is none.
 
-        Only the mistakes that the step anticipates in its `near` list are recognized.
+        In the simulator, only the mistakes that the step anticipates in its `near` list are recognized.
         """
+        if self.live is not None and self.is_at_task(self.index) and not self.finished:
+            return self.live.feedback
         if self._tracker is None or self._tracker.near_miss is None or self.phase is not Phase.TASK:
             return ""
         near_miss, event = self._tracker.near_miss
@@ -606,7 +616,7 @@ class LessonRun:
         """Return the pages that the learner can reread, in order.
 
         After `restore`, they begin at the last step that switched sessions or rewound, because earlier runs aren't
-        saved.
+        saved. Live steps can't be reread.
         """
         place = self._current_place
         current = LessonPage(place.step_index, is_explanation=place.phase is Phase.EXPLAIN)
@@ -649,6 +659,8 @@ class LessonRun:
 
     def _remember_pages(self, index: int) -> None:
         """Record where a step's task began and ended in the current session, so that the step can be reread."""
+        if self.lesson.steps[index].live:
+            return
         session = self.session
         start_id = self._find_task_start_id(index)
         end_id = self.completed_at.get(index, start_id)
@@ -757,6 +769,10 @@ class LessonRun:
         if self.in_free_play or self.reread_page is not None:
             return
         self._handle_branch_change()
+        if self.step is not None and self.phase is Phase.TASK and self.live is not None and self.live.is_done:
+            self.completed_at[self.index] = self._task_start_id
+            self._newly_completed.append(self.step)
+            self._enter_next_phase()
         while self._tracker is not None and self._tracker.update(self.session):
             assert self.step is not None
             self.completed_at[self.index] = self._pause_event_id = self._tracker.completed_at
@@ -769,7 +785,6 @@ class LessonRun:
         step = self.step
         self.retry_feedback = ""
         self.partial_order = ()
-        self.has_dial_result = False
         self._tracker = self._asked_at = None
         if step is None:
             return
@@ -790,7 +805,7 @@ class LessonRun:
         self.phase = phase
         self._remember_pages(self.index)
         self._pause_event_id = self.completed_at.get(self.index, self._task_start_id)
-        if phase is Phase.TASK and not self.needs_new_session:
+        if phase is Phase.TASK and not self.needs_new_session and step.live is None:
             self._apply_background_interventions(step)
             self._tracker = TaskTracker(step, self.session, self._task_start_id)
 

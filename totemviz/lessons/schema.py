@@ -17,9 +17,9 @@ import msgspec
 
 from totemviz.errors import UserError, suggest_names
 from totemviz.fileio.input_streams import read_small_text
-from totemviz.lessons.dials.dial import Value, find_dial, list_dial_names
 from totemviz.lessons.event_patterns import EventMatcher, EventPattern, LessonFieldError
 from totemviz.lessons.learner_actions import LessonAction, StepBackAction, StepForwardAction, WaitAction
+from totemviz.lessons.live_tasks import LiveSetup, validate_live_setup
 from totemviz.lessons.outage_variants import LessonVariant
 from totemviz.lessons.placeholders import find_placeholder_error
 from totemviz.lessons.quiz import Question, validate_question
@@ -44,6 +44,10 @@ NEAR_MISS_EVENT_NAME = "it"
 
 DEFAULT_SHOWN_NAMES = ("fault",)
 """The layers that are visible until a step sets `show`. The TUI validates the names of layers and pages."""
+
+MAX_LIVE_CHOICES = 3
+
+_SIMULATOR_FIELDS = ("host_model", "rewind", "compare", "meanwhile", "check", "goal", "near", "solution", "headline")
 
 _RUN_LIMITS = {**dict.fromkeys(("start", "during", "duration"), Duration(1800 * SECOND)), "times": 10_000}
 """The largest value of each key that determines how long the simulation runs."""
@@ -106,6 +110,7 @@ class LessonStep(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_d
             used.
         host_model: The model in which to restart the simulation, or None to keep the current simulation.
         recording: The name of the example recording on which this step and the following steps run.
+        live: What the step shows instead of the simulator, and the goal of its task there, or None.
         rewind: Whether the step begins by going back to the start of the previous step.
         compare: Whether the Timeline view also shows the other host model, or a simulation of the recording.
         predict: The question that precedes the task.
@@ -121,8 +126,6 @@ class LessonStep(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_d
         solution: The actions that complete the task.
         headline: The sentence that the narration begins with at the end of the task, or "" for the usual narration.
         saw: The question about what happened, which follows the task.
-        dial: The name of the bundled dial on which the learner finds the answer to `saw`, or "".
-        dial_value: The position that answers the question, or None for the one at which the dial normally starts.
         why: The explanation that ends the step.
     """
 
@@ -131,6 +134,7 @@ class LessonStep(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_d
     show: tuple[str, ...] = ()
     host_model: HostModel | None = None
     recording: str = ""
+    live: LiveSetup | None = None
     rewind: bool = False
     compare: bool = False
     predict: Question | None = None
@@ -146,8 +150,6 @@ class LessonStep(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_d
     solution: tuple[LessonAction, ...] = ()
     headline: str = ""
     saw: Question | None = None
-    dial: str = ""
-    dial_value: Value | None = None
     why: str = ""
 
     def names_key(self, command_id: str) -> bool:
@@ -383,8 +385,10 @@ def _validate_steps(steps: tuple[LessonStep, ...], conf: CorosyncConf) -> None:
                 )
             if any(each.recording for each in steps[: index + 1]):
                 _validate_recorded_step(step)
-            _validate_task(step, conf)
-            _validate_dial(step)
+            if step.live is None:
+                _validate_task(step, conf)
+            else:
+                _validate_live_step(step, step.live, steps[index - 1].live if index else None)
             for name, question in (("predict", step.predict), ("saw", step.saw)):
                 with _error_location(name):
                     validate_question(question, name == "saw") if question is not None else None
@@ -421,20 +425,24 @@ def _validate_recorded_step(step: LessonStep) -> None:
     except UserError as error:
         raise LessonFieldError(("recording",), str(error)) from None
     is_navigation = all(isinstance(action, WaitAction | StepForwardAction | StepBackAction) for action in step.solution)
-    if step.host_model or step.meanwhile or step.near or not is_navigation:
+    if step.host_model or step.live or step.meanwhile or step.near or not is_navigation:
         raise LessonFieldError(
             (),
-            "A recording can't be changed. Remove host_model, meanwhile, near, and any interventions from this step.",
+            "A recording can't be changed. Remove host_model, live, meanwhile, near, and any interventions.",
         )
 
 
-def _validate_dial(step: LessonStep) -> None:
-    if step.dial and step.dial not in list_dial_names():
-        raise LessonFieldError(("dial",), f"unknown dial {step.dial!r}; {suggest_names(list_dial_names(), step.dial)}")
-    if step.dial_value is not None and not (step.dial and step.dial_value in find_dial(step.dial).file.values):
-        raise LessonFieldError(("dial_value",), "Use one of the values of the step's dial.")
-    if step.dial and (step.saw is None or not step.saw.choices):
-        raise LessonFieldError(("dial",), "A dial requires a question. Add a [steps.saw] table with choices.")
+def _validate_live_step(step: LessonStep, setup: LiveSetup, previous: LiveSetup | None) -> None:
+    if not step.task:
+        raise LessonFieldError(("live",), "live requires a task. Add a task key to this step.")
+    for field in _SIMULATOR_FIELDS:
+        if getattr(step, field):
+            raise LessonFieldError((field,), f"{field} applies only to the simulator. Remove it from this live step.")
+    for name, question in (("predict", step.predict), ("saw", step.saw)):
+        if question is not None and not 0 < len(question.choices) <= MAX_LIVE_CHOICES:
+            raise LessonFieldError((name,), f"A question in a live step needs at most {MAX_LIVE_CHOICES} choices.")
+    with _error_location("live"):
+        validate_live_setup(setup, previous)
 
 
 def _validate_task(step: LessonStep, conf: CorosyncConf) -> None:

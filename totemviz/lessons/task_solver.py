@@ -38,6 +38,10 @@ def solve_task_job(run: LessonRun) -> Job[None]:
     index = run.index
     if step is None or run.phase is not Phase.TASK:
         return
+    if run.live is not None:
+        yield from run.live.solve_job()
+        run.update()
+        return
     timed_ids = [command_id for command_id in TIMED_COMMANDS if step.names_key(command_id)]
     for action in run.remaining_solution:
         is_done = get_command_id(action) in timed_ids and action != run.awaited_intervention

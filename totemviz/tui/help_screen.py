@@ -104,11 +104,11 @@ class HelpDialog(Dialog[None]):
         self._text_sections = [
             *([HelpSection("This view", [view_help])] if view_help else []),
             HelpSection("Mouse", MOUSE_ACTIONS),
+            HelpSection("Legend", SYMBOLS),
         ]
         if screen_help:
             self._key_sections = []
             self._text_sections = [HelpSection("This screen", [("Overview", screen_help)])]
-        self._text_sections.append(HelpSection("Legend", SYMBOLS))
         self._text_sections.append(
             HelpSection("Glossary", sorted(GLOSSARY.items(), key=lambda entry: entry[0].lower()))
         )

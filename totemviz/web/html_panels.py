@@ -21,13 +21,16 @@ from textual.widget import Widget
 from textual.widgets import Input, Label, OptionList, Static
 
 from totemviz.lessons.dials.text import describe_position
+from totemviz.lessons.stall.text import describe_run
 from totemviz.model.narration.glossary import GLOSSARY
 from totemviz.tui.commands.table import Keymap
-from totemviz.tui.dial.screen import DialScreen
+from totemviz.tui.dial.screen import START_BUTTON, DialScreen
 from totemviz.tui.faults.menu import NodeButton
+from totemviz.tui.lesson.host_screen import LessonHostScreen
 from totemviz.tui.lesson.markup import CODE_STYLE, list_colored_spans, render_inline_markup
-from totemviz.tui.lesson.text import Paragraph
+from totemviz.tui.lesson.text import LessonText, Paragraph
 from totemviz.tui.puzzle.screen import PuzzleScreen
+from totemviz.tui.stall.screen import BUTTONS, StallScreen
 from totemviz.tui.start_screen import StartScreen
 from totemviz.tui.widgets.context_menu import ContextMenu
 from totemviz.tui.widgets.dialogs import Dialog, KeyButton
@@ -49,7 +52,7 @@ def render_page_state(app: TotemvizApp) -> dict[str, Any]:
             playback), `lessonInfo` (a dict with `name` and `summary`), `lesson` (the HTML of the lesson, the level, or
             the start menu), and `dialog` (HTML). Each key is the name of a handler in `site/app.js`. An empty value
             hides that part of the page. If `controls` isn't empty, the toolbar shows only the keys and commands in it.
-            `arrowLabels` contains the labels of the buttons for the left and right arrow keys.
+            `buttonLabels` contains the labels of the buttons whose meaning depends on the screen, by key.
     """
     if not (app.screen_stack and app.input_queue.is_open):
         return {}
@@ -58,16 +61,10 @@ def render_page_state(app: TotemvizApp) -> dict[str, Any]:
         "colorScheme": "dark" if app.current_theme.dark else "light",
         "dialog": _render_dialog(screen),
         "controls": [],
-        "arrowLabels": ["Back", "Step"],
+        "buttonLabels": {"left": "◀ Back", "right": "Step ▶", "x": "Inject fault"},
     }
-    if dial := next((each for each in app.screen_stack if isinstance(each, DialScreen)), None):
-        return state | {
-            "headline": describe_position(dial.experiment),
-            "lessonInfo": {},
-            "controls": ["left", "right", "enter", "escape"],
-            "arrowLabels": ["Previous", "Next"],
-            "lesson": "",
-        }
+    if host := next((each for each in reversed(app.screen_stack) if isinstance(each, LessonHostScreen)), None):
+        return state | _render_host(host)
     if puzzle := next((each for each in app.screen_stack if isinstance(each, PuzzleScreen)), None):
         level = puzzle.game.level
         return state | {
@@ -80,6 +77,26 @@ def render_page_state(app: TotemvizApp) -> dict[str, Any]:
     if start is not None and (screen is start or screen.is_modal):
         return state | {"headline": "", "lessonInfo": {}, "lesson": _render_start_menu(start)}
     return state | _render_simulator(app)
+
+
+def _render_host(host: LessonHostScreen[Any]) -> dict[str, Any]:
+    state: dict[str, Any] = {"lessonInfo": {}, "lesson": ""}
+    if host.lesson is not None and host.lesson_text is not None:
+        state["lessonInfo"] = {"name": host.lesson.lesson.name, "summary": host.lesson.lesson.summary}
+        state["lesson"] = _render_lesson_text(host.lesson_text, host.keymap, _render_footer(host.footer, host.keymap))
+    if isinstance(host, StallScreen):
+        return state | {
+            "headline": describe_run(host.run),
+            "controls": ["right", "space", "x", "enter", "escape"],
+            "buttonLabels": {"right": f"{BUTTONS['step.next']} ▶", "x": BUTTONS["fault"]},
+        }
+    assert isinstance(host, DialScreen)
+    is_racing = host.experiment.race_ns is not None
+    return state | {
+        "headline": "" if is_racing else describe_position(host.experiment),
+        "controls": ["x", "enter", "escape"] if is_racing else ["left", "right", "enter", "escape"],
+        "buttonLabels": {"left": "◀ Previous", "right": "Next ▶", "x": START_BUTTON},
+    }
 
 
 def _render_simulator(app: TotemvizApp) -> dict[str, Any]:
@@ -110,14 +127,15 @@ def _render_lesson(simulator: SimulatorScreen) -> str:
     """Return the lesson and its buttons. In free play, only the button that returns to the lesson is rendered."""
     if simulator.workspace.guiding_lesson is None:
         return f"<p>{_render_button('command', 'lesson.free', 'Back to the lesson')}</p>"
-    text = simulator.lessons.text
     keymap = simulator.workspace.keymap
-    footer = simulator.footer
+    buttons = _render_footer(simulator.footer, keymap, simulator.lessons.list_key_captions())
+    return _render_lesson_text(simulator.lessons.text, keymap, buttons, "challenge" if simulator.hides_cause else "")
+
+
+def _render_lesson_text(text: LessonText, keymap: Keymap, buttons: str, kind: str = "") -> str:
     body, prompt = ("".join(_render_paragraph(each, keymap) for each in part) for part in (text.body, text.prompt))
     if text.asks_for_time:
         prompt += '<input id="field-time" aria-label="Time" placeholder="For example, 5 s" autocapitalize="off">'
-    buttons = _render_footer(footer, keymap, simulator.lessons.list_key_captions())
-    kind = "challenge" if simulator.hides_cause else ""
     heading = f'<h2 class="{kind}"><small>{text.position}</small> {escape(text.title)}</h2>'
     return f"{heading}<div>{body}</div><div>{prompt}</div><p>{buttons}</p>"
 

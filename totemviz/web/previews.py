@@ -59,7 +59,8 @@ async def record_lesson_previews() -> dict[str, bytes]:
 
 
 def _draw_view(view: CanvasWidget, columns: int, max_rows: int) -> Canvas:
-    assert view.render_context is not None
+    if view.render_context is None:  # A live step has no session.
+        return view.create_canvas(columns, max_rows)
     rows = measure_ideal_height(view.scene, columns) if isinstance(view, ClusterView) and view.scene else max_rows
     return view.draw(view.render_context, columns, min(rows, max_rows))
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable, Iterator
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from functools import cached_property
 from pathlib import Path
 from typing import Annotated, Any, NamedTuple, TypeAlias
@@ -129,16 +129,10 @@ class Dial:
         """The position for each value in the file."""
         return tuple(map(self.create_position, self.file.values))
 
-    def find_index(self, value: Value | None = None) -> int:
-        """Return the index of `value` among the file's values. The default is the starting position."""
-        value = self.file.start if value is None else value
-        return 0 if value is None else self.file.values.index(value)
-
-    def limit_to(self, model: HostModel) -> Dial:
-        """Return a dial with only the chain of one host model. A dial without that chain is returned unchanged."""
-        if model not in self.chains:
-            return self
-        return replace(self, file=msgspec.structs.replace(self.file, dominoes={model: self.file.dominoes[model]}))
+    @property
+    def start_index(self) -> int:
+        """The index of the position at which the dial opens."""
+        return 0 if self.file.start is None else self.file.values.index(self.file.start)
 
     def create_position(self, value: Value) -> Position:
         """Return the position for any value of the dial's field.

@@ -11,8 +11,9 @@ from enum import StrEnum
 
 from totemviz.events.status import State
 from totemviz.formatting import format_duration
-from totemviz.lessons.dials.experiment import Chain
+from totemviz.lessons.dials.experiment import Chain, DialExperiment
 from totemviz.protocols.ha.daemon_base import ROUND_S
+from totemviz.protocols.ha.watchdog_mux import CLIENT_TIMEOUT_S
 from totemviz.sim.storage.disk_profiles import (
     DISK_PROFILES,
     HIGH_FSYNCS_PER_SECOND,
@@ -65,6 +66,12 @@ def find_slowest_write_ns(chain: Chain) -> int | None:
     """Return the slowest write in the finished runs, or None if there are none or if a write didn't succeed."""
     times_ns = [run.slowest_write_ns for run in chain.runs]
     return None if None in times_ns else max(filter(None, times_ns), default=None)
+
+
+def find_race_end_ns(experiment: DialExperiment) -> int:
+    """Return the slowest write of any disk, but at most the watchdog's timeout."""
+    writes_ns = filter(None, map(find_slowest_write_ns, experiment.list_all_chains()))
+    return min(max(writes_ns, default=0), CLIENT_TIMEOUT_S * SECOND)
 
 
 def judge_disk(chain: Chain) -> Verdict | None:

@@ -57,7 +57,6 @@ class DialRun(NamedTuple):
         dominoes: One domino for each of the dial's states, and one more if something even worse occurred.
         outcome: The outcome, as `totemviz run --headless` reports it for a run of the same length.
         sentences: The opening sentences of the outcome, in which nodes have the same labels as in the views.
-        blocked_periods_ns: The start and the end of each notable period in which pmxcfs was blocked on a node.
         start_ns: The time of the first fault.
         end_ns: The time at which the run ended.
     """
@@ -67,7 +66,6 @@ class DialRun(NamedTuple):
     sentences: list[str]
     token_waits: LongestWaitSeries
     timeouts: Timeouts
-    blocked_periods_ns: tuple[tuple[int, int], ...]
     start_ns: int
     end_ns: int
 
@@ -108,14 +106,12 @@ def measure_run(states: Sequence[State], session: Simulation) -> DialRun:
         states = [*states, worst.state]
     cluster = session.cursor.state
     end_ns = session.world.now_ns
-    blocked = (period for period in periods if period.state is State.PMXCFS_BLOCKED)
     return DialRun(
         dominoes=tuple(_measure_domino(state, periods, session, outcome) for state in states),
         outcome=outcome,
         sentences=summarize(cluster.spans, periods, Phraser.with_labels(cluster, end_ns)),
         token_waits=session.history.series.token_waits,
         timeouts=session.history.series.get_timeouts(end_ns),
-        blocked_periods_ns=tuple((period.start_ns, period.end_ns or end_ns) for period in blocked),
         start_ns=int(find_first_fault(session.scenario).at),
         end_ns=end_ns,
     )

@@ -140,7 +140,7 @@ class LessonController:
         """The content of the lesson panel."""
         run = self.run
         key: tuple[object, ...] = (run, run.progress_key, run.hints_shown, run.near_miss_text, run.retry_feedback)
-        key += (run.tasks, run.partial_order, run.reread_page, run.has_dial_result)
+        key += (run.tasks, run.partial_order, run.reread_page)
         if self._text_cache is None or self._text_cache[0] != key:
             next_lesson = self.find_next_lesson() if run.finished else None
             self._text_cache = key, build_lesson_text(run, self.workspace.keymap, next_lesson)
@@ -177,7 +177,7 @@ class LessonController:
         run = self.run
         if run.step is None:
             return ["lesson.next", *(["lesson.level"] if run.lesson.levels else []), "lesson.free"]
-        if self.can_advance or run.offers_dial:
+        if self.can_advance:
             return ["lesson.next", "step.back"]
         mentioned = find_mentioned_commands(" ".join(self._list_instructions()))
         if run.is_paused:
@@ -219,8 +219,6 @@ class LessonController:
             return ""
         if run.question is None:
             return f"Press {self.workspace.keymap.describe('lesson.next')} to continue the lesson."
-        if run.awaits_dial_result:
-            return f"Press {self.workspace.keymap.describe('lesson.next')} to open the dial, and wait for its result."
         if not run.question.choices:
             return "Answer the question first. Type a time, and then press Enter."
         return "Answer the question first. Press the letter of your answer."
@@ -235,9 +233,6 @@ class LessonController:
         """
         run = self.run
         if run.question is None:
-            return
-        if run.awaits_dial_result:
-            self.workspace.show_notice(self.get_freeze_reason())
             return
         try:
             run.answer(number)
@@ -259,9 +254,6 @@ class LessonController:
             return
         if self.can_skip:
             self._skip_playback()
-            return
-        if run.offers_dial:
-            workspace.show_dial(run)
             return
         if not self.can_advance:
             advice = f"Follow the instruction marked ▸. For a hint, press {workspace.keymap.describe('lesson.hint')}."

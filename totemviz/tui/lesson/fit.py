@@ -25,6 +25,7 @@ from totemviz.units import SECOND
 # The space under the panel's heading, as `app.tcss` defines it.
 TEXT_COLUMNS = 76
 TEXT_ROWS = 7
+LIVE_TEXT_ROWS = 6
 
 _RUN_VALUE = re.compile(rf"\{{({'|'.join(RUN_PLACEHOLDERS)}):[^}}]*\}}")
 _TYPICAL_VALUE = "3125 ms"
@@ -40,16 +41,18 @@ def find_overflows(lesson: Lesson) -> Iterator[str]:
     if lesson.variants:
         return
     screens = [
-        (f"step {number} “{step.title}”: {name}", paragraphs)
+        (f"step {number} “{step.title}”: {name}", paragraphs, step)
         for number, step in enumerate(lesson.steps, start=1)
         for name, paragraphs in _iter_screens(step)
     ]
-    screens.append(("The conclusion (answer and home)", [*iter_conclusion(lesson), *iter_final_prompt(lesson, None)]))
+    conclusion = [*iter_conclusion(lesson), *iter_final_prompt(lesson, None)]
+    screens.append(("The conclusion (answer and home)", conclusion, lesson.steps[-1]))
     keymap = Keymap()
-    for name, paragraphs in screens:
+    for name, paragraphs, step in screens:
         rows = sum(_count_rows(paragraph, keymap) for paragraph in paragraphs)
-        if rows > TEXT_ROWS:
-            yield f"{name} needs {rows} rows at 80×24, but only {TEXT_ROWS} fit. Shorten it."
+        limit = LIVE_TEXT_ROWS if step.live else TEXT_ROWS
+        if rows > limit:
+            yield f"{name} needs {rows} rows at 80×24, but only {limit} fit. Shorten it."
 
 
 def _count_rows(paragraph: Paragraph, keymap: Keymap) -> int:

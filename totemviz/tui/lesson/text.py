@@ -176,12 +176,7 @@ def _iter_prompt(run: LessonRun, next_lesson: Lesson | None) -> Iterator[Paragra
         yield from iter_final_prompt(run.lesson, next_lesson)
     elif run.needs_new_session or run.phase is Phase.EXPLAIN:
         yield _offer_enter("to continue")
-    elif run.question is not None and run.awaits_dial_result:
-        yield Paragraph(run.question.question, "?", "question")
-        yield _offer_enter("to find the answer on the dial")
     elif run.question is not None:
-        if run.offers_dial:
-            yield _offer_enter("to open the dial")
         yield from iter_question(run.question, run.partial_order)
     else:
         current = next(index for index, (_, is_done) in enumerate(run.tasks) if not is_done)

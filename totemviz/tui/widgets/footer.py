@@ -27,16 +27,18 @@ class KeyHint(NamedTuple):
         command_id: The ID of the command.
         caption: The text after the key. By default, it is the caption of the command.
         priority: On a narrow screen, the hints with the lowest priority are dropped first.
+        is_paired: Whether a command that has an opposite is shown together with it.
     """
 
     command_id: str
     caption: str = ""
     priority: int = 0
+    is_paired: bool = True
 
     @property
     def command_ids(self) -> tuple[str, ...]:
         """The ID of the command, or both IDs if it shares its caption with its opposite, as `up` and `down` do."""
-        return next((pair for pair in _PAIRS if self.command_id in pair), (self.command_id,))
+        return next((pair for pair in _PAIRS if self.is_paired and self.command_id in pair), (self.command_id,))
 
 
 class KeyFooter(Widget):

@@ -22,8 +22,8 @@ def describe_demo_start(workspace: WorkspaceApi) -> str:
     if not workspace.session.is_demo_unfinished:
         return ""
     step, play, back = map(workspace.keymap.describe, ("step.next", "play", "back"))
-    if workspace.return_to_dial is not None:
-        return f"Press {step} to step, {play} to run, or {back} to return to the dial."
+    if workspace.return_to_origin is not None:
+        return f"Press {step} to step, {play} to run, or {back} to go back."
     return f"Press {step} to step or {play} to run."
 
 
@@ -89,6 +89,6 @@ def _offer_comparison(workspace: WorkspaceApi, beginning: str, ending: str = "."
 
 
 def _name_demo(workspace: WorkspaceApi) -> str:
-    if workspace.return_to_dial is not None:
+    if workspace.return_to_origin is not None:
         return "run"
     return "demo" if isinstance(workspace.session, Simulation) else "recording"

@@ -33,7 +33,7 @@ class WorkspaceApi(Protocol):
     notice: str
     is_notice_optional: bool
     picked_event_id: int
-    return_to_dial: Callable[[], None] | None
+    return_to_origin: Callable[[], None] | None
 
     @property
     def state(self) -> ClusterState: ...

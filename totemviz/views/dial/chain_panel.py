@@ -16,8 +16,8 @@ from totemviz.lessons.dials.text import (
     format_time_left,
     name_domino,
 )
-from totemviz.views.dial.plots import BlockedPlot, TokenWaitPlot, describe_token_wait
-from totemviz.views.dial.selectors import OWN_DISK_KEY
+from totemviz.views.dial.disk_race import OWN_DISK_KEY
+from totemviz.views.dial.plots import TokenWaitPlot
 from totemviz.views.drawing.canvas import Canvas, Hotspot
 from totemviz.views.drawing.geometry import Region
 from totemviz.views.drawing.host_model_labels import MODEL_EXPLANATIONS
@@ -121,17 +121,13 @@ class ChainPanel:
         explanation = choose_label(captions, room - _SIDE_EFFECT_WIDTH)
         canvas.put(x, area.y, explanation or choose_label(captions, room), Tone.DIM)
         if explanation and self._run is not None:
-            canvas.put_right(area.right - 1, area.y, *self._describe_side_effect(self._run))
+            canvas.put_right(area.right - 1, area.y, self._describe_write(self._run), Tone.DATA)
 
-    def _describe_side_effect(self, run: DialRun) -> tuple[str, Tone]:
-        """Return the text and the color of the measurement that isn't plotted (the token wait or the slowest write)."""
-        if self._chain.dial.file.disk_verdicts:
-            figure, tone = describe_token_wait(run)
-            return f"token wait: {figure}", tone
+    def _describe_write(self, run: DialRun) -> str:
         writer = self._chain.position.writer
         if run.slowest_write_ns is None or not writer:
-            return "", Tone.DATA
-        return f"write on {writer}: {format_duration(run.slowest_write_ns)}", Tone.DATA
+            return ""
+        return f"write on {writer}: {format_duration(run.slowest_write_ns)}"
 
     def _draw_box(self, box: Region, domino: Domino) -> None:
         canvas = self._canvas
@@ -202,8 +198,7 @@ class ChainPanel:
             has_axis = area.height > _MIN_PLOT_HEIGHT
             height = min(_MAX_PLOT_HEIGHT, area.height - has_axis)
             bars = Region(area.x, area.bottom - has_axis - height, area.width, height)
-            plot_type = BlockedPlot if self._chain.dial.file.disk_verdicts else TokenWaitPlot
-            plot = plot_type(self._canvas, bars, self._run, self._duration_ns)
+            plot = TokenWaitPlot(self._canvas, bars, self._run, self._duration_ns)
             plot.draw()
             if has_axis:
                 plot.draw_axis()

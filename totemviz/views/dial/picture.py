@@ -6,13 +6,21 @@ from typing import NamedTuple
 
 from totemviz.lessons.dials.experiment import DialExperiment
 from totemviz.views.dial.chain_panel import MIN_ROW_HEIGHT, ChainPanel
-from totemviz.views.dial.selectors import draw_disk_table, draw_slider
+from totemviz.views.dial.disk_race import draw_disk_race
+from totemviz.views.dial.slider import draw_slider
 from totemviz.views.drawing.canvas import Canvas
 from totemviz.views.drawing.geometry import Region
 from totemviz.views.drawing.palette import Tone
-from totemviz.views.drawing.text import truncate, wrap_text
+from totemviz.views.drawing.text import choose_fitting_wording, wrap_text
 
 MAX_WIDTH = 116
+RACE_SPEED = 5
+"""The simulated seconds per real second in a race between disks."""
+_RACE_HEADINGS = (
+    f"A backup saturates each disk. How long does a write wait? ({RACE_SPEED}× speed)",
+    "A backup on each disk",
+)
+_MIN_PANEL_HEIGHT = 6
 _MAX_PANEL_HEIGHT = 16
 _MAX_NOTE_HEIGHT = 4
 _MIN_SPACIOUS_HEIGHT = 30
@@ -39,15 +47,20 @@ def draw_dial(
     space = int(height >= _MIN_SPACIOUS_HEIGHT)
     top = space + max(0, height - _MAX_HEIGHT) // 2
     area = Region(side, top, width - 2 * side, height - top)
-    heading = truncate(experiment.chain.position.heading, area.width)
+    is_racing = experiment.race_ns is not None
+    headings = _RACE_HEADINGS if is_racing else [experiment.chain.position.heading]
+    heading = choose_fitting_wording(area.width, *headings)
     canvas.put_centered(width // 2, area.y, heading, Tone.HEAD, bold=True)
 
-    draw_selector = draw_disk_table if experiment.dial.file.disk_verdicts else draw_slider
+    draw_selector = draw_disk_race if experiment.dial.file.disk_verdicts else draw_slider
     positions = draw_selector(canvas, area.shrink((1 + space, 1, 0, 1)), experiment)
+    if is_racing:  # The panel and the note would give away the result.
+        return DialPicture(canvas, positions, [])
     note_lines = wrap_text(note, area.width - 2, _MAX_NOTE_HEIGHT) if note else []
     panels_y = positions[-1].bottom + space
-    chains = _draw_panels(canvas, area.shrink((panels_y - area.y, 0, len(note_lines) + space, 0)), experiment)
-    for y, line in enumerate(note_lines, chains[-1].bottom + space):
+    panels = area.shrink((panels_y - area.y, 0, len(note_lines) + space, 0))
+    chains = _draw_panels(canvas, panels, experiment) if panels.height >= _MIN_PANEL_HEIGHT else []
+    for y, line in enumerate(note_lines, chains[-1].bottom + space if chains else panels_y + 1):
         canvas.put(area.x + 1, y, line, Tone.DIM)
     return DialPicture(canvas, positions, chains)
 

@@ -1,12 +1,10 @@
-"""The plots that can appear below a chain of dominoes, and their time axis."""
+"""The plot below a chain of dominoes, and its time axis."""
 
 from __future__ import annotations
 
 import re
-from abc import ABC, abstractmethod
 from itertools import pairwise
 
-from totemviz.formatting import format_duration
 from totemviz.lessons.dials.dominoes import DialRun
 from totemviz.units import SECOND
 from totemviz.views.drawing.canvas import Canvas
@@ -16,6 +14,7 @@ from totemviz.views.drawing.text import choose_label
 from totemviz.views.timeline.plots import TOKEN_SHARES, draw_bars, judge_token_wait
 from totemviz.views.timeline.run_canvas import tint
 
+_NAME_WIDTH = 12
 _MIN_WIDTH_WITH_NAME = 50
 _LEAD_SHARE = 0.06
 """The part of the plot that shows the time before the fault."""
@@ -24,7 +23,7 @@ _TICK_STEPS_S = (1, 2, 5, 10, 20, 30, 60, 120, 300, 600)
 _TICK_WIDTH = 9
 
 
-def describe_token_wait(run: DialRun) -> tuple[str, Tone]:
+def _describe_token_wait(run: DialRun) -> tuple[str, Tone]:
     """Return `normal` or the longest wait for the token, such as `max 5.0 s`, and its color."""
     longest_ns = round(run.outcome.longest_token_wait_s * SECOND)
     tone = _judge(run, longest_ns)
@@ -35,8 +34,8 @@ def _judge(run: DialRun, wait_ns: int) -> Tone:
     return judge_token_wait(wait_ns, run.timeouts.token_ns, run.timeouts.hold_ns)
 
 
-class Plot(ABC):
-    """A bar chart of a run over time.
+class TokenWaitPlot:
+    """A bar chart of how long the nodes have waited for the token, with the token timeout as a line.
 
     Args:
         canvas: Where to draw.
@@ -45,21 +44,15 @@ class Plot(ABC):
         duration_ns: The time from the first fault to the right edge.
     """
 
-    name_width = 12
-
     def __init__(self, canvas: Canvas, area: Region, run: DialRun, duration_ns: int) -> None:
         self._canvas = canvas
         self._area = area
         self._run = run
         self._duration_ns = duration_ns
         self._has_name_column = area.width >= _MIN_WIDTH_WITH_NAME
-        self._bars = area.shrink((0, 0, 0, self.name_width) if self._has_name_column else (1, 0, 0, 0))
+        self._bars = area.shrink((0, 0, 0, _NAME_WIDTH) if self._has_name_column else (1, 0, 0, 0))
         self._fault_x = self._bars.x + round(self._bars.width * _LEAD_SHARE)
         self._column_ns = max(1, duration_ns // max(1, self._bars.right - self._fault_x))
-
-    @abstractmethod
-    def draw(self) -> None:
-        """Draw the bars and their labels."""
 
     def draw_axis(self) -> None:
         """Draw the time since the first fault in the row below the plot."""
@@ -88,35 +81,6 @@ class Plot(ABC):
         place = (area.x, name_y + 1) if self._has_name_column else (end + 1, name_y)
         self._canvas.put(*place, figure, tone, bold=True)
 
-
-class BlockedPlot(Plot):
-    """A bar chart of how long pmxcfs has been blocked. A full bar equals the length of the time axis."""
-
-    name_width = len("pmxcfs blocked ")
-
-    def draw(self) -> None:
-        """Draw the bars and the longest time for which pmxcfs was blocked."""
-        bars = self._bars
-        waits_ns = [self._measure_wait_ns(*column) for column in self._list_columns_ns()]
-        heights = [wait_ns / self._duration_ns * bars.height for wait_ns in waits_ns]
-        colors = [tint(Tone.PROBLEM, TOKEN_SHARES[Tone.PROBLEM])] * len(heights)
-        self._canvas.put(bars.x, bars.bottom - 1, "▁" * len(heights), tint(Tone.SUCCESS, TOKEN_SHARES[Tone.SUCCESS]))
-        draw_bars(self._canvas, bars.x, bars.line_range, heights, colors)
-        if longest_ns := self._measure_wait_ns(self._run.start_ns, self._run.end_ns):
-            self._label("pmxcfs blocked", "pmxcfs", f"max {format_duration(longest_ns)}", Tone.PROBLEM)
-        else:
-            self._label("pmxcfs blocked", "pmxcfs", "only briefly", Tone.SUCCESS)
-
-    def _measure_wait_ns(self, start_ns: int, end_ns: int) -> int:
-        """Return the longest time for which pmxcfs had been continuously blocked at any point in a period."""
-        periods = self._run.blocked_periods_ns
-        waits_ns = (min(until_ns, end_ns) - since_ns for since_ns, until_ns in periods if until_ns > start_ns)
-        return max([0, *waits_ns])
-
-
-class TokenWaitPlot(Plot):
-    """A bar chart of how long the nodes have waited for the token, with the token timeout as a line."""
-
     def draw(self) -> None:
         """Draw the bars, the timeout, and the longest wait."""
         run = self._run
@@ -133,7 +97,7 @@ class TokenWaitPlot(Plot):
         colors = [tint(tone, TOKEN_SHARES[tone]) for tone in tones]
         draw_bars(self._canvas, bars.x, bars.line_range, heights, colors)
         self._label_timeout(timeout_y)
-        self._label("token wait", "token timeout", *describe_token_wait(run))
+        self._label("token wait", "token timeout", *_describe_token_wait(run))
 
     def _label_timeout(self, y: int) -> None:
         """Label the timeout line at the right end of its longest visible segment."""

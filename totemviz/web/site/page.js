@@ -17,7 +17,7 @@ function showLoadingStatus() {
  * For example, `#lesson=domino` is equivalent to `totemviz lesson domino`.
  */
 function parseCommand(hash) {
-    const [, name, argument] = hash.match(/^#(lesson|dial|recording|run|play|resume)\b=?(.*)/) ?? [];
+    const [, name, argument] = hash.match(/^#(lesson|dial|stall|recording|run|play|resume)\b=?(.*)/) ?? [];
     const commands = { play: [], resume: ["--resume"], recording: ["replay", `--example=${argument}`] };
     return name && (commands[name] ?? [name, argument].filter(Boolean));
 }

@@ -1,0 +1,224 @@
+"""The tasks of lesson steps that run on the stall screen or in the disk race, instead of in the simulator."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from enum import StrEnum
+from typing import Literal, NamedTuple, TypeAlias
+
+import msgspec
+
+from totemviz.events.status import State
+from totemviz.lessons.dials.cache import RunCache
+from totemviz.lessons.dials.dial import find_dial
+from totemviz.lessons.dials.experiment import DialExperiment
+from totemviz.lessons.event_patterns import LessonFieldError
+from totemviz.lessons.stall.cluster import WITNESS, StallCluster
+from totemviz.lessons.stall.run import BOTH_MODELS, LONGEST_STALL_NS, StallRun
+from totemviz.model.analysis.disk_chain import Stage
+from totemviz.session.jobs import Job, run_job
+from totemviz.sim.host.threads import HostModel
+from totemviz.units import SECOND
+
+DISK_DIAL = "system-disk"
+EXAMPLE_DISK = "250 fsyncs/s and 100 MB/s"
+CLOSE_CALL_NS = 10 * SECOND
+
+TOO_EARLY = "You released the disk too early. Press {key:fault} to stall it again."
+TOO_LATE = "It is too late now. Press {key:lesson.back} to try again."
+
+
+class Goal(StrEnum):
+    """What completes a live task. The guide "Write a lesson" describes each goal."""
+
+    STUCK = "stuck"
+    RESCUED = "rescued"
+    REMOVED = "removed"
+    REJOINED = "rejoined"
+    CLOSE_CALL = "close-call"
+    ENDED = "ended"
+    RACED = "raced"
+    ADDED = "added"
+
+
+class LiveSetup(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True):
+    """The `live` table of a lesson step.
+
+    Attributes:
+        show: The host model of the cluster, `both` for two clusters, or `disks` for the disk race.
+        until: The goal of the task.
+        ha: Whether the clusters have HA-managed guests.
+        continues: Whether the step begins where the previous step ended.
+    """
+
+    show: Literal["article", "measured", "both", "disks"]
+    until: Goal
+    ha: bool = False
+    continues: bool = False
+
+    @property
+    def models(self) -> tuple[HostModel, ...]:
+        """The host model of each cluster. The step must not show the disk race."""
+        return BOTH_MODELS if self.show == "both" else (HostModel(self.show),)
+
+
+def _has_waited_for_token(cluster: StallCluster) -> bool:
+    write = cluster.list_writes(WITNESS)[-1]
+    return cluster.chain.is_token_stuck and write.finished_ns < 0 and cluster.now_ns - write.started_ns >= SECOND // 2
+
+
+def _has_survived_timeout(cluster: StallCluster) -> bool:
+    rescue = cluster.rescue
+    timeout_ns = rescue.countdown.token_timeout_ns if rescue else None
+    return rescue is not None and timeout_ns is not None and rescue.time_ns > timeout_ns and _has_timed_out(cluster)
+
+
+def _has_timed_out(cluster: StallCluster) -> bool:
+    return State.TOKEN_TIMEOUT in cluster.list_dominoes()
+
+
+def _has_rejoined(cluster: StallCluster) -> bool:
+    return cluster.chain.stage is Stage.HEALTHY and State.REMOVED in cluster.list_dominoes()
+
+
+def _is_near_expiry(cluster: StallCluster) -> bool:
+    watchdog = cluster.chain.watchdog
+    return watchdog is not None and watchdog.end_ns - cluster.now_ns < CLOSE_CALL_NS
+
+
+def _had_close_call(cluster: StallCluster) -> bool:
+    return cluster.rescue is not None and cluster.rescue.margin_ns < CLOSE_CALL_NS
+
+
+_Test: TypeAlias = Callable[[StallCluster], bool]
+
+
+class _Rule(NamedTuple):
+    """The rule of a goal. Each test applies to the first cluster, which must have the host model `model`.
+
+    Attributes:
+        is_due: Whether it is time to release the disk.
+        is_missed: Whether the task can't be completed without a new start.
+    """
+
+    model: HostModel
+    is_met: _Test
+    is_due: _Test = lambda _: False
+    is_missed: _Test = lambda cluster: cluster.chain.is_doomed
+
+
+_RULES = {
+    Goal.STUCK: _Rule(HostModel.ARTICLE, _has_waited_for_token),
+    Goal.RESCUED: _Rule(HostModel.ARTICLE, _has_survived_timeout, _has_timed_out, lambda each: each.chain.is_removed),
+    Goal.REMOVED: _Rule(HostModel.ARTICLE, lambda each: each.chain.is_removed and each.chain.stage is Stage.REMOVED),
+    Goal.REJOINED: _Rule(HostModel.ARTICLE, _has_rejoined, lambda each: each.chain.is_removed),
+    Goal.CLOSE_CALL: _Rule(HostModel.MEASURED, _had_close_call, _is_near_expiry),
+}
+
+
+def validate_live_setup(setup: LiveSetup, previous: LiveSetup | None) -> None:
+    """Raise `LessonFieldError` if a goal can't be reached. `previous` is the previous step's setup, or None."""
+    if (setup.show == "disks") != (setup.until in (Goal.RACED, Goal.ADDED)):
+        raise LessonFieldError(("until",), 'The goals "raced" and "added" are the only ones for show = "disks".')
+    if setup.until in _RULES and setup.models[0] is not (model := _RULES[setup.until].model):
+        raise LessonFieldError(("show",), f'The goal "{setup.until}" needs show = "{model.value}".')
+    if setup.until is Goal.CLOSE_CALL and not setup.ha:
+        raise LessonFieldError(("until",), 'The goal "close-call" needs a watchdog. Add ha = true.')
+    if setup.continues and (previous is None or (previous.show, previous.ha) != (setup.show, setup.ha)):
+        raise LessonFieldError(("continues",), "The previous step must have a live table with the same show and ha.")
+
+
+class StallTask:
+    """A task on the stall screen. The clock of `run` stands still once the goal is reached."""
+
+    def __init__(self, setup: LiveSetup, previous: StallTask | None = None) -> None:
+        self._setup = setup
+        self._previous = previous
+        self._adopt(previous.run if previous else StallRun(setup.models, has_ha=setup.ha))
+
+    def _adopt(self, run: StallRun) -> None:
+        self.run = run
+        self._start_ns = run.now_ns
+        run.should_stop = lambda: self.is_done
+
+    @property
+    def is_done(self) -> bool:
+        """Whether the goal is reached."""
+        if self._setup.until is Goal.ENDED:
+            return self.run.has_ended and self.run.is_stalled
+        return _RULES[self._setup.until].is_met(self.run.clusters[0])
+
+    @property
+    def feedback(self) -> str:
+        """What to do after a release at the wrong time, with placeholders for the keys, or ""."""
+        run = self.run
+        rule = _RULES.get(self._setup.until)
+        if (run.has_ended and not run.can_toggle) or (rule and rule.is_missed(run.clusters[0])):
+            return TOO_LATE
+        has_released = run.released_ns is not None and run.released_ns >= self._start_ns
+        return TOO_EARLY if has_released and (run.is_healthy or run.has_ended) else ""
+
+    def restart(self) -> None:
+        """Go back to the start of the task."""
+        if self._previous is None:
+            self._adopt(StallRun(self._setup.models, has_ha=self._setup.ha))
+        else:
+            run_job(self._previous.solve_job())
+            self._adopt(self._previous.run)
+
+    def solve_job(self) -> Job[None]:
+        """Return a job that starts the task again and completes it. Each chunk advances the clusters."""
+        self.restart()
+        run = self.run
+        rule = _RULES.get(self._setup.until)
+        if not run.is_stalled:
+            run.toggle_disk()
+        limit_ns = 2 * LONGEST_STALL_NS
+        while not self.is_done and run.now_ns - self._start_ns < limit_ns:
+            if run.is_stalled and rule and rule.is_due(run.clusters[0]):
+                run.toggle_disk()
+            run.tick()
+            yield (run.now_ns - self._start_ns) / limit_ns
+
+
+class RaceTask:
+    """A task in the disk race, which doesn't begin until the learner starts it."""
+
+    feedback = ""
+
+    def __init__(self, setup: LiveSetup, previous: RaceTask | None = None) -> None:
+        self._setup = setup
+        if previous is None:
+            self.experiment = DialExperiment(find_dial(DISK_DIAL), cache=RunCache())
+            self.experiment.race_ns = 0
+        else:
+            self.experiment = previous.experiment
+
+    @property
+    def is_done(self) -> bool:
+        """Whether the goal is reached."""
+        experiment = self.experiment
+        if self._setup.until is Goal.RACED:
+            return experiment.race_ns is None
+        own_results = experiment.results[len(experiment.dial.positions) :]
+        return any(chains[0].is_final for chains in own_results)
+
+    def solve_job(self) -> Job[None]:
+        """Return a job that finishes the race, and adds and simulates a disk if that is the goal."""
+        self.experiment.race_ns = None
+        if self._setup.until is Goal.ADDED:
+            self.experiment.set_own_value(EXAMPLE_DISK)
+            chain = self.experiment.chain
+            while not chain.is_final:
+                chain.advance()
+                yield (len(chain.runs) + chain.progress) / chain.run_count
+
+
+LiveTask: TypeAlias = StallTask | RaceTask
+
+
+def create_live_task(setup: LiveSetup, previous: LiveTask | None) -> LiveTask:
+    """Return the task of a step. If the step continues another, `previous` is that step's completed task."""
+    if setup.show == "disks":
+        return RaceTask(setup, previous if isinstance(previous, RaceTask) else None)
+    return StallTask(setup, previous if isinstance(previous, StallTask) else None)

@@ -1,0 +1,151 @@
+"""One simulated cluster of the stall screen, with two clients that keep writing."""
+
+from __future__ import annotations
+
+from typing import NamedTuple
+
+from msgspec.structs import replace
+
+from totemviz.events.status import State
+from totemviz.model.analysis.disk_chain import MIN_WAIT_NS, Countdown, list_fallen_dominoes, read_disk_chain
+from totemviz.model.state.spans import Span
+from totemviz.model.state.writes import WriteProgress
+from totemviz.session.simulation import Simulation
+from totemviz.sim.host.threads import HostModel
+from totemviz.sim.interventions import AnyIntervention
+from totemviz.sim.interventions.disks import InjectDiskFault, RepairDisk, StallDisk
+from totemviz.sim.interventions.files import WriteInPlace
+from totemviz.sim.scenario import HaSpec, Scenario, build_cluster_conf
+from totemviz.units import SECOND, Duration
+
+WITNESS = 1
+"""The ID of node A, which is healthy and has a client."""
+VICTIM = 3
+"""The ID of node C, whose disk stalls and which has the other client."""
+
+FIRST_WRITE_NS = 5 * SECOND
+START_NS = 8 * SECOND
+TURN_NS = SECOND // 2
+"""The two clients take turns, so each one writes once per second, unless it is still waiting."""
+
+
+class Rescue(NamedTuple):
+    """A countdown that stopped at `time_ns`, before it ran out."""
+
+    countdown: Countdown
+    time_ns: int
+
+    @property
+    def margin_ns(self) -> int:
+        """The time that was left."""
+        return self.countdown.end_ns - self.time_ns
+
+
+class StallCluster:
+    """A simulation of three nodes in one host model, which has run until `START_NS`. A fenced node stays off.
+
+    Attributes:
+        chain: The current state of node C and of the ring.
+        laps: The number of laps that the token has made.
+        rescue: The last countdown since the latest stall, if it stopped in time. Otherwise, None.
+    """
+
+    def __init__(self, model: HostModel, *, has_ha: bool) -> None:
+        ha = HaSpec(nodes=(1, 2, 3), boot_time=Duration(0), managed=has_ha)
+        scenario = Scenario(seed=7, host_model=model, ha=ha)
+        self.model = model
+        self.simulation = Simulation(scenario, build_cluster_conf(scenario))
+        self.laps = 0.0
+        self.rescue: Rescue | None = None
+        self._token_seq = 0
+        self._next_turn_ns = FIRST_WRITE_NS
+        self._write_until(START_NS)
+        self.chain = read_disk_chain(self.simulation.cursor.state, VICTIM, WITNESS, START_NS)
+
+    @property
+    def now_ns(self) -> int:
+        """The simulated time."""
+        return self.simulation.world.now_ns
+
+    def list_writes(self, nodeid: int) -> list[WriteProgress]:
+        """Return the writes of the client on a node, oldest first."""
+        return [write for write in self.simulation.cursor.state.writes.values() if write.node == nodeid]
+
+    def list_dominoes(self) -> dict[State, Span]:
+        """Return the first span of each state that the stalls have led to, in the order in which they began."""
+        return list_fallen_dominoes(self.simulation.cursor.state, VICTIM, self.now_ns)
+
+    def list_stalls(self) -> list[Span]:
+        """Return the periods in which the disk was stalled, oldest first."""
+        return [span for span in self.simulation.cursor.state.spans if span.state is State.DISK_HUNG]
+
+    def set_disk(self, *, is_stalled: bool) -> None:
+        """Stall or release the disk on node C, unless the node is off."""
+        if self.chain.is_fenced:
+            return
+        self.simulation.intervene(
+            InjectDiskFault(node=VICTIM, fault="stuck") if is_stalled else RepairDisk(node=VICTIM)
+        )
+        self.run_until(self.now_ns)
+        if is_stalled:
+            self.rescue = None
+
+    def run_until(self, time_ns: int) -> None:
+        """Simulate up to a time, and update the attributes."""
+        self._write_until(time_ns)
+        before = self.chain
+        self.chain = read_disk_chain(self.simulation.cursor.state, VICTIM, WITNESS, time_ns)
+        if self.chain.is_removed or self.chain.is_doomed:
+            self.rescue = None
+        elif before.countdown and self.chain.is_circulating and not self.chain.countdown:
+            self.rescue = Rescue(before.countdown, time_ns)
+
+    def _write_until(self, time_ns: int) -> None:
+        while self._next_turn_ns <= time_ns:
+            self._simulate_until(self._next_turn_ns)
+            self._write(VICTIM if self._next_turn_ns % SECOND else WITNESS)
+            self._next_turn_ns += TURN_NS
+        self._simulate_until(time_ns)
+
+    def _write(self, nodeid: int) -> None:
+        writes = self.list_writes(nodeid)
+        is_waiting = bool(writes) and writes[-1].finished_ns < 0
+        if not is_waiting and not self.simulation.cursor.state.nodes[nodeid].is_powered_off:
+            path = f"nodes/pve{nodeid}/qemu-server/1{nodeid}0.conf"
+            content = f"cores: {self.now_ns // SECOND % 8 + 1}\n"
+            self.simulation.intervene(WriteInPlace(node=nodeid, path=path, content=content))
+
+    def _simulate_until(self, time_ns: int) -> None:
+        self.simulation.world.run_until(time_ns)
+        self.simulation.seek_to_simulated_end()
+        witness = self.simulation.cursor.state.nodes[WITNESS]
+        if witness.last_token and witness.members:
+            seq = witness.last_token.token_seq  # Each visit increments it, and each ring starts again at 0.
+            visits = seq - self._token_seq if seq >= self._token_seq else seq
+            self.laps += visits / len(witness.members)
+            self._token_seq = seq
+
+    def create_scenario(self) -> Scenario:
+        """Return a scenario with the stalls so far, and with only those writes during which pmxcfs blocked.
+
+        The simulator follows each write step by step, so the routine writes would bury the story.
+        """
+        scenario = self.simulation.to_scenario().without_positions()
+        blocked_at_ns = [
+            span.start_ns
+            for span in self.simulation.cursor.state.spans
+            if span.state is State.PMXCFS_BLOCKED and span.get_duration_ns(self.now_ns) >= MIN_WAIT_NS
+        ]
+        interventions: list[AnyIntervention] = [
+            write
+            for write in scenario.interventions
+            if isinstance(write, WriteInPlace) and any(0 <= at_ns - write.at < MIN_WAIT_NS for at_ns in blocked_at_ns)
+        ]
+        for stall in self.list_stalls():
+            duration = Duration(stall.get_duration_ns(self.now_ns))
+            if duration:
+                interventions.append(StallDisk(at=Duration(stall.start_ns), node=VICTIM, duration=duration))
+        interventions.sort(key=lambda intervention: intervention.at)
+        return replace(
+            scenario, title="Your stall", interventions=tuple(interventions), stop_after=Duration(self.now_ns)
+        )

@@ -1,0 +1,191 @@
+"""The clock of the stall screen, which runs its clusters in step and decides when to speed up and when to stop."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+
+from totemviz.lessons.stall.cluster import START_NS, StallCluster
+from totemviz.model.analysis.disk_chain import Stage
+from totemviz.session.jobs import Job
+from totemviz.sim.host.threads import HostModel
+from totemviz.units import MS, SECOND
+
+BOTH_MODELS = (HostModel.ARTICLE, HostModel.MEASURED)
+
+TICK_NS = 50 * MS
+"""The clusters advance in steps of this length at any speed, so a slow computer sees the same states as a fast one."""
+
+FAST_SPEED = 10
+READING_TIME_S = 6.0
+"""How long the clock runs in real time after a key or a change."""
+LAST_CHANCE_NS = 6 * SECOND
+"""How long the clock runs in real time before a watchdog's countdown ends."""
+LONGEST_STALL_NS = 90 * SECOND
+"""The length of a stall that ends a run without HA. With HA, the node would have been reset by then."""
+IDLE_PAUSE_S = 120.0
+"""After this long without a key or a change, the clock pauses, because the simulations' memory use keeps growing."""
+MAX_FRAME_S = 0.25
+"""After a longer delay between frames, the clock falls behind, so that the user doesn't miss a deadline."""
+LAP_S = 2.0
+"""The duration of one lap of the drawn token. The real token is much faster."""
+
+_MIN_SKIP_NS = 2 * SECOND
+_LAG_MEMORY_S = 2.0
+_WAITING_STAGES = (Stage.REMOVED, Stage.EXPIRED, Stage.OVERDUE, Stage.BLOCKED)
+
+
+class StallRun:
+    """One cluster for each host model, with a common clock and a common fault.
+
+    Attributes:
+        stalled_ns: When the disk last stalled, or None.
+        released_ns: When it was released after that, or None.
+        token_laps: How many laps the drawn token has made. It is slow enough for the eye to follow.
+        should_stop: A further condition on which the clock stands still, such as the goal of a lesson's task.
+    """
+
+    def __init__(self, models: Sequence[HostModel] = BOTH_MODELS, *, has_ha: bool = True) -> None:
+        self.has_ha = has_ha
+        self.clusters = [StallCluster(model, has_ha=has_ha) for model in models]
+        self.now_ns = START_NS
+        self.stalled_ns: int | None = None
+        self.released_ns: int | None = None
+        self.token_laps = 0.5
+        self.is_paused = False
+        self.should_stop: Callable[[], bool] = lambda: False
+        self._calm_s = 0.0
+        self._due_ns = 0
+        self._lags_s: list[float] = []
+        self._real_time_s = 0.0
+
+    # The state
+
+    @property
+    def is_stalled(self) -> bool:
+        """Whether the user has stalled the disk and hasn't released it."""
+        return self.stalled_ns is not None and self.released_ns is None
+
+    @property
+    def is_healthy(self) -> bool:
+        """Whether nothing is wrong in any cluster."""
+        return all(cluster.chain.stage is Stage.HEALTHY for cluster in self.clusters)
+
+    @property
+    def can_toggle(self) -> bool:
+        """Whether the disk can still make a difference in any cluster."""
+        return not all(cluster.chain.is_doomed for cluster in self.clusters)
+
+    @property
+    def has_ended(self) -> bool:
+        """Whether nothing more will happen to node C, unless the user releases or stalls the disk."""
+        if not self.has_ha:
+            return self.is_stalled and self.now_ns >= self._longest_stall_end_ns
+        stages = {cluster.chain.stage for cluster in self.clusters}
+        return Stage.GONE in stages and stages <= {Stage.GONE, Stage.HEALTHY}
+
+    @property
+    def is_stopped(self) -> bool:
+        """Whether the clock can't advance, even if it isn't paused."""
+        return self.has_ended or self.should_stop()
+
+    @property
+    def _longest_stall_end_ns(self) -> int:
+        assert self.stalled_ns is not None
+        return self.stalled_ns + LONGEST_STALL_NS
+
+    @property
+    def _situation(self) -> object:
+        """A value that differs after each change that the user must have the chance to see."""
+        chains = [cluster.chain for cluster in self.clusters]
+        watchdogs = [chain.watchdog for chain in chains if chain.watchdog and not chain.is_doomed]
+        is_last_chance = any(watchdog.end_ns - self.now_ns <= LAST_CHANCE_NS for watchdog in watchdogs)
+        return [chain.stage for chain in chains], len(watchdogs), is_last_chance
+
+    # The speed
+
+    @property
+    def fast_in_s(self) -> float | None:
+        """The real time until the clock speeds up, which is 0 if it has, or None if it isn't going to.
+
+        The clock speeds up only while node C is in trouble, every token circulates, and no deadline is near.
+        """
+        chains = [cluster.chain for cluster in self.clusters]
+        is_waiting = self.is_stalled and any(chain.stage in _WAITING_STAGES for chain in chains)
+        if not is_waiting or self.has_ended or not all(chain.is_circulating for chain in chains):
+            return None
+        limits_ns = [chain.watchdog.end_ns - LAST_CHANCE_NS for chain in chains if chain.watchdog]
+        left_ns = min(limits_ns, default=self._longest_stall_end_ns) - self.now_ns
+        reading_s = max(0.0, READING_TIME_S - self._calm_s)
+        needed_ns = reading_s * SECOND + _MIN_SKIP_NS if reading_s else 0
+        return reading_s if left_ns > needed_ns else None
+
+    @property
+    def speed(self) -> int:
+        """The simulated seconds per real second."""
+        return FAST_SPEED if self.fast_in_s == 0 else 1
+
+    @property
+    def is_lagging(self) -> bool:
+        """Whether the computer has repeatedly been too slow for `speed` in the last few seconds."""
+        return len(self._lags_s) > 1
+
+    # Commands
+
+    def toggle_disk(self) -> None:
+        """Stall or release the disk on node C in all clusters."""
+        if self.is_stalled:
+            self.released_ns = self.now_ns
+        else:
+            self.stalled_ns = self.now_ns
+            self.released_ns = None
+        for cluster in self.clusters:
+            cluster.set_disk(is_stalled=self.is_stalled)
+        self._calm_s = 0.0
+
+    def set_paused(self, is_paused: bool) -> None:
+        """Stop or start the clock. It always starts in real time."""
+        self.is_paused = is_paused
+        self._calm_s = 0.0
+        self._lags_s.clear()
+
+    def play(self, elapsed_s: float) -> None:
+        """Continue for `elapsed_s` real seconds, but not beyond the next change, so that each change gets a frame."""
+        if self.is_paused or self.is_stopped:
+            return
+        self._real_time_s += elapsed_s
+        self._lags_s = [at_s for at_s in self._lags_s if self._real_time_s - at_s < _LAG_MEMORY_S + elapsed_s]
+        if elapsed_s > MAX_FRAME_S:
+            self._lags_s.append(self._real_time_s)
+            elapsed_s = MAX_FRAME_S
+        speed = self.speed
+        self.token_laps += elapsed_s / LAP_S * (2 if speed > 1 else 1)
+        self._due_ns += round(elapsed_s * speed * SECOND)
+        self._calm_s += elapsed_s
+        while self._due_ns >= TICK_NS:
+            self._due_ns -= TICK_NS
+            if self.tick():
+                self._due_ns = 0
+        if self._calm_s > IDLE_PAUSE_S:
+            self.set_paused(True)
+
+    def skip_job(self) -> Job[None]:
+        """Return a job that runs to the next change, or for one second if all clusters are healthy.
+
+        Each chunk of the job advances the clusters.
+        """
+        start_ns = self.now_ns
+        limit_ns = SECOND if self.is_healthy else LONGEST_STALL_NS
+        self._calm_s = 0.0
+        while not self.is_stopped and self.now_ns - start_ns < limit_ns and not self.tick():
+            yield (self.now_ns - start_ns) / limit_ns
+
+    def tick(self) -> bool:
+        """Simulate `TICK_NS`, and return whether that brought a change or stopped the clock."""
+        before = self._situation
+        self.now_ns += TICK_NS
+        for cluster in self.clusters:
+            cluster.run_until(self.now_ns)
+        has_changed = self._situation != before or self.is_stopped
+        if has_changed:
+            self._calm_s = 0.0
+        return has_changed

@@ -1,0 +1,113 @@
+"""The words of the stall screen. Each sentence about a cluster depends only on that cluster's own state and spans."""
+
+from __future__ import annotations
+
+from totemviz.events.status import State
+from totemviz.lessons.stall.cluster import StallCluster
+from totemviz.lessons.stall.run import StallRun
+from totemviz.model.analysis.disk_chain import Stage
+from totemviz.sim.host.threads import HostModel
+from totemviz.units import SECOND
+
+TITLES = {HostModel.ARTICLE: "What articles claim", HostModel.MEASURED: "What real nodes do"}
+
+_SENTENCES = {
+    Stage.FENCED: "The watchdog has reset C, so the token is lost.",
+    Stage.TIMED_OUT: "The token timed out, so A and B ask who is online.",
+    Stage.FORMING: "The nodes are agreeing on who is a member.",
+    Stage.REMOVED: "A and B have removed C, and continue without it.",
+    Stage.STUCK: "Corosync on C is blocked, so the token is stuck.",
+    Stage.EXPIRED: "The watchdog expired. Nothing can stop the reset.",
+    Stage.OVERDUE: "C can't renew its lock, so its watchdog counts down.",
+    Stage.BLOCKED: "pmxcfs is blocked, but the token keeps moving.",
+    Stage.DISCONNECTED: "C is a member again, but pmxcfs has to reconnect.",
+    Stage.STALLED: "Nothing has had to wait for the disk yet.",
+    Stage.HEALTHY: "C is healthy, and both clients can write.",
+}
+_INTRODUCTIONS = {
+    HostModel.ARTICLE: "This cluster behaves as popular articles say.",
+    HostModel.MEASURED: "This cluster behaves as real nodes did in our tests.",
+}
+
+_PARTS_NOTE = (
+    "Corosync passes a token between the nodes, and only the node that has it can send. "
+    "pmxcfs stores the cluster's configuration on each node's disk."
+)
+_HA_NOTE = (
+    "With high availability (HA), each node must keep renewing a lock in pmxcfs. "
+    "After a minute without a renewal, a watchdog resets (reboots) the node."
+)
+_NO_HA_NOTE = "Without high availability (HA), no watchdog is armed, so nothing reboots a node that can't write."
+
+
+def format_wait(duration_ns: int) -> str:
+    """Format a running time with only as many digits as can be read, such as `0.4 s` or `41 s`."""
+    if duration_ns < 10 * SECOND:
+        return f"{duration_ns // (SECOND // 10) / 10:.1f} s"
+    return f"{duration_ns // SECOND} s"
+
+
+def describe_cluster(run: StallRun, cluster: StallCluster) -> str:
+    """Return the sentence above a cluster."""
+    stage = cluster.chain.stage
+    if run.stalled_ns is None:
+        return _INTRODUCTIONS[cluster.model]
+    if stage is Stage.GONE:
+        return _describe_order(cluster)
+    if run.has_ended:
+        return _describe_survivor(cluster)
+    if stage is Stage.STALLED and cluster.model is HostModel.MEASURED:
+        return "Nothing waits yet, because writes go to RAM first."
+    if stage is Stage.OVERDUE and not cluster.chain.is_pmxcfs_blocked:
+        return "The watchdog counts down until C renews its lock."
+    return _SENTENCES[stage]
+
+
+def _has_timed_out_before_reset(cluster: StallCluster) -> bool:
+    order = list(cluster.list_dominoes())
+    return State.TOKEN_TIMEOUT in order[: order.index(State.FENCED)]
+
+
+def _describe_order(cluster: StallCluster) -> str:
+    if _has_timed_out_before_reset(cluster):
+        return "The token timed out first. C was reset later."
+    return "C was reset first. Only then did the token time out."
+
+
+def _describe_survivor(cluster: StallCluster) -> str:
+    if cluster.chain.stage is Stage.HEALTHY:
+        return "C has recovered in time."
+    if cluster.chain.is_removed:
+        return "C is out of the cluster, but it wasn't reset."
+    return "C is still a member, but it can't write."
+
+
+def choose_note(run: StallRun) -> str:
+    """Return the verdict on a run with both models, or until it has ended, an explanation of the terms in use."""
+    if run.has_ended:
+        return _give_verdict(run)
+    if any(cluster.chain.watchdog or cluster.chain.is_fenced for cluster in run.clusters):
+        return _HA_NOTE
+    if not run.has_ha:
+        return _NO_HA_NOTE
+    return _PARTS_NOTE
+
+
+def _give_verdict(run: StallRun) -> str:
+    measured = next(cluster for cluster in run.clusters if cluster.model is HostModel.MEASURED)
+    if not run.has_ha:
+        return (
+            "The articles are right that a stalled disk makes the node unusable. "
+            "But without HA, the real node stays a member, and nothing resets it."
+        )
+    if not measured.chain.is_fenced:
+        return "The release came in time for the real node, but not for the node that the articles describe."
+    verdict = "The articles are right that a stalled disk can take the node down."
+    if _has_timed_out_before_reset(measured):
+        return verdict
+    return f"{verdict} They are wrong about the usual path, which leads through the watchdog, not the token."
+
+
+def describe_run(run: StallRun) -> str:
+    """Return the sentences of all clusters, for screen readers."""
+    return " ".join(f"{TITLES[cluster.model]}: {describe_cluster(run, cluster)}" for cluster in run.clusters)

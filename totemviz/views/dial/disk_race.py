@@ -1,0 +1,91 @@
+"""The table of disks, in which each disk's slowest write is a bar that races toward the watchdog's line."""
+
+from __future__ import annotations
+
+from math import ceil
+
+from totemviz.lessons.dials.disks import Verdict, find_slowest_write_ns, format_slowest_write, get_disk, judge_disk
+from totemviz.lessons.dials.experiment import Chain, DialExperiment
+from totemviz.lessons.stall.text import format_wait
+from totemviz.protocols.ha.daemon_base import ROUND_S
+from totemviz.protocols.ha.watchdog_mux import CLIENT_TIMEOUT_S
+from totemviz.units import SECOND
+from totemviz.views.drawing.canvas import Canvas
+from totemviz.views.drawing.geometry import Region
+from totemviz.views.drawing.palette import CURSOR_BACKGROUND, TINT, Blend, Tone
+from totemviz.views.drawing.text import choose_label
+from totemviz.views.drawing.wires import IDLE_COLOR
+
+OWN_DISK_KEY = "f"
+
+_VERDICT_MARKS = {
+    Verdict.GOOD: ("✓", Tone.SUCCESS),
+    Verdict.USABLE: ("~", Tone.TEXT),
+    Verdict.WEAK: ("!", Tone.TEXT),
+    Verdict.UNFIT: ("✗", Tone.PROBLEM),
+    Verdict.UNKNOWN: ("?", Tone.TEXT),
+}
+_NAME_WIDTH = 12
+_RATE_WIDTH = 10
+_VERDICT_WIDTH = len("┃ ! low fsync rate")
+_MARK_WIDTH = len("┃ !")
+_MIN_WIDTH_WITH_RATES = 72
+_MIN_WIDTH_WITH_VERDICTS = 56
+
+
+def draw_disk_race(canvas: Canvas, area: Region, experiment: DialExperiment) -> list[Region]:
+    """Draw a row for each disk, and an "Add your own disk" row until the user adds one. Return the rows' regions.
+
+    The scale is linear. The watchdog's count starts up to one HA round before a write, so its line is a zone.
+    """
+    has_rates = area.width >= _MIN_WIDTH_WITH_RATES
+    left = area.x + _NAME_WIDTH + (_RATE_WIDTH if has_rates else 0)
+    right = area.right - (_VERDICT_WIDTH if area.width >= _MIN_WIDTH_WITH_VERDICTS else _MARK_WIDTH)
+    length = max(1, right - left)
+    canvas.put(area.x + 2, area.y, "Disk", Tone.FAINT)
+    if has_rates:
+        canvas.put_right(left - 2, area.y, "fsyncs/s", Tone.FAINT)
+    limit = f"watchdog: {CLIENT_TIMEOUT_S - ROUND_S}–{CLIENT_TIMEOUT_S} s ┃"
+    canvas.put(left, area.y, choose_label(["Slowest write", "Write"], length - len(limit)), Tone.FAINT)
+    canvas.put_right(right + 1, area.y, limit, Tone.PROBLEM)
+
+    rows = [Region(area.x, area.y + 1 + index, area.width, 1) for index in range(len(experiment.dial.positions) + 1)]
+    for row, chains in zip(rows, experiment.results, strict=False):
+        chain = chains[experiment.chain_index]
+        is_selected = chain is experiment.chain and experiment.race_ns is None
+        if is_selected:
+            canvas.fill(row, CURSOR_BACKGROUND)
+            canvas.put(row.x, row.y, "▶", Tone.DATA)
+        canvas.put(row.x + 2, row.y, chain.position.label, Tone.HEAD if is_selected else Tone.TEXT, bold=is_selected)
+        if has_rates:
+            canvas.put_right(left - 2, row.y, f"{get_disk(chain).fsync_per_second:,}", Tone.DIM)
+        _draw_lane(canvas, Region(left, row.y, length, 1), chain, experiment.race_ns)
+    if len(rows) > len(experiment.results) and experiment.race_ns is None:
+        canvas.put(area.x, rows[-1].y, f"+ Add your own disk (press {OWN_DISK_KEY})", Tone.DATA)
+    return rows
+
+
+def _draw_lane(canvas: Canvas, lane: Region, chain: Chain, race_ns: int | None) -> None:
+    """Draw a disk's slowest write with its duration. Once that write has returned, draw the verdict after the lane."""
+    zone_width = lane.width * ROUND_S // CLIENT_TIMEOUT_S
+    canvas.shade(lane.right - zone_width, lane.y, zone_width, 1, Blend(Tone.PAGE, Tone.PROBLEM, TINT))
+    write_ns = find_slowest_write_ns(chain)
+    is_waiting = race_ns is not None and (write_ns is None or race_ns < write_ns)
+    verdict = judge_disk(chain)
+    if race_ns is not None and is_waiting:
+        shown_ns, duration = race_ns, format_wait(race_ns) if race_ns else ""
+        tone, label = Tone.DATA, ""
+    elif verdict is None:
+        shown_ns, duration = 0, "simulating…"
+        tone, label = Tone.FAINT, ""
+    else:
+        shown_ns, duration = write_ns or 0, format_slowest_write(chain)
+        mark, tone = _VERDICT_MARKS[verdict]
+        label = f"{mark} {verdict}"
+    canvas.put(lane.x, lane.y, "┄" * lane.width, IDLE_COLOR)
+    half_cells = ceil(2 * lane.width * min(1, shown_ns / (CLIENT_TIMEOUT_S * SECOND)))
+    x = canvas.put(lane.x, lane.y, "━" * (half_cells // 2) + "╸" * (half_cells % 2), tone)
+    duration = duration and f" {duration} "
+    canvas.put(min(x, lane.right - len(duration)), lane.y, duration, Tone.TEXT)
+    canvas.put(lane.right, lane.y, "┃", Tone.PROBLEM)
+    canvas.put(lane.right + 2, lane.y, label, tone)

@@ -1,0 +1,79 @@
+"""The ending of one cluster: its dominoes in the order in which they fell, and a time axis."""
+
+from __future__ import annotations
+
+from totemviz.events.status import State
+from totemviz.lessons.dials.dominoes import Domino
+from totemviz.lessons.dials.text import name_domino
+from totemviz.lessons.stall.cluster import StallCluster
+from totemviz.model.state.spans import Span
+from totemviz.units import SECOND
+from totemviz.views.drawing.canvas import Canvas, Hotspot
+from totemviz.views.drawing.geometry import Region
+from totemviz.views.drawing.palette import Tone
+from totemviz.views.drawing.wires import IDLE_COLOR
+from totemviz.views.timeline.domino_row import FALLEN_SHARE, TALL_HEIGHT, draw_fallen_domino
+from totemviz.views.timeline.run_canvas import choose_tone, tint
+
+_SHORT_HEIGHT = 3
+_MAX_DOMINOES = 7
+_MIN_WIDTH = len("corosync")
+_MAX_WIDTH = 12
+_MILESTONES = {State.REMOVED: "removed", State.FENCED: "fenced"}
+
+
+def draw_ending(canvas: Canvas, area: Region, cluster: StallCluster) -> None:
+    """Draw the dominoes, in two rows if `area` is narrow, and the time axis if a row is left for it."""
+    spans = list(cluster.list_dominoes().values())
+    start_ns = spans[0].start_ns
+    pitch = min(_MAX_WIDTH + 3, max(_MIN_WIDTH + 1, (area.width + 1) // _MAX_DOMINOES))
+    gap = 3 if pitch > _MAX_WIDTH else 1
+    per_row = max(1, (area.width + gap) // pitch)
+    row_count = 1 if per_row >= _MAX_DOMINOES else 2
+    height = TALL_HEIGHT if area.height > row_count * TALL_HEIGHT else _SHORT_HEIGHT
+    for index, span in enumerate(spans):
+        row, column = divmod(index, per_row)
+        block = Region(area.x + column * pitch, area.y + row * height, pitch - gap, height - 1)
+        if column:
+            canvas.put(block.x - 1 - gap // 2, block.y + (height - 2) // 2, "▸", Tone.HEAD)
+        draw_fallen_domino(canvas, block, _name(span), tint(choose_tone(span), FALLEN_SHARE))
+        canvas.hotspots.append(Hotspot(block, tooltip=f"{' '.join(_name(span))}\n{span.row.meaning}"))
+        caption = _format_offset(span.start_ns - start_ns) if index else _count_stalls(cluster)
+        canvas.put(block.x, block.bottom, caption.center(block.width), Tone.DIM)
+    if area.height > row_count * height:
+        _draw_axis(canvas, Region(area.x, area.y + row_count * height, area.width, 1), cluster, spans)
+
+
+def _name(span: Span) -> list[str]:
+    return ["disk", "stalled"] if span.state is State.DISK_HUNG else name_domino(Domino(span.state), "C")
+
+
+def _format_offset(offset_ns: int) -> str:
+    return f"+{offset_ns / SECOND:.1f} s" if offset_ns < 10 * SECOND else f"+{offset_ns / SECOND:.0f} s"
+
+
+def _count_stalls(cluster: StallCluster) -> str:
+    count = len(cluster.list_stalls())
+    return "0 s" if count == 1 else f"{count} times"
+
+
+def _draw_axis(canvas: Canvas, row: Region, cluster: StallCluster, spans: list[Span]) -> None:
+    """Draw the time from the first stall until now. Stalls are thick, and the removal and the reset are labeled."""
+    start_ns = spans[0].start_ns
+    length = row.width - len(" removed at 00 s")
+
+    def locate(time_ns: int) -> int:
+        return row.x + (length - 1) * (time_ns - start_ns) // max(1, cluster.now_ns - start_ns)
+
+    canvas.put(row.x, row.y, "┄" * length, IDLE_COLOR)
+    for stall in cluster.list_stalls():
+        x = locate(stall.start_ns)
+        canvas.put(x, row.y, "━" * (locate(stall.end_ns or cluster.now_ns) - x + 1), Tone.PROBLEM)
+    milestones = [span for span in spans if span.state in _MILESTONES]
+    columns = [locate(span.start_ns) for span in milestones]
+    for span, x in zip(milestones, columns, strict=True):
+        label = f"{_MILESTONES[span.state]} at {(span.start_ns - start_ns) / SECOND:.0f} s"
+        if any(0 < other - x <= len(label) + 2 for other in columns):
+            canvas.put_right(x + 1, row.y, f" {label} ┃", Tone.HEAD, bold=True)
+        else:
+            canvas.put(x, row.y, f"┃ {label} ", Tone.HEAD, bold=True)
