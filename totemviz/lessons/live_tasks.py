@@ -11,9 +11,9 @@ import msgspec
 from totemviz.events.status import State
 from totemviz.lessons.dials.cache import RunCache
 from totemviz.lessons.dials.dial import find_dial
-from totemviz.lessons.dials.experiment import DialExperiment
+from totemviz.lessons.dials.experiment import Chain, DialExperiment
 from totemviz.lessons.event_patterns import LessonFieldError
-from totemviz.lessons.stall.cluster import WITNESS, StallCluster
+from totemviz.lessons.stall.cluster import VICTIM, WITNESS, StallCluster
 from totemviz.lessons.stall.run import BOTH_MODELS, LONGEST_STALL_NS, StallRun
 from totemviz.model.analysis.disk_chain import Stage
 from totemviz.session.jobs import Job, run_job
@@ -25,6 +25,7 @@ EXAMPLE_DISK = "250 fsyncs/s and 100 MB/s"
 CLOSE_CALL_NS = 10 * SECOND
 
 TOO_EARLY = "You released the disk too early. Press {key:fault} to stall it again."
+NO_SPEED = "A backup can't be simulated without a write speed. Add the disk again, and fill in both fields."
 TOO_LATE = "It is too late now. Press {key:lesson.back} to try again."
 
 
@@ -67,6 +68,15 @@ def _has_waited_for_token(cluster: StallCluster) -> bool:
     return cluster.chain.is_token_stuck and write.finished_ns < 0 and cluster.now_ns - write.started_ns >= SECOND // 2
 
 
+def _can_write(cluster: StallCluster, nodeid: int) -> bool:
+    """Return whether a client has had enough successful writes for the picture to show it."""
+    return all(write.succeeded for write in cluster.list_writes(nodeid)[-2:])
+
+
+def _continues_without_victim(cluster: StallCluster) -> bool:
+    return cluster.chain.stage is Stage.REMOVED and _can_write(cluster, WITNESS)
+
+
 def _has_survived_timeout(cluster: StallCluster) -> bool:
     rescue = cluster.rescue
     timeout_ns = rescue.countdown.token_timeout_ns if rescue else None
@@ -78,7 +88,11 @@ def _has_timed_out(cluster: StallCluster) -> bool:
 
 
 def _has_rejoined(cluster: StallCluster) -> bool:
-    return cluster.chain.stage is Stage.HEALTHY and State.REMOVED in cluster.list_dominoes()
+    return (
+        cluster.chain.stage is Stage.HEALTHY
+        and State.REMOVED in cluster.list_dominoes()
+        and _can_write(cluster, VICTIM)
+    )
 
 
 def _is_near_expiry(cluster: StallCluster) -> bool:
@@ -110,7 +124,7 @@ class _Rule(NamedTuple):
 _RULES = {
     Goal.STUCK: _Rule(HostModel.ARTICLE, _has_waited_for_token),
     Goal.RESCUED: _Rule(HostModel.ARTICLE, _has_survived_timeout, _has_timed_out, lambda each: each.chain.is_removed),
-    Goal.REMOVED: _Rule(HostModel.ARTICLE, lambda each: each.chain.is_removed and each.chain.stage is Stage.REMOVED),
+    Goal.REMOVED: _Rule(HostModel.ARTICLE, _continues_without_victim),
     Goal.REJOINED: _Rule(HostModel.ARTICLE, _has_rejoined, lambda each: each.chain.is_removed),
     Goal.CLOSE_CALL: _Rule(HostModel.MEASURED, _had_close_call, _is_near_expiry),
 }
@@ -129,7 +143,7 @@ def validate_live_setup(setup: LiveSetup, previous: LiveSetup | None) -> None:
 
 
 class StallTask:
-    """A task on the stall screen. The clock of `run` stands still once the goal is reached."""
+    """A task on the stall screen. `previous` is the completed task whose run it continues, or None."""
 
     def __init__(self, setup: LiveSetup, previous: StallTask | None = None) -> None:
         self._setup = setup
@@ -139,7 +153,6 @@ class StallTask:
     def _adopt(self, run: StallRun) -> None:
         self.run = run
         self._start_ns = run.now_ns
-        run.should_stop = lambda: self.is_done
 
     @property
     def is_done(self) -> bool:
@@ -184,8 +197,6 @@ class StallTask:
 class RaceTask:
     """A task in the disk race, which doesn't begin until the learner starts it."""
 
-    feedback = ""
-
     def __init__(self, setup: LiveSetup, previous: RaceTask | None = None) -> None:
         self._setup = setup
         if previous is None:
@@ -197,11 +208,18 @@ class RaceTask:
     @property
     def is_done(self) -> bool:
         """Whether the goal is reached."""
-        experiment = self.experiment
         if self._setup.until is Goal.RACED:
-            return experiment.race_ns is None
-        own_results = experiment.results[len(experiment.dial.positions) :]
-        return any(chains[0].is_final for chains in own_results)
+            return self.experiment.race_ns is None
+        return any(chain.is_final and chain.run_count for chain in self._own_chains)
+
+    @property
+    def feedback(self) -> str:
+        """What to do after adding a disk that can't be simulated, or ""."""
+        return NO_SPEED if any(not chain.run_count for chain in self._own_chains) else ""
+
+    @property
+    def _own_chains(self) -> list[Chain]:
+        return self.experiment.list_all_chains()[len(self.experiment.dial.positions) :]
 
     def solve_job(self) -> Job[None]:
         """Return a job that finishes the race, and adds and simulates a disk if that is the goal."""

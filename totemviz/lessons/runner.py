@@ -227,8 +227,9 @@ class LessonRun:
         if index not in self._live_tasks:
             setup = self.lesson.steps[index].live
             assert setup is not None
+            is_resumed = index - 1 not in self._live_tasks
             previous = self._get_live_task(index - 1) if setup.continues else None
-            if previous is not None and not previous.is_done:  # The lesson has been resumed.
+            if previous is not None and is_resumed:
                 run_job(previous.solve_job())
             self._live_tasks[index] = create_live_task(setup, previous)
         return self._live_tasks[index]

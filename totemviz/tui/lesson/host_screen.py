@@ -26,8 +26,6 @@ from totemviz.views.drawing.theme import DARK
 
 _Result = TypeVar("_Result")
 
-_MAX_SHORT_HEIGHT = 24
-
 
 class LessonHostScreen(Screen[_Result]):
     """A screen with one picture and a footer. During a lesson, the lesson panel is between them.
@@ -64,10 +62,6 @@ class LessonHostScreen(Screen[_Result]):
 
     def on_mount(self) -> None:
         self.watch_palette(self.palette)
-        self.redraw()
-
-    def on_resize(self) -> None:
-        self.lesson_panel.set_class(self.size.height <= _MAX_SHORT_HEIGHT, "-untitled")
         self.redraw()
 
     def watch_palette(self, palette: Palette) -> None:

@@ -30,6 +30,8 @@ FRAME_S = 0.05
 BUTTONS = {"fault": "Stall/release", "step.next": "Next change", "lesson.back": "start over", "lesson.hint": "hint"}
 """The labels that replace the keys on a touch screen, by command ID."""
 
+_MAX_SHORT_HEIGHT = 24
+"""Up to this height, the heading of a lesson's step is in the status line."""
 _CLOCK_WIDTH = len("  10× speed in 4 s  ")
 
 
@@ -87,6 +89,9 @@ class StallScreen(LessonHostScreen[StallCluster | Literal["dial"] | None]):
     def on_mount(self) -> None:
         self.run.set_paused(self.run.is_paused or self._starts_paused)
 
+    def on_resize(self) -> None:
+        self.lesson_panel.set_class(self.size.height <= _MAX_SHORT_HEIGHT, "-untitled")
+
     def on_screen_resume(self) -> None:
         self.redraw()
 
@@ -94,9 +99,13 @@ class StallScreen(LessonHostScreen[StallCluster | Literal["dial"] | None]):
 
     @property
     def _is_running(self) -> bool:
-        """Whether time passes. While a lesson asks or explains something, only a healthy cluster keeps running."""
-        run = self.run
-        return self.is_active and not run.is_paused and not run.is_stopped and (self.is_in_control or run.is_healthy)
+        return self.is_active and not self.run.is_paused and not self.run.is_stopped
+
+    def _is_held_by_lesson(self) -> bool:
+        """Return whether the task is done, or the lesson asks or explains something while a cluster is in trouble."""
+        if self.lesson is None or self.lesson.finished or self.task_of_step is None:
+            return False
+        return self.task_of_step.is_done if self.is_in_control else not self.run.is_healthy
 
     def redraw(self) -> None:
         """Update the screen, and schedule the next frame if the clock is running."""
@@ -112,6 +121,7 @@ class StallScreen(LessonHostScreen[StallCluster | Literal["dial"] | None]):
     def _follow_task(self, task: StallTask, *, is_open: bool) -> None:
         """Show the task's run. A task that begins with a countdown begins paused, so that there is time to read."""
         self.view.run = task.run
+        task.run.should_stop = self._is_held_by_lesson
         if is_open and self._started_task != (task, task.run):
             self._started_task = task, task.run
             has_countdown = any(cluster.chain.countdown for cluster in task.run.clusters)

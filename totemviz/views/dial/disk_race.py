@@ -31,6 +31,7 @@ _VERDICT_WIDTH = len("┃ ! low fsync rate")
 _MARK_WIDTH = len("┃ !")
 _MIN_WIDTH_WITH_RATES = 72
 _MIN_WIDTH_WITH_VERDICTS = 56
+_MIN_SPACIOUS_HEIGHT = 26
 
 
 def draw_disk_race(canvas: Canvas, area: Region, experiment: DialExperiment) -> list[Region]:
@@ -49,7 +50,9 @@ def draw_disk_race(canvas: Canvas, area: Region, experiment: DialExperiment) -> 
     canvas.put(left, area.y, choose_label(["Slowest write", "Write"], length - len(limit)), Tone.FAINT)
     canvas.put_right(right + 1, area.y, limit, Tone.PROBLEM)
 
-    rows = [Region(area.x, area.y + 1 + index, area.width, 1) for index in range(len(experiment.dial.positions) + 1)]
+    pitch = 2 if area.height >= _MIN_SPACIOUS_HEIGHT else 1
+    row_count = len(experiment.dial.positions) + 1
+    rows = [Region(area.x, area.y + pitch * (index + 1), area.width, 1) for index in range(row_count)]
     for row, chains in zip(rows, experiment.results, strict=False):
         chain = chains[experiment.chain_index]
         is_selected = chain is experiment.chain and experiment.race_ns is None
@@ -60,15 +63,21 @@ def draw_disk_race(canvas: Canvas, area: Region, experiment: DialExperiment) -> 
         if has_rates:
             canvas.put_right(left - 2, row.y, f"{get_disk(chain).fsync_per_second:,}", Tone.DIM)
         _draw_lane(canvas, Region(left, row.y, length, 1), chain, experiment.race_ns)
+    _draw_limit(canvas, Region.from_corners(left, area.y + 1, right, rows[len(experiment.results) - 1].bottom))
     if len(rows) > len(experiment.results) and experiment.race_ns is None:
         canvas.put(area.x, rows[-1].y, f"+ Add your own disk (press {OWN_DISK_KEY})", Tone.DATA)
     return rows
 
 
+def _draw_limit(canvas: Canvas, lanes: Region) -> None:
+    width = lanes.width * ROUND_S // CLIENT_TIMEOUT_S
+    canvas.shade(lanes.right - width, lanes.y, width, lanes.height, Blend(Tone.PAGE, Tone.PROBLEM, TINT))
+    for y in lanes.line_range:
+        canvas.put(lanes.right, y, "┃", Tone.PROBLEM)
+
+
 def _draw_lane(canvas: Canvas, lane: Region, chain: Chain, race_ns: int | None) -> None:
     """Draw a disk's slowest write with its duration. Once that write has returned, draw the verdict after the lane."""
-    zone_width = lane.width * ROUND_S // CLIENT_TIMEOUT_S
-    canvas.shade(lane.right - zone_width, lane.y, zone_width, 1, Blend(Tone.PAGE, Tone.PROBLEM, TINT))
     write_ns = find_slowest_write_ns(chain)
     is_waiting = race_ns is not None and (write_ns is None or race_ns < write_ns)
     verdict = judge_disk(chain)
@@ -83,9 +92,8 @@ def _draw_lane(canvas: Canvas, lane: Region, chain: Chain, race_ns: int | None) 
         mark, tone = _VERDICT_MARKS[verdict]
         label = f"{mark} {verdict}"
     canvas.put(lane.x, lane.y, "┄" * lane.width, IDLE_COLOR)
-    half_cells = ceil(2 * lane.width * min(1, shown_ns / (CLIENT_TIMEOUT_S * SECOND)))
-    x = canvas.put(lane.x, lane.y, "━" * (half_cells // 2) + "╸" * (half_cells % 2), tone)
+    share = min(1, shown_ns / (CLIENT_TIMEOUT_S * SECOND))
+    x = canvas.put(lane.x, lane.y, "▆" * ceil(lane.width * share), tone)
     duration = duration and f" {duration} "
     canvas.put(min(x, lane.right - len(duration)), lane.y, duration, Tone.TEXT)
-    canvas.put(lane.right, lane.y, "┃", Tone.PROBLEM)
     canvas.put(lane.right + 2, lane.y, label, tone)

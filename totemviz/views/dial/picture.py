@@ -20,7 +20,7 @@ _RACE_HEADINGS = (
     f"A backup saturates each disk. How long does a write wait? ({RACE_SPEED}× speed)",
     "A backup on each disk",
 )
-_MIN_PANEL_HEIGHT = 6
+_MIN_PANEL_HEIGHT = 8
 _MAX_PANEL_HEIGHT = 16
 _MAX_NOTE_HEIGHT = 4
 _MIN_SPACIOUS_HEIGHT = 30

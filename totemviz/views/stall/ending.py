@@ -19,7 +19,9 @@ _SHORT_HEIGHT = 3
 _MAX_DOMINOES = 7
 _MIN_WIDTH = len("corosync")
 _MAX_WIDTH = 12
-_MILESTONES = {State.REMOVED: "removed", State.FENCED: "fenced"}
+_MILESTONES = {State.REMOVED: "removed", State.FENCED: "reset"}
+_OWN_NAMES = {State.DISK_HUNG: ["disk", "stalled"], State.FENCED: ["node C", "reset"]}
+"""The dominoes that are named as in the figure, and not as in the Timeline view."""
 
 
 def draw_ending(canvas: Canvas, area: Region, cluster: StallCluster) -> None:
@@ -41,11 +43,12 @@ def draw_ending(canvas: Canvas, area: Region, cluster: StallCluster) -> None:
         caption = _format_offset(span.start_ns - start_ns) if index else _count_stalls(cluster)
         canvas.put(block.x, block.bottom, caption.center(block.width), Tone.DIM)
     if area.height > row_count * height:
-        _draw_axis(canvas, Region(area.x, area.y + row_count * height, area.width, 1), cluster, spans)
+        y = area.y + row_count * height
+        _draw_axis(canvas, Region(area.x, y + 1 if y + 2 < area.bottom else y, area.width, 1), cluster, spans)
 
 
 def _name(span: Span) -> list[str]:
-    return ["disk", "stalled"] if span.state is State.DISK_HUNG else name_domino(Domino(span.state), "C")
+    return _OWN_NAMES.get(span.state) or name_domino(Domino(span.state), "C")
 
 
 def _format_offset(offset_ns: int) -> str:
@@ -69,6 +72,8 @@ def _draw_axis(canvas: Canvas, row: Region, cluster: StallCluster, spans: list[S
     for stall in cluster.list_stalls():
         x = locate(stall.start_ns)
         canvas.put(x, row.y, "━" * (locate(stall.end_ns or cluster.now_ns) - x + 1), Tone.PROBLEM)
+    if not cluster.chain.is_fenced:
+        canvas.put(row.x + length, row.y, f" {(cluster.now_ns - start_ns) // SECOND} s", Tone.DIM)
     milestones = [span for span in spans if span.state in _MILESTONES]
     columns = [locate(span.start_ns) for span in milestones]
     for span, x in zip(milestones, columns, strict=True):

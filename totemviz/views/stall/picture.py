@@ -92,14 +92,14 @@ def draw_stall(run: StallRun, width: int, height: int, *, status: Line, note: st
 
 def _draw_heading(canvas: Canvas, area: Region, run: StallRun, cluster: StallCluster) -> None:
     """Draw the title, the sentence, and the setup. Of the last two, one is beside the title, and one is below it."""
-    x = canvas.put(area.x, area.y, TITLES[cluster.model], Tone.DIM, bold=True) + 2
+    x = canvas.put(area.x, area.y, TITLES[cluster.model], Tone.HEAD, bold=True) + 2
     sentence = describe_cluster(run, cluster)
     setup = list_model_labels(cluster.model.value)[-1]
     if run.has_ha:
         setup += " with HA"
     if area.width >= _MIN_WIDTH_FOR_ONE_LINE:
         canvas.put(area.x + _TITLE_WIDTH, area.y, sentence, Tone.HEAD)
-        canvas.put_right(area.right, area.y + 1, setup, Tone.FAINT)
+        canvas.put(area.x, area.y + 1, setup, Tone.FAINT)
         return
     canvas.put_right(area.right, area.y, choose_label([setup], area.right - x), Tone.FAINT)
     for y, line in enumerate(wrap_text(sentence, area.width, area.height - 1), area.y + 1):
