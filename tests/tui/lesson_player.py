@@ -2,8 +2,12 @@
 
 from __future__ import annotations
 
+import re
+from collections.abc import Callable
+
 from tests.tui.harness import User
 from totemviz.lessons.catalog import find_lesson
+from totemviz.lessons.live_tasks import Goal
 from totemviz.lessons.quiz import CHOICE_KEYS
 from totemviz.lessons.runner import Phase
 from totemviz.lessons.task_solver import choose_answers
@@ -11,6 +15,11 @@ from totemviz.tui.app import TotemvizApp
 from totemviz.tui.lesson.markup import render_inline_markup
 from totemviz.tui.pages.cluster import ClusterView
 from totemviz.views.cluster.rack.layout import lay_out_rack
+
+LIVE_STEP_S = 20
+MAX_CHANGES = 15
+RELEASE_CUES = {Goal.RESCUED: "token timed out", Goal.CLOSE_CALL: r"expires in \d\.\d s"}
+"""What the learner sees when it is time to release the disk."""
 
 
 def locate_nodes(view: ClusterView, size: tuple[int, int]) -> dict[int, tuple[int, int]]:
@@ -53,10 +62,6 @@ async def finish_phase(user: User) -> None:
     run = user.workspace.lesson
     before = run.progress_key
     if run.question is not None:
-        if run.awaits_dial_result:
-            await user.press("enter")
-            await user.wait_until(lambda: user.app.screen.experiment.chain.is_final)
-            await user.press("escape")
         await answer_question(user)
     elif user.simulator.lessons.can_advance:
         await user.press("enter")
@@ -65,6 +70,30 @@ async def finish_phase(user: User) -> None:
             if run.progress_key == before:
                 await user.press("h")
     assert run.progress_key != before, user.text
+
+
+async def play_live_task(user: User, on_frame: Callable[[], object] = lambda: None) -> float:
+    """Complete a live task while its clock is paused, and return the seconds that it would take in real time."""
+    run = user.workspace.lesson
+    index = run.index
+    goal = run.step.live.until
+    if goal is Goal.ADDED:
+        await user.press("f")
+        await user.type("250")
+        await user.press("tab")
+        await user.submit("100")
+        await user.wait_until(lambda: not run.is_at_task(index))
+        await user.settle()
+        return LIVE_STEP_S
+    if goal is Goal.RACED or not run.live.run.is_stalled or goal is Goal.REJOINED:
+        await user.press("x")
+    for _ in range(MAX_CHANGES):
+        if not run.is_at_task(index):
+            return 2 * LIVE_STEP_S if goal in (Goal.ENDED, Goal.CLOSE_CALL) else LIVE_STEP_S
+        on_frame()
+        is_due = re.search(RELEASE_CUES[goal], user.text) if goal in RELEASE_CUES else None
+        await user.press("x" if is_due and run.live.run.is_stalled else "right")
+    raise AssertionError(user.text)
 
 
 class LessonClock:

@@ -2,41 +2,24 @@
 
 from __future__ import annotations
 
+import re
 from itertools import product
-from pathlib import Path
 
 import pytest
 
 from tests.tui.harness import drive
 from tests.tui.lesson_player import read_boxes
+from totemviz.lessons.dials.cache import RunCache
 from totemviz.lessons.dials.dial import find_dial
-from totemviz.lessons.dials.disks import describe_verdict
+from totemviz.lessons.dials.disks import describe_verdict, find_slowest_write_ns, judge_disk
 from totemviz.lessons.dials.experiment import DialExperiment
 from totemviz.lessons.dials.text import format_time_left
-from totemviz.lessons.runner import Phase
-from totemviz.lessons.schema import parse_lesson
 from totemviz.sim.host.threads import HostModel
 from totemviz.tui.app import TotemvizApp
 from totemviz.tui.start_screen import StartScreen
+from totemviz.units import SECOND
 from totemviz.views.dial.picture import draw_dial
 from totemviz.views.drawing.palette import Tone
-
-DIAL_LESSON = """
-title = "A dial"
-summary = "For tests"
-scenario = { host_model = "article" }
-
-[[steps]]
-title = "Turn it"
-text = "The disk stalls."
-task = "Look."
-goal = "time > 0s"
-dial = "fsync-stall"
-dial_value = "100ms"
-why = "That is why."
-saw.question = "Does the token wait?"
-saw.choices = [{ text = "Certainly", right = true }, { text = "Never", because = "Look again." }]
-"""
 
 
 @pytest.fixture(autouse=True)
@@ -49,10 +32,10 @@ def _compute_only_the_selected_run(monkeypatch: pytest.MonkeyPatch) -> None:
     )
 
 
-async def test_six_keys_show_the_whole_chain_without_color(monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_seven_keys_show_the_whole_chain_without_color(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("NO_COLOR", "1")
     async with drive(TotemvizApp(start_screen=True), (80, 24)) as user:
-        await user.press("down", "down", "enter", "right", "right", "right")
+        await user.press("down", "down", "enter", "d", "right", "right", "right")
         experiment = user.app.screen.experiment
         await user.wait_until(lambda: experiment.chain.runs)
         y = user.find("removed")[1]
@@ -73,7 +56,7 @@ async def test_six_keys_show_the_whole_chain_without_color(monkeypatch: pytest.M
         assert user.app.screen.experiment.chain.worst_run is run
         await user.click_text("100 ms")
         assert experiment.chain.position.value == "100ms"
-        await user.press("escape")
+        await user.press("escape", "escape")
         assert isinstance(user.app.screen, StartScreen)
 
 
@@ -112,39 +95,6 @@ async def test_run_on_the_users_own_disk_ends_with_the_verdict() -> None:
         assert verdict in user.text
 
 
-@pytest.mark.slow
-async def test_question_waits_for_the_result_of_its_dial(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(DialExperiment, "find_next_chain", lambda _: None)
-    monkeypatch.setattr("totemviz.lessons.dials.cache.load_bundled_run", lambda _: None)
-    lesson_file = parse_lesson(DIAL_LESSON, Path("dial.toml"))
-    async with drive(TotemvizApp(on_start=lambda app: app.simulator.lessons.start(lesson_file)), (80, 24)) as user:
-        lesson = user.workspace.lesson
-        await user.press("enter", "escape", "a", "b")
-        assert lesson.phase is Phase.OBSERVE
-        assert "Certainly" not in user.text
-
-        await user.press("enter")
-        experiment = user.app.screen.experiment
-        await user.press("left")
-        while not experiment.chain.is_final:
-            experiment.chain.advance()
-        await user.press("escape", "a")
-        assert lesson.phase is Phase.OBSERVE, "another position doesn't answer the question"
-
-        await user.press("enter", "right")
-        while not experiment.chain.is_final:
-            assert experiment.list_waiting_chains()[0] is experiment.chain
-            experiment.chain.advance()
-        assert [chain.model for chain in user.app.screen.experiment.chains] == [HostModel.ARTICLE]
-        assert lesson.question.question in user.text
-        await user.press("enter")
-        assert user.workspace.lesson is None
-        await user.press("escape", "escape")
-        assert user.workspace.lesson is lesson
-        await user.click_text("Certainly")
-        assert lesson.phase is Phase.EXPLAIN
-
-
 def test_time_left_stays_in_its_column_on_a_phone() -> None:
     experiment = DialExperiment(find_dial("fsync-stall"), run_count=1)
     while chain := experiment.find_next_chain():
@@ -165,26 +115,28 @@ def test_disk_verdict_is_whole_on_a_phone() -> None:
 
 
 def test_domino_that_did_not_fall_is_not_highlighted() -> None:
-    experiment = DialExperiment(find_dial("fsync-stall").limit_to(HostModel.ARTICLE), run_count=1)
-    while not experiment.chain.is_final:
-        experiment.chain.advance()
+    experiment = DialExperiment(find_dial("fsync-stall"), run_count=1)
+    for chain in experiment.chains:
+        while not chain.is_final:
+            chain.advance()
     canvas = draw_dial(experiment, 100, 30).canvas
     cells = canvas.read(product(range(100), range(30))).values()
     assert experiment.chain.next_limit is not None
     assert {color for character, color, *_ in cells if character == "╭"} == {Tone.LINE}
 
 
-@pytest.mark.slow
-def test_plot_of_the_disk_dial_grows_with_a_slower_disk() -> None:
-    experiment = DialExperiment(find_dial("system-disk"), run_count=1)
-    full_cells = []
-    for disk in ("ssd-plp", "usb-stick"):
-        experiment.select(experiment.dial.file.values.index(disk))
-        while not experiment.chain.is_final:
-            experiment.chain.advance()
-        canvas = draw_dial(experiment, 80, 23).canvas
-        full_cells.append(sum(canvas.get_text(y).count("█") for y in range(23)))
-    assert full_cells[0] == 0 < full_cells[1]
+def test_disks_race_on_a_linear_scale_and_get_their_verdicts_as_they_finish() -> None:
+    experiment = DialExperiment(find_dial("system-disk"), cache=RunCache())
+    for race_s in (0, 10, 40, 60):
+        experiment.race_ns = race_s * SECOND
+        picture = draw_dial(experiment, 80, 23)
+        assert not picture.chains
+        for chain, row in zip(experiment.list_all_chains(), picture.positions, strict=False):
+            line = picture.canvas.get_text(row.y)
+            write_s = find_slowest_write_ns(chain) / SECOND
+            lane_width = line.index("┃") - re.search("[▆┄]", line).start()
+            assert line.count("▆") == pytest.approx(lane_width * min(race_s, write_s) / 60, abs=1)
+            assert (judge_disk(chain) in line) == (write_s <= race_s)
 
 
 @pytest.mark.slow

@@ -14,7 +14,7 @@ from tests.lessons.course_terms import find_terms, list_defined_terms
 from tests.paths import TESTS
 from tests.session.tour import shows_direct_cause
 from tests.tui.harness import User, drive
-from tests.tui.lesson_player import LessonClock, finish_phase, locate_nodes, open_lesson, read_boxes
+from tests.tui.lesson_player import LessonClock, finish_phase, locate_nodes, open_lesson, play_live_task, read_boxes
 from totemviz.lessons.catalog import find_lesson
 from totemviz.lessons.challenges import CHALLENGE_LESSON
 from totemviz.lessons.pacing_validator import measure_playback_s
@@ -38,7 +38,6 @@ from totemviz.views.names import Page
 FIRST_TRACK = TRACKS["protocol"].lessons
 MAX_STEPS = 6
 MAX_PRESSES = 15
-DIAL_S = 60
 SUMMARY_S = 60
 MAX_WAIT_NS = 80 * SECOND
 
@@ -49,7 +48,7 @@ PICTURE_SIZES = {(80, 24): (80, 13), (120, 40): (120, 24)}
 
 def assert_picture_holds_still(user: User, places: dict[int, object]) -> None:
     """Check the picture's size, and that the nodes are where `places` first saw them in this step, on both screens."""
-    if user.simulator.page is Page.CLUSTER:
+    if user.app.screen is user.simulator and user.simulator.page is Page.CLUSTER:
         view = user.simulator.views.visible_content
         assert view.size == PICTURE_SIZES[user.app.size], user.text
         corners = [locate_nodes(view, size) for size in PICTURE_SIZES.values()]
@@ -58,14 +57,14 @@ def assert_picture_holds_still(user: User, places: dict[int, object]) -> None:
 
 
 def assert_prompt_is_visible(user: User) -> None:
-    panel = user.simulator.lesson_panel
+    panel = user.app.screen.lesson_panel
     prompt = panel.query_one("#lesson-prompt")
     if prompt.display:
-        assert 0 < prompt.region.y < prompt.region.bottom <= user.simulator.footer.region.y, user.text
+        assert 0 < prompt.region.y < prompt.region.bottom <= user.app.screen.footer.region.y, user.text
     else:
         assert "enter continue" in user.lines[-1], user.text
-    assert panel.text.title in user.text, user.text
-    assert user.simulator.views.size.height >= 5, user.text
+    assert panel.text.title in user.text or "next change" in user.text, user.text
+    assert panel.region.y >= 10 if user.workspace.lesson.live else user.simulator.views.size.height >= 5, user.text
 
 
 @pytest.mark.parametrize("name", [name for name in COURSE_ORDER if name not in FIRST_TRACK])
@@ -101,7 +100,8 @@ def list_mentioned_labels(run: LessonRun) -> list[str]:
 
 def read_view(user: User) -> str:
     """Return the text of the narration and the view, without the lesson panel."""
-    return " ".join(" ".join(user.lines[1 : user.simulator.lesson_panel.region.y]).split())
+    top = 0 if user.workspace.lesson.live else 1
+    return " ".join(" ".join(user.lines[top : user.app.screen.lesson_panel.region.y]).split())
 
 
 def assert_labels_are_visible(user: User, labels: list[str]) -> None:
@@ -113,14 +113,6 @@ def assert_view_uses_only_defined_terms(user: User) -> None:
     run = user.workspace.lesson
     defined = list_defined_terms(run.lesson.name, run.index)
     assert [term for term in find_terms(read_view(user)) if term.lower() not in defined] == [], user.text
-
-
-async def assert_dial_uses_only_defined_terms(user: User) -> None:
-    run = user.workspace.lesson
-    defined = list_defined_terms(run.lesson.name, run.index)
-    await user.press("enter")
-    assert [term for term in find_terms(user.text) if term.lower() not in defined] == [], user.text
-    await user.press("escape")
 
 
 def assert_headline_names_a_result(user: User) -> None:
@@ -144,6 +136,8 @@ async def step_without_waiting(user: User, key: str) -> None:
 async def follow_instruction(user: User) -> float:
     """Press the keys that the open task names, and return how many seconds any playback would have taken."""
     run = user.workspace.lesson
+    if run.live:
+        return await play_live_task(user, lambda: assert_view_uses_only_defined_terms(user))
     playback_s = 0.0
     task = next(text for text, is_done in run.tasks if not is_done)
     before = (run.progress_key, run.tasks)
@@ -191,7 +185,7 @@ async def test_first_track_needs_no_hints_mentions_only_what_is_visible_and_fits
             assert_prompt_is_visible(user)
             assert_view_uses_only_defined_terms(user)
             assert_headline_names_a_result(user)
-            assert not user.simulator.lesson_panel.can_scroll, user.text
+            assert not user.app.screen.lesson_panel.can_scroll, user.text
             if checked != run.progress_key and (labels := list_mentioned_labels(run)):
                 for size in (120, 40), (80, 24):
                     await user.resize(*size)
@@ -199,9 +193,6 @@ async def test_first_track_needs_no_hints_mentions_only_what_is_visible_and_fits
                     assert_labels_are_visible(user, labels)
                     assert_view_uses_only_defined_terms(user)
             checked = run.progress_key
-            if run.offers_dial:
-                await assert_dial_uses_only_defined_terms(user)
-                clock.other_s += DIAL_S
             clock.read()
             if run.phase is Phase.TASK and not run.needs_new_session:
                 clock.other_s += await follow_instruction(user)
@@ -244,7 +235,7 @@ async def test_menu_of_the_first_track_fits_on_a_small_screen() -> None:
 
 @pytest.mark.slow
 async def test_request_to_test_a_prediction_is_next_to_the_task() -> None:
-    async with drive(open_lesson("system-disk"), (80, 24)) as user:
+    async with drive(open_lesson("one-disk"), (80, 24)) as user:
         await user.press("a")
         assert user.find("test your prediction")[1] == user.find("▸ Press")[1] - 1
 
@@ -332,7 +323,7 @@ async def test_defined_term_links_to_the_glossary() -> None:
 
 @pytest.mark.slow
 async def test_question_freezes_the_cluster_until_a_click_answers_it() -> None:
-    async with drive(open_lesson("system-disk")) as user:
+    async with drive(open_lesson("one-disk")) as user:
         run = user.workspace.lesson
         position = user.workspace.session.cursor.position
         for key in ("right", "space", "w", "x", "end", "f"):
@@ -444,12 +435,8 @@ async def test_values_that_diverged_end_up_equal_with_the_token() -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("name", ["domino", "hung-disk"])
-async def test_hung_disk_is_shown_as_the_cause(name: str) -> None:
-    async with drive(open_lesson(name), (80, 24)) as user:
-        run = user.workspace.lesson
-        while (run.index, run.phase) != (1, Phase.EXPLAIN):
-            await finish_phase(user)
+async def test_hung_disk_is_shown_as_the_cause() -> None:
+    async with drive(open_lesson("one-disk"), (80, 24)) as user:
         assert "blocked" in read_boxes(user, "pmxcfs")[-1]
         assert re.search("━┿━+┿━+▶", read_view(user)), "one line leads through the page cache"
         assert "hangs" in read_boxes(user, "disk")[-1]
@@ -532,7 +519,7 @@ async def test_fault_that_the_task_names_needs_no_dialog(tmp_path: Path) -> None
 
 @pytest.mark.slow
 async def test_free_play_lifts_the_freeze_and_returns_to_the_question() -> None:
-    async with drive(open_lesson("system-disk")) as user:
+    async with drive(open_lesson("one-disk")) as user:
         position = user.workspace.session.cursor.position
         await user.command("lesson.free")
         await user.press("right", "w")

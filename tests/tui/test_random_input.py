@@ -55,6 +55,8 @@ APPS = {
     "simulation": lambda: TotemvizApp(started()),
     "recording": lambda: TotemvizApp(Session(recording().timeline)),
     "lesson": lambda: TotemvizApp(on_start=lambda app: app.simulator.lessons.start(find_lesson("four-stages"))),
+    "stall": lambda: TotemvizApp(on_start=TotemvizApp.action_open_stall),
+    "live lesson": lambda: TotemvizApp(on_start=lambda app: app.action_open_lesson("domino")),
     "puzzle": lambda: TotemvizApp(on_start=lambda app: app.action_open_lesson("break-lost-token")),
 }
 
@@ -125,7 +127,13 @@ async def show_rack(user: User, _: Path) -> None:
 
 async def show_dial(user: User, _: Path) -> None:
     await user.command("dial.stall")
+    await user.press("d")
     await user.wait_until(lambda: user.app.screen.experiment.chain.runs)
+
+
+async def show_stall(user: User, _: Path) -> None:
+    await user.command("dial.stall")
+    await user.press("x", "right")
 
 
 async def show_end_of_lesson(user: User, _: Path) -> None:
@@ -147,7 +155,9 @@ async def show_exercise(user: User, directory: Path) -> None:
 
 
 @pytest.mark.usefixtures("ready_for_any_input")
-@pytest.mark.parametrize("show", [show_outcome, show_rack, show_dial, show_end_of_lesson, show_puzzle, show_exercise])
+@pytest.mark.parametrize(
+    "show", [show_outcome, show_rack, show_dial, show_stall, show_end_of_lesson, show_puzzle, show_exercise]
+)
 @pytest.mark.parametrize("seed", range(SEED_COUNT))
 @pytest.mark.slow
 async def test_content_survives_tiny_terminals_and_unwritable_directories(

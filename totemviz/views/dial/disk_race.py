@@ -28,9 +28,9 @@ _VERDICT_MARKS = {
 _NAME_WIDTH = 12
 _RATE_WIDTH = 10
 _VERDICT_WIDTH = len("┃ ! low fsync rate")
-_MARK_WIDTH = len("┃ !")
+_NARROW_VERDICT_WIDTH = len("┃ ? unknown")
 _MIN_WIDTH_WITH_RATES = 72
-_MIN_WIDTH_WITH_VERDICTS = 56
+_MIN_WIDTH_WITH_LONG_VERDICTS = 56
 _MIN_SPACIOUS_HEIGHT = 26
 
 
@@ -41,7 +41,7 @@ def draw_disk_race(canvas: Canvas, area: Region, experiment: DialExperiment) -> 
     """
     has_rates = area.width >= _MIN_WIDTH_WITH_RATES
     left = area.x + _NAME_WIDTH + (_RATE_WIDTH if has_rates else 0)
-    right = area.right - (_VERDICT_WIDTH if area.width >= _MIN_WIDTH_WITH_VERDICTS else _MARK_WIDTH)
+    right = area.right - (_VERDICT_WIDTH if area.width >= _MIN_WIDTH_WITH_LONG_VERDICTS else _NARROW_VERDICT_WIDTH)
     length = max(1, right - left)
     canvas.put(area.x + 2, area.y, "Disk", Tone.FAINT)
     if has_rates:
@@ -90,7 +90,7 @@ def _draw_lane(canvas: Canvas, lane: Region, chain: Chain, race_ns: int | None) 
     else:
         shown_ns, duration = write_ns or 0, format_slowest_write(chain)
         mark, tone = _VERDICT_MARKS[verdict]
-        label = f"{mark} {verdict}"
+        label = choose_label([f"{mark} {verdict}", mark], canvas.width - lane.right - 2)
     canvas.put(lane.x, lane.y, "┄" * lane.width, IDLE_COLOR)
     share = min(1, shown_ns / (CLIENT_TIMEOUT_S * SECOND))
     x = canvas.put(lane.x, lane.y, "▆" * ceil(lane.width * share), tone)

@@ -1,0 +1,275 @@
+"""Tests of the stall screen and of the lessons that run on it. The screen's clock is a fake one."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable
+
+import pytest
+from syrupy.assertion import SnapshotAssertion
+
+from tests.tui.harness import User, drive
+from tests.tui.lesson_player import answer_question, finish_phase, open_lesson, play_live_task
+from tests.tui.snapshots import matches
+from totemviz.events.status import State
+from totemviz.lessons.progress import ProgressStore
+from totemviz.lessons.runner import Phase
+from totemviz.lessons.stall.run import FAST_SPEED, MAX_FRAME_S, READING_TIME_S, StallRun
+from totemviz.lessons.stall.text import choose_note
+from totemviz.model.analysis.disk_chain import Stage
+from totemviz.sim.host.threads import HostModel
+from totemviz.tui.app import TotemvizApp
+from totemviz.tui.dial.screen import DialScreen
+from totemviz.tui.settings import Settings
+from totemviz.tui.stall.screen import StallScreen
+from totemviz.tui.start_screen import StartScreen
+from totemviz.units import MS, SECOND
+
+SMALL = (80, 24)
+
+
+class FakeClock:
+    """The real time as the stall screen sees it. It stands still unless a test lets it pass."""
+
+    def __init__(self) -> None:
+        self.now_s = 0.0
+
+    async def play(self, user: User, until: Callable[[], object], frame_s: float = 0.2) -> None:
+        """Play frames until a condition is true."""
+        for _ in range(1000):
+            if until():
+                await user.settle()
+                return
+            self.now_s += frame_s
+            user.app.screen.play_frame()
+        raise AssertionError(user.text)
+
+    async def wait(self, user: User, duration_s: float) -> None:
+        end_s = self.now_s + duration_s
+        await self.play(user, lambda: self.now_s >= end_s)
+
+
+@pytest.fixture(autouse=True)
+def clock(monkeypatch: pytest.MonkeyPatch) -> FakeClock:
+    fake = FakeClock()
+    monkeypatch.setattr("totemviz.tui.stall.screen.monotonic", lambda: fake.now_s)
+    monkeypatch.setattr("totemviz.tui.stall.screen.FRAME_S", 3600)  # The test plays the frames.
+    return fake
+
+
+def open_stall(settings: Settings | None = None) -> TotemvizApp:
+    return TotemvizApp(settings=settings, on_start=TotemvizApp.action_open_stall)
+
+
+def list_stages(run: StallRun) -> list[Stage]:
+    return [cluster.chain.stage for cluster in run.clusters]
+
+
+async def skip_until(user: User, condition: Callable[[], object]) -> None:
+    for _ in range(15):
+        if condition():
+            return
+        await user.press("right")
+    raise AssertionError(user.text)
+
+
+async def test_menu_opens_the_screen_and_a_click_stalls_and_releases_the_disk(clock: FakeClock) -> None:
+    async with drive(TotemvizApp(start_screen=True), SMALL) as user:
+        await user.press("down", "down", "enter")
+        run = user.app.screen.run
+        start_ns = run.now_ns
+        await user.click_text("disk ═")
+        await clock.wait(user, 1)
+        assert run.is_stalled
+        assert run.now_ns == start_ns, "without animations, the clock is paused, and a stall doesn't start it"
+
+        await user.press("space")
+        await clock.play(user, lambda: run.clusters[0].chain.stage is Stage.TIMED_OUT)
+        await user.click_text("disk ═")
+        await clock.play(user, lambda: run.is_healthy)
+        assert re.search(r"3\.\d s to spare", user.text)
+
+        await user.press("question_mark")
+        assert "running simulation" in user.text
+        assert "Legend" not in user.text
+        await user.press("escape", "escape")
+        assert isinstance(user.app.screen, StartScreen)
+
+
+@pytest.mark.slow
+async def test_clock_announces_that_it_speeds_up_and_slows_down_for_the_last_chance(clock: FakeClock) -> None:
+    async with drive(open_stall(), SMALL) as user:
+        run = user.app.screen.run
+        await user.press("space", "x")
+        await clock.play(user, lambda: list_stages(run) == [Stage.REMOVED, Stage.OVERDUE])
+        changed_s = clock.now_s
+        await clock.wait(user, 3)
+        assert run.speed == 1
+        assert re.search(r"10× speed in \d s", user.text)
+        await clock.play(user, lambda: run.speed == FAST_SPEED)
+        assert clock.now_s - changed_s >= READING_TIME_S - 0.2
+        await clock.play(user, lambda: run.speed == 1)
+        assert re.search(r"watchdog expires in (5\.9|6\.0) s", user.text)
+
+        await clock.play(user, lambda: not run.can_toggle)
+        assert "release" not in user.text
+        await user.press("x")
+        await clock.play(user, lambda: run.has_ended)
+        assert run.is_stalled
+        assert choose_note(run) in " ".join(user.text.split())
+
+
+@pytest.mark.slow
+async def test_slow_computer_slows_the_clock_and_shows_every_state(clock: FakeClock) -> None:
+    reference = StallRun()
+    reference.toggle_disk()
+    expected = []
+    while not reference.has_ended:
+        if reference.tick():
+            expected.append((reference.now_ns, list_stages(reference)))
+    async with drive(open_stall(), SMALL) as user:
+        run = user.app.screen.run
+        await user.press("x", "space")
+        start_ns = run.now_ns
+        await clock.play(user, lambda: clock.now_s >= 15, frame_s=5)
+        assert run.now_ns - start_ns <= 3 * MAX_FRAME_S * SECOND
+        assert "slowed" in user.lines[-2]
+        shown = []
+        await clock.play(user, lambda: shown.append((run.now_ns, list_stages(run))) or run.has_ended, frame_s=5)
+        assert [state for state in expected if state[0] > shown[0][0] and state not in shown] == []
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("size", [(45, 30), (80, 24), (120, 40), (200, 60)], ids="{0[0]}x{0[1]}".format)
+async def test_stall(size: tuple[int, int], snapshot: SnapshotAssertion) -> None:
+    async with drive(open_stall(), size) as user:
+        run = user.app.screen.run
+        await user.press("x")
+        await skip_until(user, lambda: run.clusters[0].chain.stage is Stage.TIMED_OUT)
+        assert matches(user, snapshot, "timeout"), user.text
+        await skip_until(user, lambda: run.has_ended)
+        assert matches(user, snapshot, "ending"), user.text
+
+
+@pytest.mark.slow
+async def test_without_ha_the_real_node_stays_a_member_and_recovers(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("NO_COLOR", "1")
+    async with drive(open_stall(Settings(keys={"fault": "f", "lesson.hint": "j"})), SMALL) as user:
+        await user.press("j", "f")
+        run = user.app.screen.run
+        await skip_until(user, lambda: run.has_ended)
+        assert list(run.clusters[1].list_dominoes()) == [State.DISK_HUNG, State.PMXCFS_BLOCKED]
+        await user.press("f")
+        await skip_until(user, lambda: run.is_healthy)
+        await user.press("r")
+        assert (user.app.screen.run.has_ha, user.app.screen.run.stalled_ns) == (False, None)
+
+
+@pytest.mark.slow
+async def test_enter_opens_the_same_run_in_the_simulator_and_escape_returns() -> None:
+    async with drive(open_stall(), SMALL) as user:
+        run = user.app.screen.run
+        await user.press("enter")
+        assert isinstance(user.app.screen, StallScreen), "there is nothing to step through yet"
+        await user.press("x")
+        await skip_until(user, lambda: run.has_ended)
+        for cluster, keys in zip(run.clusters, (["up"], []), strict=True):
+            await user.press("enter", *keys, "enter")
+            await user.wait_until(lambda: not user.workspace.playback.is_booting)
+            simulation = user.workspace.simulation
+            assert simulation.scenario.host_model is cluster.model
+            assert simulation.cursor_time_ns == run.stalled_ns
+            simulation.advance(simulation.demo_end_ns - simulation.cursor_time_ns + SECOND)
+            for state in State.REMOVED, State.FENCED:
+                span = next(span for span in simulation.cursor.state.spans if span.state is state)
+                assert span.start_ns == pytest.approx(cluster.list_dominoes()[state].start_ns, abs=100 * MS)
+            await user.press("escape")
+            assert user.app.screen.run is run
+
+
+async def test_dial_is_one_key_away() -> None:
+    async with drive(open_stall(), SMALL) as user:
+        run = user.app.screen.run
+        await user.press("d")
+        assert list(user.app.screen.experiment.dial.chains) == [HostModel.ARTICLE, HostModel.MEASURED]
+        await user.press("escape")
+        assert user.app.screen.run is run
+
+
+# Lessons
+
+
+@pytest.mark.slow
+async def test_rescue_that_is_too_early_or_too_late_gets_feedback_and_another_try(clock: FakeClock) -> None:
+    async with drive(open_lesson("domino"), SMALL) as user:
+        user.app.animation_level = "full"
+        lesson = user.workspace.lesson
+        await user.press("x")
+        assert not lesson.live.run.is_stalled, "the question comes first"
+        await user.click_text("No node")
+        await user.press("x")
+        await clock.play(user, lambda: lesson.phase is Phase.EXPLAIN)
+        await user.press("enter")
+        stuck_ns = lesson.live.run.now_ns
+        await clock.wait(user, 20)
+        assert lesson.live.run.now_ns == stuck_ns, "the countdown waits until the learner has read the task"
+
+        await user.press("space", "x")
+        await clock.wait(user, 1)
+        assert "too early" in user.text
+        await user.press("x")
+        await clock.wait(user, 9)
+        assert "too late" in user.text
+        await user.press("r")
+        assert "too late" not in user.text
+        await user.press("space")
+        await clock.play(user, lambda: lesson.live.run.clusters[0].chain.stage is Stage.TIMED_OUT)
+        await user.press("x")
+        await clock.play(user, lambda: lesson.phase is Phase.EXPLAIN)
+        assert lesson.index == 1
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("name", ["domino", "hung-disk", "system-disk"])
+async def test_each_live_step_resumes_and_can_be_completed_by_hints(name: str) -> None:
+    is_live = True
+    while is_live:
+        async with drive(open_lesson(name), SMALL) as user:
+            lesson = user.workspace.lesson
+            index = lesson.index
+            assert isinstance(user.app.screen, StallScreen | DialScreen)
+            assert lesson.phase is not Phase.EXPLAIN
+            while lesson.index == index:
+                await finish_phase(user)
+            is_live = not lesson.finished and lesson.live is not None
+            assert (user.app.screen is user.simulator) == (lesson.live is None)
+        assert ProgressStore().records[name].completed_steps == index + 1
+
+
+@pytest.mark.slow
+async def test_lesson_continues_after_the_menu_and_leads_to_its_puzzle() -> None:
+    async with drive(open_lesson("domino"), SMALL) as user:
+        lesson = user.workspace.lesson
+        await answer_question(user)
+        await user.press("x", "escape")
+        assert isinstance(user.app.screen, StartScreen)
+        await user.press("enter")
+        assert user.app.screen.run.is_stalled
+        await play_live_task(user)
+        while not lesson.finished:
+            await finish_phase(user)
+        await user.press("p")
+        assert user.app.screen.game.level.name == "break-freeze"
+
+
+@pytest.mark.slow
+async def test_race_hides_its_result_until_the_learner_has_run_it() -> None:
+    async with drive(open_lesson("system-disk"), SMALL) as user:
+        lesson = user.workspace.lesson
+        await user.press("x", "f")
+        await answer_question(user)
+        assert not re.search(r"avoid|\d\.\d s", user.text)
+        await user.press("x", "enter", "f")
+        await user.submit("250")
+        assert lesson.near_miss_text, "a disk without a write speed can't race"
+        assert lesson.is_at_task(1)

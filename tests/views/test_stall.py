@@ -1,0 +1,215 @@
+"""Compares the characters of the stall picture with the spans of the simulations that it shows."""
+
+from __future__ import annotations
+
+import re
+from itertools import product
+
+import pytest
+from hypothesis import example, given, settings
+from hypothesis import strategies as st
+
+from tests.tiers import IS_NIGHTLY
+from totemviz.events.status import State
+from totemviz.lessons.stall.cluster import VICTIM, WITNESS, StallCluster
+from totemviz.lessons.stall.run import TICK_NS, StallRun
+from totemviz.lessons.stall.text import TITLES, choose_note, describe_cluster
+from totemviz.model.state.spans import Span
+from totemviz.session.jobs import run_job
+from totemviz.units import MS, SECOND
+from totemviz.views.stall.picture import draw_stall
+
+SIZE = (80, 23)
+BRIEF_NS = 50 * MS
+LIMITS = {"C is removed": State.REMOVED, "watchdog expires": State.WATCHDOG_EXPIRED, "C is reset": State.FENCED}
+DOMINOES = {
+    "disk stalled": State.DISK_HUNG,
+    "pmxcfs blocked": State.PMXCFS_BLOCKED,
+    "corosync blocked": State.COROSYNC_BLOCKED,
+    "token timeout": State.TOKEN_TIMEOUT,
+    "node C removed": State.REMOVED,
+    "watchdog expires": State.WATCHDOG_EXPIRED,
+    "node C reset": State.FENCED,
+}
+
+
+def read_lines(run: StallRun, width: int, height: int) -> list[str]:
+    canvas = draw_stall(run, width, height, status=[], note=choose_note(run))
+    return [canvas.get_text(y) for y in range(height)]
+
+
+def read_figures(run: StallRun) -> list[list[str]]:
+    """Return the lines of each cluster's figure."""
+    lines = read_lines(run, *SIZE)
+    starts = [next(y for y, line in enumerate(lines) if TITLES[each.model] in line) for each in run.clusters]
+    return [lines[start : start + starts[1] - starts[0]] for start in starts]
+
+
+def list_spans(cluster: StallCluster, state: State) -> list[Span]:
+    """Return the spans of a state since the first stall: the token timeouts of A and B, and otherwise those of C."""
+    spans = list(cluster.simulation.cursor.state.spans)
+    start_ns = min((span.start_ns for span in spans if span.state is State.DISK_HUNG), default=cluster.now_ns)
+    is_wait = state in (State.PMXCFS_BLOCKED, State.COROSYNC_BLOCKED, State.TOKEN_STUCK)
+    return [
+        span
+        for span in spans
+        if span.state is state
+        and span.start_ns >= start_ns
+        and (span.node == VICTIM) != (state is State.TOKEN_TIMEOUT)
+        and (span.get_duration_ns(cluster.now_ns) >= BRIEF_NS or not is_wait)
+    ]
+
+
+def is_in(cluster: StallCluster, state: State) -> bool:
+    return any(span.end_ns is None for span in list_spans(cluster, state))
+
+
+def check_boxes(cluster: StallCluster, lines: list[str]) -> None:
+    middle = next(line for line in lines if "node C" in line and "║" in line)
+    words = re.findall(r"\b(ok|off|blocked|stalled)\b", middle)
+    problems = {State.COROSYNC_BLOCKED: "blocked", State.PMXCFS_BLOCKED: "blocked", State.DISK_HUNG: "stalled"}
+    expected = [word if is_in(cluster, state) else "ok" for state, word in problems.items()]
+    assert words == (["off"] * 3 if is_in(cluster, State.FENCED) else expected)
+    if "stuck" in middle:
+        assert is_in(cluster, State.TOKEN_STUCK)
+    witness = cluster.simulation.cursor.state.nodes[WITNESS]
+    if "laps" in middle:
+        assert cluster.now_ns - witness.last_token_ns < SECOND, "the drawn token moves only while the real one does"
+    if "lost" in middle:
+        assert is_in(cluster, State.FENCED) or witness.state != "OPERATIONAL" or is_in(cluster, State.TOKEN_TIMEOUT)
+
+
+def check_sentence(cluster: StallCluster, sentence: str) -> None:
+    """Check each claim that a sentence can make."""
+    is_member = not is_in(cluster, State.REMOVED)
+    claims = {
+        "is blocked, so": is_in(cluster, State.COROSYNC_BLOCKED),
+        "pmxcfs is blocked": is_in(cluster, State.PMXCFS_BLOCKED),
+        "timed out": bool(list_spans(cluster, State.TOKEN_TIMEOUT)),
+        "have removed": not is_member,
+        "out of the cluster": not is_member,
+        "C is a member": is_member,
+        "still a member": is_member and is_in(cluster, State.PMXCFS_BLOCKED),
+        "counts down": is_in(cluster, State.WATCHDOG_OVERDUE),
+        "expired": is_in(cluster, State.WATCHDOG_EXPIRED),
+        "C was reset": is_in(cluster, State.FENCED),
+        "has reset": is_in(cluster, State.FENCED),
+        "wasn't reset": not is_in(cluster, State.FENCED),
+        "Nothing waits": not is_in(cluster, State.PMXCFS_BLOCKED) and not is_in(cluster, State.COROSYNC_BLOCKED),
+        "healthy": is_member and not is_in(cluster, State.DISK_HUNG),
+        "recovered": is_member and not is_in(cluster, State.DISK_HUNG),
+    }
+    assert [claim for claim, is_true in claims.items() if claim in sentence and not is_true] == []
+    if "first" in sentence and "reset" in sentence:
+        timeout_ns, reset_ns = (list_spans(cluster, each)[0].start_ns for each in (State.TOKEN_TIMEOUT, State.FENCED))
+        assert sentence.startswith("The token") == (timeout_ns < reset_ns)
+
+
+def check_ending(cluster: StallCluster, lines: list[str]) -> None:
+    top = next(y for y, line in enumerate(lines) if "▄" in line)
+    blocks = [slice(*match.span()) for match in re.finditer("▄+", lines[top])]
+    names = [" ".join(f"{lines[top + 1][block]} {lines[top + 2][block]}".split()) for block in blocks]
+    firsts = [spans[0] for state in DOMINOES.values() if (spans := list_spans(cluster, state))]
+    firsts.sort(key=lambda span: span.id)
+    assert [DOMINOES[name] for name in names] == [span.state for span in firsts]
+    for block, span in zip(blocks[1:], firsts[1:], strict=True):
+        shown_s = float(lines[top + 4][block].strip(" +s"))
+        assert shown_s == pytest.approx((span.start_ns - firsts[0].start_ns) / SECOND, abs=0.51)
+
+
+class BarChecker:
+    """Remembers what each bar has announced since the last key, and compares that with what happens."""
+
+    def __init__(self) -> None:
+        self._announced: dict[tuple[StallCluster, State], tuple[int, float]] = {}
+
+    def forget(self) -> None:
+        self._announced.clear()
+
+    def check(self, cluster: StallCluster, lines: list[str]) -> None:
+        text = "\n".join(lines)
+        for (owner, state), (at_ns, due_ns) in list(self._announced.items()):
+            if owner is cluster and (later := [span for span in list_spans(cluster, state) if span.start_ns > at_ns]):
+                assert -0.1 * SECOND < later[0].start_ns - due_ns < 0.25 * SECOND
+                del self._announced[owner, state]
+        if match := re.search(rf"┃ ({'|'.join(LIMITS)}) in ([\d.]+) s", text):
+            state = LIMITS[match[1]]
+            assert not is_in(cluster, state)
+            if "." in match[2]:
+                self._announced[cluster, state] = cluster.now_ns, cluster.now_ns + float(match[2]) * SECOND
+        else:
+            assert not is_in(cluster, State.WATCHDOG_OVERDUE)
+            assert not is_in(cluster, State.WATCHDOG_EXPIRED)
+            assert is_in(cluster, State.REMOVED) or not is_in(cluster, State.TOKEN_STUCK)
+        if "to spare" in text:
+            stalled_ns = list_spans(cluster, State.DISK_HUNG)[-1].start_ns
+            assert not is_in(cluster, State.REMOVED)
+            assert not is_in(cluster, State.FENCED)
+            if "token timeout" in text:
+                assert all(span.start_ns < stalled_ns for span in list_spans(cluster, State.REMOVED))
+
+
+def check_picture(run: StallRun, bars: BarChecker) -> None:
+    for cluster, lines in zip(run.clusters, read_figures(run), strict=True):
+        try:
+            assert describe_cluster(run, cluster) in lines[0]
+            check_sentence(cluster, describe_cluster(run, cluster))
+            if run.has_ended:
+                check_ending(cluster, lines)
+            else:
+                check_boxes(cluster, lines)
+                bars.check(cluster, lines)
+        except AssertionError as error:
+            error.add_note("\n".join([f"At {run.now_ns / SECOND} s:", *lines]))
+            raise
+
+
+TICKS = st.one_of(st.integers(0, 3), st.integers(0, 160), st.integers(0, 1200))
+
+
+@pytest.mark.slow
+@settings(max_examples=100 if IS_NIGHTLY else 8)
+@given(has_ha=st.booleans(), waits=st.lists(TICKS, min_size=1, max_size=5))
+@example(has_ha=True, waits=[40, 1090, 400])  # The release saves only one cluster.
+@example(has_ha=True, waits=[0, 240, 0])  # A double press follows the removal.
+@example(has_ha=False, waits=[7, 100, 30])  # The first stall ends between the two timeouts.
+def test_picture_agrees_with_the_spans_after_any_series_of_stalls(has_ha: bool, waits: list[int]) -> None:
+    """Each wait is a number of ticks before a key press. The disk is finally left stalled until the ending."""
+    run = StallRun(has_ha=has_ha)
+    bars = BarChecker()
+    for tick_count in waits:
+        for _ in range(tick_count):
+            if not run.has_ended:
+                run.tick()
+                check_picture(run, bars)
+        if run.can_toggle:
+            run.toggle_disk()
+            bars.forget()
+            check_picture(run, bars)
+    if run.can_toggle and not run.is_stalled:
+        run.toggle_disk()
+        bars.forget()
+    limit_ns = run.now_ns + 100 * SECOND
+    while not run.has_ended:
+        assert run.now_ns < limit_ns
+        if run.tick() or run.now_ns % (10 * TICK_NS) == 0:
+            check_picture(run, bars)
+    for cluster in run.clusters:
+        assert {span.node for span in cluster.simulation.cursor.state.spans if span.state is State.FENCED} <= {VICTIM}
+        assert is_in(cluster, State.FENCED) == has_ha
+
+
+@pytest.mark.slow
+def test_every_state_is_whole_from_a_phone_to_a_large_terminal() -> None:
+    run = StallRun()
+    run.toggle_disk()
+    while not run.has_ended:
+        run_job(run.skip_job())
+        for size in product((1, 9, 30), (1, 5, 12)):
+            read_lines(run, *size)
+        for size in (45, 29), (60, 17), (80, 17), (80, 23), (120, 39), (200, 59):
+            text = " ".join(" ".join(read_lines(run, *size)).split())
+            assert "…" not in text, size
+            assert text.count("stalled") + text.count("off") >= len(run.clusters)
+            assert run.has_ended or text.count("╝") == len(run.clusters)
+            assert not run.has_ended or choose_note(run) in text
