@@ -32,7 +32,7 @@ from totemviz.recording.logs.hosts import Logs
 from totemviz.recording.logs.logged_event import LoggedEvent
 from totemviz.recording.logs.node_ids import identify_nodes
 from totemviz.recording.logs.parser import LogLine
-from totemviz.recording.logs.restarts import date_restarts
+from totemviz.recording.logs.restarts import add_silences, date_restarts
 from totemviz.recording.logs.stalled_syncs import find_stalled_syncs
 from totemviz.recording.node_labels import label_nodes
 from totemviz.recording.statuses import StatusWriter, is_derived
@@ -109,6 +109,7 @@ def _read_events(logs: Logs, nodes: list[ev.NodeInfo]) -> list[LoggedEvent]:
     events += find_stalled_syncs(logs, ids)
     events.sort(key=_order_event)
     date_restarts(events)
+    add_silences(events)
     events += [*find_guest_outages(events, ids), *find_guest_restarts(events)]
     events.sort(key=lambda event: event.time_ns)
     return events

@@ -32,6 +32,7 @@ ALSO_TRUE_IF = {
     State.COROSYNC_DOWN: {State.SHUTTING_DOWN, State.OFF},
     State.PMXCFS_DOWN: {State.SHUTTING_DOWN, State.OFF},
     State.RESTARTED: {State.OFF, State.FENCED},
+    State.SILENT: {State.OFF, State.FENCED, State.COROSYNC_DOWN, State.ISOLATED},
     State.GUEST_STRANDED: {State.GUEST_DOWN},
     State.GUEST_REASSIGNED: {State.GUEST_DOWN},
     State.LINK_DOWN: {State.KNET_DOWN},  # Only another line would show that it was the last link.
@@ -138,3 +139,30 @@ def test_every_state_in_the_logs_occurred(nodes: int, faults: str, duration_s: i
         if not has_occurred(truth, span, node, shift_ns) and not was_left_out(memberships, span, node, shift_ns)
     ]
     assert not invented, "; ".join(invented)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("nodes", "faults", "silent"),
+    [
+        (3, "power_loss node=3; restart node=3 at=40s", [3]),
+        (2, "power_loss node=1; restart node=1 at=40s", [1]),
+        (3, "kill_permanently node=3 process=corosync; restart_service node=3 process=corosync at=40s", [3]),
+        (5, "power_loss node=3; power_loss node=1 at=30s; restart node=3 at=45s; restart node=1 at=50s", [1, 3]),
+        (5, "partition nodes=1; power_loss node=3 at=35s; restart node=3 at=50s", [3]),
+        (3, "partition nodes=3; heal at=35s; power_loss node=3 at=50s; restart node=3 at=65s", [3]),
+        (3, "partition nodes=3; heal at=40s", []),
+        (3, "partition nodes=3; restart_service node=3 process=corosync at=35s; heal at=45s", []),
+        (3, "partition nodes=3; heal at=100s", []),  # The node is fenced, and boots again.
+        (3, "shutdown node=3 reboot=true", []),
+        (3, "restart_service node=3 process=corosync", []),
+    ],
+)
+def test_node_is_silent_only_if_its_corosync_stopped_without_a_trace(
+    nodes: int, faults: str, silent: list[int]
+) -> None:
+    world = World(*build_scenario(ClusterOptions(nodes=nodes, ha=True, fault=tuple(faults.split("; ")))))
+    world.run_until(160 * SECOND)
+    lines = [line for line in iter_log_lines(world.timeline) if line.process == "corosync"]
+    found = (node for span, node, _ in read_back(lines, world.epoch_s) if span.state is State.SILENT)
+    assert sorted(map(identify, found)) == silent

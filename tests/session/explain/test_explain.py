@@ -11,6 +11,7 @@ import pytest
 import totemviz
 from tests.commands import run_totemviz
 from tests.recording.capture_files import read_frames, write_frames
+from tests.recording.recordings import SHIPPED
 from tests.session.explain.reading import BOOT, CASES, CRON, EXPIRY, SAMPLE_LOGS, explain, make_log, open_logs
 from totemviz.events.status import State
 from totemviz.lessons.recordings import find_recording
@@ -49,6 +50,13 @@ def test_inferred_reset_names_its_rule() -> None:
     spans = RecordedIncidents(open_logs(make_log({0: EXPIRY})).merged).state.spans
     [reset] = [span for span in spans if span.state is State.FENCED]
     assert (reset.is_inferred, reset.status.rule, reset.start_ns) == (True, "L5", 11e9)
+
+
+def test_node_that_restarts_during_its_absence_was_silent() -> None:
+    result = explain(*(path.read_text() for path in sorted((SHIPPED / "power-loss").glob("*.log"))))
+    assert "pve3 was silent" in result["summary"]
+    assert "restart" in result["summary"]
+    assert "knet_down" not in [step["kind"] for step in result["outcome"]["chain"]]
 
 
 def test_boot_marker_between_two_hosts_is_not_a_restart() -> None:

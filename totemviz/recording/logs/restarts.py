@@ -1,14 +1,19 @@
-"""Rule L9 infers when a restarted host went down, which can be long after the last line of a quiet log."""
+"""Rule L9 infers when a restarted host or corosync went down, which can be long after the last line of its log."""
 
 from __future__ import annotations
 
+from collections import defaultdict
+from collections.abc import Iterable
 from itertools import islice
 
-from totemviz.events.events import NodeBooted
-from totemviz.events.status import State, Status
-from totemviz.protocols.totem.effects import MembershipInstalled, StateEntered
+from totemviz.events.events import HostLinkChanged, NodeBooted, ProcessStarted
+from totemviz.events.logcatalog.matcher import COROSYNC
+from totemviz.events.logcatalog.rows import LogEvent
+from totemviz.events.status import Part, State, Status
+from totemviz.protocols.totem.effects import Log, MembershipInstalled, StateEntered
 from totemviz.protocols.totem.states import GatherReason
 from totemviz.recording.logs.logged_event import LoggedEvent
+from totemviz.recording.logs.parser import LogLine
 from totemviz.recording.rules import Rule
 from totemviz.units import SECOND
 
@@ -43,3 +48,75 @@ def _find_notice_ns(events: list[LoggedEvent], index: int) -> int | None:
                 since_ns = event.time_ns - _MAX_CONSENSUS_NS
                 return min(time_ns for time_ns in (*timeouts_ns, event.time_ns) if time_ns >= since_ns)
     return None
+
+
+def add_silences(events: list[LoggedEvent]) -> None:
+    """Report a node as silent if other nodes miss it, and the next thing that its corosync logs is a start.
+
+    A corosync that is only isolated misses those nodes too, so its node isn't reported, even if it restarts later.
+    `events` must be sorted by time. The list is modified in place and remains sorted.
+    """
+    finder = _SilenceFinder()
+    for event in events:
+        finder.read(event)
+    events[:0] = finder.silences  # A silence has to precede the reactions that have the same time.
+    events.sort(key=lambda event: event.time_ns)
+
+
+class _SilenceFinder:
+    """Follows which nodes miss each other. Call `read` for each event, and then take the result from `silences`."""
+
+    def __init__(self) -> None:
+        self.silences: list[LoggedEvent] = []
+        self._timeouts_ns: dict[int, int] = {}
+        """The time of the token timeout of each node that is still forming a new membership."""
+        self._missed_since_ns: defaultdict[int, dict[int, int]] = defaultdict(dict)
+        """For each node, the nodes that miss it, and since when."""
+        self._seen_ns: dict[int, int] = {}
+        """When each node last booted, joined a membership, or logged a line of corosync other than its start."""
+
+    def read(self, event: LoggedEvent) -> None:
+        witness = event.node
+        match event.body:
+            case StateEntered(reason=GatherReason.TOKEN_LOST_OPERATIONAL):
+                self._timeouts_ns[witness] = event.time_ns
+            case Status(state=State.KNET_DOWN, peers=peers):
+                self._note_missing(peers, event)
+            case MembershipInstalled(members=members, joined=joined, left=left):
+                self._note_missing(left, event)
+                self._timeouts_ns.pop(witness, None)
+                for member in (*members, *joined):
+                    self._missed_since_ns[member].pop(witness, None)
+                    self._seen_ns[member] = event.time_ns
+            case HostLinkChanged(host=peer, change="up"):
+                self._missed_since_ns[peer].pop(witness, None)
+            case NodeBooted():  # The end of the previous boot is already reported.
+                self._seen_ns[witness] = event.time_ns
+            case ProcessStarted(process=process) if process == COROSYNC:
+                self._on_start(witness)
+        if isinstance(event.body, Log) and _is_from_running_corosync(event.line):
+            self._seen_ns[witness] = event.time_ns
+
+    def _note_missing(self, nodes: Iterable[int], notice: LoggedEvent) -> None:
+        since_ns = self._timeouts_ns.get(notice.node, notice.time_ns)
+        if notice.time_ns - since_ns > _MAX_CONSENSUS_NS:
+            since_ns = notice.time_ns
+        for node in nodes:
+            self._missed_since_ns[node].setdefault(notice.node, since_ns)
+
+    def _on_start(self, node: int) -> None:
+        times_ns = [
+            since_ns
+            for witness, since_ns in self._missed_since_ns.pop(node, {}).items()
+            if since_ns > self._seen_ns.get(node, 0) and node not in self._missed_since_ns[witness]
+        ]
+        if times_ns:
+            silent = Status(Part.COROSYNC, State.SILENT)
+            unexplained = (State.OK, State.UNKNOWN)
+            self.silences.append(LoggedEvent(min(times_ns), node, silent, None, Rule.RESTART, unexplained))
+        for witnesses in self._missed_since_ns.values():
+            witnesses.pop(node, None)
+
+
+def _is_from_running_corosync(line: LogLine | None) -> bool:
+    return line is not None and line.program == COROSYNC and line.event is not LogEvent.DAEMON_STARTED
