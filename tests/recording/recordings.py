@@ -23,6 +23,6 @@ CAPTURES = sorted(LOST.glob("*.pcap.gz"))
 SUBSETS = [subset for count in (1, 2, 3) for subset in combinations(CAPTURES, count)]
 
 
-def open_paths(paths: Iterable[Path]) -> Session:
+def open_paths(paths: Iterable[Path], *, load_fully: bool = False) -> Session:
     with InputOpener() as opener:
-        return open_session(opener.open_inputs(map(str, paths)))
+        return open_session(opener.open_inputs(map(str, paths)), load_fully=load_fully)

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import re
 from collections.abc import Collection, Iterator, Sequence
+from itertools import dropwhile, pairwise
+from math import inf
 from pathlib import Path
 from typing import NamedTuple
 
@@ -11,24 +13,27 @@ import pytest
 from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
-from tests.recording.recordings import DATA, open_paths
+from tests.recording.recordings import DATA, SHIPPED, open_paths
 from tests.recording.wire_tap import WireTap, write_packets
 from tests.session.tour import Tour
 from tests.tiers import IS_NIGHTLY
 from totemviz.api.scenario_builder import ClusterOptions, build_scenario
-from totemviz.events.events import DatagramDropped, DatagramSent
+from totemviz.events.events import DatagramSent
 from totemviz.events.message_contents import Purpose
 from totemviz.events.multicast_dissector import decode_multicast
 from totemviz.events.state_table import Severity
 from totemviz.events.status import State
+from totemviz.grouping import group_by
 from totemviz.lessons.recordings import find_recording
 from totemviz.model.state.periods import is_part_of, list_periods
 from totemviz.model.steps.layers import PICTURE_LAYERS, Picture
+from totemviz.model.steps.recorded_downtime import Downtime, measure_downtime
+from totemviz.model.steps.recorded_repeats import MIN_REPEATS
 from totemviz.model.steps.sizes import StepSize
 from totemviz.model.steps.step import Step, StepKind
 from totemviz.protocols.totem.config import Transport
-from totemviz.protocols.totem.effects import MembershipInstalled, MessagesMulticast, StateEntered
-from totemviz.protocols.totem.states import COMMIT, GATHER, OPERATIONAL
+from totemviz.protocols.totem.effects import MembershipInstalled, MessagesMulticast, StateEntered, TokenReceived
+from totemviz.protocols.totem.states import COMMIT, GATHER, OPERATIONAL, RECOVERY
 from totemviz.recording.packets.pcapng import iter_packet_blocks, write_capture
 from totemviz.session.session import Session
 from totemviz.session.stepper import MoveResult, Stepper
@@ -41,6 +46,17 @@ from totemviz.views.drawing.context import RenderContext
 
 START_NS = 6 * SECOND
 """When the simulated captures begin, which is after the cluster has started."""
+
+HEAVY_LOSS = ["loss percent=20 at=10s", "loss percent=0 at=35s"]
+REPEATED_SPLIT = [
+    *(f"partition nodes=3 at={at_s}s" for at_s in range(8, 50, 10)),
+    *(f"heal at={at_s}s" for at_s in range(16, 58, 10)),
+]
+BROKEN_PAIR = ["partition_one_way source=1 target=3 at=8s", "partition_one_way source=3 target=1 at=8s", "heal at=48s"]
+LONGER_TOKEN_ON_ONE_NODE = [
+    "edit_conf node=1 key=totem.token value=20000 file=/etc/corosync/corosync.conf increment_version=false at=7s",
+    "restart_service node=1 process=corosync at=8s",
+]
 
 
 class Replay(NamedTuple):
@@ -76,7 +92,7 @@ def capture_all_nodes(
     for node in world.hosts:
         packets = [packet for packet in tap.packets if packet.seen_by == node and packet.time_ns > since_ns]
         paths.append(write_packets(directory / f"pve{node}.pcapng", packets, world.timeline.start.effective_epoch_ns))
-    return Replay(world, open_paths(paths))
+    return Replay(world, open_paths(paths, load_fully=True))
 
 
 def read_ending(session: Session) -> str:
@@ -84,14 +100,13 @@ def read_ending(session: Session) -> str:
     return " ".join(Stepper(session).headline)
 
 
-def read_outage_s(ending: str) -> float:
-    match = re.search(r"no working ring for at least ([\d.]+) (m?s)", ending)
-    return float(match[1]) / (1000 if match[2] == "ms" else 1) if match else 0
+def read_downtime(session: Session) -> Downtime:
+    session.seek(len(session.timeline) - 1, session.end_ns)
+    return measure_downtime(session.cursor.state, Stepper(session).step)
 
 
-def read_membership_count(ending: str) -> int:
-    match = re.search(r"(\d+) new membership", ending)
-    return int(match[1]) if match else 0
+def approximate_ns(seconds: float) -> object:
+    return pytest.approx(seconds * SECOND, abs=50 * MS)
 
 
 def iter_steps_that_look_at_every_event(stepper: Stepper) -> Iterator[Step]:
@@ -208,27 +223,47 @@ def test_node_delivers_nothing_during_a_membership_change(tmp_path: Path) -> Non
     assert "delivers" not in headlines[COMMIT]
 
 
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("faults", "transport", "nodes", "seed"),
+    [(HEAVY_LOSS, Transport.KNET, 4, 10), (REPEATED_SPLIT, Transport.UDPU, 3, 0)],
+)
+def test_every_fault_and_every_change_of_members_has_a_step(
+    faults: list[str], transport: Transport, nodes: int, seed: int, tmp_path: Path
+) -> None:
+    world, session = capture_all_nodes(tmp_path, faults, 60, transport, nodes, seed=seed)
+    session.seek(0, 0)
+    shown = []
+    rings = set()
+    moments = []
+    for step in Stepper(session).iter_steps():
+        moments.append(step.moment)
+        shown += step.spans
+        node = session.cursor.state.nodes.get(session.cursor.event.node)
+        if step.kind is StepKind.MEMBERSHIP and node.state == OPERATIONAL:
+            rings.add(node.ring_id)
+    session.seek(0, 0)
+    assert moments == [step.moment for step in iter_steps_that_look_at_every_event(Stepper(session))]
+
+    state = session.cursor.state
+    assert state.new_memberships.keys() == list_true_rings(world)
+    changes = (each for each in state.new_memberships.values() if each.joined or each.left)
+    assert {each.ring_id for each in changes if len(each.members) > 1} <= rings <= list_true_rings(world)
+
+    periods = list_periods(state.spans, state.time_ns)
+    assert not any(period.state is State.COROSYNC_BLOCKED for period in periods)
+    for period in periods:
+        if period.row.severity is Severity.FAULT and period.row.tile and not period.row.stage:
+            assert any(is_part_of(span, period) for span in shown), period
+
+
 # The ending
 
 
 @pytest.mark.slow
-def test_ending_gives_the_real_outage_instead_of_a_survived_stall() -> None:
+def test_ending_does_not_mention_a_survived_stall_after_an_outage() -> None:
     session = open_real("loss-udpu")
-    ending = read_ending(session)
-    assert read_outage_s(ending) == pytest.approx(7.2, abs=0.1)
-    assert "survived" not in ending + session.build_report().headline
-
-
-@pytest.mark.slow
-def test_ending_counts_memberships_that_no_fault_explains(tmp_path: Path) -> None:
-    faults = [
-        "edit_conf node=1 key=totem.token value=20000 file=/etc/corosync/corosync.conf increment_version=false at=7s",
-        "restart_service node=1 process=corosync at=8s",
-    ]
-    world, session = capture_all_nodes(tmp_path, faults, 40, since_ns=25 * SECOND)
-    ending = read_ending(session)
-    assert read_membership_count(ending) == len(list_true_rings(world, 25 * SECOND)) > 1
-    assert "No problem" not in ending
+    assert "survived" not in read_ending(session) + session.build_report().headline
 
 
 @pytest.mark.slow
@@ -279,9 +314,10 @@ def test_clean_shutdown_at_the_end_is_not_part_of_the_ending() -> None:
 
 def test_excerpt_without_the_next_membership_shows_no_outage(tmp_path: Path) -> None:
     log = tmp_path / "excerpt.log"
-    line = "Mar 11 {}:14:03 alder corosync[2210]:   [TOTEM ] A processor failed, forming new configuration.\n"
-    log.write_text(line.format(10) + line.format(16))
-    assert "working ring" not in read_ending(open_paths([log]))
+    line = "Mar 11 {}:14:03 alder corosync[2210]:   [TOTEM ] A processor failed, forming new configuration: {}.\n"
+    timeouts = "token timed out (3125ms), waiting 3750ms for consensus"
+    log.write_text(line.format(10, timeouts) + line.format(16, timeouts))
+    assert read_downtime(open_paths([log])) == Downtime()
 
 
 def test_long_outage_is_reported_up_to_the_last_line_that_shows_it(tmp_path: Path) -> None:
@@ -295,53 +331,118 @@ def test_long_outage_is_reported_up_to_the_last_line_that_shows_it(tmp_path: Pat
     lines["16:00:00"] = "[KNET  ] link: host: 2 link: 0 is down"
     log = tmp_path / "corosync.log"
     log.write_text("".join(f"Mar 11 {time} alder corosync[2210]:   {text}\n" for time, text in lines.items()))
-    assert read_outage_s(read_ending(open_paths([log]))) == 170
+    assert read_downtime(open_paths([log])).total_ns == 170 * SECOND
 
 
-# Simulated outages
+# Recurring memberships
 
 
-def list_true_rings(world: World, since_ns: int = START_NS, min_members: int = 1) -> set[object]:
+def list_true_rings(world: World, since_ns: int = START_NS, max_members: float = inf) -> set[object]:
     bodies = (event.body for event in world.timeline if event.time_ns > since_ns)
     installed = (body for body in bodies if isinstance(body, MembershipInstalled))
-    return {body.ring_id for body in installed if len(body.members) >= min_members}
+    return {body.ring_id for body in installed if len(body.members) <= max_members}
 
 
-def list_lasting_rings(world: World) -> set[object]:
-    """Return the IDs of the rings of several nodes that every member installed, and then kept for at least 1 ms."""
-    waiting = {}
-    formed_ns = {}
-    left_ns = {}
-    for event in world.timeline:
-        match event.body:
-            case MembershipInstalled(ring_id=ring_id, members=members) if event.time_ns > START_NS and len(members) > 1:
-                waiting.setdefault(ring_id, set(members)).discard(event.node)
-                formed_ns[ring_id] = event.time_ns
-            case StateEntered(state=state, ring_id=ring_id) if state == GATHER:
-                left_ns.setdefault(ring_id, event.time_ns)
-    formed = (ring_id for ring_id, nodes in waiting.items() if not nodes)
-    return {ring_id for ring_id in formed if left_ns.get(ring_id, world.now_ns) - formed_ns[ring_id] >= MS}
+@pytest.mark.slow
+def test_recurring_membership_is_counted_and_has_no_more_steps_if_it_lasts_longer(tmp_path: Path) -> None:
+    presses = []
+    for end_s in (45, 75):
+        world, session = capture_all_nodes(tmp_path, LONGER_TOKEN_ON_ONE_NODE, end_s, since_ns=25 * SECOND)
+        tour = Tour(Stepper(session))
+        tour.finish(30)
+        presses.append(sum(step.kind in (StepKind.MEMBERSHIP, StepKind.REPEATS) for step in tour.steps))
+        assert [step.kind for step in tour.steps if step.hides_repeats] == [StepKind.MEMBERSHIP]
+        tour.check_way_back()
+        assert f" {len(list_true_rings(world, 25 * SECOND))} times" in read_ending(session)
+    assert presses[0] == presses[1]
 
 
-def has_unsent_join(world: World) -> bool:
-    """Return whether knet discarded a copy of a join message after the start of the captures."""
-    bodies = (event.body for event in world.timeline if event.time_ns > START_NS)
-    drops = (body for body in bodies if isinstance(body, DatagramDropped))
-    return any(drop.kind == "memb_join" and drop.reason == "the knet link is down" for drop in drops)
+@pytest.mark.slow
+def test_membership_has_all_its_steps_again_after_the_repeats_have_ended(tmp_path: Path) -> None:
+    session = capture_all_nodes(tmp_path, [*BROKEN_PAIR, "power_loss node=3 at=55s"], 65).session
+    phases = []
+    for step in dropwhile(lambda step: not step.hides_repeats, Stepper(session).iter_steps()):
+        if step.kind is StepKind.MEMBERSHIP:
+            node = session.cursor.state.nodes[session.cursor.event.node]
+            phases.append((node.state, node.members))
+    assert phases[:2] == [(OPERATIONAL, (1, 2)), (OPERATIONAL, (1, 2, 3))]
+    assert [state for state, _ in phases[-4:]] == [GATHER, COMMIT, RECOVERY, OPERATIONAL]
 
 
-def measure_true_outage_s(world: World, ignored_rings: Collection[object] = ()) -> float:
-    """Return the longest time for which Totem wasn't operational on any one node."""
-    left_ns: dict[int, int] = {}
-    durations_ns = [0]
-    for event in world.timeline:
-        if event.time_ns < START_NS or not isinstance(event.body, StateEntered):
-            continue
-        if event.body.state == OPERATIONAL and event.body.ring_id not in ignored_rings:
-            durations_ns.append(event.time_ns - left_ns.pop(event.node))
-        else:
-            left_ns.setdefault(event.node, event.time_ns)
-    return max(*durations_ns, 0, *(world.now_ns - time_ns for time_ns in left_ns.values())) / SECOND
+@pytest.mark.slow
+def test_memberships_of_a_healthy_start_are_not_counted(tmp_path: Path) -> None:
+    session = capture_all_nodes(tmp_path, [], 8, since_ns=0).session
+    assert "membership" not in read_ending(session)
+    assert len(session.cursor.state.new_memberships) > MIN_REPEATS
+
+
+# The downtime
+
+
+@pytest.mark.parametrize(
+    ("name", "wait_s", "total_s", "nodes"),
+    [
+        ("power-loss", 6.9, 0, ()),
+        pytest.param("split-udpu", 8.0, 0, (), marks=pytest.mark.slow),
+        pytest.param("loss-udpu", 8.2, 0, (), marks=pytest.mark.slow),
+        pytest.param("disk-stops-token", 6.9, 9.0, (3,), marks=pytest.mark.slow),
+    ],
+)
+def test_downtime_of_a_real_cluster(name: str, wait_s: float, total_s: float, nodes: tuple[int, ...]) -> None:
+    session = open_real(name)
+    assert read_downtime(session) == (approximate_ns(wait_s), approximate_ns(total_s), nodes)
+    assert f" {wait_s:g} s" in read_ending(session)
+
+
+def test_logs_alone_give_the_same_wait_as_the_capture() -> None:
+    session = open_paths(sorted((SHIPPED / "power-loss").glob("*.log")))
+    assert read_downtime(session) == (approximate_ns(6.9), 0, ())
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("faults", "transport", "wait_s", "total_s", "nodes"),
+    [
+        pytest.param(["pause node=3 duration=2s at=8s"], Transport.UDPU, 2.5, 0, (), id="a stall without a timeout"),
+        pytest.param(["partition nodes=3 at=8s", "heal at=20s"], Transport.KNET, 6.9, 0, (), id="one partition"),
+        pytest.param(REPEATED_SPLIT, Transport.UDPU, 6.9, 18.8, (1, 2, 3), id="five partitions"),
+        pytest.param(BROKEN_PAIR, Transport.KNET, 10.0, 35.8, (1, 2, 3), id="the majority keeps forming a ring"),
+    ],
+)
+def test_downtime_of_a_simulated_cluster(
+    faults: list[str], transport: Transport, wait_s: float, total_s: float, nodes: tuple[int, ...], tmp_path: Path
+) -> None:
+    session = capture_all_nodes(tmp_path, faults, 60, transport).session
+    assert read_downtime(session) == (approximate_ns(wait_s), approximate_ns(total_s), nodes)
+    assert not nodes or f" {total_s} s" in read_ending(session)
+
+
+@pytest.mark.slow
+def test_outage_that_lasts_until_the_end_has_a_total_although_no_wait_has_ended(tmp_path: Path) -> None:
+    session = capture_all_nodes(tmp_path, ["power_loss node=3 at=8s"], 14).session
+    assert read_downtime(session) == (0, approximate_ns(3.35), (1, 2))
+
+
+def measure_true_wait_ns(world: World, ignored_rings: Collection[object]) -> int:
+    """Return the longest time between two tokens on any node, or between its last token and the end."""
+    tokens = (event for event in world.timeline if isinstance(event.body, TokenReceived))
+    counted = (event for event in tokens if event.body.ring_id not in ignored_rings)
+    waits_ns = []
+    for events in group_by(counted, lambda event: event.node).values():
+        times_ns = [*(event.time_ns for event in events), world.now_ns]
+        waits_ns += (later - earlier for earlier, later in pairwise(times_ns))
+    return max(waits_ns)
+
+
+def measure_true_total_ns(world: World, node: int, ignored_rings: Collection[object]) -> int:
+    """Return the total time for which Totem wasn't operational on a node."""
+    changes = [event for event in world.timeline if event.node == node and isinstance(event.body, StateEntered)]
+    ends_ns = [*(event.time_ns for event in changes[1:]), world.now_ns]
+    total_ns = 0
+    for event, end_ns in zip(changes, ends_ns, strict=True):
+        if event.body.state != OPERATIONAL or event.body.ring_id in ignored_rings:
+            total_ns += end_ns - event.time_ns
+    return total_ns
 
 
 @st.composite
@@ -358,13 +459,6 @@ def draw_faults(draw: st.DrawFn) -> list[str]:
     return faults
 
 
-HEAVY_LOSS = ["loss percent=20 at=10s", "loss percent=0 at=35s"]
-REPEATED_SPLIT = [
-    *(f"partition nodes=3 at={at_s}s" for at_s in range(8, 50, 10)),
-    *(f"heal at={at_s}s" for at_s in range(16, 58, 10)),
-]
-
-
 @pytest.mark.slow
 @settings(max_examples=100 if IS_NIGHTLY else 8)
 @given(
@@ -374,43 +468,14 @@ REPEATED_SPLIT = [
     seed=st.integers(0, 99),
 )
 @example(faults=HEAVY_LOSS, transport=Transport.KNET, nodes=4, seed=10)
-@example(faults=REPEATED_SPLIT, transport=Transport.UDPU, nodes=3, seed=0)
-def test_replay_has_the_true_outage_and_a_step_for_every_fault_and_membership(
+def test_downtime_is_never_overstated(
     faults: list[str], transport: Transport, nodes: int, seed: int, tmp_path_factory: pytest.TempPathFactory
 ) -> None:
     world, session = capture_all_nodes(tmp_path_factory.mktemp("run"), faults, 60, transport, nodes, seed=seed)
-    session.seek(0, 0)
-    shown = []
-    rings = set()
-    moments = []
-    for step in Stepper(session).iter_steps():
-        moments.append(step.moment)
-        shown += step.spans
-        node = session.cursor.state.nodes.get(session.cursor.event.node)
-        if step.kind is StepKind.MEMBERSHIP and node.state == OPERATIONAL:
-            rings.add(node.ring_id)
-    session.seek(0, 0)
-    assert moments == [step.moment for step in iter_steps_that_look_at_every_event(Stepper(session))]
-    ending = read_ending(session)
-    state = session.cursor.state
-    is_example = faults in (HEAVY_LOSS, REPEATED_SPLIT)
-
+    downtime = read_downtime(session)
     # A ring of one node might send nothing that a capture could show.
-    true_rings = list_true_rings(world)
-    required_rings = true_rings if is_example else list_true_rings(world, min_members=2)
-    assert required_rings <= state.new_memberships.keys() <= true_rings
-    assert read_membership_count(ending) == len(state.new_memberships)
-    assert list_lasting_rings(world) <= rings <= list_true_rings(world, min_members=2)
-
-    true_outage_s = measure_true_outage_s(world)
-    outage_s = read_outage_s(ending) or min(true_outage_s, 1)  # The ending omits an outage of less than 1 s.
-    assert outage_s <= measure_true_outage_s(world, ignored_rings=true_rings - state.new_memberships.keys()) + 1
-    # Packet loss can take all of a node's knet links down, and then its first joins never reach the wire.
-    can_hide_joins = any(fault.startswith("loss") for fault in faults) and has_unsent_join(world)
-    assert outage_s >= true_outage_s - 1 or (can_hide_joins and not is_example)
-
-    periods = list_periods(state.spans, state.time_ns)
-    assert not any(period.state is State.COROSYNC_BLOCKED for period in periods)
-    for period in periods:
-        if period.row.severity is Severity.FAULT and period.row.tile and not period.row.stage:
-            assert any(is_part_of(span, period) for span in shown), period
+    unseen_rings = list_true_rings(world, max_members=1) - session.cursor.state.new_memberships.keys()
+    assert downtime.token_wait_ns <= measure_true_wait_ns(world, unseen_rings) + 50 * MS
+    for node in downtime.nodes:
+        # If a node's first join messages never reach the wire, the time of its token timeout is only estimated.
+        assert downtime.total_ns <= measure_true_total_ns(world, node, unseen_rings) + SECOND

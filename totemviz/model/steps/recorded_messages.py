@@ -30,6 +30,7 @@ from totemviz.events.timeline import Timeline
 from totemviz.model.state.file_sync import SYNC_PURPOSES
 from totemviz.model.state.multicasts import MessageKey
 from totemviz.model.state.series import PAUSE_NS
+from totemviz.model.steps.recorded_repeats import MembershipRepeats
 from totemviz.model.steps.step import FoldedMessages
 from totemviz.protocols.totem import effects as totem
 from totemviz.protocols.totem import wire
@@ -73,6 +74,7 @@ class MessageSelection:
             and the first that was lost.
         lost: The first message that was lost, or None.
         folds: The repeats, by the time and the `token_seq` of the token pass at which a step summarizes them.
+        memberships: The memberships that repeat. A recurring one has no steps, so no summary precedes it.
     """
 
     def __init__(self, timeline: Timeline, since_ns: int, until_ns: float = inf) -> None:
@@ -80,6 +82,7 @@ class MessageSelection:
         self.followed: dict[MessageKey, FollowedMessage] = {}
         self.lost: MessageKey | None = None
         self.folds: dict[tuple[int, int], FoldedMessages] = {}
+        self.memberships = MembershipRepeats()
         self._since_ns = since_ns
         self._until_ns = until_ns
         self._items = timeline.iter_stored()
@@ -147,12 +150,17 @@ class MessageSelection:
             case totem.RetransmitChecked(requested=(seq, *_)) if self.lost is None:  # The message wasn't captured.
                 self.lost = self._ring_id, seq
                 self._follow(self.lost, FollowedMessage(has_all_stages=True))
+            case Status(state=State.FORMING | State.TOKEN_TIMEOUT) if self.memberships.is_recurring:
+                self._note(laps=1)
             case Status(state=state) if state is State.FORMING or get_row(state).severity is Severity.FAULT:
                 self._close_fold(is_last=False)
                 self._note(laps=1)
             case Status(state=State.TOKEN_LOST) | ev.StallEnded() | ev.CaptureGap():
                 self._note(laps=1)
-            case totem.StateEntered() | totem.MembershipInstalled():
+            case totem.MembershipInstalled():
+                self.memberships.add(event.body)
+                self._note(laps=1)
+            case totem.StateEntered():
                 self._note(laps=1)
 
     def _read_pass(self, time_ns: int, token: wire.Token | totem.TokenPassed) -> None:

@@ -19,10 +19,11 @@ from totemviz.model.steps.focus import Focus
 from totemviz.model.steps.layers import Layer
 from totemviz.model.steps.recorded_messages import MAX_REPAIR_LAPS, MessageSelection
 from totemviz.model.steps.recorded_phases import PHASE_TYPES, is_phase_step
+from totemviz.model.steps.recorded_repeats import MIN_REPEATS
 from totemviz.model.steps.stages import VISIT_STAGE_TYPES, create_step, find_stage
 from totemviz.model.steps.step import Step, StepKind
 from totemviz.protocols.totem import effects as totem
-from totemviz.protocols.totem.states import RECOVERY
+from totemviz.protocols.totem.states import OPERATIONAL, RECOVERY
 
 MAX_VISIT_EVENTS = 500
 """The maximum number of events to search for the start or end of a token visit."""
@@ -120,6 +121,24 @@ class RecordedStages:
         assert event is not None
         if self.selection.find_notable_ns(event.time_ns, event.time_ns + 1) > event.time_ns:
             return None
+        step = self._find_stage(event)
+        if step is not None and step.kind is StepKind.MEMBERSHIP:
+            return self._filter_phase(step, event)
+        return step
+
+    def _filter_phase(self, phase: Step, event: ev.Event) -> Step | None:
+        """Return the step for a phase of a membership change, or None if the node's membership is recurring.
+
+        Whether the members change is known only at the end, so a change that ends the repeats has only its last step.
+        """
+        node = self.state.nodes[event.node]
+        repeats = self.selection.memberships.get_count(node.members_ring_id)
+        if repeats < MIN_REPEATS:
+            return phase
+        has_formed = isinstance(event.body, totem.MembershipInstalled) or node.state == OPERATIONAL
+        return replace(phase, hides_repeats=True) if has_formed and repeats == MIN_REPEATS else None
+
+    def _find_stage(self, event: ev.Event) -> Step | None:
         if isinstance(event.body, PHASE_TYPES) and Layer.MEMBERSHIP not in self.focus.layers:
             is_step = self.focus.has_phases and is_phase_step(self.state, event)
             return create_step(event, StepKind.MEMBERSHIP) if is_step else None

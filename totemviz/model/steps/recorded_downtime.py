@@ -1,0 +1,52 @@
+"""Chooses the figures with which the outcome of a recording says how long the ring didn't work."""
+
+from __future__ import annotations
+
+from collections import Counter
+from typing import NamedTuple
+
+from totemviz.model.state.cluster import ClusterState
+from totemviz.model.state.outages import Outage, list_outages
+from totemviz.model.steps.step import Step
+from totemviz.units import SECOND
+
+MAX_UNLOGGED_NS = 60 * SECOND
+"""The longest plausible outage with no log lines between its start and its end. Corosync logs during longer ones."""
+
+
+class Downtime(NamedTuple):
+    """How long a recorded ring didn't work. A duration is 0 if it is unknown or not worth reporting.
+
+    Attributes:
+        token_wait_ns: The longest wait for the token, as in the Timeline view.
+        total_ns: The time that each of `nodes` has at least spent without a working ring. It is reported only if it is
+            clearly longer than that wait, because of repeated outages or a node whose tokens weren't recorded.
+        nodes: The IDs of the nodes that were affected the most.
+    """
+
+    token_wait_ns: int = 0
+    total_ns: int = 0
+    nodes: tuple[int, ...] = ()
+
+
+def measure_downtime(state: ClusterState, outcome: Step) -> Downtime:
+    """Return the downtime of a recording, given the state at its end and the step of its outcome."""
+    if not state.has_times:
+        return Downtime()
+    outages = list_outages(state.spans, outcome.moment.time_ns)
+    supported = list(filter(_is_supported_by_logs, outages)) if state.is_from_logs else outages
+    might_span_gap = len(supported) < len(outages)
+    wait_ns = 0 if might_span_gap or outcome.token_wait_ns < SECOND else outcome.token_wait_ns
+
+    totals_ns: Counter[int] = Counter()
+    for outage in supported:
+        totals_ns[outage.node] += outage.duration_ns
+    # One figure stands for all nodes that are named, so a node with a much shorter total would hide the longest.
+    threshold_ns = max(wait_ns + SECOND, max(totals_ns.values(), default=0) // 2)
+    nodes = tuple(node for node in sorted(totals_ns) if totals_ns[node] >= threshold_ns)
+    return Downtime(wait_ns, min((totals_ns[node] for node in nodes), default=0), nodes)
+
+
+def _is_supported_by_logs(outage: Outage) -> bool:
+    """Return whether an outage is real, rather than a gap in a log excerpt."""
+    return outage.has_known_end and outage.assumed_ns <= MAX_UNLOGGED_NS
