@@ -179,6 +179,10 @@ class BrowserUser:
             if not buttons:  # The simulation is still running.
                 time.sleep(0.1)
                 continue
+            if lesson.steps[0].live and not self.page.locator(".choice, #lesson [data-key=enter]").count():
+                buttons = (
+                    self.page.locator("#lesson [data-key=h]").all() or buttons
+                )  # The same key stalls and releases.
             question = "".join(self.page.locator("#lesson .question").all_inner_texts())
             count = len(buttons) if question else 1
             orders = permutations(range(count), max(1, count - 1))  # In an ordering question, the last item is implied.

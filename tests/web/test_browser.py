@@ -478,10 +478,28 @@ def check_updates_and_offline_use(user: BrowserUser, site: Path) -> None:
     assert page.evaluate(f"caches.match('{old_release.name}/analyzer.bundle').then(Boolean)"), "it was cached on use"
 
 
+@pytest.mark.parametrize("size", [(1280, 800), (390, 844)], ids=["desktop", "phone"])
+def test_stall_reaches_its_ending(site: Path, size: tuple[int, int]) -> None:
+    is_phone = size[0] < size[1]
+    with open_site(site, size, uses_keyboard=not is_phone) as user:
+        user.page.goto(".")
+        user.page.click("a >> text=Watch an fsync stall")
+        user.wait_for_text("writes on C")
+        if is_phone:
+            user.tap_terminal_text("disk ═")
+        else:
+            user.press("x")
+        for sentence in "have removed C", "counts down", "expired", "has reset C", "was reset first":
+            user.page.wait_for_selector(f"#headline:has-text('{sentence}')", state="attached")
+        user.wait_for_text("not the token.")
+        user.check_accessibility()
+
+
 def test_dial_turns_by_touch(site: Path) -> None:
     with open_site(site) as user:
         user.page.goto("#play")
         user.page.tap("#menu >> text=Watch an fsync stall")
+        user.tap_terminal_text(" dial ")
         user.wait_for_text("■ disk stalled")  # By now, the terminal has grown into the space of the menu.
         user.drag_between_terminal_texts("●", "1 ms")
         user.page.wait_for_selector("#headline:has-text('stalls for 1 ms')", state="attached")
@@ -493,4 +511,4 @@ def test_dial_turns_by_touch(site: Path) -> None:
         user.wait_for_text("■ node C removed")
         assert "■ fsync stalls" in user.visible_text
         user.tap_terminal_text("open this run")
-        user.wait_for_text("return to the dial")
+        user.wait_for_text("to go back")

@@ -42,7 +42,7 @@ def test_every_link_works(site: Path, pages: dict[str, str]) -> None:
     broken = []
     for url, html in pages.items():
         for target, anchor in map(urldefrag, list_links(url, html)):
-            if target == ROOT and re.match("play$|run$|lesson=|dial=|run=|recording=", anchor):
+            if target == ROOT and re.match("play$|run$|stall$|lesson=|dial=|run=|recording=", anchor):
                 continue
             if not target.startswith(urljoin(ROOT, "/")):
                 continue

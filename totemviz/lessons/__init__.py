@@ -10,5 +10,6 @@ lesson. `paper_scenarios` has the runs that show where corosync differs from the
 the scenario files that the students of a course hand in.
 
 The subpackage `puzzles` has the levels of the track "Break the protocol," which are games rather than guided steps.
-The subpackage `dials` runs one scenario with several values of one field.
+The subpackage `dials` runs one scenario with several values of one field. The subpackage `stall` runs clusters in real
+time, and `live_tasks` has the lesson tasks that use them.
 """

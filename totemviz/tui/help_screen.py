@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 from itertools import zip_longest
-from typing import ClassVar, NamedTuple
+from typing import Any, ClassVar, NamedTuple
 
 from rich.cells import cell_len
 from textual import on
@@ -12,10 +12,11 @@ from textual.app import ComposeResult
 from textual.binding import Binding, BindingType
 from textual.containers import VerticalScroll
 from textual.content import Content
+from textual.screen import Screen
 from textual.widgets import Input, Static
 
 from totemviz.model.narration.glossary import GLOSSARY
-from totemviz.tui.commands.table import CommandGroup, Keymap
+from totemviz.tui.commands.table import CommandGroup, Keymap, format_key
 from totemviz.tui.widgets.dialogs import Dialog
 
 MOUSE_ACTIONS = (
@@ -60,6 +61,17 @@ class HelpSection(NamedTuple):
     entries: Sequence[tuple[str, str]]
 
 
+def describe_screen(screen: Screen[Any]) -> HelpSection | None:
+    """Return the help of a screen that has its own, with the keys that work on it now. Otherwise, return None."""
+    if not screen.HELP:
+        return None
+    bindings = (
+        active.binding for active in screen.active_bindings.values() if active.node is screen and active.binding.id
+    )
+    keys = [(format_key(binding.key), binding.description) for binding in bindings if binding.description]
+    return HelpSection("This screen", [("Overview", screen.HELP), *keys])
+
+
 def _draw_section(section: HelpSection, width: int) -> Iterator[Content]:
     """Yield the lines of a section. The terms form a column, or headings if the screen is narrow."""
     yield Content.styled(section.heading, "bold $accent")
@@ -86,13 +98,17 @@ class HelpDialog(Dialog[None]):
         keymap: The commands and their keys.
         view_help: The name and the description of the current view, or None.
         search: The initial search text.
-        screen_help: The description of a screen to which the simulator's keys don't apply, or None.
+        screen_help: The description and the keys of a screen to which the simulator's keys don't apply, or None.
     """
 
     AUTO_FOCUS = "Input"
 
     def __init__(
-        self, keymap: Keymap, view_help: tuple[str, str] | None = None, search: str = "", screen_help: str | None = None
+        self,
+        keymap: Keymap,
+        view_help: tuple[str, str] | None = None,
+        search: str = "",
+        screen_help: HelpSection | None = None,
     ) -> None:
         super().__init__("Help and glossary", {"down": "scroll", "escape": "close"})
         self._key_sections: list[HelpSection] = []
@@ -108,7 +124,7 @@ class HelpDialog(Dialog[None]):
         ]
         if screen_help:
             self._key_sections = []
-            self._text_sections = [HelpSection("This screen", [("Overview", screen_help)])]
+            self._text_sections = [screen_help]
         self._text_sections.append(
             HelpSection("Glossary", sorted(GLOSSARY.items(), key=lambda entry: entry[0].lower()))
         )

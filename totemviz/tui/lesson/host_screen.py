@@ -141,7 +141,7 @@ class LessonHostScreen(Screen[_Result]):
     # These have priority over the same keys of a subclass.
     LESSON_BINDINGS: ClassVar[list[BindingType]] = [
         *(Binding(key, f"lesson_answer({index})") for index, key in enumerate(CHOICE_KEYS[:MAX_LIVE_CHOICES])),
-        Binding("enter", "lesson_continue", id="lesson.next"),
-        Binding("h", "lesson_hint", id="lesson.hint"),
+        Binding("enter", "lesson_continue", "Continue the lesson", id="lesson.next"),
+        Binding("h", "lesson_hint", "Show a hint", id="lesson.hint"),
         Binding("p", "lesson_level", id="lesson.level"),
     ]

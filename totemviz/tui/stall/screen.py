@@ -63,7 +63,8 @@ class StallScreen(LessonHostScreen[StallCluster | Literal["dial"] | None]):
         "Each figure is a running simulation of three nodes. Node C is drawn with its parts. The drawn token moves "
         "slowly, but only while the real one circulates, and the ring counts the real laps. The clients on A and C "
         "write to /etc/pve once per second. ✓ is a success, a red line is a wait, and ✕ is an error. A red arrow leads "
-        "from a blocked part to what it waits for. The bar shows the time left until the next consequence."
+        "from a blocked part to what it waits for. The bar shows the time left until the next consequence. The real nodes "
+        "in our tests used ext4."
     )
 
     view: StallView
