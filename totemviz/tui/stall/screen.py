@@ -27,7 +27,7 @@ from totemviz.views.stall.picture import draw_stall
 
 FRAME_S = 0.05
 
-BUTTONS = {"fault": "Stall/release", "step.next": "Next change", "lesson.back": "start over", "lesson.hint": "hint"}
+BUTTONS = {"fault": "Stall/release", "step.next": "Next change", "lesson.back": "start over"}
 """The labels that replace the keys on a touch screen, by command ID."""
 
 _MAX_SHORT_HEIGHT = 24
@@ -63,8 +63,8 @@ class StallScreen(LessonHostScreen[StallCluster | Literal["dial"] | None]):
         "Each figure is a running simulation of three nodes. Node C is drawn with its parts. The drawn token moves "
         "slowly, but only while the real one circulates, and the ring counts the real laps. The clients on A and C "
         "write to /etc/pve once per second. ✓ is a success, a red line is a wait, and ✕ is an error. A red arrow leads "
-        "from a blocked part to what it waits for. The bar shows the time left until the next consequence. The real nodes "
-        "in our tests used ext4."
+        "from a blocked part to what it waits for. The bar shows the time left until the next consequence. The real "
+        "nodes in our tests used ext4."
     )
 
     view: StallView
@@ -169,12 +169,12 @@ class StallScreen(LessonHostScreen[StallCluster | Literal["dial"] | None]):
         run = self.run
         if run.has_ended and run.has_ha:
             wordings = ["Press {lesson.hint} to try it without HA, or {lesson.back} to start over."]
-            wordings.append("Press {lesson.back} to try again.")
+            wordings += ["Press {lesson.hint} to try it without HA.", "Now try it without HA."]
         elif run.has_ended:
             wordings = ["Press {fault} to release the disk, or {lesson.hint} to try it with HA."]
             wordings.append("Press {fault} to release it.")
         elif run.is_paused and not run.is_healthy:
-            wordings = ["Press {step.next} for the next change, or {play} to run.", "Press {step.next}."]
+            wordings = ["Press {step.next} for the next change, or {play} to run.", "Press {step.next} to go on."]
         elif not run.can_toggle:
             wordings = ["The disk no longer matters.", "It is too late."]
         else:
@@ -186,8 +186,16 @@ class StallScreen(LessonHostScreen[StallCluster | Literal["dial"] | None]):
         """Return an instruction in which each command ID in braces is replaced with its key."""
         line = [("▸ ", Tone.DATA)]
         for index, part in enumerate(self.keymap.reword_clicks(wording).replace("}", "{").split("{")):
-            line.append((self.keymap.describe(part), Tone.DATA) if index % 2 else (part, Tone.TEXT))
+            line.append((self._name_key(part), Tone.DATA) if index % 2 else (part, Tone.TEXT))
         return line
+
+    def _name_key(self, command_id: str) -> str:
+        is_ha_button = command_id == "lesson.hint" and self.keymap.buttons
+        return self._ha_caption if is_ha_button else self.keymap.describe(command_id)
+
+    @property
+    def _ha_caption(self) -> str:
+        return "HA off" if self.run.has_ha else "HA on"
 
     def list_own_hints(self) -> list[KeyHint]:
         """Return the keys that do something now. On a touch screen, the toolbar has the first four."""
@@ -206,7 +214,7 @@ class StallScreen(LessonHostScreen[StallCluster | Literal["dial"] | None]):
         if run.stalled_ns is not None:
             hints.append(KeyHint("lesson.back", "start over"))
         if self.lesson is None:
-            hints += [KeyHint("lesson.hint", "HA off" if run.has_ha else "HA on"), KeyHint("packets", "dial")]
+            hints += [KeyHint("lesson.hint", self._ha_caption), KeyHint("packets", "dial")]
         return hints
 
     # Commands

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from math import ceil
+
 from totemviz.events.status import State
 from totemviz.lessons.dials.dominoes import Domino
 from totemviz.lessons.dials.text import name_domino
@@ -28,10 +30,10 @@ def draw_ending(canvas: Canvas, area: Region, cluster: StallCluster) -> None:
     """Draw the dominoes, in two rows if `area` is narrow, and the time axis if a row is left for it."""
     spans = list(cluster.list_dominoes().values())
     start_ns = spans[0].start_ns
-    pitch = min(_MAX_WIDTH + 3, max(_MIN_WIDTH + 1, (area.width + 1) // _MAX_DOMINOES))
-    gap = 3 if pitch > _MAX_WIDTH else 1
-    per_row = max(1, (area.width + gap) // pitch)
-    row_count = 1 if per_row >= _MAX_DOMINOES else 2
+    row_count = 1 if area.width >= _MAX_DOMINOES * (_MIN_WIDTH + 1) - 1 else 2
+    per_row = ceil(_MAX_DOMINOES / row_count)
+    pitch = min(_MAX_WIDTH + 3, max(_MIN_WIDTH + 1, (area.width + 1) // per_row))
+    gap = 3 if pitch > _MAX_WIDTH + 1 else 1
     height = TALL_HEIGHT if area.height > row_count * TALL_HEIGHT else _SHORT_HEIGHT
     for index, span in enumerate(spans):
         row, column = divmod(index, per_row)

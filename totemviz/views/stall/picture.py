@@ -22,6 +22,7 @@ _MIN_WIDTH_WITH_MARGINS = 56
 _MIN_WIDTH_FOR_ONE_LINE = 76
 """From this width on, a cluster's sentence is beside its title."""
 _TITLE_WIDTH = max(map(len, TITLES.values())) + 3
+_NARROW_ENDING_HEIGHT = 17
 _NOTE_LENGTH = 152
 _ANNOUNCEMENT_S = 4
 """How long before the clock speeds up that is announced."""
@@ -75,7 +76,9 @@ def draw_stall(run: StallRun, width: int, height: int, *, status: Line, note: st
         note_rows = 0
     room = max(0, height - 1 - note_rows)
     spacing = next((each for each in spacings if count * each.height <= room), spacings[-1])
-    rows = min(room // count, spacing.height) if run.has_ended else spacing.height
+    rows = (
+        min(room // count, spacing.height if margin > 1 else _NARROW_ENDING_HEIGHT) if run.has_ended else spacing.height
+    )
     area = Region((width - own_width) // 2, max(0, room - count * rows) // 2, own_width, rows)
     for cluster in run.clusters:
         canvas.fill(area._replace(height=1), Tone.BLOCK)
