@@ -53,7 +53,7 @@ class CpgHandle:
         return True
 
     def join(self) -> Blocking[bool]:
-        """Join the group, and return whether that succeeded. A failure closes the handle.
+        """Join the group, and return whether that succeeded.
 
         On a handle that has already left the group, the join fails with EXIST, because corosync doesn't reset the
         connection's state. The next attempt, about 6 seconds later, opens a new handle.
@@ -61,7 +61,6 @@ class CpgHandle:
         error, _ = yield from self._call("join", "cpg_join")
         if error is not CpgError.OK:
             self._critical(f"cpg_join failed: {format_cpg_error(error)}")
-            self.close()
             return False
         self.joined = True
         return True

@@ -17,9 +17,9 @@ from totemviz.protocols.totem.effects import CancelTimer, Observation, SetTimer
 class CpgCall(msgspec.Struct, frozen=True, gc=False):
     """An effect that calls libcpg on the dcdb connection (`client` 0) or the status connection (1).
 
-    `call` is "join", "leave", "mcast", or "finalize". The host answers the first three with `Pmxcfs.cpg_result`. After
-    "finalize", it must not pass on any more events from that connection. The next join uses a new connection with the
-    same number.
+    `call` is "join", "leave", "mcast", or "finalize". The host answers the first three with `Pmxcfs.cpg_result`, and
+    each connection has at most one unanswered call. After "finalize", the host must not pass on any more events from
+    that connection. The next join uses a new connection with the same number.
 
     `group` is the name of the CPG group, and `payload` is the message for "mcast".
     """

@@ -59,7 +59,8 @@ def _omit_trailing_zeros(payload: bytes) -> bytes:
 class _CpgConnection:
     """One `cpg_initialize` handle of pmxcfs, which is opened by the first join.
 
-    Replies and events are delivered in order. Once `closed` is set, nothing from corosync is delivered.
+    Events are delivered in order, and pmxcfs makes one call at a time. Once `closed` is set, nothing from corosync is
+    delivered.
     """
 
     def __init__(self, processes: HostProcesses, client: int) -> None:
