@@ -15,7 +15,7 @@ from totemviz.sim.world import World
 
 from tests.interop.qdevice_recorder import build_conf, load_recording  # isort: skip
 from tests.sim.qdevice_cases import PHASES_S, simulate_case
-from tests.sim.runs import find_events, seconds
+from tests.sim.runs import find_events, run_faults, seconds
 
 
 def make_conf(nodes: int, *options: str) -> CorosyncConf:
@@ -86,6 +86,18 @@ def test_survivor_of_two_nodes_depends_on_qdevice_and_ha(ha_managed: bool, has_d
     assert resets == [1] * (ha_managed and not has_device)
     assert world.guests.is_running("vm:120", 1) == (ha_managed and has_device)
     assert world.hosts[1].daemon.votequorum.quorate == has_device
+
+
+def test_messages_to_qnetd_stay_in_order_when_the_delay_ends() -> None:
+    world = run_faults(15, "delay delay=2s nodes=qnetd at=15s", nodes=2, qdevice=True)
+    assert world.qnetd is not None
+    connection = world.qnetd._connections[1]
+    received = []
+    connection.send(lambda _: received.append("first"))
+    world.intervene(do.SetLinkDelay(delay=seconds(0)))
+    connection.send(lambda _: received.append("second"))
+    world.run_until(int(seconds(18)))
+    assert received == ["first", "second"]
 
 
 def test_qdevice_must_be_configured() -> None:

@@ -64,6 +64,7 @@ class QnetdConnection:
         self._server = server
         self._reset_counts = node.reset_count, server.reset_count
         self._unsent: list[tuple[Callable[..., None], Any]] = []
+        self._last_arrival_ns = 0
         self.is_closed = False  # Once the node closes the connection, unsent data is discarded.
         self.heard_ns = 0
 
@@ -85,8 +86,11 @@ class QnetdConnection:
         if any(link.cut or link.loss_percent == 100 for link in (outbound, inbound)) or not self._server.powered:
             self._server.scheduler.after(retry_ns, self._transmit, 2 * retry_ns)
             return
+        scheduler = self._server.scheduler
+        # TCP keeps the order of the messages, even if the delay has just become shorter.
+        self._last_arrival_ns = max(self._last_arrival_ns, scheduler.now_ns + outbound.delay_ns)
         for handler, args in self._unsent:
-            self._server.scheduler.after(outbound.delay_ns, handler, self, *args)
+            scheduler.at(self._last_arrival_ns, handler, self, *args)
         self._unsent.clear()
 
     @property
