@@ -1,14 +1,25 @@
-"""Tests that scenarios and lessons from version 2.2 still load, although they use an older name for the rack."""
+"""Tests that scenarios, lessons, and saved runs from versions 2.2 and 2.3 still load.
+
+Version 2.2 used an older name for the rack. Version 2.3 wrote the files in `data/version-2.3`, so don't update them.
+"""
 
 from __future__ import annotations
 
 from pathlib import Path
 
+import pytest
+
+import totemviz
+from totemviz.api.scenario_builder import ClusterOptions, build_scenario
+from totemviz.errors import UserError
+from totemviz.events.events import Intervened
 from totemviz.lessons.schema import parse_lesson
 from totemviz.model.steps.layers import PICTURE_LAYERS, SHOW_NAMES, Picture, resolve_layers
 from totemviz.session.pictures import choose_opening_picture
 from totemviz.session.serialize import restore_session
 from totemviz.sim.scenario import load_scenario
+
+FILES = Path(__file__).parent / "data" / "version-2.3"
 
 SCENARIO = """
 [session]
@@ -42,3 +53,31 @@ def test_lesson_shows_the_rack() -> None:
     names = parse_lesson(LESSON, Path("lesson.toml")).get_shown_names(0)
     assert set(names) <= set(SHOW_NAMES)
     assert resolve_layers(names) == PICTURE_LAYERS[Picture.RACK]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("name", ["refused-faults.toml", "overlapping-calls.toml"])
+def test_saved_run_repeats_every_intervention_at_its_time(name: str) -> None:
+    scenario, conf = build_scenario(ClusterOptions(str(FILES / name)))
+    session = restore_session(scenario, conf)
+    times_ns = [event.time_ns for event in session.timeline if isinstance(event.body, Intervened)]
+    assert times_ns == [each.at for each in scenario.interventions if each.after_event >= 0]
+    assert session.warning, "the run differs from the one that was saved"
+
+
+@pytest.mark.slow
+def test_saved_run_with_overlapping_calls_continues_without_a_fence() -> None:
+    outcome = totemviz.simulate(FILES / "overlapping-calls.toml").finish()
+    assert (outcome.fenced, outcome.quorate) == ((), ("pve1",))
+
+
+def test_only_a_new_fault_is_refused_in_a_saved_run() -> None:
+    path = str(FILES / "refused-faults.toml")
+    build_scenario(ClusterOptions(path, fault=("power_loss node=1",)))
+    with pytest.raises(UserError, match="repair_guest"):
+        build_scenario(ClusterOptions(path, fault=("repair_guest",)))
+
+
+def test_share_string_with_a_refused_fault() -> None:
+    run = totemviz.simulate((FILES / "share-string.txt").read_text(encoding="utf-8")).advance("1ms")
+    assert len(run.outcome().without_effect) == 1

@@ -32,9 +32,11 @@ from totemviz.sim.scenario import (
     SavedSession,
     Scenario,
     build_cluster_conf,
+    iter_inapplicable_interventions,
     iter_scenario_errors,
     load_scenario,
     make_default_scenario,
+    refuse_inapplicable_interventions,
     switch_off,
     validate_scenario,
 )
@@ -73,10 +75,21 @@ def build_scenario(options: ClusterOptions) -> tuple[Scenario, CorosyncConf]:
     """Return the scenario that the options describe, and its corosync.conf.
 
     Raises:
-        UserError: An option is invalid or conflicts with another option, or a file has invalid content.
+        UserError: An option is invalid or conflicts with another option, a file has invalid content, or a fault
+            can't have an effect in the cluster.
         OSError: A file can't be read.
     """
-    scenario, conf = _load_base_scenario(options)
+    base, conf = _load_base_scenario(options)
+    scenario, conf = _apply_options(base, conf, options)
+    # The options come first, because they can give a fault something to act on, as `ha` does.
+    _refuse_inapplicable_faults(scenario, conf, options)
+    if options.scenario is not None and not is_share_string(options.scenario) and not base.is_saved_run:
+        refuse_inapplicable_interventions(scenario, conf, find_scenario_path(options.scenario))
+    return scenario, conf
+
+
+def _apply_options(scenario: Scenario, conf: CorosyncConf, options: ClusterOptions) -> tuple[Scenario, CorosyncConf]:
+    """Return the scenario and its configuration as the options modify them."""
     if options == ClusterOptions(options.scenario, options.conf, options.nodes, prefix=options.prefix):
         return scenario, conf
     # The other options change the sequence of events, so a saved session can't be restored.
@@ -209,6 +222,15 @@ def _configure_disks(scenario: Scenario, conf: CorosyncConf, options: ClusterOpt
                 raise UserError(f"{message}.")
             disks[str(find_nodeid(node, build_node_infos(conf))) if has_node else "default"] = profile
     return disks if "default" in disks else scenario.disks | disks
+
+
+def _refuse_inapplicable_faults(scenario: Scenario, conf: CorosyncConf, options: ClusterOptions) -> None:
+    """Raise `UserError` if an intervention of the option `fault` can't have an effect. They are the last ones."""
+    first_index = len(scenario.interventions) - len(options.fault)
+    for index, reason in iter_inapplicable_interventions(scenario, conf):
+        if index >= first_index:
+            with _naming_option(options, "fault", repr(options.fault[index - first_index])):
+                raise UserError(reason)
 
 
 def _add_faults(scenario: Scenario, conf: CorosyncConf, options: ClusterOptions) -> Scenario:

@@ -170,7 +170,8 @@ class Intervened(Observation, frozen=True, tag="intervened", omit_defaults=True)
     `action` is the name of the intervention. `is_scripted` is true if a demo scenario or lesson, and not the user,
     applied it. `arguments` has the fields of the intervention, with times in nanoseconds. `has_no_effect` is true if
     there was nothing to act on, as when a process that isn't running is killed. `with_previous` is true if the
-    user chose this intervention together with the previous one, as when all nodes lose power.
+    user chose this intervention together with the previous one, as when all nodes lose power. `no_effect_reason` says
+    why the intervention had no immediate effect, if that is known.
     """
 
     action: str
@@ -178,6 +179,7 @@ class Intervened(Observation, frozen=True, tag="intervened", omit_defaults=True)
     arguments: dict[str, Any] = msgspec.field(default_factory=dict)
     has_no_effect: bool = False
     with_previous: bool = False
+    no_effect_reason: str = ""
 
 
 # Packets
@@ -404,7 +406,7 @@ class ToolAnswered(Observation, frozen=True, gc=False, tag="tool_answered"):
 
     `command` is the request, such as `pvecm expected 1`, and `answer` is the name of the result code or an error
     message. `reason` classifies a failure, and is `too_few_votes`, `too_many_votes`, `lock_timeout`, `lock_error`,
-    `write_error`, `no_config`, `no_resource`, or "".
+    `write_error`, `no_config`, `no_resource`, `vmid_in_use`, or "".
     """
 
     command: str

@@ -296,6 +296,12 @@ def create_guest(
         storage: The name of a shared storage to lock while the disks are created, or "" for no lock.
         duration_ns: The time that it takes to create the disks.
     """
+    label = "VM" if guest.kind == "qemu" else "CT"
+    # `PVE/Cluster.pm: check_vmid_unused`. If the VMID is in use under another path, pmxcfs refuses the new file.
+    if process.read_file(guest.path) is not None:
+        text = f"{label} {guest.vmid} already exists on node '{guest.node_name}'"
+        yield ErrorMessage(f"{guest.tool} create", text, "vmid_in_use")
+        return -Errno.EEXIST
     yield NextWrite(_RESERVED_CONFIG)
     result = yield from file_set_contents(process, guest.path, _RESERVED_CONFIG)
     if result < 0:
@@ -312,7 +318,6 @@ def create_guest(
         error_text = format_write_error(process.pid, guest.path, result)
     if result < 0:
         yield SystemCall("delete", guest.path)
-    label = "VM" if guest.kind == "qemu" else "CT"
     return (yield from _end_task(task, result, f"unable to create {label} {guest.vmid} - {error_text}"))
 
 

@@ -15,6 +15,7 @@ from totemviz.sim.scenario_limits import find_limit_violation
 from totemviz.units import Duration
 
 if TYPE_CHECKING:
+    from totemviz.sim.interventions.cluster_plan import ClusterPlan
     from totemviz.sim.interventions.simulation_api import SimulationApi
 
 
@@ -35,6 +36,11 @@ def find_unknown_node_error(nodeid: int | str, conf: CorosyncConf) -> str:
     """
     known = [str(node.nodeid) for node in conf.nodes]
     return "" if str(nodeid) in known else f"there is no node {nodeid}; the cluster has {', '.join(known)}"
+
+
+def explain_zero_duration(duration: Duration) -> str:
+    """Return why a fault that lasts for `duration` has no effect, or "" if it lasts for some time."""
+    return "" if duration else "a duration of 0 has no effect; use a longer duration"
 
 
 def find_address_change_error(conf: CorosyncConf, new_text: str) -> str:
@@ -93,14 +99,30 @@ class Intervention(
         """
         return msgspec.structs.replace(self, after_event=-1, after_step=-1)
 
-    def to_event_body(self, *, has_no_effect: bool = False) -> Intervened:
-        """Return the body of the event that records this intervention."""
-        action = str(self.__struct_config__.tag)
-        return Intervened(action, self.scripted, self.arguments, has_no_effect, self.with_previous)
+    @property
+    def action_name(self) -> str:
+        """The value of `action` in a scenario file, such as `power_loss`."""
+        return str(self.__struct_config__.tag)
+
+    def to_event_body(self, *, no_effect_reason: str = "") -> Intervened:
+        """Return the body of the event that records this intervention, given the result of `explain_no_effect`."""
+        return Intervened(
+            self.action_name,
+            is_scripted=self.scripted,
+            arguments=self.arguments,
+            has_no_effect=bool(no_effect_reason),
+            with_previous=self.with_previous,
+            no_effect_reason=no_effect_reason or self.dormancy_reason,
+        )
 
     def describe(self, format_nodes: NodeFormatter = format_node_ids) -> str:
         """Return the intervention as a command, such as `isolate node 3`."""
         return describe_action(self.to_event_body(), format_nodes)
+
+    @property
+    def dormancy_reason(self) -> str:
+        """Why the change doesn't affect the cluster until something else happens, if no state shows that, or ""."""
+        return ""
 
     @property
     def is_random(self) -> bool:
@@ -130,6 +152,14 @@ class Intervention(
             The name of the invalid field and an error message, or None if the fields are valid.
         """
         return None
+
+    def explain_inapplicable(self, plan: ClusterPlan) -> str:
+        """Return why the intervention can't have an effect in any run of this cluster, or "" if it might have one.
+
+        The user's own interventions are refused for this reason, even if they are scheduled for later. Those of saved
+        runs, lessons, and dials aren't. The intervention must be valid.
+        """
+        return ""
 
     def explain_no_effect(self, world: SimulationApi) -> str:
         """Return why the intervention would have no effect on `world` right now, or "" if no reason is known.

@@ -16,6 +16,7 @@ from totemviz.sim.host.processes import IPC_NS
 from totemviz.sim.interventions.base import FieldError, Intervention, find_address_change_error
 
 if TYPE_CHECKING:
+    from totemviz.sim.interventions.cluster_plan import ClusterPlan
     from totemviz.sim.interventions.simulation_api import SimulationApi
 
 RELOADABLE_KEYS = tuple(key for key in TOTEM_KEYS if key not in ("heartbeat_failures_allowed", "max_network_delay"))
@@ -57,6 +58,13 @@ class SetTimeout(Intervention, frozen=True, kw_only=True, tag="set_timeout"):
     def get_resulting_conf(self, conf: CorosyncConf) -> CorosyncConf:
         return copy_with_totem_key(conf, self.bare_key, self.value)
 
+    def explain_inapplicable(self, plan: ClusterPlan) -> str:
+        if self.get_resulting_conf(plan.conf).totem != plan.conf.totem:
+            return ""
+        # Other actions can change the value on single nodes, or change what it is derived from.
+        is_only_change = plan.all_actions.isdisjoint(("add_node", "edit_conf")) and not plan.follows("set_timeout")
+        return f"totem.{self.bare_key} is already {self.value}; use another value" if is_only_change else ""
+
     def apply(self, world: SimulationApi, event: EventId) -> None:
         world.override_conf(partial(copy_with_totem_key, key=self.bare_key, value=self.value), event)
 
@@ -78,6 +86,10 @@ class EditConf(Intervention, frozen=True, kw_only=True, tag="edit_conf"):
     value: str = ""
     file: Literal["/etc/pve/corosync.conf", "/etc/corosync/corosync.conf"] = "/etc/pve/corosync.conf"
     increment_version: bool = True
+
+    @property
+    def dormancy_reason(self) -> str:
+        return "corosync reads this file only at its next start or reload" if self.file == HOST_PATH else ""
 
     def validate_fields(self, conf: CorosyncConf) -> FieldError:
         if not EDITABLE_KEY_PATTERN.fullmatch(self.key):
@@ -137,6 +149,11 @@ class SetQdevicePower(Intervention, frozen=True, kw_only=True, tag="qdevice_powe
             return "action", f"the cluster's corosync.conf has no QDevice; {hint}"
         return None
 
+    def explain_inapplicable(self, plan: ClusterPlan) -> str:
+        if self.power == "on" and not plan.follows("qdevice_power"):
+            return "the QNetd host is already on"
+        return ""
+
     def explain_no_effect(self, world: SimulationApi) -> str:
         is_unchanged = world.qnetd is not None and world.qnetd.powered == (self.power == "on")
         return f"the QNetd host is already {self.power}" if is_unchanged else ""
@@ -158,6 +175,12 @@ class SetExpectedVotes(Intervention, frozen=True, kw_only=True, tag="expected_vo
         if not 1 <= self.votes <= MAX_EXPECTED_VOTES:
             return "votes", f"can't set the expected votes to {self.votes}; use 1 to {MAX_EXPECTED_VOTES}"
         return None
+
+    def explain_inapplicable(self, plan: ClusterPlan) -> str:
+        votes = plan.conf.node_votes + (plan.conf.quorum.device or 0)
+        if plan.is_undisturbed and self.votes == votes == plan.conf.expected_votes:
+            return f"the expected votes are already set to {self.votes}"
+        return ""
 
     def explain_no_effect(self, world: SimulationApi) -> str:
         daemon = world.hosts[self.node].daemon

@@ -6,12 +6,16 @@ from typing import TYPE_CHECKING, Literal
 
 from totemviz.events.events import EventId
 from totemviz.protocols.corosync.conf import CorosyncConf
-from totemviz.sim.interventions.base import FieldError, Intervention
+from totemviz.sim.interventions.base import FieldError, Intervention, explain_zero_duration
 from totemviz.sim.storage.disk_profiles import find_profile_error, get_profile
 from totemviz.units import SECOND, Duration
 
 if TYPE_CHECKING:
+    from totemviz.sim.interventions.cluster_plan import ClusterPlan
     from totemviz.sim.interventions.simulation_api import SimulationApi
+
+_SAME_DISK_TYPE = "the node already has this type of disk; choose another type"
+_NO_DISK_FAULT = "the disk has no fault"
 
 
 class StallDisk(Intervention, frozen=True, kw_only=True, tag="stall_disk"):
@@ -19,6 +23,9 @@ class StallDisk(Intervention, frozen=True, kw_only=True, tag="stall_disk"):
 
     node: int
     duration: Duration
+
+    def explain_inapplicable(self, plan: ClusterPlan) -> str:
+        return explain_zero_duration(self.duration)
 
     def apply(self, world: SimulationApi, event: EventId) -> None:
         world.hosts[self.node].storage.stall(int(self.duration), event)
@@ -32,6 +39,14 @@ class SetDiskProfile(Intervention, frozen=True, kw_only=True, tag="set_disk"):
 
     def validate_fields(self, conf: CorosyncConf) -> FieldError:
         return ("profile", unknown) if (unknown := find_profile_error(self.profile)) else None
+
+    def explain_inapplicable(self, plan: ClusterPlan) -> str:
+        is_initial = get_profile(self.profile) == plan.get_disk_profile(self.node)
+        return _SAME_DISK_TYPE if is_initial and not plan.follows("set_disk") else ""
+
+    def explain_no_effect(self, world: SimulationApi) -> str:
+        is_unchanged = get_profile(self.profile) == world.hosts[self.node].disk.device.profile
+        return _SAME_DISK_TYPE if is_unchanged else ""
 
     def apply(self, world: SimulationApi, event: EventId) -> None:
         world.hosts[self.node].storage.set_profile(get_profile(self.profile), event)
@@ -49,6 +64,9 @@ class AddDiskLoad(Intervention, frozen=True, kw_only=True, tag="disk_load"):
     duration: Duration = Duration(60 * SECOND)
     kind: Literal["backup", "vm-io"] = "backup"
 
+    def explain_inapplicable(self, plan: ClusterPlan) -> str:
+        return explain_zero_duration(self.duration)
+
     def apply(self, world: SimulationApi, event: EventId) -> None:
         if world.hosts[self.node].processes.powered:
             world.hosts[self.node].storage.add_load(self.kind, int(self.duration), event)
@@ -65,6 +83,11 @@ class InjectDiskFault(Intervention, frozen=True, kw_only=True, tag="disk_fault")
     fault: Literal["full", "io_error", "stuck", "slow", "lies"]
     factor: int = 10
 
+    def explain_inapplicable(self, plan: ClusterPlan) -> str:
+        if self.fault == "slow" and self.factor == 1 and not plan.follows("disk_fault"):
+            return "a factor of 1 doesn't slow down the disk; use a larger factor"
+        return ""
+
     def apply(self, world: SimulationApi, event: EventId) -> None:
         world.hosts[self.node].storage.inject_fault(self.fault, self.factor, event)
 
@@ -74,8 +97,11 @@ class RepairDisk(Intervention, frozen=True, kw_only=True, tag="repair_disk"):
 
     node: int
 
+    def explain_inapplicable(self, plan: ClusterPlan) -> str:
+        return "" if plan.follows("disk_fault", "stall_disk") else _NO_DISK_FAULT
+
     def explain_no_effect(self, world: SimulationApi) -> str:
-        return "" if world.hosts[self.node].storage.has_fault else "the disk has no fault"
+        return "" if world.hosts[self.node].storage.has_fault else _NO_DISK_FAULT
 
     def apply(self, world: SimulationApi, event: EventId) -> None:
         world.hosts[self.node].storage.repair(event)

@@ -12,6 +12,7 @@ from totemviz.sim.interventions.ha import RunHaManager
 from totemviz.units import MS, Duration
 
 if TYPE_CHECKING:
+    from totemviz.sim.interventions.cluster_plan import ClusterPlan
     from totemviz.sim.interventions.simulation_api import SimulationApi
 
 VMID_MIN = 100
@@ -48,13 +49,26 @@ class CreateGuest(GuestIntervention, frozen=True, kw_only=True, tag="create_gues
     """Create the guest `vmid` on `node`, with `qm create` if `kind` is `qemu`, or `pct create` if it is `lxc`.
 
     `config` is the text of the guest's configuration file. Creating its disks lasts for `duration`, and holds a
-    cluster-wide lock if `storage` names a shared storage. The command fails if the VMID is in use on another node.
+    cluster-wide lock if `storage` names a shared storage. The command fails if the VMID is in use.
     """
 
     kind: Literal["qemu", "lxc"] = "qemu"
     config: str = "cores: 2\nmemory: 2048\n"
     storage: str = ""
     duration: Duration = _DISK_CREATION_TIME
+
+    def explain_inapplicable(self, plan: ClusterPlan) -> str:
+        is_in_use = self.vmid in plan.initial_guests and not plan.follows("delete", "rename")
+        return self._describe_conflict() if is_in_use else ""
+
+    def explain_no_effect(self, world: SimulationApi) -> str:
+        pmxcfs = world.hosts[self.node].pmxcfs
+        if pmxcfs is not None and self.vmid in pmxcfs.memdb.guests.guests:
+            return self._describe_conflict()
+        return super().explain_no_effect(world)
+
+    def _describe_conflict(self) -> str:
+        return f"guest {self.vmid} already exists; use another VMID"
 
     def apply(self, world: SimulationApi, event: EventId) -> None:
         clients = world.clients
@@ -79,6 +93,11 @@ class MigrateGuest(GuestIntervention, frozen=True, kw_only=True, tag="migrate_gu
         if self.target == self.node:
             return "target", "the guest is already on that node; choose a different target"
         return super().validate_fields(conf)
+
+    def explain_inapplicable(self, plan: ClusterPlan) -> str:
+        # HA accepts the request on any node.
+        source = 0 if plan.might_use_ha else self.node
+        return plan.explain_missing_guest(self.vmid, source) or plan.explain_needless_move(self.vmid, self.target)
 
     def apply(self, world: SimulationApi, event: EventId) -> None:
         name = world.guests.get_service_id(self.resolve_guest(world))

@@ -9,12 +9,16 @@ from totemviz.protocols.corosync.conf import ConfError, CorosyncConf
 from totemviz.sim.conf_edits import copy_with_node
 from totemviz.sim.host.processes import IPC_NS
 from totemviz.sim.host.threads import COROSYNC, HA_DAEMONS, HOST, PMXCFS
-from totemviz.sim.interventions.base import FieldError, Intervention
+from totemviz.sim.interventions.base import FieldError, Intervention, explain_zero_duration
 from totemviz.sim.scenario_limits import MAX_NODES
 from totemviz.units import Duration, SignedDuration
 
 if TYPE_CHECKING:
+    from totemviz.sim.interventions.cluster_plan import ClusterPlan
     from totemviz.sim.interventions.simulation_api import SimulationApi
+
+_ALREADY_RUNNING = "the node is already running"
+_SAME_OFFSET = "the clock already has this offset; use another offset"
 
 
 def _explain_not_running(world: SimulationApi, nodeid: int, *processes: str) -> str:
@@ -35,6 +39,9 @@ class KillIntervention(Intervention, frozen=True, kw_only=True):
     def processes(self) -> tuple[str, ...]:
         """The names of the processes to kill."""
         return (self.process,) if self.process else (COROSYNC, PMXCFS)
+
+    def explain_inapplicable(self, plan: ClusterPlan) -> str:
+        return plan.explain_missing_daemon(self.process)
 
     def explain_no_effect(self, world: SimulationApi) -> str:
         return _explain_not_running(world, self.node, *self.processes)
@@ -93,13 +100,16 @@ class StartNode(Intervention, frozen=True, kw_only=True, tag="restart"):
 
     node: int
 
+    def explain_inapplicable(self, plan: ClusterPlan) -> str:
+        return _ALREADY_RUNNING if plan.is_undisturbed else ""
+
     def explain_no_effect(self, world: SimulationApi) -> str:
         processes = world.hosts[self.node].processes
         daemons = (COROSYNC, PMXCFS, *world.ha_daemons)
         if not all(map(processes.is_alive, daemons)):
             return ""
         is_stuck = any(processes.threads[name].blocked for name in (COROSYNC, PMXCFS))
-        return "the node is already running" + ("; kill the blocked daemon first" if is_stuck else "")
+        return _ALREADY_RUNNING + ("; kill the blocked daemon first" if is_stuck else "")
 
     def apply(self, world: SimulationApi, event: EventId) -> None:
         world.hosts[self.node].boot(event)
@@ -142,6 +152,12 @@ class SkewClock(Intervention, frozen=True, kw_only=True, tag="skew_clock"):
     node: int
     offset: SignedDuration = SignedDuration(0)
 
+    def explain_inapplicable(self, plan: ClusterPlan) -> str:
+        return "" if self.offset or plan.follows("skew_clock") else _SAME_OFFSET
+
+    def explain_no_effect(self, world: SimulationApi) -> str:
+        return _SAME_OFFSET if world.hosts[self.node].processes.clock.ahead_ns == self.offset else ""
+
     def apply(self, world: SimulationApi, event: EventId) -> None:
         world.hosts[self.node].set_clock(int(self.offset), event)
 
@@ -170,6 +186,9 @@ class PauseProcess(Intervention, frozen=True, kw_only=True, tag="pause"):
     node: int
     duration: Duration
     process: str = COROSYNC
+
+    def explain_inapplicable(self, plan: ClusterPlan) -> str:
+        return plan.explain_missing_daemon(self.process) or explain_zero_duration(self.duration)
 
     def explain_no_effect(self, world: SimulationApi) -> str:
         if self.process == HOST:

@@ -16,12 +16,16 @@ from totemviz.events.events import EventId
 from totemviz.events.labels import PACKET_LABELS
 from totemviz.protocols.corosync.conf import CorosyncConf
 from totemviz.protocols.totem.wire import MCAST, ORF_TOKEN
-from totemviz.sim.interventions.base import Endpoint, FieldError, Intervention
+from totemviz.sim.interventions.base import Endpoint, FieldError, Intervention, explain_zero_duration
 from totemviz.sim.net.links import QNETD_ID, DropRule, LinkRule
 from totemviz.units import SECOND, US, Duration
 
 if TYPE_CHECKING:
+    from totemviz.sim.interventions.cluster_plan import ClusterPlan
     from totemviz.sim.interventions.simulation_api import SimulationApi
+
+_NO_OTHER_NODE = "there is no other node to send packets to; add a node"
+_SAME_VALUE = "the links already have this setting; use another value"
 
 
 def change_links(
@@ -55,6 +59,26 @@ def _crosses_border(nodes: tuple[Endpoint, ...], source: int, target: int) -> bo
     return (source in inside) != (target in inside)
 
 
+def _explain_missing_link(plan: ClusterPlan, is_selected: Callable[[int, int], bool] = lambda *_: True) -> str:
+    """Return why a fault selects no link, or "" if it might select one. By default, it selects all links."""
+    if plan.might_have_link(is_selected):
+        return ""
+    if len(plan.conf.nodes) == 1:
+        return _NO_OTHER_NODE
+    return "a link needs two different ends; leave at least one node on the other side"
+
+
+def _explain_missing_packets(plan: ClusterPlan, is_selected: Callable[[int, int], bool] = lambda *_: True) -> str:
+    """Return why a fault of single packets selects no link between two nodes, or "" if it might select one."""
+    if reason := _explain_missing_link(plan, is_selected):
+        return reason
+    if plan.might_have_link(lambda *link: is_selected(*link) and QNETD_ID not in link):
+        return ""
+    if len(plan.conf.nodes) == 1:
+        return _NO_OTHER_NODE
+    return "single packets to and from the QNetd host aren't simulated; cut or delay its links instead"
+
+
 class LinkIntervention(Intervention, frozen=True, kw_only=True):
     """The base class for interventions that change network links.
 
@@ -84,6 +108,12 @@ class LinkIntervention(Intervention, frozen=True, kw_only=True):
             return "nodes", "nodes can't be combined with source or target; remove one of them"
         return None
 
+    def _is_set(self, world: SimulationApi, **state: object) -> bool:
+        """Return whether all selected links already have these values in their `Link` fields."""
+        rule = LinkRule(ev.NO_CAUSE, self.selects, state)
+        links = [link for pair, link in world.network.links.items() if self.selects(*pair)]
+        return bool(links) and all(map(rule.is_met_by, links))
+
 
 class CutLinks(Intervention, frozen=True, kw_only=True, tag="partition"):
     """Isolate `nodes` from the rest of the cluster, in both directions.
@@ -96,9 +126,8 @@ class CutLinks(Intervention, frozen=True, kw_only=True, tag="partition"):
     nodes: tuple[Endpoint, ...]
     keep_qnetd: bool = False
 
-    def explain_no_effect(self, world: SimulationApi) -> str:
-        has_link = any(self._selects(*pair) for pair in world.network.links)
-        return "" if has_link else "there is no other node, so no link can be cut"
+    def explain_inapplicable(self, plan: ClusterPlan) -> str:
+        return _explain_missing_link(plan, self._selects)
 
     def apply(self, world: SimulationApi, event: EventId) -> None:
         change_links(world, event, self._selects, cut=True)
@@ -113,9 +142,18 @@ class CutLinkOneWay(Intervention, frozen=True, kw_only=True, tag="partition_one_
     source: Endpoint
     target: Endpoint
 
+    def explain_inapplicable(self, plan: ClusterPlan) -> str:
+        return _explain_missing_link(plan, self._selects)
+
     def apply(self, world: SimulationApi, event: EventId) -> None:
-        selected = _get_link_id(self.source), _get_link_id(self.target)
-        change_links(world, event, lambda *link: link == selected, cut=True)
+        change_links(world, event, self._selects, cut=True)
+
+    def _selects(self, *link: int) -> bool:
+        return link == (_get_link_id(self.source), _get_link_id(self.target))
+
+
+def _describe_intact_links(*, is_lossy: bool) -> str:
+    return "no link is cut; to end the packet loss, set it to 0" if is_lossy else "no link is cut"
 
 
 class RestoreLinks(LinkIntervention, frozen=True, kw_only=True, tag="heal"):
@@ -124,12 +162,16 @@ class RestoreLinks(LinkIntervention, frozen=True, kw_only=True, tag="heal"):
     If all links are selected, a failed switch is also repaired. Packet loss and delays remain.
     """
 
+    def explain_inapplicable(self, plan: ClusterPlan) -> str:
+        if plan.follows("partition", "partition_one_way", "fail_switch", "flap_link"):
+            return _explain_missing_link(plan, self.selects)
+        return _describe_intact_links(is_lossy=plan.follows("loss") or plan.network.loss_percent > 0)
+
     def explain_no_effect(self, world: SimulationApi) -> str:
         links = [link for pair, link in world.network.links.items() if self.selects(*pair)]
         if any(link.cut for link in links) or len(world.conf.links) > 1:  # A redundant link's switch might be down.
             return ""
-        is_lossy = any(link.loss_percent for link in links)
-        return "no link is cut; to end the packet loss, set it to 0" if is_lossy else "no link is cut"
+        return _describe_intact_links(is_lossy=any(link.loss_percent for link in links))
 
     def apply(self, world: SimulationApi, event: EventId) -> None:
         change_links(world, event, self.selects, cut=False)
@@ -141,6 +183,16 @@ class SetPacketLoss(LinkIntervention, frozen=True, kw_only=True, tag="loss"):
     """Drop `percent` percent of the packets on the selected links, at random, from now on."""
 
     percent: float
+
+    def explain_inapplicable(self, plan: ClusterPlan) -> str:
+        if not plan.follows("loss") and self.percent == plan.network.loss_percent:
+            return _SAME_VALUE
+        if self.is_random and not plan.follows("loss"):
+            return _explain_missing_packets(plan, self.selects)
+        return _explain_missing_link(plan, self.selects)
+
+    def explain_no_effect(self, world: SimulationApi) -> str:
+        return _SAME_VALUE if self._is_set(world, loss_percent=self.percent) else ""
 
     def apply(self, world: SimulationApi, event: EventId) -> None:
         change_links(world, event, self.selects, loss_percent=self.percent)
@@ -155,6 +207,14 @@ class SetPacketDuplication(LinkIntervention, frozen=True, kw_only=True, tag="dup
 
     percent: float
 
+    def explain_inapplicable(self, plan: ClusterPlan) -> str:
+        if not plan.follows("duplicate") and not self.percent:
+            return _SAME_VALUE
+        return _explain_missing_packets(plan, self.selects)
+
+    def explain_no_effect(self, world: SimulationApi) -> str:
+        return _SAME_VALUE if self._is_set(world, duplicate_percent=self.percent) else ""
+
     def apply(self, world: SimulationApi, event: EventId) -> None:
         change_links(world, event, self.selects, duplicate_percent=self.percent)
 
@@ -168,6 +228,14 @@ class SetLinkDelay(LinkIntervention, frozen=True, kw_only=True, tag="delay"):
 
     delay: Duration
     jitter: Duration = Duration(0)
+
+    def explain_inapplicable(self, plan: ClusterPlan) -> str:
+        if not plan.follows("delay") and (self.delay, self.jitter) == (plan.network.delay, plan.network.jitter):
+            return _SAME_VALUE
+        return _explain_missing_link(plan, self.selects)
+
+    def explain_no_effect(self, world: SimulationApi) -> str:
+        return _SAME_VALUE if self._is_set(world, delay_ns=self.delay, jitter_ns=self.jitter) else ""
 
     def apply(self, world: SimulationApi, event: EventId) -> None:
         change_links(world, event, self.selects, delay_ns=int(self.delay), jitter_ns=int(self.jitter))
@@ -201,6 +269,9 @@ class FailSwitch(Intervention, frozen=True, kw_only=True, tag="fail_switch"):
     duration: Duration
     node: int = 0
 
+    def explain_inapplicable(self, plan: ClusterPlan) -> str:
+        return _explain_missing_link(plan) or explain_zero_duration(self.duration)
+
     def apply(self, world: SimulationApi, event: EventId) -> None:
         knet = world.knet if len(world.conf.links) > 1 else None
 
@@ -230,6 +301,9 @@ class FlapLink(Intervention, frozen=True, kw_only=True, tag="flap_link"):
             return "downtime", f"{self.downtime} must be greater than 0 and less than the interval of {self.interval}"
         return None
 
+    def explain_inapplicable(self, plan: ClusterPlan) -> str:
+        return _explain_missing_link(plan) or explain_zero_duration(self.duration)
+
     def apply(self, world: SimulationApi, event: EventId) -> None:
         end_ns = world.now_ns + int(self.duration)
 
@@ -258,9 +332,13 @@ class PacketIntervention(Intervention, frozen=True, kw_only=True):
     target: int = 0
     kind: str = ""
 
+    def explain_inapplicable(self, plan: ClusterPlan) -> str:
+        return _explain_missing_packets(plan)
+
     def explain_no_effect(self, world: SimulationApi) -> str:
-        is_gone = self.sent_event and not world.find_packets_in_flight(self.sent_event, self.target, self.kind)
-        return "the packet is no longer in flight" if is_gone else ""
+        if world.find_packets_in_flight(self.sent_event, self.target, self.kind):
+            return ""
+        return "the packet is no longer in flight" if self.sent_event else "no packet of this type is in flight"
 
     def validate_fields(self, conf: CorosyncConf) -> FieldError:
         if self.kind not in PACKET_LABELS and (self.kind or not self.sent_event):
@@ -290,6 +368,9 @@ class DelayPacket(PacketIntervention, frozen=True, kw_only=True, tag="delay_pack
     """
 
     duration: Duration
+
+    def explain_inapplicable(self, plan: ClusterPlan) -> str:
+        return super().explain_inapplicable(plan) or explain_zero_duration(self.duration)
 
     def apply(self, world: SimulationApi, event: EventId) -> None:
         for packet in world.find_packets_in_flight(self.sent_event, self.target, self.kind):
@@ -331,6 +412,9 @@ class DropToken(Intervention, frozen=True, kw_only=True, tag="drop_token"):
 
     count: int = 1
 
+    def explain_inapplicable(self, plan: ClusterPlan) -> str:
+        return _explain_missing_packets(plan)
+
     def apply(self, world: SimulationApi, event: EventId) -> None:
         world.network.drops[ORF_TOKEN] = DropRule(self.count, 0, event)
 
@@ -340,6 +424,9 @@ class DropMessage(Intervention, frozen=True, kw_only=True, tag="drop_message"):
 
     zero_means_all_nodes = True
     target: int = 0
+
+    def explain_inapplicable(self, plan: ClusterPlan) -> str:
+        return _explain_missing_packets(plan)
 
     def apply(self, world: SimulationApi, event: EventId) -> None:
         world.network.drops[MCAST] = DropRule(1, self.target, event)

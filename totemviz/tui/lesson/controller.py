@@ -378,5 +378,5 @@ class LessonController:
         workspace.set_autosave(True)
         notice = f"To return to the lesson, press {workspace.keymap.describe('lesson.next')}."
         if "quorum" in self.shown_names and run.session.can_intervene and not workspace.simulation.scenario.ha.nodes:
-            notice += " This cluster has no HA-managed guests, so no node will be fenced."
+            notice += " This cluster has no HA-managed guests, so HA won't fence any node."
         workspace.show_notice(notice)

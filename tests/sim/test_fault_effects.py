@@ -1,0 +1,290 @@
+"""No fault is silently ignored: each one is refused, changes the run, or is reported as dormant."""
+
+from __future__ import annotations
+
+from functools import cache
+from pathlib import Path
+
+import pytest
+
+import totemviz
+from tests.commands import run_totemviz
+from tests.paths import ROOT
+from tests.sim.runs import find_events, run_faults, seconds
+from totemviz.api.run import Run
+from totemviz.api.scenario_builder import ClusterOptions, build_scenario
+from totemviz.errors import UserError
+from totemviz.events import events as ev
+from totemviz.events.state_table import get_row
+from totemviz.events.status import State
+from totemviz.session.simulation import Simulation
+from totemviz.sim.interventions import INTERVENTION_TYPES
+from totemviz.sim.scenario import iter_inapplicable_interventions, load_scenario
+
+FAULT_S = 5
+END_S = 30
+
+ALWAYS_ACCEPTED = (
+    "add_node",
+    "crash_guest node=1",
+    "create_guest node=1 vmid=100",
+    "delay delay=2ms",
+    "delay_packet kind=mcast duration=1s",
+    "delete node=1 path=nodes/pve1/qemu-server/110.conf",
+    *(f"disk_fault node=1 fault={fault}" for fault in ("full", "io_error", "stuck", "slow", "lies")),
+    "disk_load node=1",
+    "drop_message",
+    "drop_packet kind=mcast",
+    "drop_token",
+    "duplicate percent=50",
+    "duplicate_packet kind=mcast",
+    "edit_conf node=1 key=totem.token value=5000",
+    "edit_conf node=1 key=totem.token value=5000 file=/etc/corosync/corosync.conf",
+    "expected_votes node=1 votes=1",
+    "fail_switch duration=5s",
+    "flap_link node=1",
+    "kill node=1",
+    "kill node=1 process=pve-ha-lrm",
+    "kill_permanently node=1",
+    "loss percent=20",
+    "migrate_guest node=1 vmid=110 target=2",
+    "mkdir node=1 path=new",
+    "partition nodes=1",
+    "partition_one_way source=1 target=2",
+    *(f"pause node=1 process={name} duration=15s" for name in ("corosync", "pmxcfs", "pve-ha-lrm", "host")),
+    "power_loss node=1",
+    "reload_conf node=1",
+    "rename node=1 path=nodes/pve1/qemu-server/110.conf to=nodes/pve2/qemu-server/110.conf",
+    "reorder_packet kind=mcast",
+    *(f"restart_service node=1 process={name}" for name in ("corosync", "pmxcfs", "pve-ha-lrm")),
+    "send node=1",
+    "set_disk node=1 profile=usb-stick",
+    "set_timeout key=token value=1000",
+    "shutdown node=1",
+    "skew_clock node=1 offset=5min",
+    "stall_disk node=1 duration=10s",
+    "stop_services node=1",
+    "write node=1",
+    "write_in_place node=1 path=nodes/pve1/qemu-server/110.conf",
+)
+NEED_HA = (
+    "break_watchdog",
+    "ha_manager node=1 'command=crm-command disarm-ha freeze'",
+    "ha_manager node=1 'command=crm-command migrate vm:110 pve2'",
+    "ha_manager node=1 'command=crm-command node-maintenance enable pve1'",
+    "ha_manager node=1 'command=remove vm:110'",
+    "ha_manager node=1 'command=set vm:110 --state stopped'",
+    *(f"kill node=1 process={name}" for name in ("pve-ha-crm", "watchdog-mux")),
+    *(f"kill_permanently node=1 process={name}" for name in ("pve-ha-crm", "watchdog-mux")),
+    *(f"pause node=1 process={name} duration=15s" for name in ("pve-ha-crm", "watchdog-mux")),
+    "restart_service node=1 process=pve-ha-crm",
+)
+NEED_NO_HA = ("ha_manager node=1 'command=add vm:110'",)
+NEED_QDEVICE = (
+    "delay delay=20s nodes=qnetd",
+    "loss percent=100 nodes=qnetd",
+    "partition nodes=1,2",
+    "partition nodes=qnetd",
+    "qdevice_power",
+)
+ALWAYS_REFUSED = (
+    "crash_guest node=1 vmid=120",
+    "crash_guest node=1 vmid=999",
+    "create_guest node=1 vmid=110",
+    "create_guest node=2 vmid=110 kind=lxc",
+    "delay delay=1s source=1 target=1",
+    "delay_packet kind=mcast duration=0s",
+    "disk_fault node=1 fault=slow factor=1",
+    "disk_load node=1 duration=0s",
+    "duplicate percent=0",
+    "duplicate percent=50 nodes=qnetd",
+    "fail_switch duration=0s",
+    "flap_link node=1 duration=0s",
+    "ha_manager node=1 'command=add vm:999'",
+    "ha_manager node=1 'command=crm-command arm-ha'",
+    "ha_manager node=1 'command=crm-command migrate vm:110 pve1'",
+    "ha_manager node=1 'command=crm-command migrate vm:110 pve9'",
+    "ha_manager node=1 'command=crm-command node-maintenance disable pve1'",
+    "ha_manager node=1 'command=set vm:110 --state started'",
+    "heal",
+    "loss percent=0",
+    "loss percent=50 nodes=qnetd",
+    "migrate_guest node=1 vmid=999 target=2",
+    "partition nodes=1,2 keep_qnetd=true",
+    "partition_one_way source=1 target=1",
+    "pause node=1 duration=0s",
+    "qdevice_power power=on",
+    "repair_disk node=1",
+    "repair_guest",
+    "restart node=1",
+    "set_disk node=1 profile=nvme",
+    "set_timeout key=token value=3000",
+    "skew_clock node=1 offset=0s",
+    "stall_disk node=1 duration=0s",
+)
+FAULTS = (*ALWAYS_ACCEPTED, *NEED_HA, *NEED_NO_HA, *NEED_QDEVICE, *ALWAYS_REFUSED)
+
+BEHAVIOR = (ev.DatagramSent, ev.DatagramReceived, ev.ProcessStarted, ev.GuestStopped, ev.ToolAnswered)
+"""What the cluster does, as opposed to the events that only repeat a fault, such as `LinkChanged`."""
+
+CLUSTERS = pytest.mark.parametrize(("ha", "qdevice"), [(True, True), (True, False), (False, True), (False, False)])
+
+
+def is_accepted(fault: str, *, ha: bool, qdevice: bool) -> bool:
+    if fault in NEED_HA:
+        return ha
+    if fault in NEED_NO_HA:
+        return not ha
+    if fault in NEED_QDEVICE:
+        return qdevice
+    return fault in ALWAYS_ACCEPTED
+
+
+def simulate(*faults: str, ha: bool, qdevice: bool) -> Simulation:
+    timed = tuple(f"{fault} at={FAULT_S}s" for fault in faults)
+    simulation = Simulation(*build_scenario(ClusterOptions(nodes=2, ha=ha, qdevice=qdevice, fault=timed)))
+    simulation.advance(seconds(END_S))
+    return simulation
+
+
+def list_behavior(simulation: Simulation) -> list[tuple[int, int, object]]:
+    """Return the time, node, and content of what has happened, without the event IDs that any action would shift."""
+    behavior = []
+    for event in simulation.timeline:
+        if isinstance(event.body, BEHAVIOR):
+            content = event.body.source if isinstance(event.body, ev.DatagramReceived) else event.body
+            behavior.append((event.time_ns, event.node, content))
+    return behavior
+
+
+@cache
+def list_healthy_behavior(*, ha: bool, qdevice: bool) -> list[tuple[int, int, object]]:
+    return list_behavior(simulate(ha=ha, qdevice=qdevice))
+
+
+def test_an_action_that_changes_nothing_does_not_count_as_a_change() -> None:
+    simulation = simulate("break_watchdog", ha=True, qdevice=False)
+    assert list_behavior(simulation) == list_healthy_behavior(ha=True, qdevice=False)
+
+
+def test_every_action_has_an_example() -> None:
+    assert {fault.split()[0] for fault in FAULTS} == set(INTERVENTION_TYPES)
+
+
+@CLUSTERS
+def test_a_fault_is_refused_only_if_it_has_nothing_to_act_on(ha: bool, qdevice: bool) -> None:
+    accepted = []
+    for fault in FAULTS:
+        try:
+            build_scenario(ClusterOptions(nodes=2, ha=ha, qdevice=qdevice, fault=(fault,)))
+        except UserError:
+            continue
+        accepted.append(fault)
+    assert accepted == [fault for fault in FAULTS if is_accepted(fault, ha=ha, qdevice=qdevice)]
+
+
+@pytest.mark.slow
+@CLUSTERS
+def test_a_running_cluster_refuses_the_same_faults(ha: bool, qdevice: bool) -> None:
+    run = Run(simulate(ha=ha, qdevice=qdevice))
+    for fault in FAULTS:
+        if not is_accepted(fault, ha=ha, qdevice=qdevice):
+            with pytest.raises(UserError, match=r"\A[^\n]+\Z"):
+                run.inject(fault)
+
+
+@pytest.mark.slow
+@CLUSTERS
+def test_an_accepted_fault_changes_the_run_or_is_reported(ha: bool, qdevice: bool) -> None:
+    ignored = []
+    for fault in FAULTS:
+        if not is_accepted(fault, ha=ha, qdevice=qdevice):
+            continue
+        simulation = simulate(fault, ha=ha, qdevice=qdevice)
+        has_changed = list_behavior(simulation) != list_healthy_behavior(ha=ha, qdevice=qdevice)
+        outcome = Run(simulation).outcome()
+        is_dormant = any(get_row(State(state)).dormant for state in outcome.states_s)
+        experiment = simulation.cursor.state.experiment
+        awaits_fsync = experiment is not None and bool(experiment.untested_disks)
+        assert not (has_changed and outcome.without_effect), fault
+        if not (has_changed or is_dormant or awaits_fsync or outcome.without_effect):
+            ignored.append(fault)
+    assert ignored == []
+
+
+@pytest.mark.parametrize(
+    "fault",
+    [
+        "delay delay=2ms",
+        "drop_message",
+        "drop_packet kind=orf_token",
+        "drop_token",
+        "duplicate percent=50",
+        "fail_switch duration=5s",
+        "flap_link node=1",
+        "loss percent=20",
+        "partition nodes=1",
+    ],
+)
+def test_a_single_node_has_no_network_faults(fault: str) -> None:
+    with pytest.raises(UserError, match="no other node"):
+        build_scenario(ClusterOptions(nodes=1, fault=(fault,)))
+
+
+@pytest.mark.parametrize(
+    "faults",
+    [
+        ("heal at=50s", "partition nodes=3"),
+        ("loss percent=5", "loss percent=0 at=50s"),
+        ("partition nodes=1,2,3", "add_node at=50s"),
+        ("power_loss node=1", "restart node=1 at=50s"),
+        ("break_watchdog", "ha_manager node=1 'command=add vm:110' at=50s"),
+        ("ha_manager node=1 'command=add vm:110'", "kill node=1 process=watchdog-mux at=50s"),
+        ("migrate_guest node=1 vmid=110 target=2", "crash_guest node=2 vmid=110 at=50s"),
+        ("delete node=1 path=qemu-server/110.conf", "create_guest node=1 vmid=110 at=50s"),
+    ],
+)
+def test_another_action_can_give_a_fault_something_to_act_on(faults: tuple[str, ...]) -> None:
+    scenario, _ = build_scenario(ClusterOptions(ha=False, fault=faults))
+    assert len(scenario.interventions) == 2
+
+
+def test_a_repair_before_its_fault_is_refused() -> None:
+    with pytest.raises(UserError, match="'heal': no link is cut"):
+        build_scenario(ClusterOptions(fault=("partition nodes=3 at=30s", "heal")))
+
+
+def test_a_scenario_file_is_checked_after_the_options(tmp_path: Path) -> None:
+    path = tmp_path / "watchdog.toml"
+    path.write_text('seed = 2\n\n[[interventions]]\naction = "break_watchdog"\n', encoding="utf-8")
+    with pytest.raises(UserError, match=r"watchdog\.toml:4: the watchdog"):
+        totemviz.simulate(path)
+    assert totemviz.simulate(path, ha=True).outcome().has_ha
+
+
+@pytest.mark.slow
+def test_the_shell_refuses_a_fault_in_one_line() -> None:
+    result = run_totemviz("run", "--no-ha", "--headless", "--fault", "kill node=1 process=watchdog-mux")
+    assert (result.returncode, result.stdout) == (2, "")
+    assert len(result.stderr.splitlines()) == 1
+
+
+def test_a_fault_that_finds_nothing_to_act_on_is_reported() -> None:
+    run = totemviz.simulate(faults=["power_loss node=3 at=1s", "power_loss node=3 at=2s"]).advance("2s")
+    [sentence] = run.outcome().without_effect
+    assert "2.0 s" in sentence
+    assert "already off" in sentence
+    assert sentence in str(run.outcome())
+
+
+def test_a_guest_is_not_overwritten_by_a_second_create() -> None:
+    world = run_faults(5, "create_guest node=1 config=first at=3s", "create_guest node=1 config=second at=4s")
+    assert [body.reason for _, body in find_events(world.timeline, ev.ToolAnswered)] == ["vmid_in_use"]
+    assert world.hosts[1].processes.read_file("nodes/pve1/qemu-server/100.conf") == b"first"
+
+
+def test_no_demo_has_a_fault_that_would_be_refused() -> None:
+    paths = sorted((ROOT / "lessons" / "demos").glob("*.toml"))
+    assert paths
+    for path in paths:
+        assert not list(iter_inapplicable_interventions(*load_scenario(path))), path
