@@ -18,7 +18,7 @@ from totemviz.events import events as ev
 from totemviz.events.state_table import get_row
 from totemviz.events.status import State
 from totemviz.session.simulation import Simulation
-from totemviz.sim.interventions import INTERVENTION_TYPES
+from totemviz.sim.interventions import INTERVENTION_TYPES, BreakWatchdog
 from totemviz.sim.scenario import iter_inapplicable_interventions, load_scenario
 
 FAULT_S = 5
@@ -119,6 +119,7 @@ ALWAYS_REFUSED = (
     "restart node=1",
     "set_disk node=1 profile=nvme",
     "set_timeout key=token value=3000",
+    "set_timeout key=token_coefficient value=900",
     "skew_clock node=1 offset=0s",
     "stall_disk node=1 duration=0s",
 )
@@ -275,6 +276,30 @@ def test_a_fault_that_finds_nothing_to_act_on_is_reported() -> None:
     assert "2.0 s" in sentence
     assert "already off" in sentence
     assert sentence in str(run.outcome())
+
+
+def test_starting_a_running_qnetd_host_keeps_its_connections() -> None:
+    faults = ("qdevice_power at=0s", "qdevice_power power=on at=0s", "qdevice_power power=on at=8s")
+    timeline = run_faults(9, *faults, nodes=2, qdevice=True).timeline
+    _, last = find_events(timeline, ev.QnetdConnectionsChanged)[-1]
+    assert last == ev.QnetdConnectionsChanged((1, 2), True)
+    assert not find_events(timeline, ev.QnetdConnectionsChanged, after_s=8)
+
+
+def test_a_lesson_can_repeat_what_the_learner_has_done() -> None:
+    simulation = Simulation(*build_scenario(ClusterOptions()))
+    simulation.intervene(BreakWatchdog(node=2))
+    assert simulation.find_intervention_error(BreakWatchdog(node=2))
+    simulation.intervene(BreakWatchdog(node=2, scripted=True))
+    assert len(simulation.world.applied) == 2
+
+
+def test_expected_votes_that_the_qdevice_overrides_are_reported() -> None:
+    faults = ["qdevice_power at=5s", "power_loss node=2 at=5s", "expected_votes node=1 votes=1 at=60s"]
+    outcome = totemviz.simulate(nodes=2, qdevice=True, ha=False, faults=faults).advance("56s").outcome()
+    [sentence] = outcome.without_effect
+    assert "QDevice" in sentence
+    assert outcome.inquorate == ("pve1",)
 
 
 def test_a_guest_is_not_overwritten_by_a_second_create() -> None:

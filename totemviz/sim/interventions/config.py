@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Literal
 from totemviz.events.events import EventId, ToolAnswered
 from totemviz.protocols.corosync.conf import ConfError, CorosyncConf, dump
 from totemviz.protocols.corosync.effects import CpgError
+from totemviz.protocols.corosync.vote_table import compute_majority
 from totemviz.protocols.pmxcfs.corosync_conf import COROSYNC_CONF, HOST_PATH
 from totemviz.protocols.totem.config import TOTEM_KEYS
 from totemviz.sim.conf_edits import EDITABLE_KEY_PATTERN, copy_with_totem_key, edit_conf_text
@@ -59,6 +60,8 @@ class SetTimeout(Intervention, frozen=True, kw_only=True, tag="set_timeout"):
         return copy_with_totem_key(conf, self.bare_key, self.value)
 
     def explain_inapplicable(self, plan: ClusterPlan) -> str:
+        if self.bare_key == "token_coefficient" and len(plan.conf.nodes) <= 2 and "add_node" not in plan.all_actions:
+            return "totem.token_coefficient counts only with three or more nodes; set totem.token instead"
         if self.get_resulting_conf(plan.conf).totem != plan.conf.totem:
             return ""
         # Other actions can change the value on single nodes, or change what it is derived from.
@@ -159,7 +162,7 @@ class SetQdevicePower(Intervention, frozen=True, kw_only=True, tag="qdevice_powe
         return f"the QNetd host is already {self.power}" if is_unchanged else ""
 
     def apply(self, world: SimulationApi, event: EventId) -> None:
-        if world.qnetd is not None:
+        if world.qnetd is not None and not self.explain_no_effect(world):
             world.qnetd.set_power(self.power == "on", event)
 
 
@@ -178,7 +181,7 @@ class SetExpectedVotes(Intervention, frozen=True, kw_only=True, tag="expected_vo
 
     def explain_inapplicable(self, plan: ClusterPlan) -> str:
         votes = plan.conf.node_votes + (plan.conf.quorum.device or 0)
-        if plan.is_undisturbed and self.votes == votes == plan.conf.expected_votes:
+        if plan.is_undisturbed and self.votes == votes >= plan.conf.expected_votes:
             return f"the expected votes are already set to {self.votes}"
         return ""
 
@@ -189,7 +192,18 @@ class SetExpectedVotes(Intervention, frozen=True, kw_only=True, tag="expected_vo
             is_lowest = current.quorum <= self.votes // 2 + 1
             if is_lowest and current.total_votes == current.us.expected_votes == self.votes:
                 return f"the expected votes are already set to {self.votes}"
+        if self._is_blocked_by_qdevice(world):
+            return "corosync silently ignores the command, because it also expects the QDevice's vote"
         return super().explain_no_effect(world)
+
+    def _is_blocked_by_qdevice(self, world: SimulationApi) -> bool:
+        """Return whether only the QDevice's vote keeps the node from quorum (`votequorum.c: recalculate_quorum`)."""
+        daemon = world.hosts[self.node].daemon
+        if daemon is None or daemon.votequorum.quorate:
+            return False
+        votes = daemon.votequorum.total_votes
+        qdevice_votes = daemon.conf.quorum.device or 0
+        return compute_majority(self.votes) <= votes < compute_majority(votes + qdevice_votes)
 
     def apply(self, world: SimulationApi, event: EventId) -> None:
         host = world.hosts[self.node]
