@@ -7,7 +7,6 @@ from itertools import pairwise
 import pytest
 
 from tests.sim.runs import find_events, run_cluster, run_faults, run_file, seconds
-from totemviz.api.scenario_builder import ClusterOptions, build_scenario
 from totemviz.events import events as ev
 from totemviz.protocols.corosync.effects import CpgDelivered
 from totemviz.protocols.pmxcfs.linux_errno import Errno
@@ -92,16 +91,6 @@ def test_worker_thread_effects_run_while_the_main_thread_is_blocked() -> None:
     assert host.processes.timers.get_deadline_ns("pmxcfs", "another") is not None
 
 
-@pytest.mark.slow
-def test_a_write_that_overlaps_cpg_finalize_does_not_block_later_writes() -> None:
-    """On node 1, pmxcfs fails to leave its group and closes the connection while another thread sends a message."""
-    faults = "stall_disk node=2 duration=65s at=10s", "pause node=1 process=host duration=5s at=48s"
-    world = World(*build_scenario(ClusterOptions(nodes=2, qdevice=True, seed=218398, fault=faults)))
-    world.run_until(seconds(110))
-    assert any(body.text.startswith("cpg_leave failed") for _, body in find_events(world.timeline, Log, 1, 85))
-    assert any(body.result == 0 for _, body in find_events(world.timeline, ev.WriteFinished, 1, 100))
-
-
 def test_leave_fails_if_corosync_dies_while_pmxcfs_is_stopping() -> None:
     """Check that pmxcfs doesn't wait for the lost result until systemd kills it."""
     faults = ("pause node=1 duration=1min at=5s", "restart_service node=1 at=6s", "kill node=1 process=corosync at=7s")
@@ -110,14 +99,18 @@ def test_leave_fails_if_corosync_dies_while_pmxcfs_is_stopping() -> None:
     assert "pmxcfs" in started
 
 
-def test_write_during_a_failed_join_fails_immediately() -> None:
-    """Use the story `expected-votes-during-rejoin`, in which the CRM writes while pmxcfs is in `cpg_join`."""
+def test_write_during_a_failed_join_fails_and_does_not_block_later_writes() -> None:
+    """Use the story `expected-votes-during-rejoin`, in which the CRM writes while pmxcfs is in `cpg_join`.
+
+    The write's multicast is made when the join returns, so it also overlaps the `cpg_finalize` that follows.
+    """
     faults = (
         "power_loss node=3 at=4598715us",
         "power_loss node=2 at=10889360641ns",
         "expected_votes node=1 votes=1 at=17800ms",
     )
-    timeline = run_faults(20, *faults, ha=True).timeline
+    timeline = run_faults(30, *faults, ha=True).timeline
     [failed_ns] = [event.time_ns for event, log in find_events(timeline, Log) if log.text.startswith("cpg_join failed")]
     results = [body.result for event, body in find_events(timeline, ev.WriteFinished) if event.time_ns == failed_ns]
     assert results == [-Errno.EBUSY]
+    assert any(body.result == 0 for _, body in find_events(timeline, ev.WriteFinished, 1, 24))
