@@ -74,6 +74,8 @@ def make_random_run(seed: int, *, is_varied: bool = False) -> Run:
         seed=seed,
         fault=tuple(actions),
     )
+    if not options.ha:  # Without HA, there is no watchdog to break.
+        options = options._replace(fault=tuple(each for each in actions if not each.startswith("break_watchdog")))
     return Run(f"{'varied' if is_varied else 'random'} {seed}", options)
 
 

@@ -420,7 +420,7 @@ PAUSE = "pause node=2 process=pmxcfs duration=40s"
             "avoided",
             True,
         ),
-        (["heal"], "recovered", False),
+        (["flap_link node=3 duration=1ns", "heal at=6s"], "recovered", False),
         (["disk_load node=3 duration=30s"], "No fsync", True),
         (["power_loss node=2", "ha_manager node=1 command='crm-command migrate vm:110 pve2' at=20s"], "ignored", True),
         (["disk_fault node=3 fault=lies", "pause node=3 duration=10s"], "lost power", True),
