@@ -212,4 +212,7 @@ def test_every_state_is_whole_from_a_phone_to_a_large_terminal() -> None:
             assert "…" not in text, size
             assert text.count("stalled") + text.count("off") >= len(run.clusters)
             assert run.has_ended or text.count("╝") == len(run.clusters)
-            assert not run.has_ended or choose_note(run) in text
+            if run.has_ended:
+                assert choose_note(run) in text
+                assert text.count("expires") == text.count("timeout") == len(run.clusters), size
+                assert text.count("removed") >= len(run.clusters), size

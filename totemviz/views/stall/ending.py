@@ -27,10 +27,19 @@ _OWN_NAMES = {State.DISK_HUNG: ["disk", "stalled"], State.FENCED: ["node C", "re
 
 
 def draw_ending(canvas: Canvas, area: Region, cluster: StallCluster) -> None:
-    """Draw the dominoes, in two rows if `area` is narrow, and the time axis if a row is left for it."""
+    """Draw the dominoes as blocks, or as a list if `area` is too small, and the time axis if a row is left for it."""
     spans = list(cluster.list_dominoes().values())
-    start_ns = spans[0].start_ns
     row_count = 1 if area.width >= _MAX_DOMINOES * (_MIN_WIDTH + 1) - 1 else 2
+    if area.height >= row_count * _SHORT_HEIGHT:
+        y = _draw_blocks(canvas, area, cluster, spans, row_count)
+    else:
+        y = _draw_list(canvas, area, spans)
+    if y < area.bottom:
+        _draw_axis(canvas, Region(area.x, y + 1 if y + 2 < area.bottom else y, area.width, 1), cluster, spans)
+
+
+def _draw_blocks(canvas: Canvas, area: Region, cluster: StallCluster, spans: list[Span], row_count: int) -> int:
+    """Draw each domino with its time, and return the row after them."""
     per_row = ceil(_MAX_DOMINOES / row_count)
     pitch = min(_MAX_WIDTH + 3, max(_MIN_WIDTH + 1, (area.width + 1) // per_row))
     gap = 3 if pitch > _MAX_WIDTH + 1 else 1
@@ -42,11 +51,20 @@ def draw_ending(canvas: Canvas, area: Region, cluster: StallCluster) -> None:
             canvas.put(block.x - 1 - gap // 2, block.y + (height - 2) // 2, "▸", Tone.HEAD)
         draw_fallen_domino(canvas, block, _name(span), tint(choose_tone(span), FALLEN_SHARE))
         canvas.hotspots.append(Hotspot(block, tooltip=f"{' '.join(_name(span))}\n{span.row.meaning}"))
-        caption = _format_offset(span.start_ns - start_ns) if index else _count_stalls(cluster)
+        caption = _format_offset(span.start_ns - spans[0].start_ns) if index else _count_stalls(cluster)
         canvas.put(block.x, block.bottom, caption.center(block.width), Tone.DIM)
-    if area.height > row_count * height:
-        y = area.y + row_count * height
-        _draw_axis(canvas, Region(area.x, y + 1 if y + 2 < area.bottom else y, area.width, 1), cluster, spans)
+    return area.y + row_count * height
+
+
+def _draw_list(canvas: Canvas, area: Region, spans: list[Span]) -> int:
+    """Draw the names of the dominoes as wrapped text, and return the row after them."""
+    x, y = area.offset
+    for span in spans:
+        text = f"▸ {' '.join(_name(span))} "
+        if x + len(text) > area.right + 1:
+            x, y = area.x, y + 1
+        x = canvas.put(x, y, text, choose_tone(span), bold=True)
+    return y + 1
 
 
 def _name(span: Span) -> list[str]:
