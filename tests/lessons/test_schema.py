@@ -53,6 +53,24 @@ def test_step_on_a_recording_is_checked(name: str, fragment: str) -> None:
         parse_lesson(VALID_LESSON.replace('title = "Do"', f'title = "Do"\nrecording = "{name}"'), Path("t.toml"))
 
 
+@pytest.mark.parametrize(
+    ("old", "new", "fragment"),
+    [
+        ('until = "stuck"', 'until = "raced"', '"disks"'),
+        ('show = "article", until = "stuck"', 'show = "measured", until = "stuck"', 'show = "article"'),
+        ('show = "article", until = "stuck"', 'show = "measured", until = "close-call"', "ha = true"),
+        ('until = "stuck"', 'until = "stuck", continues = true', "previous step"),
+        ('task = "Press {key:fault} to stall the disk, and watch both clients."', "", "requires a task"),
+        ('title = "Stall the disk"', 'title = "Stall the disk"\ngoal = "time > 0s"', "only to the simulator"),
+        ('{ text = "No node", right = true },', '{ text = "No node", right = true },' * 3, "3 choices"),
+    ],
+)
+def test_live_step_is_checked(old: str, new: str, fragment: str) -> None:
+    path = find_lesson("domino").path
+    with pytest.raises(LessonError, match=rf"domino.toml:\d+: .*{fragment}"):
+        parse_lesson(path.read_text(encoding="utf-8").replace(old, new), path)
+
+
 def test_catalog_finds_lessons_by_name() -> None:
     lesson = find_lesson("domino")
     assert load_all_lessons()["domino"] == lesson

@@ -120,6 +120,20 @@ async def test_clock_announces_that_it_speeds_up_and_slows_down_for_the_last_cha
 
 
 @pytest.mark.slow
+def test_clock_never_speeds_up_without_notice_after_a_pause() -> None:
+    run = StallRun([HostModel.MEASURED])
+    run.toggle_disk()
+    while not (watchdog := run.clusters[0].chain.watchdog) or watchdog.end_ns - run.now_ns > 13 * SECOND:
+        run.tick()
+    run.set_paused(False)
+    notices = []
+    while run.speed == 1:
+        notices.append(run.fast_in_s)
+        run.play(0.2)
+    assert None not in notices
+
+
+@pytest.mark.slow
 async def test_slow_computer_slows_the_clock_and_shows_every_state(clock: FakeClock) -> None:
     reference = StallRun()
     reference.toggle_disk()
@@ -219,6 +233,8 @@ async def test_rescue_that_is_too_early_or_too_late_gets_feedback_and_another_tr
         assert "too early" in user.text
         await user.press("x")
         await clock.wait(user, 9)
+        await user.press("x")
+        await clock.play(user, lambda: lesson.live.run.is_healthy)
         assert "too late" in user.text
         await user.press("r")
         assert "too late" not in user.text
@@ -268,6 +284,8 @@ async def test_race_hides_its_result_until_the_learner_has_run_it() -> None:
         lesson = user.workspace.lesson
         await user.press("x", "f")
         await answer_question(user)
+        await user.press("f")
+        assert isinstance(user.app.screen, DialScreen), "adding a disk is the next task"
         assert not re.search(r"avoid|\d\.\d s", user.text)
         await user.press("x", "enter", "f")
         await user.submit("250")

@@ -12,7 +12,7 @@ from hypothesis import strategies as st
 from tests.tiers import IS_NIGHTLY
 from totemviz.events.status import State
 from totemviz.lessons.stall.cluster import VICTIM, WITNESS, StallCluster
-from totemviz.lessons.stall.run import TICK_NS, StallRun
+from totemviz.lessons.stall.run import StallRun
 from totemviz.lessons.stall.text import TITLES, choose_note, describe_cluster
 from totemviz.model.state.spans import Span
 from totemviz.session.jobs import run_job
@@ -34,7 +34,7 @@ DOMINOES = {
 
 
 def read_lines(run: StallRun, width: int, height: int) -> list[str]:
-    canvas = draw_stall(run, width, height, status=[], note=choose_note(run))
+    canvas = draw_stall(run, width, height, statuses=[[]], note=choose_note(run))
     return [canvas.get_text(y) for y in range(height)]
 
 
@@ -87,7 +87,7 @@ def check_sentence(cluster: StallCluster, sentence: str) -> None:
         "pmxcfs is blocked": is_in(cluster, State.PMXCFS_BLOCKED),
         "timed out": bool(list_spans(cluster, State.TOKEN_TIMEOUT)),
         "have removed": not is_member,
-        "out of the cluster": not is_member,
+        "was removed": not is_member,
         "C is a member": is_member,
         "still a member": is_member and is_in(cluster, State.PMXCFS_BLOCKED),
         "counts down": is_in(cluster, State.WATCHDOG_OVERDUE),
@@ -95,14 +95,47 @@ def check_sentence(cluster: StallCluster, sentence: str) -> None:
         "C was reset": is_in(cluster, State.FENCED),
         "has reset": is_in(cluster, State.FENCED),
         "wasn't reset": not is_in(cluster, State.FENCED),
+        "behaves as": not list_spans(cluster, State.DISK_HUNG),
+        "agreeing": cluster.simulation.cursor.state.nodes[WITNESS].state != "OPERATIONAL",
+        "Nothing is waiting": not is_in(cluster, State.PMXCFS_BLOCKED) and not is_in(cluster, State.COROSYNC_BLOCKED),
         "Nothing waits": not is_in(cluster, State.PMXCFS_BLOCKED) and not is_in(cluster, State.COROSYNC_BLOCKED),
         "healthy": is_member and not is_in(cluster, State.DISK_HUNG),
         "recovered": is_member and not is_in(cluster, State.DISK_HUNG),
     }
-    assert [claim for claim, is_true in claims.items() if claim in sentence and not is_true] == []
+    found = {claim: is_true for claim, is_true in claims.items() if claim in sentence}
+    assert found, "add a check for this sentence"
+    assert all(found.values()), found
     if "first" in sentence and "reset" in sentence:
         timeout_ns, reset_ns = (list_spans(cluster, each)[0].start_ns for each in (State.TOKEN_TIMEOUT, State.FENCED))
         assert sentence.startswith("The token") == (timeout_ns < reset_ns)
+
+
+def check_verdict(run: StallRun) -> None:
+    article, real = run.clusters
+    claims = {
+        "take the node down": is_in(real, State.FENCED),
+        "not the token": all(
+            span.start_ns > real.now_ns - 10 * SECOND for span in list_spans(real, State.TOKEN_TIMEOUT)
+        ),
+        "blocks the node's writes": real.list_writes(VICTIM)[-1].finished_ns < 0,
+        "stays a member": not list_spans(real, State.REMOVED) and not list_spans(real, State.FENCED),
+        "in time for the real node": not list_spans(real, State.FENCED) and is_in(article, State.FENCED),
+    }
+    found = {claim: is_true for claim, is_true in claims.items() if claim in choose_note(run)}
+    assert found, "add a check for this verdict"
+    assert all(found.values()), found
+
+
+def check_writes(cluster: StallCluster, lines: list[str]) -> None:
+    """Check that each client's row ends with its latest write."""
+    for nodeid, letter in (WITNESS, "A"), (VICTIM, "C"):
+        marks = next(line for line in lines if f"writes on {letter}" in line).rstrip()
+        write = cluster.list_writes(nodeid)[-1]
+        waited_ns = cluster.now_ns - write.started_ns
+        if write.finished_ns < 0 and waited_ns >= BRIEF_NS:
+            assert 0 <= waited_ns / SECOND - float(marks.split()[-2]) < 1
+        elif cluster.now_ns - write.finished_ns < SECOND:
+            assert marks.endswith("✓" if write.succeeded else "✕")
 
 
 def check_ending(cluster: StallCluster, lines: list[str]) -> None:
@@ -118,25 +151,32 @@ def check_ending(cluster: StallCluster, lines: list[str]) -> None:
 
 
 class BarChecker:
-    """Remembers what each bar has announced since the last key, and compares that with what happens."""
+    """Compares each cluster's bar with its spans, and with what the bar showed in the previous picture."""
 
     def __init__(self) -> None:
-        self._announced: dict[tuple[StallCluster, State], tuple[int, float]] = {}
-
-    def forget(self) -> None:
-        self._announced.clear()
+        self._announced: dict[StallCluster, tuple[State, int, float]] = {}
 
     def check(self, cluster: StallCluster, lines: list[str]) -> None:
         text = "\n".join(lines)
-        for (owner, state), (at_ns, due_ns) in list(self._announced.items()):
-            if owner is cluster and (later := [span for span in list_spans(cluster, state) if span.start_ns > at_ns]):
+        now_ns = cluster.now_ns
+        if announced := self._announced.pop(cluster, None):
+            state, at_ns, due_ns = announced
+            if later := [span for span in list_spans(cluster, state) if span.start_ns > at_ns]:
                 assert -0.1 * SECOND < later[0].start_ns - due_ns < 0.25 * SECOND
-                del self._announced[owner, state]
+            elif spare := re.search(r"([\d.]+) s to spare", text):
+                assert float(spare[1]) == pytest.approx(
+                    (due_ns - now_ns) / SECOND, abs=1 if "." not in spare[1] else 0.2
+                )
+            else:
+                assert now_ns < due_ns + (SECOND if due_ns - at_ns >= 10 * SECOND else 0.25 * SECOND)
         if match := re.search(rf"┃ ({'|'.join(LIMITS)}) in ([\d.]+) s", text):
             state = LIMITS[match[1]]
+            due_ns = now_ns + float(match[2]) * SECOND
+            self._announced[cluster] = state, now_ns, due_ns
             assert not is_in(cluster, state)
-            if "." in match[2]:
-                self._announced[cluster, state] = cluster.now_ns, cluster.now_ns + float(match[2]) * SECOND
+            if state is not State.REMOVED:
+                before = State.WATCHDOG_EXPIRED if state is State.FENCED else State.WATCHDOG_OVERDUE
+                assert -1 <= list_spans(cluster, before)[-1].status.deadline_ns - due_ns < SECOND
         else:
             assert not is_in(cluster, State.WATCHDOG_OVERDUE)
             assert not is_in(cluster, State.WATCHDOG_EXPIRED)
@@ -150,6 +190,8 @@ class BarChecker:
 
 
 def check_picture(run: StallRun, bars: BarChecker) -> None:
+    if run.has_ended:
+        check_verdict(run)
     for cluster, lines in zip(run.clusters, read_figures(run), strict=True):
         try:
             assert describe_cluster(run, cluster) in lines[0]
@@ -158,6 +200,7 @@ def check_picture(run: StallRun, bars: BarChecker) -> None:
                 check_ending(cluster, lines)
             else:
                 check_boxes(cluster, lines)
+                check_writes(cluster, lines)
                 bars.check(cluster, lines)
         except AssertionError as error:
             error.add_note("\n".join([f"At {run.now_ns / SECOND} s:", *lines]))
@@ -184,16 +227,14 @@ def test_picture_agrees_with_the_spans_after_any_series_of_stalls(has_ha: bool, 
                 check_picture(run, bars)
         if run.can_toggle:
             run.toggle_disk()
-            bars.forget()
             check_picture(run, bars)
     if run.can_toggle and not run.is_stalled:
         run.toggle_disk()
-        bars.forget()
     limit_ns = run.now_ns + 100 * SECOND
     while not run.has_ended:
         assert run.now_ns < limit_ns
-        if run.tick() or run.now_ns % (10 * TICK_NS) == 0:
-            check_picture(run, bars)
+        run.tick()
+        check_picture(run, bars)
     for cluster in run.clusters:
         assert {span.node for span in cluster.simulation.cursor.state.spans if span.state is State.FENCED} <= {VICTIM}
         assert is_in(cluster, State.FENCED) == has_ha

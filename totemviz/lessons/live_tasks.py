@@ -69,7 +69,7 @@ def _has_waited_for_token(cluster: StallCluster) -> bool:
 
 
 def _can_write(cluster: StallCluster, nodeid: int) -> bool:
-    """Return whether a client has had enough successful writes for the picture to show it."""
+    """Return whether a client's last two writes have succeeded."""
     return all(write.succeeded for write in cluster.list_writes(nodeid)[-2:])
 
 
@@ -87,12 +87,12 @@ def _has_timed_out(cluster: StallCluster) -> bool:
     return State.TOKEN_TIMEOUT in cluster.list_dominoes()
 
 
+def _was_removed(cluster: StallCluster) -> bool:
+    return State.REMOVED in cluster.list_dominoes()
+
+
 def _has_rejoined(cluster: StallCluster) -> bool:
-    return (
-        cluster.chain.stage is Stage.HEALTHY
-        and State.REMOVED in cluster.list_dominoes()
-        and _can_write(cluster, VICTIM)
-    )
+    return cluster.chain.stage is Stage.HEALTHY and _was_removed(cluster) and _can_write(cluster, VICTIM)
 
 
 def _is_near_expiry(cluster: StallCluster) -> bool:
@@ -123,9 +123,9 @@ class _Rule(NamedTuple):
 
 _RULES = {
     Goal.STUCK: _Rule(HostModel.ARTICLE, _has_waited_for_token),
-    Goal.RESCUED: _Rule(HostModel.ARTICLE, _has_survived_timeout, _has_timed_out, lambda each: each.chain.is_removed),
+    Goal.RESCUED: _Rule(HostModel.ARTICLE, _has_survived_timeout, _has_timed_out, _was_removed),
     Goal.REMOVED: _Rule(HostModel.ARTICLE, _continues_without_victim),
-    Goal.REJOINED: _Rule(HostModel.ARTICLE, _has_rejoined, lambda each: each.chain.is_removed),
+    Goal.REJOINED: _Rule(HostModel.ARTICLE, _has_rejoined, _was_removed),
     Goal.CLOSE_CALL: _Rule(HostModel.MEASURED, _had_close_call, _is_near_expiry),
 }
 

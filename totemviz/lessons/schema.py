@@ -440,7 +440,7 @@ def _validate_live_step(step: LessonStep, setup: LiveSetup, previous: LiveSetup 
             raise LessonFieldError((field,), f"{field} applies only to the simulator. Remove it from this live step.")
     for name, question in (("predict", step.predict), ("saw", step.saw)):
         if question is not None and not 0 < len(question.choices) <= MAX_LIVE_CHOICES:
-            raise LessonFieldError((name,), f"A question in a live step needs at most {MAX_LIVE_CHOICES} choices.")
+            raise LessonFieldError((name,), f"In a live step, give this question 2 to {MAX_LIVE_CHOICES} choices.")
     with _error_location("live"):
         validate_live_setup(setup, previous)
 

@@ -29,7 +29,6 @@ MAX_FRAME_S = 0.25
 LAP_S = 2.0
 """The duration of one lap of the drawn token. The real token is much faster."""
 
-_MIN_SKIP_NS = 2 * SECOND
 _LAG_MEMORY_S = 2.0
 _WAITING_STAGES = (Stage.REMOVED, Stage.EXPIRED, Stage.OVERDUE, Stage.BLOCKED)
 
@@ -41,7 +40,7 @@ class StallRun:
         stalled_ns: When the disk last stalled, or None.
         released_ns: When it was released after that, or None.
         token_laps: How many laps the drawn token has made. It is slow enough for the eye to follow.
-        should_stop: A further condition on which the clock stands still, such as the goal of a lesson's task.
+        should_stop: An extra condition that stops the clock, such as the goal of a lesson's task.
     """
 
     def __init__(self, models: Sequence[HostModel] = BOTH_MODELS, *, has_ha: bool = True) -> None:
@@ -116,8 +115,7 @@ class StallRun:
         limits_ns = [chain.watchdog.end_ns - LAST_CHANCE_NS for chain in chains if chain.watchdog]
         left_ns = min(limits_ns, default=self._longest_stall_end_ns) - self.now_ns
         reading_s = max(0.0, READING_TIME_S - self._calm_s)
-        needed_ns = reading_s * SECOND + _MIN_SKIP_NS if reading_s else 0
-        return reading_s if left_ns > needed_ns else None
+        return reading_s if left_ns > reading_s * SECOND else None
 
     @property
     def speed(self) -> int:

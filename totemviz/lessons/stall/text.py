@@ -21,7 +21,7 @@ _SENTENCES = {
     Stage.OVERDUE: "C can't renew its lock, so its watchdog counts down.",
     Stage.BLOCKED: "pmxcfs is blocked, but the token keeps moving.",
     Stage.DISCONNECTED: "C is a member again, but pmxcfs has to reconnect.",
-    Stage.STALLED: "Nothing has had to wait for the disk yet.",
+    Stage.STALLED: "Nothing is waiting for the disk yet.",
     Stage.HEALTHY: "C is healthy, and both clients can write.",
 }
 _INTRODUCTIONS = {
@@ -38,6 +38,18 @@ _HA_NOTE = (
     "After a minute without a renewal, a watchdog resets (reboots) the node."
 )
 _NO_HA_NOTE = "Without high availability (HA), no watchdog is armed, so nothing reboots a node that can't write."
+
+_NO_HA_VERDICT = (
+    "The articles are right that a stalled disk blocks the node's writes. "
+    "But without HA, the real node stays a member, and nothing resets it."
+)
+_RESCUE_VERDICT = "You released the disk in time for the real node, but too late for the node that articles describe."
+_RESET_VERDICT = "The articles are right that a stalled disk can take the node down."
+_PATH_VERDICT = (
+    f"{_RESET_VERDICT} They are wrong about the usual path, which leads through the watchdog, not the token."
+)
+
+MAX_NOTE_LENGTH = max(map(len, (_PARTS_NOTE, _HA_NOTE, _NO_HA_VERDICT, _PATH_VERDICT)))
 
 
 def format_wait(duration_ns: int) -> str:
@@ -78,7 +90,7 @@ def _describe_survivor(cluster: StallCluster) -> str:
     if cluster.chain.stage is Stage.HEALTHY:
         return "C has recovered in time."
     if cluster.chain.is_removed:
-        return "C is out of the cluster, but it wasn't reset."
+        return "C was removed, but it wasn't reset."
     return "C is still a member, but it can't write."
 
 
@@ -96,16 +108,10 @@ def choose_note(run: StallRun) -> str:
 def _give_verdict(run: StallRun) -> str:
     measured = next(cluster for cluster in run.clusters if cluster.model is HostModel.MEASURED)
     if not run.has_ha:
-        return (
-            "The articles are right that a stalled disk makes the node unusable. "
-            "But without HA, the real node stays a member, and nothing resets it."
-        )
+        return _NO_HA_VERDICT
     if not measured.chain.is_fenced:
-        return "The release came in time for the real node, but not for the node that the articles describe."
-    verdict = "The articles are right that a stalled disk can take the node down."
-    if _has_timed_out_before_reset(measured):
-        return verdict
-    return f"{verdict} They are wrong about the usual path, which leads through the watchdog, not the token."
+        return _RESCUE_VERDICT
+    return _RESET_VERDICT if _has_timed_out_before_reset(measured) else _PATH_VERDICT
 
 
 def describe_run(run: StallRun) -> str:

@@ -114,6 +114,12 @@ class LessonHostScreen(Screen[_Result]):
             self.lessons.workspace.show_notice(self.lessons.get_freeze_reason())
         return self.is_in_control
 
+    def finish_command(self) -> None:
+        """Redraw after a command. A lesson's notice is cleared, because the user has moved on."""
+        if self.lessons:
+            self.lessons.workspace.show_notice("")
+        self.redraw()
+
     def check_action(self, action: str, parameters: tuple[object, ...]) -> bool | None:
         """Return whether Textual can run an action. A key has its meaning in a lesson only during a lesson."""
         return self.lesson is not None or not action.startswith("lesson_")
@@ -138,7 +144,7 @@ class LessonHostScreen(Screen[_Result]):
         assert self.lessons is not None
         await self.lessons.workspace.screen.run_action("open_level")
 
-    # These have priority over the same keys of a subclass.
+    # A subclass lists these before its own bindings for the same keys.
     LESSON_BINDINGS: ClassVar[list[BindingType]] = [
         *(Binding(key, f"lesson_answer({index})") for index, key in enumerate(CHOICE_KEYS[:MAX_LIVE_CHOICES])),
         Binding("enter", "lesson_continue", "Continue the lesson", id="lesson.next"),

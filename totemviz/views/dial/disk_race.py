@@ -79,21 +79,22 @@ def _draw_limit(canvas: Canvas, lanes: Region) -> None:
 def _draw_lane(canvas: Canvas, lane: Region, chain: Chain, race_ns: int | None) -> None:
     """Draw a disk's slowest write with its duration. Once that write has returned, draw the verdict after the lane."""
     write_ns = find_slowest_write_ns(chain)
-    is_waiting = race_ns is not None and (write_ns is None or race_ns < write_ns)
     verdict = judge_disk(chain)
-    if race_ns is not None and is_waiting:
-        shown_ns, duration = race_ns, format_wait(race_ns) if race_ns else ""
-        tone, label = Tone.DATA, ""
-    elif verdict is None:
-        shown_ns, duration = 0, "simulating…"
-        tone, label = Tone.FAINT, ""
-    else:
-        shown_ns, duration = write_ns or 0, format_slowest_write(chain)
-        mark, tone = _VERDICT_MARKS[verdict]
-        label = choose_label([f"{mark} {verdict}", mark], canvas.width - lane.right - 2)
     canvas.put(lane.x, lane.y, "┄" * lane.width, IDLE_COLOR)
-    share = min(1, shown_ns / (CLIENT_TIMEOUT_S * SECOND))
+    if race_ns is not None and (write_ns is None or race_ns < write_ns):
+        if race_ns:
+            _draw_bar(canvas, lane, race_ns, format_wait(race_ns), Tone.DATA)
+    elif verdict is None:
+        _draw_bar(canvas, lane, 0, "simulating…", Tone.FAINT)
+    else:
+        mark, tone = _VERDICT_MARKS[verdict]
+        _draw_bar(canvas, lane, write_ns or 0, format_slowest_write(chain), tone)
+        x = lane.right + 2
+        canvas.put(x, lane.y, choose_label([f"{mark} {verdict}", mark], canvas.width - x), tone)
+
+
+def _draw_bar(canvas: Canvas, lane: Region, duration_ns: int, label: str, tone: Tone) -> None:
+    share = min(1, duration_ns / (CLIENT_TIMEOUT_S * SECOND))
     x = canvas.put(lane.x, lane.y, "▆" * ceil(lane.width * share), tone)
-    duration = duration and f" {duration} "
-    canvas.put(min(x, lane.right - len(duration)), lane.y, duration, Tone.TEXT)
-    canvas.put(lane.right + 2, lane.y, label, tone)
+    padded = f" {label} "
+    canvas.put(min(x, lane.right - len(padded)), lane.y, padded, Tone.TEXT)

@@ -22,7 +22,7 @@ _FADED_RED = Blend(Tone.PAGE, Tone.PROBLEM, 0.6)
 
 
 class Figure:
-    """Draws a cluster in an area with at least five rows. No part moves, except that the ring closes without C.
+    """Draws a cluster in an area with at least five rows. The boxes keep their positions.
 
     Args:
         canvas: Where to draw.

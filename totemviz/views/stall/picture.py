@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from math import ceil
 from typing import NamedTuple
 
 from totemviz.lessons.stall.cluster import StallCluster
 from totemviz.lessons.stall.run import FAST_SPEED, StallRun
-from totemviz.lessons.stall.text import TITLES, describe_cluster, format_wait
+from totemviz.lessons.stall.text import MAX_NOTE_LENGTH, TITLES, describe_cluster, format_wait
 from totemviz.views.drawing.canvas import Canvas
 from totemviz.views.drawing.geometry import Region
 from totemviz.views.drawing.host_model_labels import list_model_labels
@@ -23,9 +24,8 @@ _MIN_WIDTH_FOR_ONE_LINE = 76
 """From this width on, a cluster's sentence is beside its title."""
 _TITLE_WIDTH = max(map(len, TITLES.values())) + 3
 _NARROW_ENDING_HEIGHT = 17
-_NOTE_LENGTH = 152
 _ANNOUNCEMENT_S = 4
-"""How long before the clock speeds up that is announced."""
+"""The seconds of notice that the user gets before the clock speeds up."""
 
 
 class _Spacing(NamedTuple):
@@ -60,25 +60,33 @@ _NARROW_SPACINGS = (
 )
 
 
-def draw_stall(run: StallRun, width: int, height: int, *, status: Line, note: str = "", flat: bool = False) -> Canvas:
-    """Draw a run in `width` × `height` cells. `note` is below the clusters, and `status` is beside the clock.
+def draw_stall(
+    run: StallRun, width: int, height: int, *, statuses: Sequence[Line], note: str = "", flat: bool = False
+) -> Canvas:
+    """Draw a run in `width` × `height` cells, with `note` below the clusters.
 
-    The note is omitted if it doesn't fit, unless it is the verdict. `flat` is as for `Canvas`.
+    The first of `statuses` that fits is beside the clock. The note is omitted if it doesn't fit, unless it is the
+    verdict. `flat` is as for `Canvas`.
     """
     canvas = Canvas(width, height, flat=flat)
     count = len(run.clusters)
     own_width = min(width, MAX_WIDTH)
-    margin = 2 if own_width >= _MIN_WIDTH_WITH_MARGINS else 1
-    spacings = _SPACINGS if margin > 1 else _NARROW_SPACINGS
+    is_narrow = own_width < _MIN_WIDTH_WITH_MARGINS
+    margin = 1 if is_narrow else 2
     text_width = max(1, own_width - 2 * margin)
-    note_rows = ceil(_NOTE_LENGTH / text_width) if note else 0
-    if count * spacings[-2].height + note_rows >= height and not run.has_ended:
+    spacings = _NARROW_SPACINGS if is_narrow else _SPACINGS
+
+    # All notes get the same rows, so that the clusters stay in place.
+    note_rows = ceil(MAX_NOTE_LENGTH / text_width) if note else 0
+    is_crowded = count * spacings[-2].height + note_rows >= height
+    if is_crowded and not run.has_ended:
         note_rows = 0
     room = max(0, height - 1 - note_rows)
     spacing = next((each for each in spacings if count * each.height <= room), spacings[-1])
-    rows = (
-        min(room // count, spacing.height if margin > 1 else _NARROW_ENDING_HEIGHT) if run.has_ended else spacing.height
-    )
+    rows = spacing.height
+    if run.has_ended:
+        rows = min(room // count, _NARROW_ENDING_HEIGHT if is_narrow else spacing.height)
+
     area = Region((width - own_width) // 2, max(0, room - count * rows) // 2, own_width, rows)
     for cluster in run.clusters:
         canvas.fill(area._replace(height=1), Tone.BLOCK)
@@ -89,12 +97,12 @@ def draw_stall(run: StallRun, width: int, height: int, *, status: Line, note: st
     if note_rows:
         for y, line in enumerate(wrap_text(note, text_width, note_rows), area.y):
             canvas.put(area.x + margin, y, line, Tone.HEAD if run.has_ended else Tone.DIM, bold=run.has_ended)
-    _draw_status(canvas, Region(0, height - 1, width, 1), area.x + margin, run, status)
+    _draw_status(canvas, Region(0, height - 1, width, 1), area.x + margin, run, statuses)
     return canvas
 
 
 def _draw_heading(canvas: Canvas, area: Region, run: StallRun, cluster: StallCluster) -> None:
-    """Draw the title, the sentence, and the setup. Of the last two, one is beside the title, and one is below it."""
+    """Draw the title, the sentence, and the name of the model. If there is room, the sentence is beside the title."""
     x = canvas.put(area.x, area.y, TITLES[cluster.model], Tone.HEAD, bold=True) + 2
     sentence = describe_cluster(run, cluster)
     setup = list_model_labels(cluster.model.value)[-1]
@@ -119,7 +127,7 @@ def _draw_cluster(canvas: Canvas, area: Region, run: StallRun, cluster: StallClu
     draw_countdown(canvas, bar, cluster, is_faded=is_faded)
 
 
-def _draw_status(canvas: Canvas, row: Region, margin: int, run: StallRun, status: Line) -> None:
+def _draw_status(canvas: Canvas, row: Region, margin: int, run: StallRun, statuses: Sequence[Line]) -> None:
     canvas.fill(row, Blend(Tone.PAGE, Tone.DATA, TINT))
     clock, is_prominent = _describe_clock(run)
     x = row.right - margin - len(clock)
@@ -127,6 +135,7 @@ def _draw_status(canvas: Canvas, row: Region, margin: int, run: StallRun, status
         canvas.put_chip(x - 1, row.y, clock, Tone.DATA)
     else:
         canvas.put(x, row.y, clock, Tone.DIM)
+    status = next((each for each in statuses if margin + measure_line(each) < x), statuses[-1])
     canvas.put_line(margin, row.y, status, end=x - 1)
     if run.stalled_ns is not None and run.is_stalled and not run.has_ended:
         stalled = f"stalled for {format_wait(run.now_ns - run.stalled_ns)}"
