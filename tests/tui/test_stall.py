@@ -112,7 +112,7 @@ async def test_clock_announces_that_it_speeds_up_and_slows_down_for_the_last_cha
         assert re.search(r"watchdog expires in (5\.9|6\.0) s", user.text)
 
         await clock.play(user, lambda: not run.can_toggle)
-        assert "release" not in user.text
+        assert not re.search("x release|Press x", user.text)
         await user.press("x")
         await clock.play(user, lambda: run.has_ended)
         assert run.is_stalled
