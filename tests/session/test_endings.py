@@ -337,6 +337,8 @@ def test_slow_link_does_not_repeat_the_same_request() -> None:
 @pytest.mark.slow
 def test_versions_are_compared_in_one_step() -> None:
     tour = start(Picture.RACK)
+    tour.act(suggest_write(tour.session.cursor.state, 1))  # Otherwise, the whole resync is one step.
+    tour.finish(30)
     tour.act(do.PauseProcess(node=3, duration=Duration(8 * SECOND)))
     for _ in range(6):
         tour.forward()
@@ -426,6 +428,8 @@ PAUSE = "pause node=2 process=pmxcfs duration=40s"
         (["disk_fault node=3 fault=lies", "pause node=3 duration=10s"], "lost power", True),
         (["partition nodes=3", "expected_votes node=3 votes=1 at=15s"], "avoided", False),
         (["mkdir node=1 path=nodes"], "File exists", True),
+        (["pause node=2 duration=5s at=20s"], "out of the membership", True),
+        (["pause node=3 process=host duration=3min"], "recovered", False),
     ],
 )
 def test_outcome_says_what_was_and_was_not_tested(faults: list[str], words: str, is_said: bool) -> None:

@@ -86,6 +86,7 @@ class _Settings(msgspec.Struct, forbid_unknown_fields=True):
     host_model: str | None = None
     seed: int | None = None
     token: int | None = None
+    without: str | None = None
 
 
 def _simulate(settings: list[str], faults: list[Line]) -> Simulation:
@@ -94,6 +95,7 @@ def _simulate(settings: list[str], faults: list[Line]) -> Simulation:
     idle_writes = fields.pop("idle_writes")
     token_ms = fields.pop("token")
     totem = (f"token={token_ms}",) if token_ms else ()
+    fields["without"] = (fields["without"],) if fields["without"] else ()
     options = ClusterOptions(**fields, totem=totem, fault=tuple(shlex.join(fault.words[1:]) for fault in faults))
     scenario, conf = build_scenario(options)
     if idle_writes is not None:

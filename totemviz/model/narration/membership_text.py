@@ -5,7 +5,7 @@ from __future__ import annotations
 from totemviz.model.narration.formatting import format_node, format_nodes
 from totemviz.model.narration.token_text import name_messages
 from totemviz.model.state.cluster import ClusterState
-from totemviz.model.state.node import NodeSnapshot
+from totemviz.model.state.node import FORMING_STATES, NodeSnapshot
 from totemviz.protocols.totem.config import ProtocolRule
 from totemviz.protocols.totem.states import GatherReason, MembershipState
 
@@ -31,6 +31,9 @@ _GATHER_CLAUSES: dict[int, str] = {
 def describe_membership_step(state: ClusterState, nodeid: int) -> list[str]:
     """Describe the phase of a membership change that a node has just entered, with the main sentence first."""
     node = state.nodes[nodeid]
+    offline = [each for each in node.ring_members if state.is_simulated and state.nodes[each].is_powered_off]
+    if offline and node.state != MembershipState.GATHER:
+        return _describe_doomed_phase(state, node, sorted(offline))
     match node.state:
         case MembershipState.GATHER:
             clause = _explain_gather(state, node)
@@ -45,6 +48,19 @@ def describe_membership_step(state: ClusterState, nodeid: int) -> list[str]:
         case MembershipState.RECOVERY:
             return _describe_recovery(state, node)
     return _describe_new_membership(state, nodeid)
+
+
+def _describe_doomed_phase(state: ClusterState, node: NodeSnapshot, offline: list[int]) -> list[str]:
+    """Describe the phase of a node whose new ring has members that have since gone offline."""
+    name = format_node(state, node.info.nodeid)
+    if node.state in FORMING_STATES:
+        clause = f"{node.state.capitalize()}: {name} continues to form a new membership"
+    else:
+        clause = f"{name} installs a new membership"
+    return [
+        f"{clause}, which still includes {format_nodes(state, offline)}.",
+        f"{name} hasn't noticed the failure yet.",
+    ]
 
 
 def _explain_gather(state: ClusterState, node: NodeSnapshot) -> str:

@@ -36,6 +36,16 @@ def is_safe_everywhere(state: ClusterData, change: FileOperationProgress) -> boo
     return change.durable.keys() >= state.nodes.keys() and state.deliveries.conflict is None
 
 
+def is_overwritten(state: ClusterData, write: WriteProgress, nodeid: int) -> bool:
+    """Return whether a node has applied a write to a file, and now has a later version of that file."""
+    change = write.find_final_change()
+    replica = state.files.replicas.get(nodeid)
+    if write.operation != "write" or change is None or replica is None or nodeid not in change.applied:
+        return False
+    entry = replica.entries.get(write.path)
+    return entry is not None and entry.version > change.get_version(nodeid)
+
+
 def is_background(state: ClusterData, write: WriteProgress) -> bool:
     """Return whether a write belongs to a series started by an earlier action. Stepping skips these writes."""
     return write.started_ns > state.last_intervention_ns

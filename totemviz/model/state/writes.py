@@ -137,10 +137,20 @@ class WriteProgress(msgspec.Struct):
         """Return the operations that change more than the temporary file."""
         return [each for each in self.changes if each.operation == "rename" or not self.uses_temporary_file(each)]
 
+    def find_final_change(self) -> FileOperationProgress | None:
+        """Return the operation that completes the write, or None if the client hasn't requested it."""
+        changes = [each for each in self.list_effective_changes() if each.operation in (self.operation, "rename")]
+        return changes[-1] if changes else None
+
+    def get_version(self) -> int:
+        """Return the version of /etc/pve that the write has produced, which is its place in the order, or else -1."""
+        change = self.find_final_change()
+        return change.version if change else -1
+
     def list_durable_nodes(self) -> list[int]:
         """Return the IDs of the nodes whose disks have the operation that completes the write."""
-        changes = [each for each in self.list_effective_changes() if each.operation in (self.operation, "rename")]
-        return sorted(changes[-1].durable) if changes else []
+        change = self.find_final_change()
+        return sorted(change.durable) if change else []
 
     @property
     def operation(self) -> str:

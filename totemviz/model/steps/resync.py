@@ -19,6 +19,7 @@ from totemviz.model.state.deliveries import Message
 from totemviz.model.state.file_sync import FileSync
 from totemviz.model.state.watched_values import find_watched_line, read_watched_value
 from totemviz.protocols.pmxcfs.effects import ChangeCommitted, DfsmModeChanged
+from totemviz.protocols.totem.config import ProtocolRule
 from totemviz.protocols.totem.effects import MessagesMulticast
 
 
@@ -55,6 +56,16 @@ def find_resync_stage(state: ClusterState) -> ResyncStage | None:
         case ChangeCommitted(rows=rows) if rows and all(node.version >= event.body.version for node in others):
             return ResyncStage.ADOPTED
     return None
+
+
+def is_at_resync_stop(state: ClusterState) -> bool:
+    """Return whether stepping stops at the latest event because it has completed a stage of a resync.
+
+    Until the user has written a file, a simulated resync is routine, so only its last stage is a step.
+    """
+    stage = find_resync_stage(state)
+    is_routine = state.is_simulated and not state.writes and ProtocolRule.STATE_TRANSFER not in state.missing_rules
+    return stage is ResyncStage.ADOPTED if is_routine else stage is not None
 
 
 def _classify_multicast(state: ClusterState, sync: FileSync, event: ev.Event) -> ResyncStage | None:

@@ -1,0 +1,71 @@
+"""What became of the writes of an experiment. The outcomes on the screen and in the shell share these clauses."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+
+from totemviz.events.actions import ActionTopic
+from totemviz.formatting import format_duration, pluralize
+from totemviz.grouping import group_by
+from totemviz.model.narration.clauses import Phraser
+from totemviz.model.state.cluster import ClusterState
+from totemviz.model.state.durability import is_overwritten
+from totemviz.model.state.experiment import Experiment
+from totemviz.model.state.periods import is_serious
+from totemviz.model.state.spans import Span
+from totemviz.model.state.writes import WriteProgress
+
+SLOWDOWN_FACTOR = 10
+"""The factor by which the duration of writes must increase to be reported as a slowdown."""
+
+
+def describe_slowdown(experiment: Experiment, periods: Iterable[Span]) -> str:
+    """Return a clause about the slowest write of an experiment.
+
+    Return "" if writes were about as fast as before, or if one of `periods` is a serious effect, which matters more.
+    """
+    usual_ns = experiment.usual_write_ns
+    slowest_ns = experiment.slowest_write_ns
+    if experiment.is_brief or not usual_ns or slowest_ns <= SLOWDOWN_FACTOR * usual_ns:
+        return ""
+    if any(is_serious(period) and period.row.tile for period in periods if period.id >= experiment.start_id):
+        return ""
+    return f"writes to /etc/pve took up to {format_duration(slowest_ns)} instead of {format_duration(usual_ns)}"
+
+
+def describe_competing_writes(state: ClusterState, experiment: Experiment, phraser: Phraser) -> list[str]:
+    """Return clauses about the first file that several nodes wrote during an experiment, and whose content remains."""
+    if ActionTopic.WRITE not in experiment.topics or state.missing_rules:  # Without a rule, the order might differ.
+        return []
+    writes = (write for write in state.writes.values() if write.started_ns >= experiment.start_ns)
+    saves = (write for write in writes if write.succeeded and write.operation == "write")
+    for rivals in group_by(saves, lambda write: write.path).values():
+        if clauses := _describe_winner(state, rivals, phraser):
+            return clauses
+    return []
+
+
+def _describe_winner(state: ClusterState, writes: Sequence[WriteProgress], phraser: Phraser) -> list[str]:
+    """Return clauses about successful writes to one file, or [] unless the last one has replaced another node's."""
+    last = max(writes, key=WriteProgress.get_version)
+    change = last.find_final_change()
+    if change is None:
+        return []
+    with_file = {nodeid for nodeid, replica in state.files.replicas.items() if last.path in replica.entries}
+    holders = [
+        nodeid for nodeid in sorted(with_file & change.applied.keys()) if not is_overwritten(state, last, nodeid)
+    ]
+    # Writes in different partitions have no agreed order.
+    writers = sorted({write.node for write in writes if _was_delivered(write, last.node)})
+    if len(writers) < 2 or not holders:
+        return []
+    return [
+        f"{phraser.name_nodes(writers)} each wrote {last.path} without an error",
+        f"the write on {phraser.name_nodes([last.node])} came last in the agreed order, "
+        f"so {phraser.name_nodes(holders)} {pluralize(holders, 'has', 'have')} only its content",
+    ]
+
+
+def _was_delivered(write: WriteProgress, nodeid: int) -> bool:
+    change = write.find_final_change()
+    return change is not None and nodeid in change.delivered
