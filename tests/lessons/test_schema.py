@@ -60,7 +60,7 @@ def test_step_on_a_recording_is_checked(name: str, fragment: str) -> None:
         ('show = "article", until = "stuck"', 'show = "measured", until = "stuck"', 'show = "article"'),
         ('show = "article", until = "stuck"', 'show = "measured", until = "close-call"', "ha = true"),
         ('until = "stuck"', 'until = "stuck", continues = true', "previous step"),
-        ('task = "Press {key:fault} to stall the disk, and watch both clients."', "", "requires a task"),
+        ('task = "Watch the writes on A and C."', "", "requires a task"),
         ('title = "Stall the disk"', 'title = "Stall the disk"\ngoal = "time > 0s"', "only to the simulator"),
         ('{ text = "No node", right = true },', '{ text = "No node", right = true },' * 3, "3 choices"),
     ],

@@ -77,11 +77,9 @@ async def play_live_task(user: User, on_frame: Callable[[], object] = lambda: No
     run = user.workspace.lesson
     index = run.index
     goal = run.step.live.until
-    if goal is Goal.ADDED:
-        await user.press("f")
-        await user.type("250")
-        await user.press("tab")
-        await user.submit("100")
+    if goal is Goal.FENCED:
+        await user.press("f", "tab")
+        await user.submit("5")
         await user.wait_until(lambda: not run.is_at_task(index))
         await user.settle()
         return LIVE_STEP_S

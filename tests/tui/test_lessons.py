@@ -63,7 +63,7 @@ def assert_prompt_is_visible(user: User) -> None:
         assert 0 < prompt.region.y < prompt.region.bottom <= user.app.screen.footer.region.y, user.text
     else:
         assert "enter continue" in user.lines[-1], user.text
-    assert panel.text.title in user.text or "next change" in user.text, user.text
+    assert panel.text.title in user.text, user.text
     assert panel.region.y >= 10 if user.workspace.lesson.live else user.simulator.views.size.height >= 5, user.text
 
 

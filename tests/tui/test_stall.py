@@ -279,6 +279,18 @@ async def test_lesson_continues_after_the_menu_and_leads_to_its_puzzle() -> None
 
 
 @pytest.mark.slow
+async def test_recording_is_drawn_although_a_live_frame_has_replaced_its_redraw() -> None:
+    async with drive(open_lesson("hung-disk"), SMALL) as user:
+        lesson = user.workspace.lesson
+        while (lesson.index, lesson.phase) != (3, Phase.EXPLAIN):
+            await finish_phase(user)
+        draw = user.app.throttle.draw_when_ready
+        user.app.throttle.draw_when_ready = lambda redraw: user.app.screen is user.simulator and draw(redraw)
+        await user.press("enter")
+        assert user.simulator.render_context.session is lesson.session
+
+
+@pytest.mark.slow
 async def test_race_hides_its_result_until_the_learner_has_run_it() -> None:
     async with drive(open_lesson("system-disk"), SMALL) as user:
         lesson = user.workspace.lesson
@@ -287,7 +299,8 @@ async def test_race_hides_its_result_until_the_learner_has_run_it() -> None:
         await user.press("f")
         assert isinstance(user.app.screen, DialScreen), "adding a disk is the next task"
         assert not re.search(r"avoid|\d\.\d s", user.text)
-        await user.press("x", "enter", "f")
-        await user.submit("250")
-        assert lesson.near_miss_text, "a disk without a write speed can't race"
+        await user.press("x", "enter", "f", "tab")
+        await user.submit("500")
+        await user.wait_until(lambda: lesson.near_miss_text)
+        assert user.app.screen.experiment.chain.position.value == "40 fsyncs/s and 500 MB/s"
         assert lesson.is_at_task(1)

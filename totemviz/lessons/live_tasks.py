@@ -11,6 +11,7 @@ import msgspec
 from totemviz.events.status import State
 from totemviz.lessons.dials.cache import RunCache
 from totemviz.lessons.dials.dial import find_dial
+from totemviz.lessons.dials.disks import is_fenced
 from totemviz.lessons.dials.experiment import Chain, DialExperiment
 from totemviz.lessons.event_patterns import LessonFieldError
 from totemviz.lessons.stall.cluster import VICTIM, WITNESS, StallCluster
@@ -21,11 +22,11 @@ from totemviz.sim.host.threads import HostModel
 from totemviz.units import SECOND
 
 DISK_DIAL = "system-disk"
-EXAMPLE_DISK = "250 fsyncs/s and 100 MB/s"
+SLOW_DISK = "40 fsyncs/s and 5 MB/s"
 CLOSE_CALL_NS = 10 * SECOND
 
-TOO_EARLY = "You released the disk too early. Press {key:fault} to stall it again."
-NO_SPEED = "A backup can't be simulated without a write speed. Add the disk again, and fill in both fields."
+TOO_EARLY = "You released the disk too early. Try again."
+NOT_FENCED = "That disk didn't get its node fenced. Try a lower write speed."
 TOO_LATE = "It is too late now. Press {key:lesson.back} to try again."
 
 
@@ -39,7 +40,14 @@ class Goal(StrEnum):
     CLOSE_CALL = "close-call"
     ENDED = "ended"
     RACED = "raced"
-    ADDED = "added"
+    FENCED = "fenced"
+
+
+_SUBTASKS = {
+    Goal.REJOINED: "Press {key:fault} to release the disk.",
+    Goal.RACED: "Press {key:fault} to start a backup on every disk.",
+    Goal.FENCED: "",
+}
 
 
 class LiveSetup(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True):
@@ -56,6 +64,11 @@ class LiveSetup(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_de
     until: Goal
     ha: bool = False
     continues: bool = False
+
+    @property
+    def subtask(self) -> str:
+        """The instruction to start or end the fault, which precedes the step's own task, or ""."""
+        return _SUBTASKS.get(self.until, "Press {key:fault} to stall the disk.")
 
     @property
     def models(self) -> tuple[HostModel, ...]:
@@ -132,8 +145,8 @@ _RULES = {
 
 def validate_live_setup(setup: LiveSetup, previous: LiveSetup | None) -> None:
     """Raise `LessonFieldError` if a goal can't be reached. `previous` is the previous step's setup, or None."""
-    if (setup.show == "disks") != (setup.until in (Goal.RACED, Goal.ADDED)):
-        raise LessonFieldError(("until",), 'The goals "raced" and "added" are the only ones for show = "disks".')
+    if (setup.show == "disks") != (setup.until in (Goal.RACED, Goal.FENCED)):
+        raise LessonFieldError(("until",), 'The goals "raced" and "fenced" are the only ones for show = "disks".')
     if setup.until in _RULES and setup.models[0] is not (model := _RULES[setup.until].model):
         raise LessonFieldError(("show",), f'The goal "{setup.until}" needs show = "{model.value}".')
     if setup.until is Goal.CLOSE_CALL and not setup.ha:
@@ -160,6 +173,11 @@ class StallTask:
         if self._setup.until is Goal.ENDED:
             return self.run.has_ended and self.run.is_stalled
         return _RULES[self._setup.until].is_met(self.run.clusters[0])
+
+    @property
+    def is_subtask_done(self) -> bool:
+        """Whether the learner has followed `LiveSetup.subtask`. A stall counts until the cluster has recovered."""
+        return not self.run.is_stalled if self._setup.until is Goal.REJOINED else not self.run.is_healthy
 
     @property
     def feedback(self) -> str:
@@ -210,22 +228,27 @@ class RaceTask:
         """Whether the goal is reached."""
         if self._setup.until is Goal.RACED:
             return self.experiment.race_ns is None
-        return any(chain.is_final and chain.run_count for chain in self._own_chains)
+        return any(chain.is_final and is_fenced(chain) for chain in self._own_chains)
 
     @property
     def feedback(self) -> str:
-        """What to do after adding a disk that can't be simulated, or ""."""
-        return NO_SPEED if any(not chain.run_count for chain in self._own_chains) else ""
+        """What to do after adding a disk that didn't get its node fenced, or ""."""
+        return NOT_FENCED if any(chain.is_final for chain in self._own_chains) else ""
+
+    @property
+    def is_subtask_done(self) -> bool:
+        """Whether the race has started."""
+        return self.experiment.race_ns != 0
 
     @property
     def _own_chains(self) -> list[Chain]:
         return self.experiment.list_all_chains()[len(self.experiment.dial.positions) :]
 
     def solve_job(self) -> Job[None]:
-        """Return a job that finishes the race, and adds and simulates a disk if that is the goal."""
+        """Return a job that finishes the race, and adds and simulates a slow disk if that is the goal."""
         self.experiment.race_ns = None
-        if self._setup.until is Goal.ADDED:
-            self.experiment.set_own_value(EXAMPLE_DISK)
+        if self._setup.until is Goal.FENCED:
+            self.experiment.set_own_value(SLOW_DISK)
             chain = self.experiment.chain
             while not chain.is_final:
                 chain.advance()

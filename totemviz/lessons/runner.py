@@ -349,6 +349,8 @@ class LessonRun:
         """
         if self.step is None:
             return ()
+        if self.live is not None and self.step.live is not None and self.step.live.subtask:
+            return (self.step.live.subtask, self.live.is_subtask_done), (self.step.task, False)
         tracker = self._tracker
         results = (False,) * len(self.step.check) if tracker is None else tracker.list_check_results(self.session)
         subtasks = [(check.task, is_met) for check, is_met in zip(self.step.check, results, strict=True) if check.task]

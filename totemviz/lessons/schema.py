@@ -152,10 +152,15 @@ class LessonStep(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_d
     saw: Question | None = None
     why: str = ""
 
+    @property
+    def instructions(self) -> list[str]:
+        """The texts of the subtasks and the task, in order."""
+        subtasks = [self.live.subtask] if self.live else [check.task for check in self.check]
+        return [text for text in (*subtasks, self.task) if text]
+
     def names_key(self, command_id: str) -> bool:
         """Return whether the task or one of its subtasks mentions a command's key."""
-        tasks = self.task, *(check.task for check in self.check)
-        return any(f"{{key:{command_id}}}" in task for task in tasks)
+        return any(f"{{key:{command_id}}}" in text for text in self.instructions)
 
 
 class _LessonFile(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True):

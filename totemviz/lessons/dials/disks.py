@@ -68,6 +68,11 @@ def find_slowest_write_ns(chain: Chain) -> int | None:
     return None if None in times_ns else max(filter(None, times_ns), default=None)
 
 
+def is_fenced(chain: Chain) -> bool:
+    """Return whether a node was fenced in any finished run."""
+    return any(run.outcome.fenced for run in chain.runs)
+
+
 def find_race_end_ns(experiment: DialExperiment) -> int:
     """Return the slowest write of any disk, but at most the watchdog's timeout."""
     writes_ns = filter(None, map(find_slowest_write_ns, experiment.list_all_chains()))
@@ -101,6 +106,8 @@ def describe_verdict(chain: Chain) -> str:
     if disk.is_speed_guessed:
         return f"{subject} {_PREDICATES[verdict]}."
     write_ns = find_slowest_write_ns(chain)
+    if is_fenced(chain):
+        return f"{subject} {_PREDICATES[verdict]}. Its node was fenced."
     reason = "Some writes didn't succeed" if write_ns is None else f"A write took up to {format_duration(write_ns)}"
     return f"{subject} {_PREDICATES[verdict]}. {reason}."
 
@@ -134,7 +141,7 @@ def iter_assumptions(chain: Chain) -> Iterator[str]:
         yield chain.dial.file.note
         return
     if not disk.is_speed_guessed:
-        yield "If that is the read rate, real writes can take much longer."
+        yield "If you pasted a read rate, real writes can take much longer."
     if disk.fsync_per_second > HIGH_FSYNCS_PER_SECOND:
         yield "Unless the disk is a fast NVMe SSD or has a protected cache, it might be skipping flushes."
 

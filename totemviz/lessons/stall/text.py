@@ -22,7 +22,7 @@ _SENTENCES = {
     Stage.BLOCKED: "pmxcfs is blocked, but the token keeps moving.",
     Stage.DISCONNECTED: "C is a member again, but pmxcfs has to reconnect.",
     Stage.STALLED: "Nothing is waiting for the disk yet.",
-    Stage.HEALTHY: "C is healthy, and both clients can write.",
+    Stage.HEALTHY: "All nodes are healthy and can write.",
 }
 _INTRODUCTIONS = {
     HostModel.ARTICLE: "This cluster behaves as popular articles say.",
@@ -36,6 +36,9 @@ _PARTS_NOTE = (
 _HA_NOTE = (
     "With high availability (HA), each node must keep renewing a lock in pmxcfs. "
     "After a minute without a renewal, a watchdog resets (reboots) the node."
+)
+_RESET_NOTE = (
+    "An expired watchdog resets (reboots) the node after a short delay, so that HA can restart its VMs elsewhere."
 )
 _NO_HA_NOTE = "Without high availability (HA), no watchdog is armed, so nothing reboots a node that can't write."
 
@@ -98,7 +101,9 @@ def choose_note(run: StallRun) -> str:
     """Return the verdict on a run with both models, or until it has ended, an explanation of the terms in use."""
     if run.has_ended:
         return _give_verdict(run)
-    if any(cluster.chain.watchdog or cluster.chain.is_fenced for cluster in run.clusters):
+    if any(cluster.chain.is_doomed for cluster in run.clusters):
+        return _RESET_NOTE
+    if any(cluster.chain.watchdog for cluster in run.clusters):
         return _HA_NOTE
     if not run.has_ha:
         return _NO_HA_NOTE

@@ -67,7 +67,7 @@ def _indent(text: str) -> Paragraph:
 def _iter_screens(step: LessonStep) -> Iterator[tuple[str, list[Paragraph]]]:
     """Yield a description and paragraphs for each possible state of the panel during a step."""
     text = Paragraph(step.text)
-    tasks = [_indent(each) for each in (*(check.task for check in step.check), step.task) if each]
+    tasks = [_indent(each) for each in step.instructions]
     verdicts = [""]
     if step.predict is not None:
         yield "The text with its prediction", [text, *_list_question(step.predict)]

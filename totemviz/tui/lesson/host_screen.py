@@ -95,7 +95,7 @@ class LessonHostScreen(Screen[_Result]):
         self.view.request_redraw()
 
     def _show_lesson(self, lessons: LessonController, lesson: LessonRun) -> None:
-        key = lesson.progress_key, lesson.hints_shown, lesson.near_miss_text, lesson.retry_feedback
+        key = lesson.progress_key, lesson.hints_shown, lesson.near_miss_text, lesson.retry_feedback, lesson.tasks
         if key != self._shown_text_key:
             self._shown_text_key = key
             next_lesson = lessons.find_next_lesson() if lesson.finished else None

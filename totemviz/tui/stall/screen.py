@@ -35,7 +35,6 @@ Destination: TypeAlias = StallCluster | Literal["dial"] | None
 
 _MAX_SHORT_HEIGHT = 24
 """Up to this height, the heading of a lesson's step is in the status line."""
-_PAUSE_PROMPTS = ("Press {step.next} for the next change, or {play} to run.", "Press {step.next} to continue.")
 
 
 class StallView(CanvasWidget):
@@ -65,7 +64,7 @@ class StallScreen(LessonHostScreen[Destination]):
         "slowly, but only while the real one circulates, and the ring counts the real laps. The clients on A and C "
         "write to /etc/pve once per second. ✓ is a success, a red line is a wait, and ✕ is an error. A red arrow leads "
         "from a blocked part to what it waits for. The bar shows the time left until C is removed or reset. The real "
-        "nodes in our tests used ext4."
+        "nodes in our tests used ext4. Real corosync does wait for the disk if the membership changes during the stall."
     )
 
     view: StallView
@@ -119,6 +118,8 @@ class StallScreen(LessonHostScreen[Destination]):
 
     def play_frame(self) -> None:
         """Advance the run by the real time since the last frame, and draw it."""
+        if not self.is_attached:  # The screen has closed while it waited for the terminal.
+            return
         if self._is_running and self._frame_at_s is not None:
             elapsed_s = monotonic() - self._frame_at_s
             self._frame_at_s += elapsed_s
@@ -133,7 +134,7 @@ class StallScreen(LessonHostScreen[Destination]):
 
     def format_prompt(self, wording: str) -> Line:
         """Return an instruction in which each command ID in braces is replaced with its key."""
-        line = [("▸ ", Tone.DATA)]
+        line = []
         for index, part in enumerate(self.keymap.reword_clicks(wording).replace("}", "{").split("{")):
             line.append((self.keymap.describe(part), Tone.DATA) if index % 2 else (part, Tone.TEXT))
         return line
@@ -191,7 +192,7 @@ class FreeStallScreen(StallScreen):
             if not self.keymap.buttons:
                 prompts.insert(0, "Press {lesson.hint} to try it without HA, or {lesson.back} to start over.")
         elif run.is_paused and not run.is_healthy and not run.has_ended:
-            prompts = list(_PAUSE_PROMPTS)
+            prompts = ["Press {step.next} for the next change, or {play} to run.", "Press {step.next} to continue."]
         elif not run.can_toggle:
             prompts = ["It is too late to release the disk.", "It is too late."]
         elif run.has_ended:
@@ -199,7 +200,7 @@ class FreeStallScreen(StallScreen):
         else:
             verb = "release" if run.is_stalled else "stall"
             prompts = [f"Press {{fault}} or click the disk to {verb} it.", f"Click the disk to {verb} it."]
-        return [self.format_prompt(prompt) for prompt in prompts], choose_note(run)
+        return [[("▸ ", Tone.DATA), *self.format_prompt(prompt)] for prompt in prompts], choose_note(run)
 
     def list_own_hints(self) -> list[KeyHint]:
         """Return the keys that do something now."""
@@ -275,15 +276,18 @@ class LessonStallScreen(StallScreen):
         return self.step_task.is_done if self.is_in_control else not self.run.is_healthy
 
     def describe(self) -> tuple[list[Line], str]:
-        """Return a notice, or how to continue from a pause, or a heading. There is no note."""
-        text = self.lesson_text
+        """Return a notice, or a heading that can say how to continue from a pause. There is no note."""
         if self.workspace.notice:
             return [[(self.workspace.notice, Tone.HEAD)]], ""
-        if self.run.is_paused and self.is_in_control and not self.run.is_healthy:
-            return [self.format_prompt(prompt) for prompt in _PAUSE_PROMPTS], ""
-        if text is None or not self.lesson_panel.has_class("-untitled"):
-            return [[(self.lesson.lesson.title, Tone.DIM)]], ""
-        return [[(text.title, Tone.DATA), (f"   {text.position}", Tone.DIM)]], ""
+        heading = [(self.lesson.lesson.title, Tone.DIM)]
+        if self.lesson_text and self.lesson_panel.has_class("-untitled"):
+            heading = [(self.lesson_text.title, Tone.DATA), (f"   {self.lesson_text.position}", Tone.DIM)]
+        if not self.run.is_paused or not self.is_in_control:
+            return [heading], ""
+        prompts = map(
+            self.format_prompt, ("   Press {play} to run, or {step.next} to step.", "   Press {play} to run.")
+        )
+        return [*(heading + prompt for prompt in prompts), heading], ""
 
     def action_start_over(self) -> None:
         if self.require_control():

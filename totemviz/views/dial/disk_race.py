@@ -4,7 +4,15 @@ from __future__ import annotations
 
 from math import ceil
 
-from totemviz.lessons.dials.disks import Verdict, find_slowest_write_ns, format_slowest_write, get_disk, judge_disk
+from totemviz.lessons.dials.disks import (
+    Verdict,
+    find_slowest_write_ns,
+    format_slowest_write,
+    format_write_speed,
+    get_disk,
+    is_fenced,
+    judge_disk,
+)
 from totemviz.lessons.dials.experiment import Chain, DialExperiment
 from totemviz.lessons.stall.text import format_wait
 from totemviz.protocols.ha.daemon_base import ROUND_S
@@ -13,7 +21,7 @@ from totemviz.units import SECOND
 from totemviz.views.drawing.canvas import Canvas
 from totemviz.views.drawing.geometry import Region
 from totemviz.views.drawing.palette import CURSOR_BACKGROUND, TINT, Blend, Tone
-from totemviz.views.drawing.text import choose_label
+from totemviz.views.drawing.text import choose_fitting_wording, choose_label
 from totemviz.views.drawing.wires import IDLE_COLOR
 
 OWN_DISK_KEY = "f"
@@ -26,11 +34,9 @@ _VERDICT_MARKS = {
     Verdict.UNKNOWN: ("?", Tone.TEXT),
 }
 _NAME_WIDTH = 12
-_RATE_WIDTH = 10
 _VERDICT_WIDTH = len("┃ ! low fsync rate")
 _NARROW_VERDICT_WIDTH = len("┃ ? unknown")
-_MIN_WIDTH_WITH_RATES = 72
-_MIN_WIDTH_WITH_LONG_VERDICTS = 56
+_MIN_WIDTH_WITH_LONG_VERDICTS = 72
 _MIN_SPACIOUS_HEIGHT = 26
 
 
@@ -39,15 +45,18 @@ def draw_disk_race(canvas: Canvas, area: Region, experiment: DialExperiment) -> 
 
     The scale is linear. The watchdog's count starts up to one HA round before a write, so its line is a zone.
     """
-    has_rates = area.width >= _MIN_WIDTH_WITH_RATES
-    left = area.x + _NAME_WIDTH + (_RATE_WIDTH if has_rates else 0)
+    rate_x = area.x + _NAME_WIDTH + len("4,000")
+    speed_x = rate_x + len(" 1,000")
+    left = speed_x + 1
     right = area.right - (_VERDICT_WIDTH if area.width >= _MIN_WIDTH_WITH_LONG_VERDICTS else _NARROW_VERDICT_WIDTH)
     length = max(1, right - left)
     canvas.put(area.x + 2, area.y, "Disk", Tone.FAINT)
-    if has_rates:
-        canvas.put_right(left - 2, area.y, "fsyncs/s", Tone.FAINT)
-    limit = f"watchdog: {CLIENT_TIMEOUT_S - ROUND_S}–{CLIENT_TIMEOUT_S} s ┃"
-    canvas.put(left, area.y, choose_label(["Slowest write", "Write"], length - len(limit)), Tone.FAINT)
+    canvas.put_right(rate_x, area.y, "fsyncs/s", Tone.FAINT)
+    canvas.put_right(speed_x, area.y, "MB/s", Tone.FAINT)
+    limit = choose_fitting_wording(
+        length, f"watchdog: {CLIENT_TIMEOUT_S - ROUND_S}–{CLIENT_TIMEOUT_S} s ┃", "watchdog ┃"
+    )
+    canvas.put(left + 1, area.y, choose_label(["Slowest write", "Write"], length - len(limit) - 1), Tone.FAINT)
     canvas.put_right(right + 1, area.y, limit, Tone.PROBLEM)
 
     pitch = 2 if area.height >= _MIN_SPACIOUS_HEIGHT else 1
@@ -60,8 +69,8 @@ def draw_disk_race(canvas: Canvas, area: Region, experiment: DialExperiment) -> 
             canvas.fill(row, CURSOR_BACKGROUND)
             canvas.put(row.x, row.y, "▶", Tone.DATA)
         canvas.put(row.x + 2, row.y, chain.position.label, Tone.HEAD if is_selected else Tone.TEXT, bold=is_selected)
-        if has_rates:
-            canvas.put_right(left - 2, row.y, f"{get_disk(chain).fsync_per_second:,}", Tone.DIM)
+        canvas.put_right(rate_x, row.y, f"{get_disk(chain).fsync_per_second:,}", Tone.DIM)
+        canvas.put_right(speed_x, row.y, format_write_speed(get_disk(chain)), Tone.DIM)
         _draw_lane(canvas, Region(left, row.y, length, 1), chain, experiment.race_ns)
     _draw_limit(canvas, Region.from_corners(left, area.y + 1, right, rows[len(experiment.results) - 1].bottom))
     if len(rows) > len(experiment.results) and experiment.race_ns is None:
@@ -88,7 +97,10 @@ def _draw_lane(canvas: Canvas, lane: Region, chain: Chain, race_ns: int | None) 
         _draw_bar(canvas, lane, 0, "simulating…", Tone.FAINT)
     else:
         mark, tone = _VERDICT_MARKS[verdict]
-        _draw_bar(canvas, lane, write_ns or 0, format_slowest_write(chain), tone)
+        if is_fenced(chain):
+            _draw_bar(canvas, lane, CLIENT_TIMEOUT_S * SECOND, "fenced", tone)
+        else:
+            _draw_bar(canvas, lane, write_ns or 0, format_slowest_write(chain), tone)
         x = lane.right + 2
         canvas.put(x, lane.y, choose_label([f"{mark} {verdict}", mark], canvas.width - x), tone)
 

@@ -90,7 +90,7 @@ class Figure:
         queued = self._chain.queued
         length = self._pmxcfs.x - self._corosync.right
         self._canvas.put_right(self._pmxcfs.x, self._y, "■" * min(queued, length - 1) + "▶", Tone.DATA)
-        caption = choose_label([f"{queued} queued", str(queued)], length)
+        caption = choose_label([f"{queued} queued", f"queue {queued}", str(queued)], length)
         self._canvas.put_centered(self._corosync.right + length // 2, self._y - 1, caption, Tone.DATA)
 
     def _draw_box(self, box: Box, frame: Region, problem: str) -> None:
