@@ -21,7 +21,7 @@ from totemviz.units import SECOND
 from totemviz.views.drawing.canvas import Canvas
 from totemviz.views.drawing.geometry import Region
 from totemviz.views.drawing.palette import CURSOR_BACKGROUND, TINT, Blend, Tone
-from totemviz.views.drawing.text import choose_fitting_wording, choose_label
+from totemviz.views.drawing.text import choose_fitting_wording, choose_label, truncate
 from totemviz.views.drawing.wires import IDLE_COLOR
 
 OWN_DISK_KEY = "f"
@@ -94,7 +94,7 @@ def _draw_lane(canvas: Canvas, lane: Region, chain: Chain, race_ns: int | None) 
         if race_ns:
             _draw_bar(canvas, lane, race_ns, format_wait(race_ns), Tone.DATA)
     elif verdict is None:
-        _draw_bar(canvas, lane, 0, "simulating…", Tone.FAINT)
+        canvas.put(lane.x, lane.y, truncate(" simulating… ", lane.width), Tone.FAINT)
     else:
         mark, tone = _VERDICT_MARKS[verdict]
         if is_fenced(chain):
@@ -108,5 +108,7 @@ def _draw_lane(canvas: Canvas, lane: Region, chain: Chain, race_ns: int | None) 
 def _draw_bar(canvas: Canvas, lane: Region, duration_ns: int, label: str, tone: Tone) -> None:
     share = min(1, duration_ns / (CLIENT_TIMEOUT_S * SECOND))
     x = canvas.put(lane.x, lane.y, "▆" * ceil(lane.width * share), tone)
-    padded = f" {label} "
-    canvas.put(min(x, lane.right - len(padded)), lane.y, padded, Tone.TEXT)
+    if text := choose_label([f" {label} ", f" {label}"], lane.right - x):
+        canvas.put(x, lane.y, text, Tone.TEXT)
+    else:
+        canvas.put_chip(max(lane.x, x - len(label) - 2), lane.y, label, tone)
