@@ -21,7 +21,7 @@ from totemviz.units import SECOND
 from totemviz.views.drawing.canvas import Canvas
 from totemviz.views.drawing.geometry import Region
 from totemviz.views.drawing.palette import CURSOR_BACKGROUND, TINT, Blend, Tone
-from totemviz.views.drawing.text import choose_fitting_wording, choose_label, truncate
+from totemviz.views.drawing.text import choose_label, truncate
 from totemviz.views.drawing.wires import IDLE_COLOR
 
 OWN_DISK_KEY = "f"
@@ -45,23 +45,27 @@ def draw_disk_race(canvas: Canvas, area: Region, experiment: DialExperiment) -> 
 
     The scale is linear. The watchdog's count starts up to one HA round before a write, so its line is a zone.
     """
+    is_narrow = area.width < _MIN_WIDTH_WITH_LONG_VERDICTS
+    pitch = 2 if area.height >= _MIN_SPACIOUS_HEIGHT else 1
+    lane_offset = 1 if is_narrow and pitch == 2 else 0  # On a phone, each lane is below its disk's figures.
     rate_x = area.x + _NAME_WIDTH + len("4,000")
     speed_x = rate_x + len(" 1,000")
-    left = speed_x + 1
-    right = area.right - (_VERDICT_WIDTH if area.width >= _MIN_WIDTH_WITH_LONG_VERDICTS else _NARROW_VERDICT_WIDTH)
+    left = area.x + 2 if lane_offset else speed_x + 1
+    right = area.right - (_NARROW_VERDICT_WIDTH if is_narrow else _VERDICT_WIDTH)
     length = max(1, right - left)
     canvas.put(area.x + 2, area.y, "Disk", Tone.FAINT)
     canvas.put_right(rate_x, area.y, "fsyncs/s", Tone.FAINT)
     canvas.put_right(speed_x, area.y, "MB/s", Tone.FAINT)
-    limit = choose_fitting_wording(
-        length, f"watchdog: {CLIENT_TIMEOUT_S - ROUND_S}–{CLIENT_TIMEOUT_S} s ┃", "watchdog ┃"
-    )
-    canvas.put(left + 1, area.y, choose_label(["Slowest write", "Write"], length - len(limit) - 1), Tone.FAINT)
-    canvas.put_right(right + 1, area.y, limit, Tone.PROBLEM)
+    if is_narrow:
+        canvas.put(right, area.y, "┃ watchdog", Tone.PROBLEM)
+    else:
+        limit = f"watchdog: {CLIENT_TIMEOUT_S - ROUND_S}–{CLIENT_TIMEOUT_S} s ┃"
+        canvas.put(left + 1, area.y, choose_label(["Slowest write", "Write"], length - len(limit) - 1), Tone.FAINT)
+        canvas.put_right(right + 1, area.y, limit, Tone.PROBLEM)
 
-    pitch = 2 if area.height >= _MIN_SPACIOUS_HEIGHT else 1
     row_count = len(experiment.dial.positions) + 1
-    rows = [Region(area.x, area.y + pitch * (index + 1), area.width, 1) for index in range(row_count)]
+    top = area.y + pitch - lane_offset
+    rows = [Region(area.x, top + pitch * index, area.width, 1 + lane_offset) for index in range(row_count)]
     for row, chains in zip(rows, experiment.results, strict=False):
         chain = chains[experiment.chain_index]
         is_selected = chain is experiment.chain and experiment.race_ns is None
@@ -71,7 +75,7 @@ def draw_disk_race(canvas: Canvas, area: Region, experiment: DialExperiment) -> 
         canvas.put(row.x + 2, row.y, chain.position.label, Tone.HEAD if is_selected else Tone.TEXT, bold=is_selected)
         canvas.put_right(rate_x, row.y, f"{get_disk(chain).fsync_per_second:,}", Tone.DIM)
         canvas.put_right(speed_x, row.y, format_write_speed(get_disk(chain)), Tone.DIM)
-        _draw_lane(canvas, Region(left, row.y, length, 1), chain, experiment.race_ns)
+        _draw_lane(canvas, Region(left, row.y + lane_offset, length, 1), chain, experiment.race_ns)
     _draw_limit(canvas, Region.from_corners(left, area.y + 1, right, rows[len(experiment.results) - 1].bottom))
     if len(rows) > len(experiment.results) and experiment.race_ns is None:
         canvas.put(area.x, rows[-1].y, f"+ Add your own disk (press {OWN_DISK_KEY})", Tone.DATA)
