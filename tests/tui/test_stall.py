@@ -23,6 +23,7 @@ from totemviz.tui.dial.screen import DialScreen
 from totemviz.tui.settings import Settings
 from totemviz.tui.stall.screen import StallScreen
 from totemviz.tui.start_screen import StartScreen
+from totemviz.tui.widgets.dialogs import PromptDialog
 from totemviz.units import MS, SECOND
 
 SMALL = (80, 24)
@@ -230,7 +231,9 @@ async def test_rescue_that_is_too_early_or_too_late_gets_feedback_and_another_tr
 
         await user.press("space", "x")
         await clock.wait(user, 1)
+        await user.press("h")
         assert "too early" in user.text
+        assert "Hint" in user.text, "the next press of h would complete the task"
         await user.press("x")
         await clock.wait(user, 9)
         await user.press("x")
@@ -288,6 +291,14 @@ async def test_recording_is_drawn_although_a_live_frame_has_replaced_its_redraw(
         user.app.throttle.draw_when_ready = lambda redraw: user.app.screen is user.simulator and draw(redraw)
         await user.press("enter")
         assert user.simulator.render_context.session is lesson.session
+
+
+@pytest.mark.slow
+async def test_disk_can_be_added_although_its_key_also_injects_faults() -> None:
+    app = TotemvizApp(settings=Settings(keys={"fault": "f"}), on_start=lambda app: app.dials.open("system-disk"))
+    async with drive(app, SMALL) as user:
+        await user.press("f")
+        assert isinstance(user.app.screen, PromptDialog)
 
 
 @pytest.mark.slow

@@ -248,7 +248,7 @@ def test_every_state_is_whole_from_a_phone_to_a_large_terminal() -> None:
         run_job(run.skip_job())
         for size in product((1, 9, 30), (1, 5, 12)):
             read_lines(run, *size)
-        for size in (45, 29), (60, 17), (80, 17), (80, 23), (120, 39), (200, 59):
+        for size in (45, 18), (45, 29), (60, 17), (80, 17), (80, 23), (120, 39), (200, 59):
             text = " ".join(" ".join(read_lines(run, *size)).split())
             assert "…" not in text, size
             assert text.count("stalled") + text.count("off") >= len(run.clusters)

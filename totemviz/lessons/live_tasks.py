@@ -147,6 +147,8 @@ def validate_live_setup(setup: LiveSetup, previous: LiveSetup | None) -> None:
     """Raise `LessonFieldError` if a goal can't be reached. `previous` is the previous step's setup, or None."""
     if (setup.show == "disks") != (setup.until in (Goal.RACED, Goal.FENCED)):
         raise LessonFieldError(("until",), 'The goals "raced" and "fenced" are the only ones for show = "disks".')
+    if setup.show == "disks" and setup.ha:
+        raise LessonFieldError(("ha",), "The race always has HA. Remove ha from this table.")
     if setup.until in _RULES and setup.models[0] is not (model := _RULES[setup.until].model):
         raise LessonFieldError(("show",), f'The goal "{setup.until}" needs show = "{model.value}".')
     if setup.until is Goal.CLOSE_CALL and not setup.ha:

@@ -313,7 +313,8 @@ def load_lesson(path: Path) -> Lesson:
 
 
 def _get_error_hint(message: str) -> str:
-    return ". The guide “Write a lesson” describes all fields." if "unknown field" in message else ""
+    needs_guide = any(words in message for words in ("unknown field", "Invalid enum value", "Expected `object"))
+    return ". The guide “Write a lesson” describes all fields." if needs_guide else ""
 
 
 def parse_lesson(text: str, path: Path) -> Lesson:

@@ -143,6 +143,8 @@ class StallCluster:
         ]
         for stall in self.list_stalls():
             duration = Duration(stall.get_duration_ns(self.now_ns))
+            if stall.end_ns is None:  # It lasts beyond the end of the scenario.
+                duration = Duration((duration // SECOND + 1) * SECOND)
             if duration:
                 interventions.append(StallDisk(at=Duration(stall.start_ns), node=VICTIM, duration=duration))
         interventions.sort(key=lambda intervention: intervention.at)

@@ -307,7 +307,7 @@ class LessonController:
         elif self.run.index == 0:
             self.workspace.show_notice("This is the beginning of the lesson.")
         else:
-            self.workspace.show_notice("The earlier steps weren't saved. To see them, restart the lesson.")
+            self.workspace.show_notice("To see the earlier steps again, restart the lesson.")
 
     def show_page(self, page: LessonPage | None) -> None:
         """Show an earlier page of the lesson, or return to the current step if `page` is None."""
@@ -348,7 +348,9 @@ class LessonController:
             workspace.refresh()
         else:
             workspace.playback.pause()
-            workspace.run_job(solve_task_job(run), lambda _: workspace.show_notice(""), "Completing the task")
+            clear_notice = partial(workspace.show_notice, "")  # Even a canceled job has changed the run.
+            job = solve_task_job(run)
+            workspace.run_job(job, lambda _: clear_notice(), "Completing the task", on_cancel=clear_notice)
 
     def toggle_free_play(self) -> None:
         """Leave the lesson to experiment with its cluster (free play), or return to the lesson where it was left.

@@ -123,11 +123,17 @@ def _iter_body(run: LessonRun) -> Iterator[Paragraph]:
         yield _mark_feedback(run.explanation, is_wrong=run.prediction_result is False and step.saw is None)
     elif mistake := run.retry_feedback or run.near_miss_text:
         yield Paragraph(mistake, GLYPH_WRONG, "wrong")
+        yield from _iter_hints(run)
     elif run.phase is Phase.OBSERVE and run.verdict:
         yield _mark_feedback(run.verdict, is_wrong=run.prediction_result is False)
     else:
         yield Paragraph(step.text)
-        yield from (Paragraph(f"**Hint:** {hint}", kind="hint") for hint in run.hints if run.phase is Phase.TASK)
+        yield from _iter_hints(run)
+
+
+def _iter_hints(run: LessonRun) -> Iterator[Paragraph]:
+    if run.phase is Phase.TASK:
+        yield from (Paragraph(f"**Hint:** {hint}", kind="hint") for hint in run.hints)
 
 
 def _mark_feedback(text: str, *, is_wrong: bool) -> Paragraph:

@@ -282,7 +282,7 @@ class LessonStallScreen(StallScreen):
         heading = [(self.lesson.lesson.title, Tone.DIM)]
         if self.lesson_text and self.lesson_panel.has_class("-untitled"):
             heading = [(self.lesson_text.title, Tone.DATA), (f"   {self.lesson_text.position}", Tone.DIM)]
-        if not self.run.is_paused or not self.is_in_control:
+        if not self.run.is_paused or self.run.is_stopped or not self.is_in_control:
             return [heading], ""
         prompts = map(
             self.format_prompt, ("   Press {play} to run, or {step.next} to step.", "   Press {play} to run.")

@@ -66,10 +66,12 @@ def draw_stall(
     """Draw a run in `width` × `height` cells, with `note` below the clusters.
 
     The first of `statuses` that fits is beside the clock. The note is omitted if it doesn't fit, unless it is the
-    verdict. `flat` is as for `Canvas`.
+    verdict. If only one cluster fits, it is the last one. `flat` is as for `Canvas`.
     """
     canvas = Canvas(width, height, flat=flat)
-    count = len(run.clusters)
+    has_room_for_all = len(run.clusters) * _SPACINGS[-1].height < height
+    clusters = run.clusters if has_room_for_all else run.clusters[-1:]
+    count = len(clusters)
     own_width = min(width, MAX_WIDTH)
     is_narrow = own_width < _MIN_WIDTH_WITH_MARGINS
     margin = 1 if is_narrow else 2
@@ -88,7 +90,7 @@ def draw_stall(
         rows = min(room // count, _NARROW_ENDING_HEIGHT if is_narrow else spacing.height)
 
     area = Region((width - own_width) // 2, max(0, room - count * rows) // 2, own_width, rows)
-    for cluster in run.clusters:
+    for cluster in clusters:
         canvas.fill(area._replace(height=1), Tone.BLOCK)
         inner = area.shrink((0, margin, 0, margin))
         _draw_heading(canvas, inner._replace(height=1 + spacing.top), run, cluster)
@@ -103,7 +105,7 @@ def draw_stall(
 
 def _draw_heading(canvas: Canvas, area: Region, run: StallRun, cluster: StallCluster) -> None:
     """Draw the title, the sentence, and the name of the model. If there is room, the sentence is beside the title."""
-    x = canvas.put(area.x, area.y, TITLES[cluster.model], Tone.HEAD, bold=True) + 2
+    title = TITLES[cluster.model]
     sentence = describe_cluster(run, cluster)
     setup = list_model_labels(cluster.model.value)[-1]
     if run.has_ha:
@@ -111,9 +113,16 @@ def _draw_heading(canvas: Canvas, area: Region, run: StallRun, cluster: StallClu
     if area.width >= _MIN_WIDTH_FOR_ONE_LINE:
         canvas.put(area.x + _TITLE_WIDTH, area.y, sentence, Tone.HEAD)
         canvas.put(area.x, area.y + 1, setup, Tone.FAINT)
-        return
-    canvas.put_right(area.right, area.y, choose_label([setup], area.right - x), Tone.FAINT)
-    for y, line in enumerate(wrap_text(sentence, area.width, area.height - 1), area.y + 1):
+    elif len(sentence) <= area.width or area.height > 2:
+        canvas.put_right(area.right, area.y, choose_label([setup], area.width - len(title) - 2), Tone.FAINT)
+        _draw_text(canvas, area.shrink((1, 0, 0, 0)), sentence)
+    else:
+        _draw_text(canvas, area, f"{title}: {sentence}")
+    canvas.put(area.x, area.y, title, Tone.HEAD, bold=True)
+
+
+def _draw_text(canvas: Canvas, area: Region, text: str) -> None:
+    for y, line in enumerate(wrap_text(text, area.width, area.height), area.y):
         canvas.put(area.x, y, line, Tone.HEAD)
 
 
@@ -130,13 +139,15 @@ def _draw_cluster(canvas: Canvas, area: Region, run: StallRun, cluster: StallClu
 def _draw_status(canvas: Canvas, row: Region, margin: int, run: StallRun, statuses: Sequence[Line]) -> None:
     canvas.fill(row, Blend(Tone.PAGE, Tone.DATA, TINT))
     clock, is_prominent = _describe_clock(run)
+    if not is_prominent and measure_line(statuses[-1]) + len(clock) >= row.width - 2 * margin:
+        clock = ""
     x = row.right - margin - len(clock)
     if is_prominent:
         canvas.put_chip(x - 1, row.y, clock, Tone.DATA)
     else:
         canvas.put(x, row.y, clock, Tone.DIM)
     status = next((each for each in statuses if margin + measure_line(each) < x), statuses[-1])
-    canvas.put_line(margin, row.y, status, end=x - 1)
+    canvas.put_line(margin, row.y, status, end=x - 1 if clock else row.right)
     if run.stalled_ns is not None and run.is_stalled and not run.has_ended:
         stalled = f"stalled for {format_wait(run.now_ns - run.stalled_ns)}"
         canvas.put_right(x - 3, row.y, choose_label([stalled], x - 5 - margin - measure_line(status)), Tone.TEXT)
