@@ -135,7 +135,9 @@ def test_disks_race_on_a_linear_scale_and_get_their_verdicts_as_they_finish() ->
             line = picture.canvas.get_text(row.y)
             write_s = find_slowest_write_ns(chain) / SECOND
             lane_width = line.index("┃") - re.search("[▆┄]", line).start()
-            assert line.count("▆") == pytest.approx(lane_width * min(race_s, write_s) / 60, abs=1)
+            cells = picture.canvas.read((x, row.y) for x in range(80)).values()
+            length = sum(character == "▆" or color is Tone.INK for character, color, *_ in cells)
+            assert length == pytest.approx(lane_width * min(race_s, write_s) / 60, abs=1)
             assert (judge_disk(chain) in line) == (write_s <= race_s)
 
 

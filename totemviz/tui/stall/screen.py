@@ -159,6 +159,8 @@ class StallScreen(LessonHostScreen[Destination]):
     def action_toggle_disk(self) -> None:
         if self.require_control() and self.run.can_toggle:
             self.run.toggle_disk()
+            if self.run.is_paused and not self.run.is_stalled:
+                self.run.tick()  # Otherwise, the daemons would still be waiting for a disk that is ok.
             self.finish_command()
 
     def action_toggle_pause(self) -> None:

@@ -75,15 +75,21 @@ def draw_disk_race(canvas: Canvas, area: Region, experiment: DialExperiment) -> 
         canvas.put(row.x + 2, row.y, chain.position.label, Tone.HEAD if is_selected else Tone.TEXT, bold=is_selected)
         canvas.put_right(rate_x, row.y, f"{get_disk(chain).fsync_per_second:,}", Tone.DIM)
         canvas.put_right(speed_x, row.y, format_write_speed(get_disk(chain)), Tone.DIM)
-        _draw_lane(canvas, Region(left, row.y + lane_offset, length, 1), chain, experiment.race_ns)
     _draw_limit(canvas, Region.from_corners(left, area.y + 1, right, rows[len(experiment.results) - 1].bottom))
+    for row, chains in zip(rows, experiment.results, strict=False):
+        lane = Region(left, row.y + lane_offset, length, 1)
+        _draw_lane(canvas, lane, chains[experiment.chain_index], experiment.race_ns)
     if len(rows) > len(experiment.results) and experiment.race_ns is None:
         canvas.put(area.x, rows[-1].y, f"+ Add your own disk (press {OWN_DISK_KEY})", Tone.DATA)
     return rows
 
 
+def _measure_zone(lane: Region) -> int:
+    return lane.width * ROUND_S // CLIENT_TIMEOUT_S
+
+
 def _draw_limit(canvas: Canvas, lanes: Region) -> None:
-    width = lanes.width * ROUND_S // CLIENT_TIMEOUT_S
+    width = _measure_zone(lanes)
     canvas.shade(lanes.right - width, lanes.y, width, lanes.height, Blend(Tone.PAGE, Tone.PROBLEM, TINT))
     for y in lanes.line_range:
         canvas.put(lanes.right, y, "┃", Tone.PROBLEM)
@@ -99,20 +105,22 @@ def _draw_lane(canvas: Canvas, lane: Region, chain: Chain, race_ns: int | None) 
             _draw_bar(canvas, lane, race_ns, format_wait(race_ns), Tone.DATA)
     elif verdict is None:
         canvas.put(lane.x, lane.y, truncate(" simulating… ", lane.width), Tone.FAINT)
+    elif is_fenced(chain):
+        x = canvas.put(lane.x, lane.y, "▆" * (lane.width + 1), Tone.PROBLEM)
+        canvas.put_chip(x, lane.y, "fenced", Tone.PROBLEM)
     else:
         mark, tone = _VERDICT_MARKS[verdict]
-        if is_fenced(chain):
-            _draw_bar(canvas, lane, CLIENT_TIMEOUT_S * SECOND, "fenced", tone)
-        else:
-            _draw_bar(canvas, lane, write_ns or 0, format_slowest_write(chain), tone)
+        _draw_bar(canvas, lane, write_ns or 0, format_slowest_write(chain), tone)
         x = lane.right + 2
         canvas.put(x, lane.y, choose_label([f"{mark} {verdict}", mark], canvas.width - x), tone)
 
 
 def _draw_bar(canvas: Canvas, lane: Region, duration_ns: int, label: str, tone: Tone) -> None:
+    """Draw a bar with its label. A label that would reach the watchdog's zone is inside the bar."""
     share = min(1, duration_ns / (CLIENT_TIMEOUT_S * SECOND))
     x = canvas.put(lane.x, lane.y, "▆" * ceil(lane.width * share), tone)
-    if text := choose_label([f" {label} ", f" {label}"], lane.right - x):
-        canvas.put(x, lane.y, text, Tone.TEXT)
+    padded = f" {label} "
+    if x + len(padded) > lane.right - _measure_zone(lane) and x - lane.x >= len(padded):
+        canvas.put_chip(x - len(padded), lane.y, label, tone)
     else:
-        canvas.put_chip(max(lane.x, x - len(label) - 2), lane.y, label, tone)
+        canvas.put(x, lane.y, padded[: lane.right - x], Tone.TEXT)
