@@ -243,11 +243,35 @@ def test_a_single_node_has_no_network_faults(fault: str) -> None:
         ("ha_manager node=1 'command=add vm:110'", "kill node=1 process=watchdog-mux at=50s"),
         ("migrate_guest node=1 vmid=110 target=2", "crash_guest node=2 vmid=110 at=50s"),
         ("delete node=1 path=qemu-server/110.conf", "create_guest node=1 vmid=110 at=50s"),
+        ("disk_load node=1", "disk_load node=1 duration=0s at=50s"),
+        ("set_timeout key=consensus value=3750", "set_timeout key=token value=10000 at=50s"),
+        ("write node=1 path=corosync.conf", "set_timeout key=token value=3000 at=50s"),
     ],
 )
 def test_another_action_can_give_a_fault_something_to_act_on(faults: tuple[str, ...]) -> None:
     scenario, _ = build_scenario(ClusterOptions(ha=False, fault=faults))
     assert len(scenario.interventions) == 2
+
+
+@pytest.mark.parametrize(
+    ("queued", "command"),
+    [("disarm-ha freeze", "arm-ha"), ("enable-node-maintenance pve1", "node-maintenance disable pve1")],
+)
+def test_ha_manager_can_undo_a_command_that_was_written_to_its_queue(queued: str, command: str) -> None:
+    write = f"write node=1 path=ha/crm_commands 'content={queued}'"
+    undo = f"ha_manager node=1 'command=crm-command {command}' at=50s"
+    scenario, _ = build_scenario(ClusterOptions(fault=(write, undo)))
+    assert len(scenario.interventions) == 2
+
+
+def test_only_a_refusal_gives_advice() -> None:
+    run = totemviz.simulate(faults=["skew_clock node=1 offset=1s at=1s", "skew_clock node=1 offset=1s at=2s"])
+    [sentence] = run.advance("2s").outcome().without_effect
+    with pytest.raises(UserError) as refusal:
+        run.inject("skew_clock node=1 offset=1s")
+    reason, advice = str(refusal.value).rpartition(": ")[2].split("; ")
+    assert reason in sentence
+    assert advice not in sentence
 
 
 def test_a_repair_before_its_fault_is_refused() -> None:
@@ -258,7 +282,7 @@ def test_a_repair_before_its_fault_is_refused() -> None:
 def test_a_scenario_file_is_checked_after_the_options(tmp_path: Path) -> None:
     path = tmp_path / "watchdog.toml"
     path.write_text('seed = 2\n\n[[interventions]]\naction = "break_watchdog"\n', encoding="utf-8")
-    with pytest.raises(UserError, match=r"watchdog\.toml:4: the watchdog"):
+    with pytest.raises(UserError, match=r"watchdog\.toml:4: .*no watchdog"):
         totemviz.simulate(path)
     assert totemviz.simulate(path, ha=True).outcome().has_ha
 
@@ -276,6 +300,11 @@ def test_a_fault_that_finds_nothing_to_act_on_is_reported() -> None:
     assert "2.0 s" in sentence
     assert "already off" in sentence
     assert sentence in str(run.outcome())
+
+
+def test_a_disk_fault_on_a_node_that_is_off_is_reported() -> None:
+    run = totemviz.simulate(faults=["power_loss node=3 at=1s", "stall_disk node=3 duration=9s at=2s"]).advance("2s")
+    assert len(run.outcome().without_effect) == 1
 
 
 def test_starting_a_running_qnetd_host_keeps_its_connections() -> None:

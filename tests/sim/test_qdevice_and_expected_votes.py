@@ -10,6 +10,7 @@ from totemviz.protocols.corosync.effects import QuorumChanged
 from totemviz.session.simulation import Simulation
 from totemviz.sim import interventions as do
 from totemviz.sim.host.threads import HostModel
+from totemviz.sim.interventions.base import NoEffect
 from totemviz.sim.scenario import Scenario, make_default_scenario
 from totemviz.sim.world import World
 
@@ -135,4 +136,4 @@ def test_pvecm_expected_fails_without_corosync() -> None:
 def test_pvecm_expected_has_no_effect_if_the_value_is_unchanged() -> None:
     world = run_conf(make_conf(3), 4)
     reasons = [do.SetExpectedVotes(node=1, votes=votes).explain_no_effect(world) for votes in (2, 3, 4)]
-    assert reasons == ["", "the expected votes are already set to 3", ""]
+    assert reasons == [None, NoEffect("the expected votes are already set to 3"), None]

@@ -117,7 +117,9 @@ class GuestManager:
 
         `source` is the ID of the node that the guest live-migrated from, or 0 for a normal start.
         """
-        is_duplicate = bool(self.running_on.get(guest)) and not source
+        hosts = (self._clients.hosts[other] for other in self.running_on.get(guest, ()))
+        # An instance on a frozen host doesn't run, and the watchdog usually resets that host as soon as it thaws.
+        is_duplicate = not source and any(not host.is_frozen for host in hosts)
         self.running_on.setdefault(guest, []).append(nodeid)
         return self._clients.hosts[nodeid].record(cause, ev.GuestStarted(guest, source, is_duplicate))
 

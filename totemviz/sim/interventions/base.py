@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, ClassVar, Final, Literal, Self, TypeAlias
+from typing import TYPE_CHECKING, ClassVar, Final, Literal, NamedTuple, Self, TypeAlias
 
 import msgspec
 
@@ -38,9 +38,16 @@ def find_unknown_node_error(nodeid: int | str, conf: CorosyncConf) -> str:
     return "" if str(nodeid) in known else f"there is no node {nodeid}; the cluster has {', '.join(known)}"
 
 
-def explain_zero_duration(duration: Duration) -> str:
-    """Return why a fault that lasts for `duration` has no effect, or "" if it lasts for some time."""
-    return "" if duration else "a duration of 0 has no effect; use a longer duration"
+class NoEffect(NamedTuple):
+    """Why an intervention changes nothing. A report gives only the reason, and a refusal adds the advice."""
+
+    reason: str
+    advice: str = ""
+
+    @property
+    def refusal(self) -> str:
+        """The error message for an intervention that is refused."""
+        return f"{self.reason}; {self.advice}" if self.advice else self.reason
 
 
 def find_address_change_error(conf: CorosyncConf, new_text: str) -> str:
@@ -104,24 +111,28 @@ class Intervention(
         """The value of `action` in a scenario file, such as `power_loss`."""
         return str(self.__struct_config__.tag)
 
-    def to_event_body(self, *, no_effect_reason: str = "") -> Intervened:
-        """Return the body of the event that records this intervention, given the result of `explain_no_effect`."""
+    def to_event_body(self, world: SimulationApi | None = None) -> Intervened:
+        """Return the body of the event that records this intervention, including any lack of effect on `world`."""
+        no_effect = None
+        reason = ""
+        if world is not None:
+            no_effect = self.explain_no_effect(world)
+            reason = no_effect.reason if no_effect else self.explain_dormancy(world)
         return Intervened(
             self.action_name,
             is_scripted=self.scripted,
             arguments=self.arguments,
-            has_no_effect=bool(no_effect_reason),
+            has_no_effect=no_effect is not None,
             with_previous=self.with_previous,
-            no_effect_reason=no_effect_reason or self.dormancy_reason,
+            no_effect_reason=reason,
         )
 
     def describe(self, format_nodes: NodeFormatter = format_node_ids) -> str:
         """Return the intervention as a command, such as `isolate node 3`."""
         return describe_action(self.to_event_body(), format_nodes)
 
-    @property
-    def dormancy_reason(self) -> str:
-        """Why the change doesn't affect the cluster until something else happens, if no state shows that, or ""."""
+    def explain_dormancy(self, world: SimulationApi) -> str:
+        """Return why the change takes effect only later. The result is empty if a state already shows this."""
         return ""
 
     @property
@@ -161,14 +172,20 @@ class Intervention(
         """
         return ""
 
-    def explain_no_effect(self, world: SimulationApi) -> str:
-        """Return why the intervention would have no effect on `world` right now, or "" if no reason is known.
+    def _explain_zero_duration(self, duration: Duration, plan: ClusterPlan) -> str:
+        """Return an error message if `duration` is 0, unless the intervention might cut an earlier one short."""
+        if duration or plan.follows(self.action_name):
+            return ""
+        return "a duration of 0 has no effect; use a longer duration"
+
+    def explain_no_effect(self, world: SimulationApi) -> NoEffect | None:
+        """Return why the intervention would have no effect on `world` right now, or None if no reason is known.
 
         Subclasses can add their own reasons. An example is starting a node that is already running.
         """
         nodeid = getattr(self, "node", 0)
         is_off = self.needs_power and not world.hosts[nodeid].processes.powered
-        return "the node is off; start it first" if is_off else ""
+        return NoEffect("the node is off", "start it first") if is_off else None
 
     def get_resulting_conf(self, conf: CorosyncConf) -> CorosyncConf:
         """Return `conf` as it is after this intervention, so that later interventions can be validated against it.

@@ -6,12 +6,13 @@ from collections.abc import Callable
 from itertools import permutations
 from typing import NamedTuple
 
+from totemviz.events.actions import ActionTopic, collect_actions
 from totemviz.protocols.corosync.conf import CorosyncConf
 from totemviz.sim.host.threads import HA_DAEMONS, PVE_HA_LRM, WATCHDOG_MUX
 from totemviz.sim.net.links import QNETD_ID, NetworkSpec
 from totemviz.sim.storage.disk_profiles import DiskProfile
 
-NO_WATCHDOG = "the watchdog is simulated only with HA, although it can also reset a real node without HA; enable HA"
+NO_WATCHDOG = "the simulator has no watchdog without HA (a real node does); enable HA"
 
 
 class ClusterPlan(NamedTuple):
@@ -52,6 +53,16 @@ class ClusterPlan(NamedTuple):
         return not self.earlier_actions.isdisjoint(actions)
 
     @property
+    def follows_write(self) -> bool:
+        """Whether an earlier action might have changed any file in /etc/pve."""
+        return self.follows(*collect_actions(ActionTopic.WRITE))
+
+    @property
+    def might_edit_conf(self) -> bool:
+        """Whether an action might change corosync.conf, at any time in the run."""
+        return not self.all_actions.isdisjoint({"add_node", "edit_conf", *collect_actions(ActionTopic.WRITE)})
+
+    @property
     def is_undisturbed(self) -> bool:
         """Whether nothing can have stopped a node or moved a guest yet."""
         return self.is_stable and not self.earlier_actions
@@ -81,7 +92,7 @@ class ClusterPlan(NamedTuple):
 
     def explain_missing_guest(self, vmid: int, nodeid: int = 0) -> str:
         """Return why a guest can't be on a node, or "" if it might be. A `vmid` or `nodeid` of 0 stands for any."""
-        if self.has_unknown_guests or self.follows("create_guest", "write", "rename"):
+        if self.has_unknown_guests or self.follows_write:
             return ""
         guests = self.initial_guests
         if not guests:
@@ -96,6 +107,6 @@ class ClusterPlan(NamedTuple):
         return "" if nodeid in guests.values() else f"node {nodeid} has no guests; choose another node"
 
     def explain_needless_move(self, vmid: int, target: int) -> str:
-        """Return why a guest doesn't have to move to the node with the ID `target`, or "" if it might have to."""
+        """Return an error message if the guest is already on `target`."""
         is_there = self.is_undisturbed and self.initial_guests.get(vmid) == target
         return f"guest {vmid} is already on node {target}; choose another target" if is_there else ""

@@ -14,7 +14,7 @@ from totemviz.protocols.totem.config import TOTEM_KEYS
 from totemviz.sim.conf_edits import EDITABLE_KEY_PATTERN, copy_with_totem_key, edit_conf_text
 from totemviz.sim.host import pve_commands
 from totemviz.sim.host.processes import IPC_NS
-from totemviz.sim.interventions.base import FieldError, Intervention, find_address_change_error
+from totemviz.sim.interventions.base import FieldError, Intervention, NoEffect, find_address_change_error
 
 if TYPE_CHECKING:
     from totemviz.sim.interventions.cluster_plan import ClusterPlan
@@ -60,13 +60,15 @@ class SetTimeout(Intervention, frozen=True, kw_only=True, tag="set_timeout"):
         return copy_with_totem_key(conf, self.bare_key, self.value)
 
     def explain_inapplicable(self, plan: ClusterPlan) -> str:
-        if self.bare_key == "token_coefficient" and len(plan.conf.nodes) <= 2 and "add_node" not in plan.all_actions:
-            return "totem.token_coefficient counts only with three or more nodes; set totem.token instead"
-        if self.get_resulting_conf(plan.conf).totem != plan.conf.totem:
+        if plan.might_edit_conf:
             return ""
-        # Other actions can change the value on single nodes, or change what it is derived from.
-        is_only_change = plan.all_actions.isdisjoint(("add_node", "edit_conf")) and not plan.follows("set_timeout")
-        return f"totem.{self.bare_key} is already {self.value}; use another value" if is_only_change else ""
+        if self.bare_key == "token_coefficient" and len(plan.conf.nodes) <= 2:
+            return "totem.token_coefficient counts only with three or more nodes; set totem.token instead"
+        # Setting a derived timeout to its current value keeps it from following a later change of the token timeout.
+        if self.bare_key != "token" or plan.follows("set_timeout"):
+            return ""
+        is_unchanged = self.get_resulting_conf(plan.conf).totem == plan.conf.totem
+        return f"totem.token is already {self.value}; use another value" if is_unchanged else ""
 
     def apply(self, world: SimulationApi, event: EventId) -> None:
         world.override_conf(partial(copy_with_totem_key, key=self.bare_key, value=self.value), event)
@@ -90,8 +92,7 @@ class EditConf(Intervention, frozen=True, kw_only=True, tag="edit_conf"):
     file: Literal["/etc/pve/corosync.conf", "/etc/corosync/corosync.conf"] = "/etc/pve/corosync.conf"
     increment_version: bool = True
 
-    @property
-    def dormancy_reason(self) -> str:
+    def explain_dormancy(self, world: SimulationApi) -> str:
         return "corosync reads this file only at its next start or reload" if self.file == HOST_PATH else ""
 
     def validate_fields(self, conf: CorosyncConf) -> FieldError:
@@ -157,9 +158,9 @@ class SetQdevicePower(Intervention, frozen=True, kw_only=True, tag="qdevice_powe
             return "the QNetd host is already on"
         return ""
 
-    def explain_no_effect(self, world: SimulationApi) -> str:
+    def explain_no_effect(self, world: SimulationApi) -> NoEffect | None:
         is_unchanged = world.qnetd is not None and world.qnetd.powered == (self.power == "on")
-        return f"the QNetd host is already {self.power}" if is_unchanged else ""
+        return NoEffect(f"the QNetd host is already {self.power}") if is_unchanged else None
 
     def apply(self, world: SimulationApi, event: EventId) -> None:
         if world.qnetd is not None and not self.explain_no_effect(world):
@@ -185,15 +186,15 @@ class SetExpectedVotes(Intervention, frozen=True, kw_only=True, tag="expected_vo
             return f"the expected votes are already set to {self.votes}"
         return ""
 
-    def explain_no_effect(self, world: SimulationApi) -> str:
+    def explain_no_effect(self, world: SimulationApi) -> NoEffect | None:
         daemon = world.hosts[self.node].daemon
         if daemon is not None and (current := daemon.votequorum).quorate:
             # The command also lowers a quorum that is left over from a higher value.
             is_lowest = current.quorum <= self.votes // 2 + 1
             if is_lowest and current.total_votes == current.us.expected_votes == self.votes:
-                return f"the expected votes are already set to {self.votes}"
+                return NoEffect(f"the expected votes are already set to {self.votes}")
         if self._is_blocked_by_qdevice(world):
-            return "corosync silently ignores the command, because it also expects the QDevice's vote"
+            return NoEffect("corosync silently ignores the command, because it also expects the QDevice's vote")
         return super().explain_no_effect(world)
 
     def _is_blocked_by_qdevice(self, world: SimulationApi) -> bool:

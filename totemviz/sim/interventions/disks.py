@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, Literal
 
 from totemviz.events.events import EventId
 from totemviz.protocols.corosync.conf import CorosyncConf
-from totemviz.sim.interventions.base import FieldError, Intervention, explain_zero_duration
+from totemviz.sim.interventions.base import FieldError, Intervention, NoEffect
 from totemviz.sim.storage.disk_profiles import find_profile_error, get_profile
 from totemviz.units import SECOND, Duration
 
@@ -14,27 +14,35 @@ if TYPE_CHECKING:
     from totemviz.sim.interventions.cluster_plan import ClusterPlan
     from totemviz.sim.interventions.simulation_api import SimulationApi
 
-_SAME_DISK_TYPE = "the node already has this type of disk; choose another type"
-_NO_DISK_FAULT = "the disk has no fault"
+_SAME_DISK_TYPE = NoEffect("the node already has this type of disk", "choose another type")
+_NO_DISK_FAULT = NoEffect("the disk has no fault")
 
 
-class StallDisk(Intervention, frozen=True, kw_only=True, tag="stall_disk"):
-    """Make the disk of `node` unresponsive for `duration`."""
+class DiskIntervention(Intervention, frozen=True, kw_only=True):
+    """The base class for the interventions that change the disk of `node`, even while that node is off."""
 
     node: int
+
+    def explain_dormancy(self, world: SimulationApi) -> str:
+        host = world.hosts[self.node]
+        return "" if host.processes.powered or host.is_boot_stalled else "the node is off"
+
+
+class StallDisk(DiskIntervention, frozen=True, kw_only=True, tag="stall_disk"):
+    """Make the disk of `node` unresponsive for `duration`."""
+
     duration: Duration
 
     def explain_inapplicable(self, plan: ClusterPlan) -> str:
-        return explain_zero_duration(self.duration)
+        return self._explain_zero_duration(self.duration, plan)
 
     def apply(self, world: SimulationApi, event: EventId) -> None:
         world.hosts[self.node].storage.stall(int(self.duration), event)
 
 
-class SetDiskProfile(Intervention, frozen=True, kw_only=True, tag="set_disk"):
+class SetDiskProfile(DiskIntervention, frozen=True, kw_only=True, tag="set_disk"):
     """Change the disk of `node` to another `profile`, such as `usb-stick`. The data is kept."""
 
-    node: int
     profile: str
 
     def validate_fields(self, conf: CorosyncConf) -> FieldError:
@@ -42,11 +50,11 @@ class SetDiskProfile(Intervention, frozen=True, kw_only=True, tag="set_disk"):
 
     def explain_inapplicable(self, plan: ClusterPlan) -> str:
         is_initial = get_profile(self.profile) == plan.get_disk_profile(self.node)
-        return _SAME_DISK_TYPE if is_initial and not plan.follows("set_disk") else ""
+        return _SAME_DISK_TYPE.refusal if is_initial and not plan.follows("set_disk") else ""
 
-    def explain_no_effect(self, world: SimulationApi) -> str:
+    def explain_no_effect(self, world: SimulationApi) -> NoEffect | None:
         is_unchanged = get_profile(self.profile) == world.hosts[self.node].disk.device.profile
-        return _SAME_DISK_TYPE if is_unchanged else ""
+        return _SAME_DISK_TYPE if is_unchanged else None
 
     def apply(self, world: SimulationApi, event: EventId) -> None:
         world.hosts[self.node].storage.set_profile(get_profile(self.profile), event)
@@ -65,21 +73,20 @@ class AddDiskLoad(Intervention, frozen=True, kw_only=True, tag="disk_load"):
     kind: Literal["backup", "vm-io"] = "backup"
 
     def explain_inapplicable(self, plan: ClusterPlan) -> str:
-        return explain_zero_duration(self.duration)
+        return self._explain_zero_duration(self.duration, plan)
 
     def apply(self, world: SimulationApi, event: EventId) -> None:
         if world.hosts[self.node].processes.powered:
             world.hosts[self.node].storage.add_load(self.kind, int(self.duration), event)
 
 
-class InjectDiskFault(Intervention, frozen=True, kw_only=True, tag="disk_fault"):
+class InjectDiskFault(DiskIntervention, frozen=True, kw_only=True, tag="disk_fault"):
     """Make the disk of `node` fail until it is repaired.
 
     `fault` is `full` (ENOSPC), `io_error` (EIO), `stuck` (requests never complete), `slow` (requests take `factor`
     times as long), or `lies` (syncs are acknowledged but not performed).
     """
 
-    node: int
     fault: Literal["full", "io_error", "stuck", "slow", "lies"]
     factor: int = 10
 
@@ -98,10 +105,10 @@ class RepairDisk(Intervention, frozen=True, kw_only=True, tag="repair_disk"):
     node: int
 
     def explain_inapplicable(self, plan: ClusterPlan) -> str:
-        return "" if plan.follows("disk_fault", "stall_disk") else _NO_DISK_FAULT
+        return "" if plan.follows("disk_fault", "stall_disk") else _NO_DISK_FAULT.refusal
 
-    def explain_no_effect(self, world: SimulationApi) -> str:
-        return "" if world.hosts[self.node].storage.has_fault else _NO_DISK_FAULT
+    def explain_no_effect(self, world: SimulationApi) -> NoEffect | None:
+        return None if world.hosts[self.node].storage.has_fault else _NO_DISK_FAULT
 
     def apply(self, world: SimulationApi, event: EventId) -> None:
         world.hosts[self.node].storage.repair(event)

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Literal
 from totemviz.events.events import EventId
 from totemviz.protocols.corosync.conf import CorosyncConf
 from totemviz.sim.host import pve_commands
-from totemviz.sim.interventions.base import FieldError, Intervention
+from totemviz.sim.interventions.base import FieldError, Intervention, NoEffect
 from totemviz.sim.interventions.ha import RunHaManager
 from totemviz.units import MS, Duration
 
@@ -59,16 +59,16 @@ class CreateGuest(GuestIntervention, frozen=True, kw_only=True, tag="create_gues
 
     def explain_inapplicable(self, plan: ClusterPlan) -> str:
         is_in_use = self.vmid in plan.initial_guests and not plan.follows("delete", "rename")
-        return self._describe_conflict() if is_in_use else ""
+        return self._describe_conflict().refusal if is_in_use else ""
 
-    def explain_no_effect(self, world: SimulationApi) -> str:
+    def explain_no_effect(self, world: SimulationApi) -> NoEffect | None:
         pmxcfs = world.hosts[self.node].pmxcfs
         if pmxcfs is not None and self.vmid in pmxcfs.memdb.guests.guests:
             return self._describe_conflict()
         return super().explain_no_effect(world)
 
-    def _describe_conflict(self) -> str:
-        return f"guest {self.vmid} already exists; use another VMID"
+    def _describe_conflict(self) -> NoEffect:
+        return NoEffect(f"guest {self.vmid} already exists", "use another VMID")
 
     def apply(self, world: SimulationApi, event: EventId) -> None:
         clients = world.clients

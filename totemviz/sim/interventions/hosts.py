@@ -5,11 +5,12 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from totemviz.events.events import EventId
+from totemviz.formatting import join_with_and, pluralize
 from totemviz.protocols.corosync.conf import ConfError, CorosyncConf
 from totemviz.sim.conf_edits import copy_with_node
 from totemviz.sim.host.processes import IPC_NS
 from totemviz.sim.host.threads import COROSYNC, HA_DAEMONS, HOST, PMXCFS
-from totemviz.sim.interventions.base import FieldError, Intervention, explain_zero_duration
+from totemviz.sim.interventions.base import FieldError, Intervention, NoEffect
 from totemviz.sim.scenario_limits import MAX_NODES
 from totemviz.units import Duration, SignedDuration
 
@@ -18,14 +19,16 @@ if TYPE_CHECKING:
     from totemviz.sim.interventions.simulation_api import SimulationApi
 
 _ALREADY_RUNNING = "the node is already running"
-_SAME_OFFSET = "the clock already has this offset; use another offset"
+_SAME_OFFSET = NoEffect("the clock already has this offset", "use another offset")
 
 
-def _explain_not_running(world: SimulationApi, nodeid: int, *processes: str) -> str:
-    """Return an error message if none of the processes is running on the node, otherwise ""."""
+def _explain_not_running(world: SimulationApi, nodeid: int, *processes: str) -> NoEffect | None:
+    """Return a reason if none of the processes is running on the node, and otherwise None."""
     if any(world.hosts[nodeid].processes.is_alive(process) for process in processes):
-        return ""
-    return f"{' and '.join(processes)} on node {nodeid}: not running; start the node or the service first"
+        return None
+    verb = pluralize(processes, "isn't", "aren't")
+    reason = f"{join_with_and(processes)} {verb} running on node {nodeid}"
+    return NoEffect(reason, "start the node or the service first")
 
 
 class KillIntervention(Intervention, frozen=True, kw_only=True):
@@ -43,7 +46,7 @@ class KillIntervention(Intervention, frozen=True, kw_only=True):
     def explain_inapplicable(self, plan: ClusterPlan) -> str:
         return plan.explain_missing_daemon(self.process)
 
-    def explain_no_effect(self, world: SimulationApi) -> str:
+    def explain_no_effect(self, world: SimulationApi) -> NoEffect | None:
         return _explain_not_running(world, self.node, *self.processes)
 
     def apply(self, world: SimulationApi, event: EventId) -> None:
@@ -81,10 +84,10 @@ class CutPower(Intervention, frozen=True, kw_only=True, tag="power_loss"):
     node: int
     torn_writes: bool = False
 
-    def explain_no_effect(self, world: SimulationApi) -> str:
+    def explain_no_effect(self, world: SimulationApi) -> NoEffect | None:
         host = world.hosts[self.node]
         is_booting = host.boot_at_ns is not None or host.is_boot_stalled
-        return "" if host.processes.powered or is_booting else "the node is already off"
+        return None if host.processes.powered or is_booting else NoEffect("the node is already off")
 
     def apply(self, world: SimulationApi, event: EventId) -> None:
         world.hosts[self.node].power_cut(
@@ -103,13 +106,13 @@ class StartNode(Intervention, frozen=True, kw_only=True, tag="restart"):
     def explain_inapplicable(self, plan: ClusterPlan) -> str:
         return _ALREADY_RUNNING if plan.is_undisturbed else ""
 
-    def explain_no_effect(self, world: SimulationApi) -> str:
+    def explain_no_effect(self, world: SimulationApi) -> NoEffect | None:
         processes = world.hosts[self.node].processes
         daemons = (COROSYNC, PMXCFS, *world.ha_daemons)
         if not all(map(processes.is_alive, daemons)):
-            return ""
+            return None
         is_stuck = any(processes.threads[name].blocked for name in (COROSYNC, PMXCFS))
-        return _ALREADY_RUNNING + ("; kill the blocked daemon first" if is_stuck else "")
+        return NoEffect(_ALREADY_RUNNING, "kill the blocked daemon first" if is_stuck else "")
 
     def apply(self, world: SimulationApi, event: EventId) -> None:
         world.hosts[self.node].boot(event)
@@ -153,10 +156,10 @@ class SkewClock(Intervention, frozen=True, kw_only=True, tag="skew_clock"):
     offset: SignedDuration = SignedDuration(0)
 
     def explain_inapplicable(self, plan: ClusterPlan) -> str:
-        return "" if self.offset or plan.follows("skew_clock") else _SAME_OFFSET
+        return "" if self.offset or plan.follows("skew_clock") else _SAME_OFFSET.refusal
 
-    def explain_no_effect(self, world: SimulationApi) -> str:
-        return _SAME_OFFSET if world.hosts[self.node].processes.clock.ahead_ns == self.offset else ""
+    def explain_no_effect(self, world: SimulationApi) -> NoEffect | None:
+        return _SAME_OFFSET if world.hosts[self.node].processes.clock.ahead_ns == self.offset else None
 
     def apply(self, world: SimulationApi, event: EventId) -> None:
         world.hosts[self.node].set_clock(int(self.offset), event)
@@ -167,7 +170,7 @@ class StopClusterServices(Intervention, frozen=True, kw_only=True, tag="stop_ser
 
     node: int
 
-    def explain_no_effect(self, world: SimulationApi) -> str:
+    def explain_no_effect(self, world: SimulationApi) -> NoEffect | None:
         return _explain_not_running(world, self.node, COROSYNC, PMXCFS)
 
     def apply(self, world: SimulationApi, event: EventId) -> None:
@@ -188,9 +191,9 @@ class PauseProcess(Intervention, frozen=True, kw_only=True, tag="pause"):
     process: str = COROSYNC
 
     def explain_inapplicable(self, plan: ClusterPlan) -> str:
-        return plan.explain_missing_daemon(self.process) or explain_zero_duration(self.duration)
+        return plan.explain_missing_daemon(self.process) or self._explain_zero_duration(self.duration, plan)
 
-    def explain_no_effect(self, world: SimulationApi) -> str:
+    def explain_no_effect(self, world: SimulationApi) -> NoEffect | None:
         if self.process == HOST:
             return super().explain_no_effect(world)
         return _explain_not_running(world, self.node, self.process)

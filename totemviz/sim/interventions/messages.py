@@ -8,7 +8,7 @@ from totemviz.events.events import EventId
 from totemviz.events.message_contents import TEST_MESSAGE_KEY
 from totemviz.sim.host.processes import IPC_NS
 from totemviz.sim.host.threads import COROSYNC, PMXCFS
-from totemviz.sim.interventions.base import Intervention
+from totemviz.sim.interventions.base import Intervention, NoEffect
 
 if TYPE_CHECKING:
     from totemviz.sim.interventions.simulation_api import SimulationApi
@@ -26,13 +26,13 @@ class SendMessage(Intervention, frozen=True, kw_only=True, tag="send"):
 
     node: int
 
-    def explain_no_effect(self, world: SimulationApi) -> str:
-        if reason := super().explain_no_effect(world):
-            return reason
+    def explain_no_effect(self, world: SimulationApi) -> NoEffect | None:
+        if no_effect := super().explain_no_effect(world):
+            return no_effect
         for process in COROSYNC, PMXCFS:
             if not world.hosts[self.node].processes.is_alive(process):
-                return f"{process} isn't running on the node"
-        return ""
+                return NoEffect(f"{process} isn't running on the node")
+        return None
 
     def apply(self, world: SimulationApi, event: EventId) -> None:
         processes = world.hosts[self.node].processes

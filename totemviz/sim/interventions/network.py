@@ -16,7 +16,7 @@ from totemviz.events.events import EventId
 from totemviz.events.labels import PACKET_LABELS
 from totemviz.protocols.corosync.conf import CorosyncConf
 from totemviz.protocols.totem.wire import MCAST, ORF_TOKEN
-from totemviz.sim.interventions.base import Endpoint, FieldError, Intervention, explain_zero_duration
+from totemviz.sim.interventions.base import Endpoint, FieldError, Intervention, NoEffect
 from totemviz.sim.net.links import QNETD_ID, DropRule, LinkRule
 from totemviz.units import SECOND, US, Duration
 
@@ -25,7 +25,7 @@ if TYPE_CHECKING:
     from totemviz.sim.interventions.simulation_api import SimulationApi
 
 _NO_OTHER_NODE = "there is no other node to send packets to; add a node"
-_SAME_VALUE = "the links already have this setting; use another value"
+_SAME_VALUE = NoEffect("the links already have this setting", "use another value")
 
 
 def change_links(
@@ -65,7 +65,7 @@ def _explain_missing_link(plan: ClusterPlan, is_selected: Callable[[int, int], b
         return ""
     if len(plan.conf.nodes) == 1:
         return _NO_OTHER_NODE
-    return "a link needs two different ends; leave at least one node on the other side"
+    return "this selects no link; choose nodes on both sides"
 
 
 def _explain_missing_packets(plan: ClusterPlan, is_selected: Callable[[int, int], bool] = lambda *_: True) -> str:
@@ -152,8 +152,8 @@ class CutLinkOneWay(Intervention, frozen=True, kw_only=True, tag="partition_one_
         return link == (_get_link_id(self.source), _get_link_id(self.target))
 
 
-def _describe_intact_links(*, is_lossy: bool) -> str:
-    return "no link is cut; to end the packet loss, set it to 0" if is_lossy else "no link is cut"
+def _describe_intact_links(*, is_lossy: bool) -> NoEffect:
+    return NoEffect("no link is cut", "to end the packet loss, set it to 0" if is_lossy else "")
 
 
 class RestoreLinks(LinkIntervention, frozen=True, kw_only=True, tag="heal"):
@@ -165,12 +165,12 @@ class RestoreLinks(LinkIntervention, frozen=True, kw_only=True, tag="heal"):
     def explain_inapplicable(self, plan: ClusterPlan) -> str:
         if plan.follows("partition", "partition_one_way", "fail_switch", "flap_link"):
             return _explain_missing_link(plan, self.selects)
-        return _describe_intact_links(is_lossy=plan.follows("loss") or plan.network.loss_percent > 0)
+        return _describe_intact_links(is_lossy=plan.follows("loss") or plan.network.loss_percent > 0).refusal
 
-    def explain_no_effect(self, world: SimulationApi) -> str:
+    def explain_no_effect(self, world: SimulationApi) -> NoEffect | None:
         links = [link for pair, link in world.network.links.items() if self.selects(*pair)]
         if any(link.cut for link in links) or len(world.conf.links) > 1:  # A redundant link's switch might be down.
-            return ""
+            return None
         return _describe_intact_links(is_lossy=any(link.loss_percent for link in links))
 
     def apply(self, world: SimulationApi, event: EventId) -> None:
@@ -186,13 +186,13 @@ class SetPacketLoss(LinkIntervention, frozen=True, kw_only=True, tag="loss"):
 
     def explain_inapplicable(self, plan: ClusterPlan) -> str:
         if not plan.follows("loss") and self.percent == plan.network.loss_percent:
-            return _SAME_VALUE
+            return _SAME_VALUE.refusal
         if self.is_random and not plan.follows("loss"):
             return _explain_missing_packets(plan, self.selects)
         return _explain_missing_link(plan, self.selects)
 
-    def explain_no_effect(self, world: SimulationApi) -> str:
-        return _SAME_VALUE if self._is_set(world, loss_percent=self.percent) else ""
+    def explain_no_effect(self, world: SimulationApi) -> NoEffect | None:
+        return _SAME_VALUE if self._is_set(world, loss_percent=self.percent) else None
 
     def apply(self, world: SimulationApi, event: EventId) -> None:
         change_links(world, event, self.selects, loss_percent=self.percent)
@@ -209,11 +209,11 @@ class SetPacketDuplication(LinkIntervention, frozen=True, kw_only=True, tag="dup
 
     def explain_inapplicable(self, plan: ClusterPlan) -> str:
         if not plan.follows("duplicate") and not self.percent:
-            return _SAME_VALUE
+            return _SAME_VALUE.refusal
         return _explain_missing_packets(plan, self.selects)
 
-    def explain_no_effect(self, world: SimulationApi) -> str:
-        return _SAME_VALUE if self._is_set(world, duplicate_percent=self.percent) else ""
+    def explain_no_effect(self, world: SimulationApi) -> NoEffect | None:
+        return _SAME_VALUE if self._is_set(world, duplicate_percent=self.percent) else None
 
     def apply(self, world: SimulationApi, event: EventId) -> None:
         change_links(world, event, self.selects, duplicate_percent=self.percent)
@@ -231,11 +231,11 @@ class SetLinkDelay(LinkIntervention, frozen=True, kw_only=True, tag="delay"):
 
     def explain_inapplicable(self, plan: ClusterPlan) -> str:
         if not plan.follows("delay") and (self.delay, self.jitter) == (plan.network.delay, plan.network.jitter):
-            return _SAME_VALUE
+            return _SAME_VALUE.refusal
         return _explain_missing_link(plan, self.selects)
 
-    def explain_no_effect(self, world: SimulationApi) -> str:
-        return _SAME_VALUE if self._is_set(world, delay_ns=self.delay, jitter_ns=self.jitter) else ""
+    def explain_no_effect(self, world: SimulationApi) -> NoEffect | None:
+        return _SAME_VALUE if self._is_set(world, delay_ns=self.delay, jitter_ns=self.jitter) else None
 
     def apply(self, world: SimulationApi, event: EventId) -> None:
         change_links(world, event, self.selects, delay_ns=int(self.delay), jitter_ns=int(self.jitter))
@@ -270,7 +270,7 @@ class FailSwitch(Intervention, frozen=True, kw_only=True, tag="fail_switch"):
     node: int = 0
 
     def explain_inapplicable(self, plan: ClusterPlan) -> str:
-        return _explain_missing_link(plan) or explain_zero_duration(self.duration)
+        return _explain_missing_link(plan) or self._explain_zero_duration(self.duration, plan)
 
     def apply(self, world: SimulationApi, event: EventId) -> None:
         knet = world.knet if len(world.conf.links) > 1 else None
@@ -302,7 +302,7 @@ class FlapLink(Intervention, frozen=True, kw_only=True, tag="flap_link"):
         return None
 
     def explain_inapplicable(self, plan: ClusterPlan) -> str:
-        return _explain_missing_link(plan) or explain_zero_duration(self.duration)
+        return _explain_missing_link(plan) or self._explain_zero_duration(self.duration, plan)
 
     def apply(self, world: SimulationApi, event: EventId) -> None:
         end_ns = world.now_ns + int(self.duration)
@@ -335,10 +335,12 @@ class PacketIntervention(Intervention, frozen=True, kw_only=True):
     def explain_inapplicable(self, plan: ClusterPlan) -> str:
         return _explain_missing_packets(plan)
 
-    def explain_no_effect(self, world: SimulationApi) -> str:
+    def explain_no_effect(self, world: SimulationApi) -> NoEffect | None:
         if world.find_packets_in_flight(self.sent_event, self.target, self.kind):
-            return ""
-        return "the packet is no longer in flight" if self.sent_event else "no packet of this type is in flight"
+            return None
+        if self.sent_event:
+            return NoEffect("the packet is no longer in flight")
+        return NoEffect("no packet of this type is in flight")
 
     def validate_fields(self, conf: CorosyncConf) -> FieldError:
         if self.kind not in PACKET_LABELS and (self.kind or not self.sent_event):
@@ -370,7 +372,7 @@ class DelayPacket(PacketIntervention, frozen=True, kw_only=True, tag="delay_pack
     duration: Duration
 
     def explain_inapplicable(self, plan: ClusterPlan) -> str:
-        return super().explain_inapplicable(plan) or explain_zero_duration(self.duration)
+        return super().explain_inapplicable(plan) or self._explain_zero_duration(self.duration, plan)
 
     def apply(self, world: SimulationApi, event: EventId) -> None:
         for packet in world.find_packets_in_flight(self.sent_event, self.target, self.kind):
