@@ -415,7 +415,8 @@ PAUSE = "pause node=2 process=pmxcfs duration=40s"
         ([PAUSE], "watchdog on B", True),
         ([PAUSE, "disk_fault node=3 fault=slow factor=2", "repair_disk node=3 at=30s"], "avoided", False),
         (["partition nodes=3", "heal at=20s"], "C avoided", True),
-        (["partition nodes=3", "heal at=70s"], "too late", True),
+        (["partition nodes=3", "heal at=70s"], "didn't prevent", True),
+        (["disk_fault node=3 fault=full", "repair_disk node=3 at=12s"], "too late", False),
         (["partition nodes=3", "expected_votes node=3 votes=1 at=70s"], "C was fenced", True),
         (
             ["partition nodes=3", "heal at=20s", "disk_fault node=2 fault=lies", "repair_disk node=2 at=60s"],
@@ -429,7 +430,8 @@ PAUSE = "pause node=2 process=pmxcfs duration=40s"
         (["partition nodes=3", "expected_votes node=3 votes=1 at=15s"], "avoided", False),
         (["mkdir node=1 path=nodes"], "File exists", True),
         (["pause node=2 duration=5s at=20s"], "out of the membership", True),
-        (["pause node=3 process=host duration=3min"], "recovered", False),
+        (["pause node=3 process=host duration=3min"], "recovered", True),
+        (["break_watchdog node=3", "pause node=3 process=host duration=3min"], "recovered", False),
     ],
 )
 def test_outcome_says_what_was_and_was_not_tested(faults: list[str], words: str, is_said: bool) -> None:

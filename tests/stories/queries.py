@@ -9,9 +9,11 @@ from contextlib import suppress
 from tests.headlines import open_stepper, read_headline
 from tests.stories.player import Player
 from totemviz.api.arguments import check_event_kind
+from totemviz.events.actions import describe_past_action
 from totemviz.events.events import WORLD
 from totemviz.events.status import State, Status
 from totemviz.model.analysis.why import Change, Reason, choose_topic, explain
+from totemviz.model.narration.clauses import Phraser
 from totemviz.model.state.spans import Span
 from totemviz.model.steps.layers import resolve_layers
 from totemviz.session import reruns
@@ -152,6 +154,17 @@ def list_mentioned_nodes(player: Player, words: str) -> list[str]:
     return [node.info.name for node in player.session.cursor.state.nodes.values() if node.info.letter in letters]
 
 
+def list_named_faults(player: Player) -> Iterator[str]:
+    state = player.session.cursor.state
+    headline = read_headline(player.session).lower()
+    outcome = show_outcome(player).partition("\n")[0].lower()
+    for action in filter(None, (span.intervention for span in state.spans)):
+        on_screen = describe_past_action(action, Phraser.with_labels(state, state.time_ns).name_nodes)
+        in_shell = describe_past_action(action, Phraser.with_host_names(state, state.time_ns).name_nodes)
+        if on_screen.lower() in headline and in_shell.lower() in outcome:
+            yield action.action
+
+
 FACTS = {
     "fenced": lambda player: player.api.outcome().fenced,
     "removed": lambda player: player.api.outcome().removed,
@@ -162,6 +175,7 @@ FACTS = {
     "awaited": list_awaited_nodes,
     "explained": list_explained_states,
     "mentioned": list_mentioned_nodes,
+    "listed": list_named_faults,
     "needs": list_needed_actions,
     "running": list_nodes_running,
     "containing": list_nodes_containing,

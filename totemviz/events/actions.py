@@ -10,7 +10,7 @@ from typing import Any
 
 import msgspec
 
-from totemviz.events.events import Intervened
+from totemviz.events.events import NORMAL_DELAY_NS, Intervened
 from totemviz.events.labels import DISK_FAULT_LABELS, PACKET_LABELS
 from totemviz.events.wordings import NodeFormatter
 from totemviz.formatting import (
@@ -56,6 +56,7 @@ class ActionRow(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
         is_brief: Whether the action concerns only single messages, packets, or writes, and has no delayed effects.
         awaits_drop: Whether the action takes effect only when it drops a later packet.
         is_erratic: Whether the fault is intermittent.
+        is_setting: Whether the action makes a permanent change that no state shows, but that can affect later faults.
     """
 
     text: str = ""
@@ -66,6 +67,7 @@ class ActionRow(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     is_brief: bool = False
     awaits_drop: bool = False
     is_erratic: bool = False
+    is_setting: bool = False
 
 
 @cache
@@ -98,6 +100,16 @@ def is_repair(action: Intervened) -> bool:
         case ("loss", {"percent": 0}) | ("qdevice_power", {"power": "on"}):
             return True
     return action.action in ("restart", "heal", "repair_disk", "repair_guest")
+
+
+def restores_default(action: Intervened) -> bool:
+    """Return whether an intervention sets a link or a clock back to its normal value."""
+    match action.action, action.arguments:
+        case ("duplicate", {"percent": 0}) | ("skew_clock", {"offset": 0}):
+            return True
+        case "delay", {"delay": int(delay_ns), "jitter": 0}:
+            return delay_ns <= NORMAL_DELAY_NS
+    return False
 
 
 def changes_disk_speed(action: Intervened) -> bool:

@@ -292,7 +292,7 @@ class StatusWriter:
         if part is None:
             return
         was_silent = self._board.get_state(node, part) is State.SILENT
-        self._apply(node, Status(part, State.OK, detail="a restart of corosync" if was_silent else ""))
+        self._apply(node, Status(part, State.OK, detail="corosync restarted" if was_silent else ""))
         if part is Part.COROSYNC:
             self._end_corosync(node, State.UNKNOWN)
             self._starting.add(node)

@@ -38,6 +38,7 @@ from totemviz.model.steps.layers import ALL_LAYERS, PICTURE_LAYERS, SHOW_NAMES, 
 from totemviz.protocols.totem import effects as totem
 from totemviz.session.session import Session
 from totemviz.sim import interventions as do
+from totemviz.views.cluster.ha_labels import label_guest_problem
 from totemviz.views.cluster.rack.layout import lay_out_rack
 from totemviz.views.cluster.scene import ClusterScene, Flow, MarkedPacket, PacketScene, TokenMotion, create_label
 from totemviz.views.cluster.scene_builder import build_scene
@@ -371,6 +372,18 @@ def test_a_guest_with_a_problem_does_not_hide_a_running_one():
     session.cursor.move_to(session.timeline.append(session.now_ns, ev.WORLD, ev.NO_CAUSE, twice))
     rack = DrawnRack(build_scene(RenderContext(session, session.now_ns), PICTURE_LAYERS[Picture.RACK]), LARGE)
     assert re.findall(r"VM (\d+)", rack.read_server(1)) == ["120", "110"]
+
+
+@pytest.mark.slow
+def test_a_label_for_several_guests_does_not_list_the_nodes_of_the_first_one():
+    session = simulate(15, ha=True)
+    for guest, peers in ("vm:110", (1, 3)), ("vm:120", (2, 3)):
+        twice = Status(Part.GUEST, State.GUEST_TWICE, guest, peers=peers)
+        session.cursor.move_to(session.timeline.append(session.now_ns, ev.WORLD, ev.NO_CAUSE, twice))
+    state = session.cursor.state
+    label = label_guest_problem(state, 3, state.spans.list_problems(session.now_ns), session.now_ns)
+    assert label.wordings
+    assert not any("A and C" in wording for wording in label.wordings)
 
 
 @pytest.mark.parametrize("size", [(80, 13), (120, 22), (200, 42)], ids=str)

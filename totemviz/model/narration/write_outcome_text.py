@@ -49,7 +49,7 @@ def _describe_winner(state: ClusterState, writes: Sequence[WriteProgress], phras
     """Return clauses about successful writes to one file, or [] unless the last one has replaced another node's."""
     last = max(writes, key=WriteProgress.get_version)
     change = last.find_final_change()
-    if change is None:
+    if change is None or change.operation != "rename":  # A write in place can leave parts of the earlier content.
         return []
     with_file = {nodeid for nodeid, replica in state.files.replicas.items() if last.path in replica.entries}
     holders = [
@@ -59,10 +59,11 @@ def _describe_winner(state: ClusterState, writes: Sequence[WriteProgress], phras
     writers = sorted({write.node for write in writes if _was_delivered(write, last.node)})
     if len(writers) < 2 or not holders:
         return []
+    winner = phraser.name_nodes([last.node])
     return [
-        f"{phraser.name_nodes(writers)} each wrote {last.path} without an error",
-        f"the write on {phraser.name_nodes([last.node])} came last in the agreed order, "
-        f"so {phraser.name_nodes(holders)} {pluralize(holders, 'has', 'have')} only its content",
+        f"{phraser.name_nodes(writers)} each wrote {last.path} without an error, "
+        f"and the write on {winner} came last in the agreed order",
+        f"{phraser.name_nodes(holders)} {pluralize(holders, 'keeps', 'keep')} {winner}'s version",
     ]
 
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 from msgspec.structs import replace
 
 from totemviz.events import events as ev
+from totemviz.events.status import State, Status
 from totemviz.model.state.cluster_data import ClusterData
 from totemviz.model.state.guest import GuestSnapshot
 
@@ -47,6 +48,13 @@ def on_guest_started(state: ClusterData, event: ev.Event, body: ev.GuestStarted)
     if body.twice:
         guest = replace(guest, ran_twice_on=tuple(sorted({*guest.ran_twice_on, *guest.runs_on})))
     state.guests[body.guest] = guest
+
+
+def on_status(state: ClusterData, event: ev.Event, body: Status) -> None:
+    """Record that a guest runs twice. This can happen without a start, when a frozen host continues."""
+    if body.state is State.GUEST_TWICE:
+        guest = _get_guest(state, body.name)
+        state.guests[body.name] = replace(guest, ran_twice_on=tuple(sorted({*guest.ran_twice_on, *body.peers})))
 
 
 def on_guest_stopped(state: ClusterData, event: ev.Event, body: ev.GuestStopped) -> None:

@@ -51,7 +51,7 @@ def list_outages(spans: Iterable[Span], now_ns: int) -> list[Outage]:
     return list(by_end_id.values())
 
 
-def select_longest(outages: Iterable[Outage], tolerance_ns: int = SECOND) -> list[Outage]:
-    """Return the outages that were within `tolerance_ns` of the longest one, starting with that one."""
+def select_longest(outages: Iterable[Outage]) -> list[Outage]:
+    """Return the outages that were within a second of the longest one, starting with that one."""
     ranked = sorted(outages, reverse=True)
-    return [outage for outage in ranked if ranked[0].duration_ns - outage.duration_ns < tolerance_ns]
+    return [outage for outage in ranked if ranked[0].duration_ns - outage.duration_ns < SECOND]

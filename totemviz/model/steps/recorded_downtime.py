@@ -19,7 +19,7 @@ class Downtime(NamedTuple):
 
     Attributes:
         token_wait_ns: The longest wait for the token, as in the Timeline view.
-        total_ns: The time that each of `nodes` has at least spent without a working ring. It is reported only if it is
+        total_ns: The minimum time that each node spent without a working ring. It is reported only if it is
             clearly longer than that wait, because of repeated outages or a node whose tokens weren't recorded.
         nodes: The IDs of the nodes that were affected the most.
     """
