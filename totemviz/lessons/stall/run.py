@@ -49,7 +49,7 @@ class StallRun:
         self.now_ns = START_NS
         self.stalled_ns: int | None = None
         self.released_ns: int | None = None
-        self.token_laps = 0.5
+        self.token_laps = 0.2
         self.is_paused = False
         self.should_stop: Callable[[], bool] = lambda: False
         self._calm_s = 0.0

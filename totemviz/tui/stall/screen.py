@@ -173,6 +173,9 @@ class StallScreen(LessonHostScreen[Destination]):
             job = self.run.skip_job()
             self.workspace.run_job(job, lambda _: self.finish_command(), "Skipping ahead", on_cancel=self.redraw)
 
+    def action_start_over(self) -> None:
+        raise NotImplementedError
+
     # With the IDs of the simulator's commands, the user's own keys work here too.
     BINDINGS: ClassVar[list[BindingType]] = [
         Binding("x", "toggle_disk", "Stall or release the disk", id="fault"),
