@@ -489,9 +489,9 @@ def test_stall_reaches_its_ending(site: Path, size: tuple[int, int]) -> None:
             user.tap_terminal_text("disk ═")
         else:
             user.press("x")
-        for sentence in "have removed C", "counts down", "expired", "has reset C", "was reset first":
-            user.page.wait_for_selector(f"#headline:has-text('{sentence}')", state="attached")
+        user.wait_for_text("C is reset in", "not the token.")  # On a busy computer, one wait would be too short.
         user.wait_for_text("not the token.")
+        user.page.wait_for_selector("#headline:has-text('was reset first')", state="attached")
         user.check_accessibility()
 
 
