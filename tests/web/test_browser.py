@@ -484,6 +484,7 @@ def test_stall_reaches_its_ending(site: Path, size: tuple[int, int]) -> None:
     with open_site(site, size, uses_keyboard=not is_phone) as user:
         user.page.goto(".")
         user.page.click("a >> text=Watch an fsync stall")
+        user.page.wait_for_selector("body.running")  # Until then, the terminal has text but is hidden.
         user.wait_for_text("writes on C")
         if is_phone:
             user.tap_terminal_text("disk ═")
