@@ -12,6 +12,7 @@ from tests.tui.harness import User, drive
 from tests.tui.lesson_player import answer_question, finish_phase, open_lesson, play_live_task
 from tests.tui.snapshots import matches
 from totemviz.events.status import State
+from totemviz.lessons.live_tasks import NO_SPEED
 from totemviz.lessons.progress import ProgressStore
 from totemviz.lessons.runner import Phase
 from totemviz.lessons.stall.run import FAST_SPEED, MAX_FRAME_S, READING_TIME_S, StallRun
@@ -30,7 +31,7 @@ SMALL = (80, 24)
 
 
 class FakeClock:
-    """The real time as the stall screen sees it. It stands still unless a test lets it pass."""
+    """The real time as the stall screen sees it. It advances only when a test plays frames."""
 
     def __init__(self) -> None:
         self.now_s = 0.0
@@ -310,7 +311,9 @@ async def test_race_hides_its_result_until_the_learner_has_run_it() -> None:
         await user.press("f")
         assert isinstance(user.app.screen, DialScreen), "adding a disk is the next task"
         assert not re.search(r"avoid|\d\.\d s", user.text)
-        await user.press("x", "enter", "f", "tab")
+        await user.press("x", "enter", "f", "tab", "backspace", "enter")
+        assert lesson.near_miss_text == NO_SPEED
+        await user.press("f", "tab")
         await user.submit("500")
         await user.wait_until(lambda: lesson.near_miss_text)
         assert user.app.screen.experiment.chain.position.value == "40 fsyncs/s and 500 MB/s"

@@ -98,7 +98,7 @@ def check_sentence(cluster: StallCluster, sentence: str) -> None:
         "behaves as": not list_spans(cluster, State.DISK_HUNG),
         "agreeing": cluster.simulation.cursor.state.nodes[WITNESS].state != "OPERATIONAL",
         "Nothing is waiting": not is_in(cluster, State.PMXCFS_BLOCKED) and not is_in(cluster, State.COROSYNC_BLOCKED),
-        "Nothing waits": not is_in(cluster, State.PMXCFS_BLOCKED) and not is_in(cluster, State.COROSYNC_BLOCKED),
+        "Nothing is blocked": not is_in(cluster, State.PMXCFS_BLOCKED) and not is_in(cluster, State.COROSYNC_BLOCKED),
         "healthy": is_member and not is_in(cluster, State.DISK_HUNG),
         "recovered": is_member and not is_in(cluster, State.DISK_HUNG),
     }

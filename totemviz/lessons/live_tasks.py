@@ -27,6 +27,7 @@ CLOSE_CALL_NS = 10 * SECOND
 
 TOO_EARLY = "You released the disk too early. Try again."
 NOT_FENCED = "That disk didn't get its node fenced. Try a lower write speed."
+NO_SPEED = "A backup can't be simulated without a write speed. Fill in both fields."
 TOO_LATE = "It is too late now. Press {key:lesson.back} to try again."
 
 
@@ -235,6 +236,8 @@ class RaceTask:
     @property
     def feedback(self) -> str:
         """What to do after adding a disk that didn't get its node fenced, or ""."""
+        if any(not chain.run_count for chain in self._own_chains):
+            return NO_SPEED
         return NOT_FENCED if any(chain.is_final for chain in self._own_chains) else ""
 
     @property

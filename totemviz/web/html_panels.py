@@ -92,9 +92,12 @@ def _render_host(host: LessonHostScreen[Any]) -> dict[str, Any]:
         }
     assert isinstance(host, DialScreen)
     is_racing = host.experiment.race_ns is not None
+    controls = ["enter", "escape"] if is_racing else ["left", "right", "enter", "escape"]
+    if host.experiment.dial.file.disk_verdicts:
+        controls.append("x")
     return state | {
         "headline": "" if is_racing else describe_position(host.experiment),
-        "controls": ["x", "enter", "escape"] if is_racing else ["left", "right", "enter", "escape"],
+        "controls": controls,
         "buttonLabels": {"left": "◀ Previous", "right": "Next ▶", "x": START_BUTTON},
     }
 

@@ -40,7 +40,7 @@ _HA_NOTE = (
 _RESET_NOTE = (
     "An expired watchdog resets (reboots) the node after a short delay, so that HA can restart its VMs elsewhere."
 )
-_NO_HA_NOTE = "Without high availability (HA), no watchdog is armed, so nothing reboots a node that can't write."
+_NO_HA_NOTE = "Without high availability (HA), a node has no lock to renew, so a blocked pmxcfs doesn't get it reset."
 
 _NO_HA_VERDICT = (
     "The articles are right that a stalled disk blocks the node's writes. "
@@ -72,7 +72,7 @@ def describe_cluster(run: StallRun, cluster: StallCluster) -> str:
     if run.has_ended:
         return _describe_survivor(cluster)
     if stage is Stage.STALLED and cluster.model is HostModel.MEASURED:
-        return "Nothing waits yet, because writes go to RAM first."
+        return "Nothing is blocked yet, because writes go to RAM."
     if stage is Stage.OVERDUE and not cluster.chain.is_pmxcfs_blocked:
         return "The watchdog counts down until C renews its lock."
     return _SENTENCES[stage]

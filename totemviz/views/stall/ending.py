@@ -62,7 +62,8 @@ def _draw_list(canvas: Canvas, area: Region, spans: list[Span]) -> int:
     for span in spans:
         text = f"▸ {' '.join(_name(span))} "
         if x + len(text) > area.right + 1:
-            x, y = area.x, y + 1
+            x = area.x
+            y += 1
         x = canvas.put(x, y, text, choose_tone(span), bold=True)
     return y + 1
 

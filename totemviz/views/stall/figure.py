@@ -123,7 +123,10 @@ class Figure:
 
     def _draw_ring(self) -> None:
         chain = self._chain
-        left, top, right, bottom = self._ring.x, self._ring.y, self._ring.right - 1, self._ring.bottom - 1
+        left = self._ring.x
+        top = self._ring.y
+        right = self._ring.right - 1
+        bottom = self._ring.bottom - 1
         closed_right = right - 2 - len(self._name) // 2 if self._is_roomy else right - 2
         middle = (left + closed_right + 1) // 2
         places = {Offset(middle, top): "A", Offset(middle, bottom): "B", Offset(right, self._y): self._name}
@@ -143,7 +146,8 @@ class Figure:
             label = f" {name} " if self._is_roomy or name != self._name else name
             self._canvas.put_centered(place.x, place.y, label, Tone.FAINT if is_off else tone, bold=True)
         if token is not None:
-            self._draw_token(token, places)
+            members = {place: name for place, name in places.items() if name != self._name or not chain.is_removed}
+            self._draw_token(token, members)
         self._draw_legend(middle, closed_right - left - 1)
 
     def _draw_tail(self, loop: tuple[Offset, ...]) -> Offset:
@@ -159,25 +163,21 @@ class Figure:
 
     def _draw_token(self, token: Offset, places: dict[Offset, str]) -> None:
         """Draw the token as a chip. At a node, the chip has the node's name."""
-        place, text = token, "◆"
-        for node_place, name in places.items():
-            if (
-                node_place.y == token.y
-                and abs(node_place.x - token.x) < 3
-                and not (name == self._name and self._chain.is_removed)
-            ):
-                place, text = node_place, name
+        place = next((each for each in places if each.y == token.y and abs(each.x - token.x) < 3), token)
+        text = places.get(place, "◆")
         self._canvas.put_chip(place.x - len(text) // 2 - 1, place.y, text, Tone.TOKEN)
 
     def _draw_legend(self, middle: int, width: int) -> None:
         """Name the token in the center of the ring, and give its laps or its problem."""
-        laps = f"{self._cluster.laps:,.0f}"
+        canvas = self._canvas
+        name = choose_label(["◆ token", "token"], width)
         if self._chain.is_circulating:
-            tone, state = Tone.TOKEN, choose_label([f"{laps} laps", laps], width)
+            laps = f"{self._cluster.laps:,.0f}"
+            canvas.put_centered(middle, self._y - 1, name, Tone.TOKEN)
+            canvas.put_centered(middle, self._y, choose_label([f"{laps} laps", laps], width), Tone.DIM)
         else:
-            tone, state = Tone.PROBLEM, "stuck" if self._chain.is_token_stuck else "lost"
-        self._canvas.put_centered(middle, self._y - 1, choose_label(["◆ token", "token"], width), tone)
-        self._canvas.put_centered(middle, self._y, state, Tone.DIM if tone is Tone.TOKEN else tone)
+            canvas.put_centered(middle, self._y - 1, name, Tone.PROBLEM)
+            canvas.put_centered(middle, self._y, "stuck" if self._chain.is_token_stuck else "lost", Tone.PROBLEM)
 
     # The clients
 
