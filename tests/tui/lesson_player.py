@@ -6,6 +6,7 @@ import re
 from collections.abc import Callable
 
 from tests.tui.harness import User
+from tests.views.cluster.rack_reader import BOXES_BY_TERM
 from totemviz.lessons.catalog import find_lesson
 from totemviz.lessons.live_tasks import Goal
 from totemviz.lessons.quiz import CHOICE_KEYS
@@ -35,7 +36,7 @@ def read_boxes(user: User, term: str) -> list[str]:
     view = user.app.screen.query_one(ClusterView)
     lines = user.lines
     servers = lay_out_rack(view.scene, *view.size).servers.values()
-    boxes = (server.find_box(term).translate(view.content_region.offset) for server in servers)
+    boxes = (server.find_box(BOXES_BY_TERM[term]).translate(view.content_region.offset) for server in servers)
     return [" ".join(lines[y][box.x : box.right] for y in box.line_range) for box in boxes]
 
 

@@ -30,6 +30,7 @@ class ActionTopic(StrEnum):
     Attributes:
         MESSAGE: The action sends a test message.
         PACKET: The action tampers with individual packets.
+        NETWORK: The action changes the links between the nodes.
         WRITE: The action changes /etc/pve.
         DISK_FAULT: The action can cause the daemons to block on disk I/O.
         DISK: The action replaces or repairs a disk.
@@ -38,6 +39,7 @@ class ActionTopic(StrEnum):
 
     MESSAGE = auto()
     PACKET = auto()
+    NETWORK = auto()
     WRITE = auto()
     DISK_FAULT = auto()
     DISK = auto()

@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
+from totemviz.views.cluster.rack.boxes import BOXES
 from totemviz.views.cluster.rack.layout import lay_out_rack
 from totemviz.views.cluster.rack.lettering import PlacedLabel
 from totemviz.views.cluster.rack.picture import draw_rack
 from totemviz.views.cluster.scene import ClusterScene
 from totemviz.views.drawing.canvas import Canvas
 from totemviz.views.drawing.geometry import Region
+
+BOXES_BY_TERM = {box.term: box for box in BOXES}
 
 
 class DrawnRack:
@@ -27,7 +30,7 @@ class DrawnRack:
         return " ".join(each.text for each in self.find(nodeid, kind))
 
     def read_box(self, nodeid: int, term: str) -> str:
-        return self._read(self.layout.servers[nodeid].find_box(term))
+        return self._read(self.layout.servers[nodeid].find_box(BOXES_BY_TERM[term]))
 
     def read_server(self, nodeid: int) -> str:
         return self._read(self.layout.servers[nodeid].region)

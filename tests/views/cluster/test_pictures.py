@@ -39,6 +39,7 @@ from totemviz.protocols.totem import effects as totem
 from totemviz.session.session import Session
 from totemviz.sim import interventions as do
 from totemviz.views.cluster.ha_labels import label_guest_problem
+from totemviz.views.cluster.rack.boxes import CACHE, COROSYNC, DISK, PMXCFS
 from totemviz.views.cluster.rack.layout import lay_out_rack
 from totemviz.views.cluster.scene import ClusterScene, Flow, MarkedPacket, PacketScene, TokenMotion, create_label
 from totemviz.views.cluster.scene_builder import build_scene
@@ -219,7 +220,7 @@ def test_lost_write_and_differing_node_are_spelled_out_at_every_size(size):
 @pytest.mark.parametrize("size", [(200, 56), LARGE, (80, 19)], ids=str)
 def test_rack_has_the_places_of_a_value_in_order_with_the_fsync_between_the_last_two(size):
     rack = DrawnRack(build_scene(get_context("write-returned")), size)
-    corosync, pmxcfs, cache, disk = map(rack.layout.servers[1].find_box, ("corosync", "pmxcfs", "page cache", "disk"))
+    corosync, pmxcfs, cache, disk = map(rack.layout.servers[1].find_box, (COROSYNC, PMXCFS, CACHE, DISK))
     assert 0 < corosync.x < pmxcfs.x < cache.x < disk.x
     assert "no fsync" in rack.read_label(1, "cached")
     assert all(cache.right <= each.region.x < disk.x for each in rack.find(1, "cached"))

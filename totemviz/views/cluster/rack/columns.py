@@ -1,0 +1,135 @@
+"""Decides which boxes fit into the row of a server, and how wide they are."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from itertools import accumulate, pairwise
+from math import floor
+from typing import NamedTuple
+
+from totemviz.model.steps.layers import HA_LAYERS, Layer
+from totemviz.views.cluster.rack.boxes import BOXES, COROSYNC, DISK, GUESTS, HA, PMXCFS, Box, Size, Widths
+
+
+class _Story(NamedTuple):
+    """The widths that suit one kind of story. A box that isn't in `sizes` has its usual size."""
+
+    network: Widths
+    sizes: Mapping[Box, Size]
+
+
+_COROSYNC_BESIDE_DISK = Size((14, 15, 17, 21, 28))
+_HA_BEHIND_DISK = Size((15, 19, 22, 28, 34), gaps=(1, 1, 1, 3, 5))
+_WRITE = _Story(
+    network=(4, 13, 15, 19, 26),
+    sizes={
+        COROSYNC: _COROSYNC_BESIDE_DISK,
+        PMXCFS: Size((12, 12, 14, 17, 22), gaps=(1, 9, 11, 14, 20)),
+        DISK: Size((11, 11, 12, 16, 22), gaps=(2, 5, 10, 14, 18)),
+        HA: _HA_BEHIND_DISK,
+    },
+)
+_STALL = _Story(
+    network=(4, 10, 15, 18, 24),
+    sizes={
+        COROSYNC: _COROSYNC_BESIDE_DISK,
+        PMXCFS: Size((11, 11, 13, 16, 20), gaps=(1, 7, 11, 15, 20)),
+        HA: _HA_BEHIND_DISK,
+    },
+)
+_OTHER_FAULT = _Story(network=(4, 14, 16, 19, 26), sizes={})
+_VALUE_WITHOUT_DISK = _OTHER_FAULT._replace(sizes={PMXCFS: Size((16, 16, 17, 24, 34), gaps=(1, 1, 3, 12, 18))})
+
+_MARGIN = (0, 1, 1, 2, 4)
+_NETWORK_OF_PUZZLE = (20, 22, 24, 26, 28)
+_NARROW_NETWORK_OF_PUZZLE = (13, 22, 24, 26, 28)
+_STATUS = (15, 17, 21, 24, 34)
+_SIDE_PANEL = (29, 30, 40, 54, 76)
+_NOTHING = (0, 0, 0, 0, 0)
+_MAX_TIGHT_BOXES = 4
+"""A longer row must fit with the widths for 100 columns, or it would be cramped."""
+
+
+class RowNeeds(NamedTuple):
+    """The facts that determine the columns of the rack.
+
+    Attributes:
+        layers: The layers that need a place.
+        name_width: The cells for the node's name in the first box, or 0 if the name is in a title bar.
+    """
+
+    layers: frozenset[Layer]
+    name_width: int
+    has_borders: bool
+    has_side_panel: bool
+    is_puzzle: bool
+
+
+class Columns(NamedTuple):
+    """The column ranges of the rack.
+
+    Attributes:
+        end: The range of the side panel, or of the status if the servers have no title bars. It can be empty.
+        margin: The number of blank cells at each side.
+        omitted: The boxes that aren't in the row.
+    """
+
+    network: range
+    boxes: dict[Box, range]
+    end: range
+    margin: int
+    omitted: list[Box]
+
+
+def lay_out_columns(needs: RowNeeds, columns: range) -> Columns:
+    """Divide `columns` among the network and the boxes that fit."""
+    boxes = [box for box in BOXES if not needs.layers.isdisjoint(box.layers)]
+    omitted = [] if needs.layers & HA_LAYERS else [HA, GUESTS]
+    while len(boxes) > 1 and _measure_row(needs, boxes) > len(columns):
+        least = max(reversed(boxes), key=lambda box: box.rank)
+        omitted.insert(0, least)
+        boxes.remove(least)
+    margin, network, *row, end, _ = _distribute(_list_widths(needs, boxes), columns)
+    return Columns(network, dict(zip(boxes, row[::2], strict=True)), end, len(margin), omitted)
+
+
+def _choose_story(layers: frozenset[Layer]) -> _Story:
+    if Layer.DISK in layers:
+        return _WRITE if Layer.FILE in layers else _STALL
+    return _VALUE_WITHOUT_DISK if Layer.FILE in layers else _OTHER_FAULT
+
+
+def _measure_row(needs: RowNeeds, boxes: Sequence[Box]) -> int:
+    """Return the smallest width at which a row is legible."""
+    phone, _, hundred_columns, *_ = map(sum, zip(*_list_widths(needs, boxes), strict=True))
+    return hundred_columns if len(boxes) > _MAX_TIGHT_BOXES else phone
+
+
+def _list_widths(needs: RowNeeds, boxes: Sequence[Box]) -> list[Sequence[int]]:
+    """Return the widths of a margin, the network, the boxes with the gaps between them, the end, and a margin."""
+    story = _choose_story(needs.layers)
+    first, *others = (story.sizes.get(box, box.size) for box in boxes)
+    row: list[Sequence[int]] = [[width + needs.name_width for width in first.widths]]
+    for widths, gaps in others:
+        if needs.has_borders:
+            row += gaps, widths
+        else:  # A block is narrower than a box, and needs a gap in place of a shared border.
+            row.append([abs(gap) for gap in gaps])
+            row.append([width - 1 for width in widths])
+    network = story.network
+    if needs.is_puzzle:
+        network = _NETWORK_OF_PUZZLE if needs.has_side_panel else _NARROW_NETWORK_OF_PUZZLE
+    end = _SIDE_PANEL if needs.has_side_panel else _NOTHING
+    return [_MARGIN, network, *row, _STATUS if needs.name_width else end, _MARGIN]
+
+
+def _distribute(parts: Sequence[Sequence[int]], columns: range) -> list[range]:
+    """Divide `columns` among `parts` by interpolating between the two nearest of their `Widths`."""
+    pairs = list(pairwise(zip(*parts, strict=True)))
+    narrow, wide = next((pair for pair in pairs if sum(pair[1]) >= len(columns)), pairs[-1])
+    total = max(sum(narrow), min(len(columns), sum(wide)))
+    share = (total - sum(narrow)) / (sum(wide) - sum(narrow))
+    sizes = (small + (large - small) * share for small, large in zip(narrow, wide, strict=True))
+    left = columns.start + max(0, len(columns) - total) // 2
+    edges = accumulate(sizes, initial=left + 0.499)  # Exact halves could round two edges in different directions.
+    return [range(floor(start), floor(stop)) for start, stop in pairwise(edges)]
