@@ -22,6 +22,7 @@ from totemviz.session.stepper import Stepper
 from totemviz.sim import interventions as do
 from totemviz.tui.faults.suggested_write import suggest_write
 from totemviz.units import SECOND, US, Duration
+from totemviz.views.cluster.rack.boxes import HA
 from totemviz.views.cluster.scene_builder import build_scene
 from totemviz.views.drawing.context import RenderContext
 
@@ -340,11 +341,25 @@ def test_different_versions_do_not_hide_a_stalled_synchronization() -> None:
 
 
 @pytest.mark.slow
-def test_values_stay_visible_while_a_node_recovers_from_a_stall() -> None:
+def test_stall_without_a_write_shows_neither_values_nor_the_page_cache() -> None:
     tour = start(Picture.RACK, host_model="article")
     tour.act(do.StallDisk(node=3, duration=Duration(2 * SECOND)))
     tour.finish(15)
-    assert all(OLD in picture for frame in tour.frames for picture in frame.pictures)
+    assert not any(OLD in picture for frame in tour.frames[1:] for picture in frame.pictures)
+    assert not any("cache" in picture for frame in tour.frames[1:] for picture in frame.pictures)
+
+
+@pytest.mark.slow
+def test_ha_takes_the_place_of_the_page_cache_in_a_write_during_a_network_fault() -> None:
+    tour = start(Picture.RACK)
+    tour.act(do.CutLinks(nodes=(3,)))
+    step_to(tour, State.WATCHDOG_OVERDUE)
+    write(tour, 1)
+    step_to_ok(tour)
+    for rack in draw_racks(tour):
+        assert "watchdog" in rack.read_box(3, "HA")
+        assert NEW in rack.read_box(1, "pmxcfs")
+        assert not rack.read_box(1, "page cache")
 
 
 @pytest.mark.slow
@@ -492,11 +507,13 @@ def test_ha_is_hidden_during_a_write_and_returns_with_the_next_action() -> None:
 @pytest.mark.slow
 def test_boxes_stay_in_place_for_a_power_cut_after_a_flushed_write() -> None:
     tour = start(Picture.RACK)
-    layouts = [rack.layout for rack in draw_racks(tour)]
+    small, large = draw_racks(tour)
     write(tour, 1)
     tour.finish(20)
     tour.act(do.CutPower(node=1))
-    assert [rack.layout for rack in draw_racks(tour)] == layouts
+    small_after, large_after = draw_racks(tour)
+    assert small_after.layout.servers == small.layout.servers
+    assert list(large_after.layout.servers[1].boxes) == [*large.layout.servers[1].boxes, HA]
     assert read_values(tour, 1) == ("erased", "erased", NEW)
 
 

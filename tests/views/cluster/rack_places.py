@@ -14,11 +14,11 @@ from tests.views.cluster.rack_reader import DrawnRack
 from totemviz.views.cluster.rack.boxes import CACHE, COROSYNC, DISK, GUESTS, HA, PMXCFS, Box
 from totemviz.views.cluster.rack.layout import Server
 from totemviz.views.cluster.rack.lettering import PlacedLabel
-from totemviz.views.cluster.scene import ClusterScene, Label, NodeScene
+from totemviz.views.cluster.scene import ClusterScene, Label, NodeScene, WritePart
 from totemviz.views.drawing.geometry import Region
 
 LINE = re.compile("[\u2500-\u257f▶◀▲▼]")
-PORTS = "▼┴┬┯┤"
+PORTS = "▼▲┴┬┯┤"
 """The characters with which a wire ends on a border."""
 SIDES = "│┃║┆┤"
 CORNERS = "╭╮╰╯┏┓┗┛╔╗╚╝┬┴"
@@ -58,7 +58,9 @@ def list_places(node: NodeScene, server: Server) -> dict[str, list[Region]]:
         for label in (wires[box].caption, wires[box].chip) if box in wires else ():
             places[label.kind].append(Region.from_corners(left.right, server.wire_y, right.x, right.bottom))
     for kind in "heading", *(label.kind for label in node.client):
-        places[kind].append(server.client if server.name.y < server.row.y and PMXCFS in server.boxes else server.status)
+        places[kind].append(server.client)
+        if node.acting_part is WritePart.CLIENT:  # This is the label of the current step.
+            places[kind].append(server.status)
     places["node"] = places["host"] = [server.name]
     places["file"] = places["window"] = [server.status]
     places["bypass"] = [server.row._replace(y=server.row.y - 1, height=1)]

@@ -322,7 +322,7 @@ def test_large_cluster_keeps_the_faulty_node_visible(count):
         lines = picture.splitlines()
         assert any(get_row(State.DISK_HUNG).labels[0] in line for line in lines)
         assert any("more nodes" in line for line in lines) == (size[1] < count + 2)
-        assert any(line.startswith("╰") for line in lines), "the ring is closed"
+        assert any(line.lstrip().startswith("╰") for line in lines), "the ring is closed"
 
 
 def test_node_names_cannot_control_the_terminal_or_shift_the_picture():

@@ -18,23 +18,30 @@ class _Story(NamedTuple):
     sizes: Mapping[Box, Size]
 
 
-_COROSYNC_BESIDE_DISK = Size((14, 15, 17, 21, 28))
-_HA_BEHIND_DISK = Size((15, 19, 22, 28, 34), gaps=(1, 1, 1, 3, 5))
 _WRITE = _Story(
     network=(4, 13, 15, 19, 26),
     sizes={
-        COROSYNC: _COROSYNC_BESIDE_DISK,
+        COROSYNC: Size((14, 15, 17, 21, 28)),
         PMXCFS: Size((12, 12, 14, 17, 22), gaps=(1, 9, 11, 14, 20)),
-        DISK: Size((11, 11, 12, 16, 22), gaps=(2, 5, 10, 14, 18)),
-        HA: _HA_BEHIND_DISK,
+        DISK: Size((11, 11, 12, 16, 22), gaps=(2, 5, 11, 14, 18)),
+        HA: Size((15, 19, 21, 28, 34), gaps=(1, 1, 1, 3, 5)),
+    },
+)
+_WRITE_DURING_FAULT = _Story(
+    network=(4, 11, 14, 18, 26),
+    sizes={
+        COROSYNC: Size((14, 14, 16, 20, 28)),
+        PMXCFS: Size((11, 11, 13, 15, 22), gaps=(1, 9, 11, 13, 18)),
+        DISK: Size((10, 10, 12, 13, 20), gaps=(2, 5, 8, 12, 16)),
+        HA: Size((15, 17, 22, 24, 34), gaps=(1, 1, 1, 1, 5)),
     },
 )
 _STALL = _Story(
     network=(4, 10, 15, 18, 24),
     sizes={
-        COROSYNC: _COROSYNC_BESIDE_DISK,
+        COROSYNC: Size((14, 15, 17, 21, 28)),
         PMXCFS: Size((11, 11, 13, 16, 20), gaps=(1, 7, 11, 15, 20)),
-        HA: _HA_BEHIND_DISK,
+        HA: Size((15, 19, 22, 28, 34), gaps=(1, 1, 1, 3, 5)),
     },
 )
 _OTHER_FAULT = _Story(network=(4, 14, 16, 19, 26), sizes={})
@@ -94,9 +101,11 @@ def lay_out_columns(needs: RowNeeds, columns: range) -> Columns:
 
 
 def _choose_story(layers: frozenset[Layer]) -> _Story:
-    if Layer.DISK in layers:
-        return _WRITE if Layer.FILE in layers else _STALL
-    return _VALUE_WITHOUT_DISK if Layer.FILE in layers else _OTHER_FAULT
+    if Layer.DISK not in layers:
+        return _VALUE_WITHOUT_DISK if Layer.FILE in layers else _OTHER_FAULT
+    if Layer.CACHE in layers or layers.isdisjoint(HA_LAYERS):
+        return _WRITE
+    return _WRITE_DURING_FAULT if Layer.FILE in layers else _STALL
 
 
 def _measure_row(needs: RowNeeds, boxes: Sequence[Box]) -> int:
