@@ -547,7 +547,7 @@ def test_master_lights_up_when_it_waits_for_a_lock() -> None:
     frame = step_to(tour, State.AWAITING_LOCK)
     nodes = tour.session.cursor.state.nodes
     assert [nodes[nodeid].crm_state for nodeid in frame.highlighted] == ["master"]
-    assert not any(rack.find(1, "lock_age") for rack in draw_racks(tour)), "its own lock would be confusing"
+    assert not any(rack.find(1, "lock_held") for rack in draw_racks(tour)), "its own lock would be confusing"
 
 
 @pytest.mark.slow

@@ -11,6 +11,7 @@ from collections.abc import Iterator
 from itertools import pairwise, product
 
 from tests.views.cluster.rack_reader import DrawnRack
+from totemviz.views.cluster.corosync_labels import STAGES
 from totemviz.views.cluster.rack.boxes import CACHE, COROSYNC, DISK, GUESTS, HA, PMXCFS, Box
 from totemviz.views.cluster.rack.layout import Server
 from totemviz.views.cluster.rack.lettering import PlacedLabel
@@ -23,7 +24,7 @@ PORTS = "▼▲┴┬┯┤"
 SIDES = "│┃║┆┤"
 CORNERS = "╭╮╰╯┏┓┗┛╔╗╚╝┬┴"
 FIXED_KINDS = {
-    COROSYNC: ("visitor", "own_members", "off", "stage", "bar"),
+    COROSYNC: ("visitor", "own_members", "off", "bar", *(stage.term for stage in STAGES)),
     DISK: ("healthy",),
     HA: ("bar",),
 }
@@ -41,8 +42,8 @@ def list_box_labels(node: NodeScene) -> dict[Box, tuple[Label, ...]]:
     }
 
 
-def list_places(node: NodeScene, server: Server) -> dict[str, list[Region]]:
-    """Return the regions of a server in which each kind of label can be."""
+def list_places(node: NodeScene, server: Server, client: Region) -> dict[str, list[Region]]:
+    """Return the regions of a server in which each kind of label can be. `client` is the client's heading."""
     places = defaultdict(list)
     for box, labels in list_box_labels(node).items():
         for kind in (*(label.kind for label in labels), *FIXED_KINDS.get(box, ())):
@@ -51,8 +52,11 @@ def list_places(node: NodeScene, server: Server) -> dict[str, list[Region]]:
         box: list_box_labels(node)[box] for box in (HA, GUESTS)
     }
     corner = [label for box, labels in news.items() if box not in server.boxes for label in labels]
-    for label in node.status, node.link, node.qdevice, node.ha_role, *corner:
+    for label in corner:
         places[label.kind].append(server.status)
+    status_right = client.x if client.overlaps(server.status) else server.status.right
+    for label in node.status, node.link, node.qdevice, node.ha_role:
+        places[label.kind].append(server.status._replace(width=status_right - server.status.x))
     wires = {PMXCFS: node.cpg, CACHE: node.sqlite, DISK: node.fsync}
     for (_, left), (box, right) in pairwise(server.boxes.items()):
         for label in (wires[box].caption, wires[box].chip) if box in wires else ():
@@ -88,7 +92,7 @@ def find_misplaced_labels(scene: ClusterScene, rack: DrawnRack) -> Iterator[str]
     """Find the labels on a server that aren't in their own place. The step's label can also be in the status."""
     for nodeid, server in rack.layout.servers.items():
         node = scene.nodes[nodeid]
-        places = list_places(node, server)
+        places = list_places(node, server, next((each.region for each in rack.find(nodeid, "heading")), Region()))
         values = dict(zip((PMXCFS, CACHE, DISK), node.values, strict=True))
         for placed in rack.placed:
             label, text, region = placed

@@ -228,6 +228,11 @@ def test_rack_has_the_places_of_a_value_in_order_with_the_fsync_between_the_last
     assert client.region.y < pmxcfs.y
 
 
+def test_tall_corosync_box_lists_the_four_stages():
+    rack = DrawnRack(build_scene(get_context("write")), LARGE)
+    assert re.findall(r"\b\d\b", rack.read_box(2, "corosync")) == ["1", "2", "3", "4"]
+
+
 @pytest.mark.slow
 def test_file_contents_cannot_control_the_terminal_or_shift_the_picture():
     content = "\x1b[2J値: " + "値" * 40

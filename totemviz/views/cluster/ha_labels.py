@@ -118,4 +118,4 @@ def label_lock(state: ClusterState, node: NodeSnapshot, statuses: StatusLabels, 
         return NO_LABEL
     age = format_seconds(now_ns - node.ha_lock_renewed_ns)
     ages = (f"lock renewed {age} ago", f"lock {age} old") if has_age else ()
-    return create_label("lock_age", Tone.FAINT, *ages, "lock held", term="HA lock")
+    return create_label("lock_age" if has_age else "lock_held", Tone.FAINT, *ages, "lock held", term="HA lock")

@@ -16,6 +16,7 @@ class _Story(NamedTuple):
 
     network: Widths
     sizes: Mapping[Box, Size]
+    margin: Widths = (0, 1, 1, 2, 4)
 
 
 _WRITE = _Story(
@@ -28,9 +29,10 @@ _WRITE = _Story(
     },
 )
 _WRITE_DURING_FAULT = _Story(
-    network=(4, 11, 14, 18, 26),
+    network=(4, 12, 14, 18, 26),
+    margin=(0, 0, 1, 2, 4),
     sizes={
-        COROSYNC: Size((14, 14, 16, 20, 28)),
+        COROSYNC: Size((14, 15, 16, 20, 28)),
         PMXCFS: Size((11, 11, 13, 15, 22), gaps=(1, 9, 11, 13, 18)),
         DISK: Size((10, 10, 12, 13, 20), gaps=(2, 5, 8, 12, 16)),
         HA: Size((15, 17, 22, 24, 34), gaps=(1, 1, 1, 1, 5)),
@@ -47,7 +49,6 @@ _STALL = _Story(
 _OTHER_FAULT = _Story(network=(4, 14, 16, 19, 26), sizes={})
 _VALUE_WITHOUT_DISK = _OTHER_FAULT._replace(sizes={PMXCFS: Size((16, 16, 17, 24, 34), gaps=(1, 1, 3, 12, 18))})
 
-_MARGIN = (0, 1, 1, 2, 4)
 _NETWORK_OF_PUZZLE = (20, 22, 24, 26, 28)
 _NARROW_NETWORK_OF_PUZZLE = (13, 22, 24, 26, 28)
 _STATUS = (15, 17, 21, 24, 34)
@@ -129,7 +130,7 @@ def _list_widths(needs: RowNeeds, boxes: Sequence[Box]) -> list[Sequence[int]]:
     if needs.is_puzzle:
         network = _NETWORK_OF_PUZZLE if needs.has_side_panel else _NARROW_NETWORK_OF_PUZZLE
     end = _SIDE_PANEL if needs.has_side_panel else _NOTHING
-    return [_MARGIN, network, *row, _STATUS if needs.name_width else end, _MARGIN]
+    return [story.margin, network, *row, _STATUS if needs.name_width else end, story.margin]
 
 
 def _distribute(parts: Sequence[Sequence[int]], columns: range) -> list[range]:
