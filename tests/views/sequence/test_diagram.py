@@ -167,17 +167,35 @@ def test_ha_traffic_is_hidden_by_default_but_its_numbers_are_accounted_for():
 @EACH_RUN
 def test_only_routine_rows_are_folded(name):
     rows = get_rows(name)
-    shown = set(fold_rows(rows, Detail.ESSENTIAL))
-    assert len(shown) < len(rows)
+    essential = set(fold_rows(rows, Detail.ESSENTIAL))
+    detailed = set(fold_rows(rows, Detail.ALL_MESSAGES))
+    assert len(essential) < len(rows)
     for row in rows:
         is_lost = any(isinstance(outcome.body, ev.DatagramDropped) for outcome in row.outcomes.values())
         if row.kind in (RowKind.EVENT, RowKind.COMMIT_TOKEN) or (row.kind is RowKind.MESSAGE and is_lost and row.note):
-            assert row in shown
+            is_implied = isinstance(row.event.body, totem.StateEntered) or row.targets == (row.event.node,)
+            assert row in (detailed if is_implied else essential)
+
+
+def test_a_membership_change_fits_in_a_few_rows():
+    rows = fold_rows(get_rows("recovery"), Detail.ESSENTIAL)
+    first = max(index for index, row in enumerate(rows) if row.kind is RowKind.COMMIT_TOKEN) - 5
+    last = max(index for index, row in enumerate(rows) if isinstance(row.event.body, totem.MembershipInstalled))
+    assert [row.kind for row in rows[first : first + 6]] == [RowKind.COMMIT_TOKEN] * 6
+    assert (*sorted(rows[last].outcomes),) == rows[last].event.body.members
+    assert last - first < 16
+
+
+def test_a_filter_can_show_every_change_of_state():
+    timeline = get_session("recovery").timeline
+    builder = RowBuilder(ClusterState())
+    builder.add_events(timeline, lambda event: isinstance(event.body, totem.StateEntered))
+    assert {row.text for row in fold_rows(builder.rows, Detail.ESSENTIAL)} == {"gather", "commit", "recovery"}
 
 
 @pytest.mark.slow
 def test_the_laps_of_two_rings_are_not_counted_together():
-    session = simulate(16, do.CutLinks(at=at(3), nodes=(2,)))
+    session = simulate(16, do.CutLinks(at=at(3), nodes=(2, 3)), nodes=4)
     builder = RowBuilder(ClusterState())
     builder.add_events(session.timeline)
     folds = [row for row in fold_rows(builder.rows, Detail.ESSENTIAL) if row.kind is RowKind.FOLD]

@@ -9,6 +9,7 @@ from itertools import groupby
 
 from totemviz.formatting import format_count
 from totemviz.model.narration.formatting import format_seqs
+from totemviz.protocols.totem.states import RECOVERY
 from totemviz.views.drawing.palette import Tone
 from totemviz.views.sequence.rows import Emphasis, Row, RowKind
 
@@ -22,7 +23,7 @@ class Detail(IntEnum):
     """How much the sequence diagram shows.
 
     Attributes:
-        ESSENTIAL: Repetitions are folded, and HA and status traffic is hidden.
+        ESSENTIAL: Repetitions are folded, and HA and status traffic and minor rows are hidden.
         ALL_MESSAGES: Repetitions are folded, but every message is shown.
         ALL_PACKETS: Nothing is folded, and the packets that only wake the token are shown too.
     """
@@ -30,6 +31,14 @@ class Detail(IntEnum):
     ESSENTIAL = 0
     ALL_MESSAGES = 1
     ALL_PACKETS = 2
+
+
+def select_rows(rows: Sequence[Row], detail: Detail) -> list[Row]:
+    """Return the rows that belong to a level of detail, before any of them are folded."""
+    if detail is Detail.ALL_PACKETS:
+        return list(rows)
+    shows_minor = detail is Detail.ALL_MESSAGES
+    return [row for row in rows if row.kind is not RowKind.CONTROL and (shows_minor or not row.is_minor)]
 
 
 def fold_rows(rows: Sequence[Row], detail: Detail, current: Row | None = None) -> list[Row]:
@@ -40,17 +49,27 @@ def fold_rows(rows: Sequence[Row], detail: Detail, current: Row | None = None) -
     def can_fold(row: Row) -> bool:
         return row.is_routine and row is not current and (detail is Detail.ESSENTIAL or not row.is_background)
 
-    shown = (row for row in rows if row.kind is not RowKind.CONTROL)
+    shown = select_rows(rows, detail)
     return [row for folds, run in groupby(shown, can_fold) for row in (_fold_run([*run]) if folds else run)]
 
 
 def _fold_run(run: list[Row]) -> Iterator[Row]:
     """Yield the rows that stand for consecutive routine rows: a few of them, and folds for the others."""
-    has_fold = len(run) >= 2 * CONTEXT_ROWS + MIN_FOLDED_ROWS
-    middle = range(CONTEXT_ROWS, len(run) - CONTEXT_ROWS) if has_fold else range(0)
+    is_gather = all(row.kind is RowKind.JOIN for row in run)
+    if is_gather and len(run) < MIN_FOLDED_ROWS:
+        return  # Between the join messages that have new sets, a repeated one would look like a reply.
+    is_forming = is_gather or all(map(_is_in_recovery, run))  # A membership change needs the room for its own rows.
+    context = 0 if is_forming else CONTEXT_ROWS
+    has_fold = len(run) >= 2 * context + MIN_FOLDED_ROWS
+    middle = range(context, len(run) - context) if has_fold else range(0)
     for is_hidden, group in groupby(enumerate(run), lambda item: item[0] in middle or item[1].is_background):
         rows = [row for _, row in group]
         yield from _summarize(rows) if is_hidden else rows
+
+
+def _is_in_recovery(row: Row) -> bool:
+    sender = row.lifelines.get(row.event.node)
+    return sender is not None and sender.state == RECOVERY
 
 
 def _is_one_ring(tokens: list[Row]) -> bool:
@@ -112,6 +131,8 @@ def _describe_tokens(tokens: list[Row]) -> str:
         text = format_count(len(tokens), "more hop")
     else:
         text = format_count(len(tokens), "more attempt")
+    if all(map(_is_in_recovery, tokens)):
+        return f"{text} in recovery"
     fields = {(row.labels[0][0], row.labels[1][0]) for row in tokens}
     if len(fields) == 1:
         text += f" with {', '.join(fields.pop())}"

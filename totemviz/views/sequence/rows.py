@@ -35,7 +35,7 @@ from totemviz.protocols.pmxcfs.linux_errno import strerror
 from totemviz.protocols.totem import effects as totem
 from totemviz.protocols.totem import wire
 from totemviz.protocols.totem.effects import RETRANSMIT_TIMEOUT
-from totemviz.protocols.totem.states import OPERATIONAL
+from totemviz.protocols.totem.states import GATHER, OPERATIONAL
 from totemviz.units import MS
 from totemviz.views.drawing.node_glyphs import format_node_set
 from totemviz.views.drawing.palette import Tone
@@ -105,6 +105,7 @@ class Row(msgspec.Struct, eq=False):
         note: A sentence for the margin that says what is special about the row, or None.
         is_routine: Whether the row tells nothing new, so that it can be folded.
         is_background: Whether the row is HA or status traffic.
+        is_minor: Whether the row is left out by default, because it would distract from the packets between nodes.
         is_resent: Whether the row is a token that its node has already passed on.
         seq: The sequence number of a message, or 0.
     """
@@ -120,6 +121,7 @@ class Row(msgspec.Struct, eq=False):
     note: Span | None = None
     is_routine: bool = False
     is_background: bool = False
+    is_minor: bool = False
     is_resent: bool = False
     seq: int = 0
 
@@ -168,6 +170,7 @@ class RowBuilder:
         self._previous_joins: dict[int, tuple[tuple[int, ...], ...]] = {}
         self._latest_shown_seqs: dict[totem.RingId, int] = {}
         self._visit_notes: dict[int, Span] = {}
+        self._join_notes: dict[int, Span] = {}
         self._resend_event_id = -1
         self._latest_arrival: _Arrival | None = None
         self._has_shown_duplicate = False
@@ -194,6 +197,8 @@ class RowBuilder:
                 self._add_value(event, old_value)
             elif type(body) is ev.DatagramSent:
                 self._add_packet(event, body)
+            elif type(body) is totem.StateEntered:
+                self._add_state(event, body, is_filtered=predicate is not None)
             elif type(body) in _LABELS:
                 self._add_event(event, _LABELS[type(body)](body))
             elif type(body) in _STATEFUL_LABELS:
@@ -211,6 +216,8 @@ class RowBuilder:
             self._add_ignored_token(event)
         elif type(body) is totem.RetransmitChecked:
             self._note_gap(event.node, body)
+        elif type(body) is totem.StateEntered and body.state == GATHER:
+            self._note_adoption(event, body)
         elif type(body) is totem.TokenReleased and body.reason == RETRANSMIT_TIMEOUT:
             self._resend_event_id = event.id
         elif type(body) is ev.Status and event.node in self._state.nodes:
@@ -256,10 +263,36 @@ class RowBuilder:
             return
         mark = "≈ " if self._state.is_from_logs and event.inferred else ""
         text = mark + label[0]
-        is_repeated = self.rows and self.rows[-1].text == text and event.node not in self.rows[-1].outcomes
-        if not is_repeated or event.time_ns - self.rows[-1].event.time_ns >= SIMULTANEOUS_NS:
-            self._add_row(RowKind.EVENT, event, label[1], (text, Emphasis.NONE))
-        self.rows[-1].outcomes[event.node] = event
+        row = self._find_shared_row(event, text)
+        if row is None:
+            row = self._add_row(RowKind.EVENT, event, label[1], (text, Emphasis.NONE))
+        row.outcomes[event.node] = event
+
+    def _find_shared_row(self, event: Event, text: str) -> Row | None:
+        """Return the row in which another node has just had the same event, or None."""
+        # The members install a membership one after the other, as the token reaches them.
+        spans_hops = type(event.body) is totem.MembershipInstalled
+        for row in reversed(self.rows):
+            if event.time_ns - row.event.time_ns >= SIMULTANEOUS_NS:
+                return None
+            if row.text == text and event.node not in row.outcomes:
+                return row
+            if not (spans_hops and (row.is_routine or row.is_minor)):
+                return None
+        return None
+
+    def _add_state(self, event: Event, body: totem.StateEntered, *, is_filtered: bool) -> None:
+        """Add a row for a state of the membership protocol. It is minor if the node's next packet shows the state."""
+        if body.state == OPERATIONAL:
+            return
+        previous = self._read_previous_state(event.node)
+        self._add_event(event, (body.state.lower(), Tone.MEMBERSHIP))
+        begins_gather = body.state == GATHER and previous != GATHER
+        self.rows[-1].is_minor = self._state.is_simulated and not is_filtered and not begins_gather
+
+    def _read_previous_state(self, nodeid: int) -> str:
+        """Return the state of a node in the latest row, or "" if it is unknown."""
+        return self._lifelines[nodeid].state if nodeid in self._lifelines else ""
 
     def _add_value(self, event: Event, old_value: str) -> None:
         """Add a row if the watched line has a new value on the event's node."""
@@ -281,12 +314,12 @@ class RowBuilder:
             case wire.Join():
                 row = self._add_join(event, packet)
             case wire.CommitToken():
-                lap = "first lap" if packet.token_seq <= len(packet.addr) else "second lap"
-                labels = ("commit", Emphasis.CHANGED), (lap, Emphasis.NONE)
-                row = self._add_row(RowKind.COMMIT_TOKEN, event, Tone.MEMBERSHIP, *labels)
+                row = self._add_commit_token(event, packet)
             case _:
                 row = self._add_row(RowKind.CONTROL, event, Tone.DIM, (PACKET_LABELS[body.kind], Emphasis.NONE))
         row.targets = (body.target,) if body.target else self._list_recipients(event.node, row.kind)
+        is_solitary = {*row.targets} <= {event.node} and len(self._state.nodes) > 1
+        row.is_minor = is_solitary and row.kind is not RowKind.JOIN and not row.has_subject
         self._rows_by_packet[event.id] = row
 
     def _list_recipients(self, sender: int, kind: RowKind) -> tuple[int, ...]:
@@ -374,6 +407,33 @@ class RowBuilder:
             labels.append((f"{name} {format_node_set(self._state, now)}", emphasis))
         row = self._add_row(RowKind.JOIN, event, Tone.MEMBERSHIP, *labels)
         row.is_routine = sets == previous
+        row.note = self._join_notes.pop(event.cause, None)
+        return row
+
+    def _note_adoption(self, event: Event, body: totem.StateEntered) -> None:
+        """If a node has just adopted the fail set of a join message, note that for the join message that it sends."""
+        arrival = self._latest_arrival
+        if arrival is None or arrival.event_id != event.cause:
+            return
+        sent: Any = arrival.row.event.body
+        received = decode_if_valid(sent.data)
+        if not isinstance(received, wire.Join) or not received.failed:
+            return
+        failed = tuple(sorted(body.failed))
+        _, previous = self._previous_joins.get(event.node, ((), ()))
+        if failed != previous and failed == tuple(sorted(received.failed)):
+            source = format_node(self._state, arrival.row.event.node)
+            self._join_notes[event.id] = f"{format_node(self._state, event.node)} adopts {source}'s set.", Tone.HEAD
+
+    def _add_commit_token(self, event: Event, token: wire.CommitToken) -> Row:
+        lap = "first lap" if token.token_seq <= len(token.addr) else "second lap"
+        labels = ("commit", Emphasis.CHANGED), (lap, Emphasis.NONE)
+        row = self._add_row(RowKind.COMMIT_TOKEN, event, Tone.MEMBERSHIP, *labels)
+        entries = (
+            f"{format_node(self._state, nodeid)} {entry.aru if entry.ring_id.rep else '?'}"
+            for nodeid, entry in zip(token.addr, token.entries, strict=True)
+        )
+        row.note = f"aru: {', '.join(entries)}", Tone.TEXT
         return row
 
     def _add_outcome(self, event: Event, body: ev.DatagramReceived | ev.DatagramDropped | ev.DatagramQueued) -> None:
@@ -580,7 +640,6 @@ _LABELS: dict[type, Callable[[Any], Span | None]] = {
         else None
     ),
     ev.WriteFinished: _label_finished_write,
-    totem.StateEntered: lambda body: None if body.state == OPERATIONAL else (body.state.lower(), Tone.MEMBERSHIP),
     corosync.DaemonExited: lambda body: ("corosync exits", Tone.PROBLEM),
 }
 """The label of each type of event that can get a row. A function returns None for an event that gets none."""
