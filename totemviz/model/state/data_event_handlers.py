@@ -152,8 +152,12 @@ def on_process_killed(state: ClusterData, event: ev.Event, body: ev.ProcessKille
 
 
 def on_line_watched(state: ClusterData, event: ev.Event, body: ev.LineWatched) -> None:
-    """Watch the line that the scenario names, for the whole run."""
-    state.files.watched = WatchedLine(body.path, body.key, is_pinned=True)
+    """Watch the line that the scenario names, for the whole run. It can name two lines."""
+    line = WatchedLine(body.path, body.key, is_pinned=True)
+    if state.files.watched is None:
+        state.files.watched = line
+    else:
+        state.files.second_watched = line
 
 
 def on_write_started(state: ClusterData, event: ev.Event, body: ev.WriteStarted) -> None:

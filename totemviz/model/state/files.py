@@ -69,6 +69,7 @@ class FileTracker:
     Attributes:
         replicas: The replica of each node on which pmxcfs is running, by node ID. A recording has none.
         watched: The line that the latest write changed or that the scenario named, or None.
+        second_watched: Another line of that file that the scenario named, or None.
         captured: In a capture, the (content, writer's node ID) of recently written files, by (node ID, path).
         stored: The user's recent writes that no later acknowledged write has replaced, by number.
         groups: The IDs of the nodes in the pmxcfs group, as corosync last reported them to each node.
@@ -81,6 +82,7 @@ class FileTracker:
     def __init__(self) -> None:
         self.replicas: dict[int, Replica] = {}
         self.watched: WatchedLine | None = None
+        self.second_watched: WatchedLine | None = None
         self.recently_watched: tuple[WatchedLine, ...] = ()
         """The lines that the latest writes have changed, from the newest to the oldest."""
         self.captured: dict[tuple[int, str], tuple[bytes, int]] = {}

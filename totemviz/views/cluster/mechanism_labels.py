@@ -1,4 +1,4 @@
-"""The labels that only lessons show: the proc and fail sets, flow control usage, and the order of arrival.
+"""The labels that only lessons show: the proc and fail sets, flow control, arrivals, and a second watched line.
 
 Each function yields at most one label for a node.
 """
@@ -9,9 +9,12 @@ from collections.abc import Collection, Iterator
 
 from totemviz.formatting import format_count
 from totemviz.model.state.deliveries import Message
+from totemviz.model.state.watched_line import Presence
+from totemviz.model.state.watched_values import read_watched_value
 from totemviz.protocols.totem.states import GATHER, OPERATIONAL
 from totemviz.views.cluster.corosync_labels import count_unreported_messages
 from totemviz.views.cluster.scene import ClusterScene, Label, NodeScene
+from totemviz.views.cluster.value_labels import list_line_wordings
 from totemviz.views.drawing.node_glyphs import format_node_set, get_short_label
 from totemviz.views.drawing.palette import Tone
 from totemviz.views.drawing.text import Line
@@ -69,6 +72,16 @@ def label_window_share(scene: ClusterScene, node: NodeScene) -> Iterator[Label]:
     squares = ("■" * previous, scene.get_sender_tone(node.nodeid)), ("■" * current, Tone.HEAD)
     if snapshot.state == OPERATIONAL:
         yield _join_spans("sent", [(f"{number:>2} ", Tone.TEXT), *squares], format_count(previous + current, "message"))
+
+
+def label_second_line(scene: ClusterScene, node: NodeScene) -> Iterator[Label]:
+    """Yield a label with the value of the scenario's second watched line in a node's pmxcfs."""
+    line = scene.state.files.second_watched
+    if line is None or not node.values.memory:
+        return
+    value = read_watched_value(scene.state, node.nodeid, line)
+    if value.presence is Presence.PRESENT:
+        yield Label("second_value", Tone.TEXT, list_line_wordings(value.text))
 
 
 def label_arrivals(scene: ClusterScene, node: NodeScene) -> Iterator[Label]:

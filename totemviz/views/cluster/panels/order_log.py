@@ -169,8 +169,14 @@ class _BlockPainter:
         if conflict := self._state.deliveries.conflict:
             yield from (item for item in (conflict.message, conflict.other) if item in messages)
         yield from changes[:1]
+        if changes and self._precedes_membership_change(changes[0]):
+            yield from changes[:2]  # The columns must not move just as recovery fills a gap in them.
         yield from self._list_configurations()
         yield from changes[:_MAX_CHANGES]
+
+    def _precedes_membership_change(self, change: Message) -> bool:
+        """Return whether a change is from an earlier membership, unless the configurations are the subject."""
+        return change.membership != self._block.membership and Layer.CONFIGURATIONS not in self._scene.layers
 
     def _list_configurations(self) -> list[Configuration]:
         """Return the columns for the latest membership change of the largest partition, newest first."""
