@@ -1,4 +1,4 @@
-"""The parts of the UI that only the track "Inside Totem and pmxcfs" uses."""
+"""The lessons of the track "Inside Totem and pmxcfs," and the parts of the UI that only they use."""
 
 from __future__ import annotations
 
@@ -6,10 +6,152 @@ import re
 
 import pytest
 
-from tests.tui.harness import drive
-from tests.tui.lesson_player import finish_phase, open_lesson, read_boxes
+from tests.tui.harness import User, drive
+from tests.tui.lesson_player import LessonClock, finish_phase, open_lesson, read_boxes
+from tests.tui.test_lessons import follow_instruction
 from totemviz.lessons.paper_scenarios import PAPER_LESSON, load_quirk_scenarios
+from totemviz.lessons.runner import Phase
+from totemviz.lessons.tracks import TRACKS
+from totemviz.protocols.totem.state_machine import TotemStateMachine
+from totemviz.protocols.totem.states import GATHER, OPERATIONAL
 from totemviz.tui.app import TotemvizApp
+from totemviz.units import SECOND
+
+A, B, C = 1, 2, 3
+SIZES = pytest.mark.parametrize("size", [(80, 24), (120, 40)], ids="{0[0]}x{0[1]}".format)
+
+
+async def play_step(user: User) -> float:
+    """Press the keys that the next step names, up to its explanation. Return the seconds of playback."""
+    run = user.workspace.lesson
+    playback_s = 0.0
+    if run.phase is Phase.EXPLAIN:
+        await user.press("enter")
+    while not run.finished and run.phase is not Phase.EXPLAIN:
+        if run.phase is Phase.TASK and not run.needs_new_session:
+            playback_s += await follow_instruction(user)
+        else:
+            await finish_phase(user)
+    return playback_s
+
+
+def read_picture(user: User) -> list[str]:
+    """Return the lines of the view, without the narration and the lesson panel."""
+    region = user.simulator.views.visible_content.content_region
+    return user.lines[region.y : region.bottom]
+
+
+def find_all(user: User, pattern: str) -> list[str]:
+    return re.findall(pattern, "\n".join(read_picture(user)))
+
+
+def get_totem(user: User, nodeid: int) -> TotemStateMachine:
+    """Return the state of a node's simulated Totem protocol."""
+    return user.workspace.simulation.world.hosts[nodeid].totem
+
+
+def read_vm_config(user: User, nodeid: int) -> list[str]:
+    """Return the lines of VM 100's configuration in a node's simulated pmxcfs."""
+    memdb = user.workspace.simulation.world.hosts[nodeid].pmxcfs.memdb
+    return dict(memdb.walk())["nodes/pve1/qemu-server/100.conf"].data.decode().splitlines()
+
+
+def format_fail_set(user: User, nodeid: int) -> str:
+    return "".join("ABC"[each - 1] for each in sorted(get_totem(user, nodeid).failed)) or "none"
+
+
+@pytest.mark.slow
+@SIZES
+async def test_membership_lesson_shows_the_sets_the_loop_and_a_ring_that_lasts(size: tuple[int, int]) -> None:
+    async with drive(open_lesson("membership-sets"), size) as user:
+        session = user.workspace.simulation
+        await play_step(user)
+        assert [get_totem(user, nodeid).state for nodeid in (A, B, C)] == [GATHER] * 3
+        assert find_all(user, r"fail (\w+)") == [format_fail_set(user, nodeid) for nodeid in (A, B, C)]
+
+        await play_step(user)
+        fail_sets = [format_fail_set(user, nodeid) for nodeid in (A, B, C)]
+        assert find_all(user, r"fail (\w+)")[-3:] == fail_sets == ["C", "C", "A"]
+        assert find_all(user, r"(\w) adopts (\w)") == [("B", "A")]
+
+        await play_step(user)
+        assert get_totem(user, B).state == GATHER
+        assert find_all(user, r"new membership ([\d.]+)")[-1] == str(get_totem(user, A).ring_id)
+
+        await play_step(user)
+        assert not any(write.succeeded for write in session.cursor.state.writes.values())
+        assert find_all(user, "write on B")
+
+        await play_step(user)
+        ring_id = get_totem(user, A).ring_id
+        assert find_all(user, r"fail (\w+)")[-2:] == ["C", "C"]
+        assert find_all(user, r"(\w+) lap ═")[-4:] == ["first", "first", "second", "second"]
+        assert find_all(user, r"● +● new membership ([\d.]+)")[-1] == str(ring_id)
+        user.workspace.lesson.start_free_play()
+        session.advance(20 * SECOND)
+        for daemon in get_totem(user, A), get_totem(user, B):
+            assert (daemon.state, daemon.ring_id, daemon.members) == (OPERATIONAL, ring_id, (A, B))
+
+
+@pytest.mark.slow
+@SIZES
+async def test_recovery_lesson_shows_both_laps_and_fills_the_gap_in_place(size: tuple[int, int]) -> None:
+    async with drive(open_lesson("recovery"), size) as user:
+        await play_step(user)
+        await play_step(user)
+        arus = str(get_totem(user, B).aru), str(get_totem(user, C).aru)
+        assert read_vm_config(user, B) != read_vm_config(user, C)
+        [(gap_y, gap_x)] = [(y, line.index("✕ missing")) for y, line in enumerate(user.lines) if "✕ missing" in line]
+
+        await play_step(user)
+        assert find_all(user, r"(\w+) lap ═") == ["first", "first", "second", "second"]
+        assert find_all(user, r"aru: B (\d+), C (\S+)") == [(arus[0], "?"), arus, arus, arus]
+
+        await play_step(user)
+        assert find_all(user, r"●━+ (\d+)  memory: 4096 ━+▶")[-1] == arus[0]
+
+        await play_step(user)
+        assert re.match(r"A +mem\S+ ?4096", user.lines[gap_y][gap_x:]), user.text
+        for nodeid in B, C:
+            assert "memory: 4096" in read_vm_config(user, nodeid)
+            assert "memory: 4096" in read_boxes(user, "pmxcfs")[nodeid - 1]
+
+
+@pytest.mark.slow
+@SIZES
+async def test_virtual_synchrony_lesson_shows_two_histories_and_their_files(size: tuple[int, int]) -> None:
+    async with drive(open_lesson("virtual-synchrony"), size) as user:
+        await play_step(user)
+        for nodeid, box in enumerate(read_boxes(user, "pmxcfs"), A):
+            assert all(line in box for line in read_vm_config(user, nodeid)), user.text
+
+        await play_step(user)
+        assert read_vm_config(user, A) == ["cores: 4", "memory: 4096"]
+        assert "memory: 4096" in read_boxes(user, "pmxcfs")[0]
+        for nodeid in B, C:
+            assert read_vm_config(user, nodeid) == ["cores: 4", "memory: 2048"]
+            assert all(line in read_boxes(user, "pmxcfs")[nodeid - 1] for line in read_vm_config(user, nodeid))
+        assert len(find_all(user, "B  cores: 4")) == 3
+        assert len(find_all(user, "✕ (?:missed|not delivered)")) == 2
+
+        await play_step(user)
+        assert read_vm_config(user, A) != read_vm_config(user, B) == read_vm_config(user, C)
+        for nodeid, box in enumerate(read_boxes(user, "pmxcfs"), A):
+            assert get_totem(user, nodeid).members == (A, B, C)
+            assert all(line in box for line in read_vm_config(user, nodeid)), user.text
+        assert len(find_all(user, "✕ (?:missed|not delivered)")) == 2
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("name", TRACKS["inside"].lessons)
+async def test_lesson_needs_no_hints_and_fits_its_time(name: str) -> None:
+    async with drive(open_lesson(name), (80, 24)) as user:
+        run = user.workspace.lesson
+        clock = LessonClock(user)
+        while not run.finished:
+            clock.other_s += await play_step(user)
+        clock.read()
+        assert clock.minutes <= run.lesson.minutes
 
 
 @pytest.mark.slow

@@ -455,7 +455,9 @@ async def test_resent_token_shows_no_stages_of_an_earlier_visit() -> None:
 async def test_headline_counts_the_messages_in_the_send_queue() -> None:
     async with drive(open_lesson("flow-control"), (80, 24)) as user:
         await finish_phase(user)
-        assert re.search(r"makes (\d+) messages wait.*send queue ■+ \1\b", read_view(user)), user.text
+        [queued] = re.findall(r"send queue ■+ (\d+)", read_view(user))
+        await user.press("left")
+        assert f"makes {queued} messages wait" in read_view(user), user.text
 
 
 @pytest.mark.slow
@@ -637,4 +639,6 @@ async def test_a_repair_runs_the_outage_again_and_compares_the_downtime() -> Non
 @pytest.mark.slow
 async def test_numbered_files_are_named_without_their_placeholder() -> None:
     async with drive(open_lesson("flow-control")) as user:
-        assert "qemu-server/101.conf and 39 more" in user.text
+        while (user.workspace.lesson.index, user.workspace.lesson.phase) != (1, Phase.TASK):
+            await finish_phase(user)
+        assert "qemu-server/103.conf and 39 more" in user.text
