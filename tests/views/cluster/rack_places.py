@@ -60,7 +60,7 @@ def list_places(node: NodeScene, server: Server, client: Region) -> dict[str, li
     wires = {PMXCFS: node.cpg, CACHE: node.sqlite, DISK: node.fsync}
     for (_, left), (box, right) in pairwise(server.boxes.items()):
         for label in (wires[box].caption, wires[box].chip) if box in wires else ():
-            places[label.kind].append(Region.from_corners(left.right, server.wire_y, right.x, right.bottom))
+            places[label.kind].append(Region.from_corners(left.right, right.y, right.x, right.bottom))
     for kind in "heading", *(label.kind for label in node.client):
         places[kind].append(server.client)
         if node.acting_part is WritePart.CLIENT:  # This is the label of the current step.

@@ -21,6 +21,7 @@ class _Story(NamedTuple):
 
 _WRITE = _Story(
     network=(4, 13, 15, 19, 26),
+    margin=(0, 0, 1, 2, 4),
     sizes={
         COROSYNC: Size((14, 15, 17, 21, 28)),
         PMXCFS: Size((12, 12, 14, 17, 22), gaps=(1, 9, 11, 14, 20)),
