@@ -19,7 +19,7 @@ from totemviz.views.cluster.scene import ClusterScene, Label, NodeScene, WritePa
 from totemviz.views.drawing.geometry import Region
 
 LINE = re.compile("[\u2500-\u257f▶◀▲▼]")
-PORTS = "▼▲┴┬┯┤"
+PORTS = "▼┴┬┯┤"
 """The characters with which a wire ends on a border."""
 SIDES = "│┃║┆┤"
 CORNERS = "╭╮╰╯┏┓┗┛╔╗╚╝┬┴"
