@@ -21,7 +21,7 @@ from tests.bench.timed_process import TimedPtyProcess
 from tests.web.browser import BrowserUser, open_site
 
 SIZE = (140, 42)
-LESSON = "rebooted"
+LESSON = "watchdog"
 FIRST_TASK_TEXT = "Inject fault"
 KEY_PRESSES = 20
 RUN_COMMAND = ["run", "--headless", "--for", "60s"]

@@ -30,8 +30,8 @@ from totemviz.tui.lesson.placeholders import validate_ui_references
 from totemviz.units import SECOND, Duration
 
 SLOW_LESSONS = (
-    *("domino", "hung-disk", "checkpoint", "dead-node", "ha-error", "expected-votes", "write-safety", "system-disk"),
-    *("quorum", "maintenance", "partition", "failover", "watchdog"),
+    *("domino", "hung-disk", "checkpoint", "dead-node", "ha-error", "write-safety", "system-disk"),
+    *("quorum", "maintenance", "failover", "watchdog"),
 )
 SOURCE = Path(__file__).parent / "data" / "stalled-disk.toml"
 

@@ -190,3 +190,56 @@ def test_old_position_is_kept_unless_the_steps_up_to_it_have_changed(
     assert bool(progress.warning) == (index == 0)
     while not run.finished:
         complete_phase(run)
+
+
+def copy_version_2_3(tmp_path: Path, kind: str, *names: str) -> ProgressStore:
+    """Return a store with files that version 2.3 saved. `kind` is "finished" or "unfinished"."""
+    (tmp_path / "lessons").mkdir(exist_ok=True)
+    for name in names:
+        shutil.copy(Path(__file__).parent / "data" / "version-2.3" / kind / f"{name}.json", tmp_path / "lessons")
+    return ProgressStore(tmp_path)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("name", ["watchdog", "catching-up", "recovery"])
+def test_rewritten_lesson_stays_finished(tmp_path: Path, name: str) -> None:
+    progress = copy_version_2_3(tmp_path, "finished", name)
+    lesson = find_lesson(name)
+    progress.save(progress.resume(replace(lesson, revision=lesson.revision + 1, steps=lesson.steps[:1])))
+    assert (ProgressStore(tmp_path).finished_names, progress.warning) == ({name}, "")
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("old_names", "name", "glyph"),
+    [
+        (["rebooted"], "watchdog", "▸"),
+        (["rebooted", "partition"], "watchdog", "✓"),
+        (["expected-votes"], "catching-up", "✓"),
+        (["expected-votes"], "watchdog", "·"),
+    ],
+)
+def test_merged_lessons_count_toward_their_replacement(
+    tmp_path: Path, old_names: list[str], name: str, glyph: str
+) -> None:
+    progress = copy_version_2_3(tmp_path, "finished", *old_names)
+    lesson = find_lesson(name)
+    assert progress.get_glyph(lesson) == glyph
+    progress.save(progress.resume(lesson))
+    assert (name in ProgressStore(tmp_path).finished_names) == (glyph == "✓")
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    "name", ["partition", "expected-votes", "parts-of-a-node", "recovery", "virtual-synchrony", "diagnose"]
+)
+def test_unfinished_lesson_of_version_2_3_continues_or_says_that_it_starts_over(tmp_path: Path, name: str) -> None:
+    progress = copy_version_2_3(tmp_path, "unfinished", name)
+    lesson = find_lesson(name)
+    assert (progress.get_glyph(lesson), progress.warning) == ("▸", "")
+    run = progress.resume(lesson)
+    assert run.index == (0 if progress.warning else progress.records[name].completed_steps)
+    while not run.finished:
+        complete_phase(run)
+    progress.save(run)
+    assert ProgressStore(tmp_path).finished_names == {lesson.name}

@@ -25,6 +25,7 @@ from totemviz.lessons.tracks import COURSE_ORDER, PUZZLE_TRACK, TRACKS
 from totemviz.model.steps.sizes import StepSize
 from totemviz.session.jobs import run_job
 from totemviz.session.stepper import Stepper
+from totemviz.session.storage_paths import write_private_file
 from totemviz.tui.app import TotemvizApp
 from totemviz.tui.lesson.panel import wrap_paragraph
 from totemviz.tui.lesson.text import Paragraph, build_lesson_text
@@ -536,6 +537,14 @@ async def test_course_does_not_skip_ahead_to_a_finished_lesson_that_has_moved() 
         ProgressStore().save_solution(name, 1)
     async with drive(TotemvizApp()) as user:
         assert user.simulator.lessons.find_next_lesson().name == TRACKS["failures"].lessons[0]
+
+
+@pytest.mark.slow
+async def test_course_continues_with_the_replacement_of_the_last_lesson() -> None:
+    saved = TESTS / "lessons" / "data" / "version-2.3" / "unfinished" / "partition.json"
+    write_private_file(ProgressStore().get_path("partition"), saved.read_text())
+    async with drive(TotemvizApp()) as user:
+        assert user.simulator.lessons.find_next_lesson().name == "watchdog"
 
 
 @pytest.mark.slow

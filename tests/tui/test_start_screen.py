@@ -83,7 +83,7 @@ async def test_menu_shows_each_description_in_full_or_not_at_all(width: int) -> 
 
 @pytest.mark.slow
 @pytest.mark.parametrize(
-    ("entries", "lesson"), [(["How a cluster stays"], COURSE_ORDER[0]), (["More lessons", "Failures and"], "rebooted")]
+    ("entries", "lesson"), [(["How a cluster stays"], COURSE_ORDER[0]), (["More lessons", "Failures and"], "dead-node")]
 )
 async def test_track_offers_its_first_lesson(entries: list[str], lesson: str) -> None:
     async with drive(TotemvizApp(start_screen=True), (80, 24)) as user:

@@ -259,8 +259,8 @@ def check_dialogs_on_a_phone(user: BrowserUser) -> None:
 def check_lesson_on_a_phone(user: BrowserUser) -> None:
     page = user.page
     page.go_back()
-    page.tap("[href='#lesson=rebooted']")
-    user.complete_lesson("rebooted")
+    page.tap("[href='#lesson=quorum']")
+    user.complete_lesson("quorum")
     assert not [url for url in user.requested_urls if re.search("(rare|analyzer)[.]bundle", url)]
     page.go_back()
     page.wait_for_selector("#recording svg")

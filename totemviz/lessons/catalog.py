@@ -13,7 +13,7 @@ from totemviz.lessons.challenges import CHALLENGE_LESSON, CHALLENGE_PREFIX, list
 from totemviz.lessons.lessons_directory import find_lessons_dir
 from totemviz.lessons.puzzles.level import Level, load_level
 from totemviz.lessons.schema import Lesson, LessonError, load_lesson
-from totemviz.lessons.tracks import PUZZLE_TRACK
+from totemviz.lessons.tracks import MERGED_LESSONS, PUZZLE_TRACK
 
 
 def load_all_lessons() -> dict[str, Lesson]:
@@ -25,7 +25,8 @@ def find_lesson(name: str) -> Lesson:
     """Load a lesson by its name or path.
 
     Args:
-        name: The name of a bundled lesson, a challenge such as "challenge-3", or a path that ends with `.toml`.
+        name: The name of a bundled lesson, a challenge such as "challenge-3", or a path that ends with `.toml`. The
+            name of a merged lesson selects the lesson that has replaced it.
 
     Raises:
         LessonError: The lesson doesn't exist or is invalid.
@@ -38,6 +39,7 @@ def find_lesson(name: str) -> Lesson:
             if challenge.name == name:
                 return challenge.build_lesson()
         raise LessonError(f"There is no challenge {name!r}. Use {challenges[0].name} to {challenges[-1].name}.")
+    name = MERGED_LESSONS.get(name, name)
     paths = {path.stem: path for path in _list_lesson_paths()}
     if name not in paths:
         advice = suggest_names([*paths, *PUZZLE_TRACK.lessons], name)

@@ -21,6 +21,7 @@ from totemviz.lessons.quiz import QuizAnswer
 from totemviz.lessons.runner import LessonRun, LessonRunSnapshot
 from totemviz.lessons.schema import Lesson
 from totemviz.lessons.task_solver import complete_phase
+from totemviz.lessons.tracks import MERGED_LESSONS, list_merged_names
 from totemviz.protocols.corosync.conf import ConfError
 from totemviz.session.jobs import Job, run_job
 from totemviz.session.storage_paths import PROGRESS_SUBDIR, get_state_dir, list_files, write_private_file
@@ -125,8 +126,12 @@ class ProgressStore:
 
     @property
     def finished_names(self) -> set[str]:
-        """The names of the lessons and challenges that the learner has ever finished."""
+        """The names of the lessons and challenges that the learner has ever finished.
+
+        A lesson also counts as finished if the learner finished all the lessons that were merged into it.
+        """
         names = {name for name, record in self.records.items() if record.ever_finished}
+        names |= {name for name in MERGED_LESSONS.values() if names.issuperset(list_merged_names(name))}
         return names.union(*(record.also_finished for record in self.records.values()))
 
     def save(self, run: LessonRun) -> None:
@@ -172,7 +177,12 @@ class ProgressStore:
         """Return `✓` if the lesson was ever finished, `▸` if it was started, and `·` otherwise."""
         if lesson.name in self.finished_names:
             return GLYPH_FINISHED
-        return GLYPH_STARTED if lesson.name in self.records else GLYPH_NOT_STARTED
+        return GLYPH_STARTED if self._find_record(lesson.name) is not None else GLYPH_NOT_STARTED
+
+    def _find_record(self, name: str) -> ProgressRecord | None:
+        """Return the progress of a lesson, or else the latest progress of a lesson that was merged into it."""
+        merged = (record for old_name, record in reversed(self.records.items()) if MERGED_LESSONS.get(old_name) == name)
+        return self.records.get(name) or next(merged, None)
 
     def restart(self, lesson: Lesson) -> None:
         """Make the next `resume` start the lesson from the beginning. A finished lesson keeps its `✓`.
@@ -210,7 +220,8 @@ class ProgressStore:
                 run = _restore_run(lesson, record)
             else:
                 run = yield from _play_until(lesson, record.completed_steps)
-        if run is None and record.completed_steps and not record.finished:
+        left_at = self._find_record(lesson.name) or _NOT_STARTED
+        if run is None and left_at.completed_steps and not left_at.finished:
             self.warning = "This lesson has changed since you left it, so it starts from the beginning."
         return run if run is not None else LessonRun.open(lesson)
 

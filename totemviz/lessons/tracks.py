@@ -35,6 +35,9 @@ TRACKS = {table["name"]: Track(**table) for table in _COURSE["tracks"]}
 
 COURSE_ORDER = [name for track in TRACKS.values() for name in track.lessons]
 
+MERGED_LESSONS: dict[str, str] = _COURSE["merged"]
+"""The name of the lesson that has replaced each lesson of an earlier version, by the old name."""
+
 FIRST_TRACK = TRACKS["protocol"]
 """The track for newcomers, which ends with a table of the claims that it tests."""
 
@@ -44,6 +47,11 @@ PUZZLE_TRACK = Track(**_COURSE["puzzles"])
 MENU_TRACKS = [*TRACKS.values()]
 """All tracks in the order of the menus. The puzzles come second, because they need only the first track."""
 MENU_TRACKS.insert(1, PUZZLE_TRACK)
+
+
+def list_merged_names(lesson_name: str) -> list[str]:
+    """Return the names of the lessons of earlier versions that were merged into a lesson."""
+    return [old_name for old_name, new_name in MERGED_LESSONS.items() if new_name == lesson_name]
 
 
 def find_track(lesson_name: str) -> Track | None:

@@ -17,7 +17,7 @@ from totemviz.lessons.paper_scenarios import PAPER_LESSON
 from totemviz.lessons.runner import LessonPage, LessonRun, Phase
 from totemviz.lessons.schema import Lesson
 from totemviz.lessons.task_solver import solve_task_job, wait_for_task_job
-from totemviz.lessons.tracks import COURSE_ORDER, FIRST_TRACK, find_track
+from totemviz.lessons.tracks import COURSE_ORDER, FIRST_TRACK, MERGED_LESSONS, find_track
 from totemviz.model.steps.sizes import StepSize
 from totemviz.session.session import Session
 from totemviz.session.simulation import Simulation
@@ -88,6 +88,7 @@ class LessonController:
         """
         progress = self.workspace.progress
         last = next(reversed(progress.records), "")
+        last = MERGED_LESSONS.get(last, last)
         if self.workspace.lesson is not None:
             last = self.run.lesson.name
         elif last in progress.finished_names and (track := find_track(last)):
