@@ -20,6 +20,7 @@ from totemviz.lessons.runner import LessonRun, Phase
 from totemviz.lessons.schema import AnticipatedMistake, Lesson, LessonStep, TaskCheck, parse_lesson
 from totemviz.lessons.step_explanation import format_verdict
 from totemviz.lessons.task_solver import complete_phase
+from totemviz.model.steps.step import StepKind
 from totemviz.protocols.corosync.effects import QuorumChanged
 from totemviz.protocols.totem.effects import MembershipInstalled
 from totemviz.protocols.totem.wire import RingId
@@ -256,3 +257,39 @@ def test_one_disk_waits_for_the_restart() -> None:
     while run.progress_key[:2] != (1, Phase.TASK):
         complete_phase(run)
     assert run.is_awaiting_intervention
+
+
+TIMEOUT_LESSON = """
+title = "A failure"
+summary = "For tests"
+
+[[steps]]
+title = "Isolate C"
+show = ["quorum"]
+text = "The only step."
+task = "Watch."
+meanwhile = [{ action = "partition", nodes = [3] }]
+check = [{ event = "status", where = { state = "removed" } }]
+"""
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("name", "old", "new", "is_skipped"),
+    [
+        ("watchdog", "", "", True),
+        ("dead-node", "", "", False),
+        ("write-safety", "", "", False),
+        ("mine", "", "", False),
+        ("watchdog", '"quorum"', '"quorum", "timers"', False),
+        ("watchdog", '"quorum"', '"membership"', False),
+        ("watchdog", '"quorum"', '"sequence"', False),
+        ("watchdog", "check = [", 'check = [{ event = "status", where = { state = "token_timeout" } }, ', False),
+        ("watchdog", "check = [", 'check = [{ event = "state_entered", where = { state = "GATHER" } }, ', False),
+    ],
+)
+def test_token_timeout_is_skipped_once_it_has_been_taught(name: str, old: str, new: str, is_skipped: bool) -> None:
+    run = LessonRun.open(parse_lesson(TIMEOUT_LESSON.replace(old, new), Path(f"{name}.toml")))
+    before_timeouts_end_ns = run.session.cursor_time_ns + 6 * SECOND
+    steps = [step for step in run.stepper.iter_steps(before_timeouts_end_ns) if step.kind is not StepKind.ACTION]
+    assert (steps == []) == is_skipped

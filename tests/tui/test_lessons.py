@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from dataclasses import replace
 from itertools import pairwise
 from pathlib import Path
 
@@ -153,10 +154,10 @@ async def follow_instruction(user: User) -> float:
     elif "{key:play}" in task:
         # Real playback would take as long as the simulated time.
         start = run.session.moment
-        layers = run.layers
+        stepper = run.stepper
         speed = run.step.speed
         run_job(wait_for_task_job(run, run.index, MAX_WAIT_NS))
-        playback_s = sum(measure_playback_s(Stepper(run.session.create_viewer(), layers, is_guided=True), start, speed))
+        playback_s = sum(measure_playback_s(replace(stepper, session=run.session.create_viewer()), start, speed))
         user.workspace.show_notice("")
         await user.settle()
     else:
@@ -475,6 +476,20 @@ async def test_free_choice_of_a_fault_is_in_the_menu_of_a_node() -> None:
         assert "Permission denied" in read_view(user)
         await user.click_text("C pve3")
         assert "Reconnect C" in user.text
+
+
+@pytest.mark.slow
+async def test_one_press_leads_from_a_fault_to_the_new_membership_and_back() -> None:
+    async with drive(open_lesson("quorum"), (80, 24)) as user:
+        run = user.workspace.lesson
+        while run.phase is not Phase.TASK:
+            await finish_phase(user)
+        await user.press("x")
+        fault_ns = run.session.cursor_time_ns
+        await step_without_waiting(user, "right")
+        assert user.workspace.state.nodes[1].members == (1, 2)
+        await user.press("left")
+        assert run.session.cursor_time_ns == fault_ns
 
 
 def test_term_has_the_color_of_its_object() -> None:

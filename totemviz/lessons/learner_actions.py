@@ -6,16 +6,15 @@ Interventions are written as in a scenario, but without `at`, because they are a
 
 from __future__ import annotations
 
+from dataclasses import replace
 from typing import TypeAlias
 
 import msgspec
 
 from totemviz.model.analysis.why import choose_topic, find_root_action
 from totemviz.model.debugger.conditions import compile_condition
-from totemviz.model.steps.layers import Layer
 from totemviz.model.steps.sizes import StepSize
 from totemviz.session.jobs import run_job
-from totemviz.session.session import Session
 from totemviz.session.simulation import Simulation
 from totemviz.session.stepper import Stepper
 from totemviz.sim.interventions import (
@@ -87,23 +86,24 @@ def get_command_id(action: LessonAction) -> str:
     return next((command_id for kind, command_id in _COMMAND_IDS.items() if isinstance(action, kind)), "")
 
 
-def perform_action(session: Session, action: LessonAction, layers: frozenset[Layer]) -> None:
-    """Perform a learner action at the cursor.
+def perform_action(stepper: Stepper, action: LessonAction) -> None:
+    """Perform a learner action at the cursor of the stepper's session.
 
-    A step action ignores `times` and moves by one step. `layers` determines which steps are available.
+    A step action ignores `times` and moves by one step.
 
     Raises:
         ValueError: The action isn't possible in the current state of the cluster, or it would change a recording.
     """
+    session = stepper.session
     if isinstance(action, WaitAction) and action.goal:
         nodes = session.cursor.state.node_infos
         run_job(session.run_until_job(compile_condition(action.goal, nodes), action.duration))
     elif isinstance(action, WaitAction):
         session.advance(action.duration)
     elif isinstance(action, StepForwardAction):
-        Stepper(session, layers, action.unit, is_guided=True).forward()
+        replace(stepper, size=action.unit).forward()
     elif isinstance(action, StepBackAction):
-        Stepper(session, layers, action.unit, is_guided=True).back()
+        replace(stepper, size=action.unit).back()
     elif not isinstance(session, Simulation):
         raise ValueError("A recording can't be changed.")
     elif isinstance(action, UndoAction):

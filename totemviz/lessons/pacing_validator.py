@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator, Sequence
+from dataclasses import replace
 
 from totemviz.events.events import Event
 from totemviz.events.timeline import Timeline
@@ -53,7 +54,7 @@ def solve_and_validate_pacing(run: LessonRun) -> list[str]:
     assert step is not None
     first_id = session.cursor.position
     start = session.moment
-    layers = run.layers
+    stepper = run.stepper
     problems: list[str] = []
     stops: list[int] = []
 
@@ -71,7 +72,7 @@ def solve_and_validate_pacing(run: LessonRun) -> list[str]:
     run_job(wait_for_task_job(run, index))
     if not is_open():
         problems += _report_skipped_event(step, session.timeline, first_id, [*stops, session.cursor.position])
-        problems += _report_wrong_pace(step, Stepper(session.create_viewer(), layers, is_guided=True), start)
+        problems += _report_wrong_pace(step, replace(stepper, session=session.create_viewer()), start)
     return problems
 
 

@@ -21,6 +21,8 @@ from totemviz.lessons.recordings import find_recording
 from totemviz.lessons.schema import NEAR_MISS_EVENT_NAME, Lesson, LessonStep
 from totemviz.lessons.step_explanation import format_correct_answer, format_step_explanation, format_verdict
 from totemviz.lessons.task_tracker import TaskTracker
+from totemviz.lessons.tracks import LESSONS_AFTER_TIMEOUTS
+from totemviz.model.steps.focus import get_focus
 from totemviz.model.steps.layers import Layer, resolve_layers, resolve_step_layers
 from totemviz.model.steps.step import Moment
 from totemviz.session.branches import Branch
@@ -28,7 +30,7 @@ from totemviz.session.jobs import Job, run_job
 from totemviz.session.pacer import Pacer
 from totemviz.session.session import Session
 from totemviz.session.simulation import Simulation
-from totemviz.session.stepper import Stepper
+from totemviz.session.stepper import TOKEN_LOSS_STATES, Stepper
 from totemviz.sim.host.threads import HostModel
 from totemviz.sim.interventions import AnyIntervention, Intervention
 from totemviz.sim.scenario import Scenario
@@ -92,6 +94,17 @@ def _open_recording(name: str) -> Session:
     session = recording.open_session()
     session.cursor.seek_time(recording.get_fault_time_ns(session.timeline))
     return session
+
+
+def _is_about_token_loss(lesson: Lesson, index: int) -> bool:
+    """Return whether a step shows the timers or the phases of a membership change, or waits for one of them."""
+    names = lesson.get_shown_names(index)
+    if "timers" in names or "phases" in names or get_focus(resolve_step_layers(names)).has_phases:
+        return True
+    return any(
+        check.event in ("timer_expired", "state_entered") or check.where.get("state") in TOKEN_LOSS_STATES
+        for check in lesson.steps[index].check
+    )
 
 
 class LessonRun:
@@ -252,8 +265,10 @@ class LessonRun:
 
     @property
     def stepper(self) -> Stepper:
-        """A stepper for the current lesson step."""
-        return Stepper(self.session, self.layers, is_guided=True)
+        """A stepper for the current lesson step. Once the course has taught the token timeout, it is skipped."""
+        index = min(self.index, len(self.lesson.steps) - 1)
+        skips_token_loss = self.lesson.name in LESSONS_AFTER_TIMEOUTS and not _is_about_token_loss(self.lesson, index)
+        return Stepper(self.session, self.layers, is_guided=True, skips_token_loss=skips_token_loss)
 
     def is_at_task(self, index: int) -> bool:
         """Return whether the learner is working on the task of the step with this zero-based index."""

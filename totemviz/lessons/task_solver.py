@@ -90,7 +90,7 @@ def perform_actions_job(run: LessonRun, actions: Sequence[LessonAction]) -> Job[
             session = run.session
             if isinstance(action, UndoAction | Intervention):
                 run.seek_for_intervention()
-            perform_action(session, action, run.layers)
+            perform_action(run.stepper, action)
             if isinstance(action, WhatIfAction):
                 run.attach(session)
             run.update()

@@ -41,6 +41,12 @@ MERGED_LESSONS: dict[str, str] = _COURSE["merged"]
 FIRST_TRACK = TRACKS["protocol"]
 """The track for newcomers, which ends with a table of the claims that it tests."""
 
+TIMEOUT_LESSON = "dead-node"
+"""The lesson that teaches how a lost token leads to a new membership."""
+
+LESSONS_AFTER_TIMEOUTS = frozenset(COURSE_ORDER[COURSE_ORDER.index(TIMEOUT_LESSON) + 1 :])
+"""The lessons whose learners already know the token timeout."""
+
 PUZZLE_TRACK = Track(**_COURSE["puzzles"])
 """The track "Break the protocol." Its `lessons` are levels, which have their own format and screen."""
 
