@@ -251,6 +251,19 @@ def test_rebuttal_follows_the_wrong_choice_and_not_the_correct_one() -> None:
     assert verdict.index("A wall.") < verdict.index("ahead")
 
 
+@pytest.mark.parametrize(
+    ("question", "is_repeated"),
+    [
+        (Question("Who leads?", (QuizChoice("Node A leads.", right=True), QuizChoice("Node B leads."))), False),
+        (Question("Who leads?", (QuizChoice("A", right=True), QuizChoice("B"))), True),
+        (Question("How long?", span="first,second"), False),
+    ],
+)
+def test_question_is_repeated_only_if_the_answer_needs_it(question: Question, is_repeated: bool) -> None:
+    assert (question.question in format_verdict(question, 0, 0, is_right=True)) == is_repeated
+    assert question.question in format_verdict(question, 1, 0, is_right=False)
+
+
 @pytest.mark.slow
 def test_one_disk_waits_for_the_restart() -> None:
     run = LessonRun.open(find_lesson("one-disk"))

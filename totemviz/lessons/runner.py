@@ -403,7 +403,7 @@ class LessonRun:
 
     @property
     def explanation(self) -> str:
-        """The step's last question with the learner's answer, followed by the explanation of the current step.
+        """The feedback on the learner's last answer, followed by the explanation of the current step.
 
         Placeholders aren't filled in, so pass the text to `render_text`. It is "" if there is nothing to explain.
         """

@@ -7,12 +7,15 @@ from totemviz.lessons.schema import LessonStep
 
 
 def format_correct_answer(question: Question, answer: QuizAnswer) -> str:
-    """Return a question, followed by a correct answer in bold."""
-    return f"{question.question.strip()} **{question.format_answer(answer)}.**"
+    """Return a correct answer in bold. The question is repeated only if the answer is just a node's letter."""
+    text = f"**{question.format_answer(answer)}.**"
+    if question.has_node_choices:
+        return f"{question.question.strip()} {text}"
+    return f"It took {text}" if question.span else text
 
 
 def format_verdict(question: Question, prediction: QuizAnswer, correct: QuizAnswer | None, *, is_right: bool) -> str:
-    """Return a question with the learner's prediction and the feedback on it.
+    """Return the learner's prediction with the feedback on it. A wrong prediction is preceded by the question.
 
     `correct` is the correct answer, or None if it isn't known yet.
     """
@@ -23,7 +26,8 @@ def format_verdict(question: Question, prediction: QuizAnswer, correct: QuizAnsw
     chosen = question.format_answer(prediction)
     asked = question.question.strip()
     if question.span:
-        return f"{asked} You predicted {chosen}, and it took {answer}. {reason}".strip()
+        result = f"You predicted {chosen}, and it took {answer}. {reason}".strip()
+        return result if is_right else f"{asked} {result}"
     if is_right:
         return f"{format_correct_answer(question, prediction)} {reason}".strip()
     # The reason refutes the wrong choice, so it must not seem to be about the correct one.
