@@ -272,20 +272,6 @@ def test_one_disk_waits_for_the_restart() -> None:
     assert run.is_awaiting_intervention
 
 
-TIMEOUT_LESSON = """
-title = "A failure"
-summary = "For tests"
-
-[[steps]]
-title = "Isolate C"
-show = ["quorum"]
-text = "The only step."
-task = "Watch."
-meanwhile = [{ action = "partition", nodes = [3] }]
-check = [{ event = "status", where = { state = "removed" } }]
-"""
-
-
 @pytest.mark.slow
 @pytest.mark.parametrize(
     ("name", "old", "new", "is_skipped"),
@@ -302,7 +288,8 @@ check = [{ event = "status", where = { state = "removed" } }]
     ],
 )
 def test_token_timeout_is_skipped_once_it_has_been_taught(name: str, old: str, new: str, is_skipped: bool) -> None:
-    run = LessonRun.open(parse_lesson(TIMEOUT_LESSON.replace(old, new), Path(f"{name}.toml")))
+    text = (Path(__file__).parent / "data" / "isolation.toml").read_text(encoding="utf-8")
+    run = LessonRun.open(parse_lesson(text.replace(old, new), Path(f"{name}.toml")))
     before_timeouts_end_ns = run.session.cursor_time_ns + 6 * SECOND
     steps = [step for step in run.stepper.iter_steps(before_timeouts_end_ns) if step.kind is not StepKind.ACTION]
     assert (steps == []) == is_skipped

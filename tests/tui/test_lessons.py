@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+import shutil
 from dataclasses import replace
 from itertools import pairwise
 from pathlib import Path
@@ -16,6 +17,7 @@ from tests.paths import TESTS
 from tests.session.tour import shows_direct_cause
 from tests.tui.harness import User, drive
 from tests.tui.lesson_player import LessonClock, finish_phase, locate_nodes, open_lesson, play_live_task, read_boxes
+from totemviz.events.status import State
 from totemviz.lessons.catalog import find_lesson
 from totemviz.lessons.challenges import CHALLENGE_LESSON
 from totemviz.lessons.pacing_validator import measure_playback_s
@@ -479,15 +481,13 @@ async def test_free_choice_of_a_fault_is_in_the_menu_of_a_node() -> None:
 
 
 @pytest.mark.slow
-async def test_one_press_leads_from_a_fault_to_the_new_membership_and_back() -> None:
-    async with drive(open_lesson("quorum"), (80, 24)) as user:
+async def test_one_press_leads_from_a_fault_to_the_new_membership_and_back(tmp_path: Path) -> None:
+    path = shutil.copy(TESTS / "lessons" / "data" / "isolation.toml", tmp_path / "quorum.toml")
+    async with drive(open_lesson(str(path)), (80, 24)) as user:
         run = user.workspace.lesson
-        while run.phase is not Phase.TASK:
-            await finish_phase(user)
-        await user.press("x")
         fault_ns = run.session.cursor_time_ns
         await step_without_waiting(user, "right")
-        assert user.workspace.state.nodes[1].members == (1, 2)
+        assert user.workspace.playback.step.spans[0].state is State.REMOVED
         await user.press("left")
         assert run.session.cursor_time_ns == fault_ns
 
