@@ -54,7 +54,7 @@ def test_challenge_chain_is_complete_and_explain_agrees(name: str, tmp_path: Pat
     orders = [order for order in permutations(range(1, variant.node_count + 1)) if order[1] != HA_MASTER]
     order = orders[number % len(orders)]
     run = LessonRun.open(DIAGNOSE.for_variant(variant, order))
-    assert all(len(step.saw.choices) == 5 for step in run.lesson.steps)
+    assert [len(step.saw.choices) for step in run.lesson.steps] == [5, 5 if variant.asks_fix else 1]
     while run.phase is not Phase.EXPLAIN:
         complete_phase(run)
     chain = [line for line in run.render_text(run.explanation).splitlines() if line.startswith("- 03:0")]
@@ -82,6 +82,22 @@ def test_challenge_chain_is_complete_and_explain_agrees(name: str, tmp_path: Pat
             run.session.advance(30 * SECOND)
         assert run.session.cursor.state.guests[f"vm:1{order[1]}0"].runs_on == (order[1],)
         assert not any(isinstance(event.body, GuestStopped) for event in run.session.timeline[began:])
+
+
+@pytest.mark.parametrize("number", mark_all_but({6, 9, 21}, range(1, len(EXPECTED_STATES) + 1), pytest.mark.nightly))
+@pytest.mark.slow
+def test_challenge_opens_with_its_question_and_states_its_fix_once(number: int) -> None:
+    """In challenge 6, a membership is still forming when the call comes. Challenge 21 asks for its fix."""
+    run = LessonRun.open(find_lesson(f"challenge-{number}"))
+    variant = run.lesson.variant
+    assert run.question.of == "cause"
+    assert run.hides_cause
+    while run.index == 0:
+        complete_phase(run)
+    assert (run.question is not None) == variant.asks_fix
+    if variant.asks_fix:
+        complete_phase(run)
+    assert run.render_text(run.explanation).count(variant.fix.text) == 1
 
 
 def test_each_variant_is_a_challenge_with_a_name_that_hides_the_cause() -> None:

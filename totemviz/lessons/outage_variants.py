@@ -56,6 +56,7 @@ class LessonVariant(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omi
         call: The problem report that the learner receives.
         cause: The answer to the question about the cause.
         fix: The answer to the question about the fix.
+        asks_fix: Whether the learner has to choose the fix. If it follows directly from the cause, it is only shown.
         because: The reason why the fix works.
         why: The explanation of the outage.
         interventions: The faults that cause the outage.
@@ -74,6 +75,7 @@ class LessonVariant(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omi
     call: str
     cause: VariantAnswer
     fix: VariantAnswer
+    asks_fix: bool = True
     because: str
     why: str
     end: tuple[EventPattern, ...]

@@ -82,6 +82,11 @@ class Question(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_def
         return bool(self.check_names) and not self.span
 
     @property
+    def is_asked(self) -> bool:
+        """Whether the learner has to answer. If there is only one choice, the explanation just states it."""
+        return len(self.choices) != 1
+
+    @property
     def has_node_choices(self) -> bool:
         """Whether there are choices and each is a single character, which lessons use for node letters such as "A"."""
         return bool(self.choices) and all(len(choice.text) == 1 for choice in self.choices)
@@ -148,10 +153,13 @@ class Question(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_def
         """Return a copy whose choices are the answers of `variant` (correct) and `distractors` (wrong).
 
         A variant is one of the outages that a lesson can present. The attribute `of` selects whether the choices are
-        the variants' causes or their fixes. If `of` is empty, the question is returned unchanged.
+        the variants' causes or their fixes. If `of` is empty, the question is returned unchanged. If the variant
+        doesn't ask for its fix, that question has only the correct choice.
         """
         if not self.of:
             return self
+        if self.of == "fix" and not variant.asks_fix:
+            distractors = ()
         wrong = {answer.text: answer.unless for answer in (other.get_answer(self.of) for other in distractors)}
         right = QuizChoice(variant.get_answer(self.of).text, right=True)
         choices = (right, *(QuizChoice(text, unless) for text, unless in wrong.items() if text != right.text))

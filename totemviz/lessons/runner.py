@@ -806,10 +806,11 @@ class LessonRun:
         self._tracker = self._asked_at = None
         if step is None:
             return
+        saw = step.saw
         is_pending = {
             Phase.PREDICT: step.predict is not None and self.index not in self.predictions,
             Phase.TASK: bool(step.task) and self.index not in self.completed_at,
-            Phase.OBSERVE: step.saw is not None and step.saw.get_correct_answer(self.named_events) is not None,
+            Phase.OBSERVE: saw is not None and saw.is_asked and saw.get_correct_answer(self.named_events) is not None,
             Phase.EXPLAIN: bool(self.explanation),
         }
         phases = list(Phase)

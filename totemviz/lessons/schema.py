@@ -114,7 +114,7 @@ class LessonStep(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_d
         rewind: Whether the step begins by going back to the start of the previous step.
         compare: Whether the Timeline view also shows the other host model, or a simulation of the recording.
         predict: The question that precedes the task.
-        task: The instruction for the learner, or "" if the step has only a prediction.
+        task: The instruction for the learner, or "" if the step has only questions.
         speed: The playback speed between steps, in virtual seconds per real second, or None to fast-forward.
         meanwhile: Interventions that are applied automatically when the task begins.
         check: The requirements of the task, all of which must be met.
@@ -125,7 +125,7 @@ class LessonStep(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_d
         hints: The hints, in the order in which they are revealed.
         solution: The actions that complete the task.
         headline: The sentence that the narration begins with at the end of the task, or "" for the usual narration.
-        saw: The question about what happened, which follows the task.
+        saw: The question about what happened, which follows any task.
         why: The explanation that ends the step.
     """
 
@@ -337,7 +337,8 @@ def parse_lesson(text: str, path: Path) -> Lesson:
             raise LessonFieldError(
                 ("levels",), f"unknown level {unknown!r}; {suggest_names(PUZZLE_TRACK.lessons, unknown)}"
             )
-        _validate_steps((lesson.for_variant(variants[0]) if variants else lesson).steps, conf)
+        sample = lesson.for_variant(msgspec.structs.replace(variants[0], asks_fix=True)) if variants else lesson
+        _validate_steps(sample.steps, conf)
     except LessonFieldError as error:
         raise LessonError(f"{path}:{find_line_number(text, list(error.key_path))}: {error}") from None
     return lesson.for_attempt(0)
@@ -385,7 +386,7 @@ def _validate_steps(steps: tuple[LessonStep, ...], conf: CorosyncConf) -> None:
     event_kinds: dict[str, str] = {}
     for index, step in enumerate(steps):
         with _error_location("steps", index):
-            if not step.task and step.predict is None:
+            if not step.task and step.predict is None and step.saw is None:
                 raise LessonFieldError(
                     (), f"Step {index + 1} has no task or question. Add a task key or a [steps.predict] table."
                 )
@@ -453,7 +454,7 @@ def _validate_live_step(step: LessonStep, setup: LiveSetup, previous: LiveSetup 
 
 def _validate_task(step: LessonStep, conf: CorosyncConf) -> None:
     if not step.task:
-        for field in ("check", "goal", "near", "headline", "saw", "solution"):
+        for field in ("check", "goal", "near", "headline", "solution"):
             if getattr(step, field):
                 raise LessonFieldError((field,), f"{field} requires a task. Add a task key to this step.")
     elif not step.check and not step.goal:
