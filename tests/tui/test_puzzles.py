@@ -71,6 +71,13 @@ async def test_the_whole_track_can_be_played_from_the_start_screen() -> None:
             is_last = "safe delivery" in user.lines[0]  # Corosync must not appear to have that rule.
             names = ("Corosync", "Paper") if is_last else ("Rule off", "Rule on")
             assert all(name in user.text for name in names) and ("Rule o" in user.text) != is_last
+            game = user.app.screen.game
+            verdict = game.outcomes.with_rule.attack.verdict.text
+            if game.decisive_moment is not None:
+                assert not any(verdict in row.text for row in user.app.screen.text.rows), "the result is still ahead"
+                await user.press("enter")
+            assert (game.phase, game.review.moment) == (Phase.REPLAY, None)
+            assert verdict in user.app.screen.text.rows[-1].text
             await user.press("enter")
             assert level.explanation.source in user.text
             await user.press("enter")

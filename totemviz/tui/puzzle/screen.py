@@ -293,8 +293,8 @@ class PuzzleScreen(Screen[None]):
         game = self.game
         if game.phase is Phase.TURN and game.review.moment is not None:
             game.review.go_to_present()
-        elif game.phase is Phase.WON and game.review.moment is not None:
-            self._play(game.review.index + 1, len(game.attack.story.moments))
+        elif game.phase in (Phase.WON, Phase.REPLAY) and game.review.moment is not None:
+            self._play(game.review.index + 1, len(game.review.attack.story.moments))
         elif game.phase is not Phase.EXPLANATION:
             self._advance(game.proceed)
         elif self._next_level is not None:

@@ -288,9 +288,12 @@ class _TextBuilder:
             verdict = review.attack.verdict
             assert verdict is not None
             label = f"{name} ▸" if review is self._game.review else name
-            yield (
-                Row(label, f"✗ {verdict.text}", "damage") if verdict.is_won else Row(label, f"✓ {verdict.text}", "safe")
-            )
+            if review is self._game.review and review.moment is not None:  # The picture doesn't show the result yet.
+                yield Row(label, "The run is paused.")
+            elif verdict.is_won:
+                yield Row(label, f"✗ {verdict.text}", "damage")
+            else:
+                yield Row(label, f"✓ {verdict.text}", "safe")
 
     def _describe_run(self, review: Review) -> PuzzleText:
         attack = review.attack
@@ -308,7 +311,8 @@ class _TextBuilder:
     def _build_replay(self) -> PuzzleText:
         game = self._game
         made = Row("Moves", f"You {join_with_and(move.describe() for move in game.attack.moves)}.")
-        actions = [self._enter("explain"), self._button("compare.next", "other run")]
+        onward = self._enter("explain" if game.review.moment is None else "see the result")
+        actions = [onward, self._button("compare.next", "other run")]
         if game.decisive_moment is not None:
             actions.append(self._button("tab.why", "rule at work"))
         return self._describe_run(game.review)._replace(rows=(made, *self._iter_outcomes()), actions=tuple(actions))
