@@ -62,7 +62,7 @@ def test_step_on_a_recording_is_checked(name: str, fragment: str) -> None:
         ('until = "stuck"', 'until = "stuck", continues = true', "previous step"),
         ('task = "Watch the writes on A and C."', "", "requires a task"),
         ('title = "Stall the disk"', 'title = "Stall the disk"\ngoal = "time > 0s"', "only to the simulator"),
-        ('{ text = "No node", right = true },', '{ text = "No node", right = true },' * 3, "3 choices"),
+        ('"No node can write.", right = true },', '"1", right = true },' + '{ text = "2" },' * 2, "3 choices"),
     ],
 )
 def test_live_step_is_checked(old: str, new: str, fragment: str) -> None:

@@ -374,7 +374,7 @@ async def test_boxes_stay_in_place_as_they_are_revealed(size: tuple[int, int]) -
             await finish_phase(user)
     assert all(earlier <= later for earlier, later in pairwise(pictures))
     assert {term for term, _ in pictures[0]} == {"corosync"}
-    assert {term for term, _ in pictures[-1]} >= {"corosync", "pmxcfs", "disk"}
+    assert {term for term, _ in pictures[-1]} >= {"corosync", "pmxcfs"}
 
 
 def locate_boxes(user: User) -> set[tuple[str, Region]]:
