@@ -6,6 +6,7 @@ from pathlib import Path
 
 import pytest
 
+from totemviz.lessons.catalog import find_lesson
 from totemviz.lessons.playthrough_validator import validate_lesson
 from totemviz.lessons.schema import LessonError, parse_lesson
 
@@ -87,3 +88,19 @@ def test_order_dependent_dead_end_is_reported() -> None:
 def test_prediction_must_be_about_an_existing_check() -> None:
     with pytest.raises(LessonError, match=r"mine.toml:\d+: No check .* 'nothing'"):
         validate(("predict = {", 'predict = { about = "nothing",'))
+
+
+@pytest.mark.slow
+def test_task_that_ends_in_gather_is_reported() -> None:
+    old = '{ event = "membership_installed" }]'
+    new = '{ event = "state_entered", where = { state = "GATHER" } }]'
+    (problem,) = validate((old, new))
+    assert "in gather" in problem
+    assert validate((old, f"{new}\nat_once = true")) == []
+
+
+@pytest.mark.slow
+def test_task_that_ends_with_different_values_is_reported() -> None:
+    path = find_lesson("the-problem").path
+    lesson = parse_lesson(path.read_text(encoding="utf-8").replace("at_once = true", ""), path)
+    assert [problem[:6] for problem in validate_lesson(lesson) if "different values" in problem] == ["step 2", "step 3"]

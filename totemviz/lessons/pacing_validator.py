@@ -8,6 +8,7 @@ from dataclasses import replace
 
 from totemviz.events.events import Event
 from totemviz.events.timeline import Timeline
+from totemviz.grouping import group_by
 from totemviz.lessons.event_patterns import EventMatcher
 from totemviz.lessons.learner_actions import LessonAction, get_command_id
 from totemviz.lessons.runner import LessonRun
@@ -16,8 +17,14 @@ from totemviz.lessons.task_solver import perform_actions_job, wait_for_task_job
 from totemviz.lessons.task_tracker import is_membership_forming
 from totemviz.model.debugger.cursor import Cursor
 from totemviz.model.debugger.speeds import round_speed
+from totemviz.model.narration.formatting import format_nodes
+from totemviz.model.narration.watched_value_text import format_value
+from totemviz.model.state.cluster import ClusterState
+from totemviz.model.state.watched_values import read_watched_value
+from totemviz.model.steps.layers import Layer
 from totemviz.model.steps.step import Moment
 from totemviz.protocols.totem.effects import TokenReceived
+from totemviz.protocols.totem.states import GATHER
 from totemviz.session.jobs import run_job
 from totemviz.session.pacer import FRAME_S, Pacer
 from totemviz.session.stepper import MoveResult, Stepper
@@ -43,7 +50,7 @@ def solve_and_validate_pacing(run: LessonRun) -> list[str]:
     """Perform the solution of the open task, and return a message for each problem with its pacing.
 
     A task must be checked as soon as the learner has done it, the simulation must stop on the event that the learner
-    predicted, and playback must be neither tedious nor too fast to follow.
+    predicted, playback must be neither tedious nor too fast to follow, and the cluster must have settled at the end.
 
     Raises:
         ValueError: An action of the solution isn't possible.
@@ -72,6 +79,8 @@ def solve_and_validate_pacing(run: LessonRun) -> list[str]:
     run_job(wait_for_task_job(run, index))
     if not is_open():
         problems += _report_skipped_event(step, session.timeline, first_id, [*stops, session.cursor.position])
+        if not step.at_once and not session.example_name:
+            problems += _report_unsettled_end(session.cursor.state, stepper.layers)
         problems += _report_wrong_pace(step, replace(stepper, session=session.create_viewer()), start)
     return problems
 
@@ -127,6 +136,21 @@ def _is_still_shown(event: Event, timeline: Timeline, stop: int) -> bool:
     cursor = Cursor(timeline)
     cursor.move_to(event.id)
     return is_membership_forming(cursor.state)
+
+
+def _report_unsettled_end(state: ClusterState, layers: frozenset[Layer]) -> Iterator[str]:
+    """Yield a message if a node is in gather, or if the picture shows different values within one membership."""
+    advice = "Let the task run longer. If the step is about this moment, set at_once = true."
+    nodes = {nodeid: node for nodeid, node in state.nodes.items() if node.corosync_alive}
+    if gathering := [nodeid for nodeid, node in nodes.items() if node.state == GATHER]:
+        yield f"The task ends with {format_nodes(state, gathering)} in gather. {advice}"
+    if Layer.FILE not in layers:
+        return
+    values = {nodeid: format_value(read_watched_value(state, nodeid)) for nodeid in nodes}
+    memberships = group_by(filter(values.get, nodes), lambda nodeid: nodes[nodeid].ring_id)
+    for members in memberships.values():
+        if len({values[nodeid] for nodeid in members}) > 1:
+            yield f"The task ends with different values on {format_nodes(state, members)}. {advice}"
 
 
 def _report_wrong_pace(step: LessonStep, stepper: Stepper, start: Moment) -> Iterator[str]:

@@ -119,7 +119,8 @@ class LessonStep(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_d
         meanwhile: Interventions that are applied automatically when the task begins.
         check: The requirements of the task, all of which must be met.
         goal: A breakpoint condition that must also be true to complete the task, or "".
-        at_once: Whether the task can be completed while a membership is forming.
+        at_once: Whether the task is meant to end before the cluster has settled, while a membership is forming or the
+            nodes have different values.
         waits_for_fault: Whether the simulation pauses until the learner injects the fault that the first subtask names.
         near: The likely mistakes, with feedback.
         hints: The hints, in the order in which they are revealed.
