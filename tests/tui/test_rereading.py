@@ -91,7 +91,7 @@ async def test_resumed_lesson_can_be_reread_while_it_asks_for_a_time() -> None:
         assert "Which animal?" in user.text
         await user.press("enter")
         await finish_phase(user)
-        assert "How long?" in user.text
+        assert "It took" in user.text
         assert "Second explanation" in user.text
 
 
@@ -107,7 +107,7 @@ async def test_run_can_be_skipped_and_the_answer_stays_beside_the_explanation(ch
         await user.press("enter")
         await user.wait_until(lambda: user.workspace.lesson.phase is Phase.EXPLAIN)
         await user.settle()
-        assert "Which animal?" in user.text
+        assert ("Which animal?" in user.text) == (choice == "The heron"), "only a wrong answer repeats the question"
         assert choice in user.text
         assert not user.simulator.lesson_panel.can_scroll, user.text
         assert "scroll" not in user.lines[-1]
