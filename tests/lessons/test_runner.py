@@ -20,6 +20,7 @@ from totemviz.lessons.runner import LessonRun, Phase
 from totemviz.lessons.schema import AnticipatedMistake, Lesson, LessonStep, TaskCheck, parse_lesson
 from totemviz.lessons.step_explanation import format_verdict
 from totemviz.lessons.task_solver import complete_phase
+from totemviz.model.steps.step import StepKind
 from totemviz.protocols.corosync.effects import QuorumChanged
 from totemviz.protocols.totem.effects import MembershipInstalled
 from totemviz.protocols.totem.wire import RingId
@@ -250,9 +251,45 @@ def test_rebuttal_follows_the_wrong_choice_and_not_the_correct_one() -> None:
     assert verdict.index("A wall.") < verdict.index("ahead")
 
 
+@pytest.mark.parametrize(
+    ("question", "is_repeated"),
+    [
+        (Question("Who leads?", (QuizChoice("Node A leads.", right=True), QuizChoice("Node B leads."))), False),
+        (Question("Who leads?", (QuizChoice("A", right=True), QuizChoice("B"))), True),
+        (Question("How long?", span="first,second"), False),
+    ],
+)
+def test_question_is_repeated_only_if_the_answer_needs_it(question: Question, is_repeated: bool) -> None:
+    assert (question.question in format_verdict(question, 0, 0, is_right=True)) == is_repeated
+    assert question.question in format_verdict(question, 1, 0, is_right=False)
+
+
 @pytest.mark.slow
 def test_one_disk_waits_for_the_restart() -> None:
     run = LessonRun.open(find_lesson("one-disk"))
     while run.progress_key[:2] != (1, Phase.TASK):
         complete_phase(run)
     assert run.is_awaiting_intervention
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("name", "old", "new", "is_skipped"),
+    [
+        ("watchdog", "", "", True),
+        ("dead-node", "", "", False),
+        ("write-safety", "", "", False),
+        ("mine", "", "", False),
+        ("watchdog", '"quorum"', '"quorum", "timers"', False),
+        ("watchdog", '"quorum"', '"membership"', False),
+        ("watchdog", '"quorum"', '"sequence"', False),
+        ("watchdog", "check = [", 'check = [{ event = "status", where = { state = "token_timeout" } }, ', False),
+        ("watchdog", "check = [", 'check = [{ event = "state_entered", where = { state = "GATHER" } }, ', False),
+    ],
+)
+def test_token_timeout_is_skipped_once_it_has_been_taught(name: str, old: str, new: str, is_skipped: bool) -> None:
+    text = (Path(__file__).parent / "data" / "isolation.toml").read_text(encoding="utf-8")
+    run = LessonRun.open(parse_lesson(text.replace(old, new), Path(f"{name}.toml")))
+    before_timeouts_end_ns = run.session.cursor_time_ns + 6 * SECOND
+    steps = [step for step in run.stepper.iter_steps(before_timeouts_end_ns) if step.kind is not StepKind.ACTION]
+    assert (steps == []) == is_skipped

@@ -62,7 +62,7 @@ def test_step_on_a_recording_is_checked(name: str, fragment: str) -> None:
         ('until = "stuck"', 'until = "stuck", continues = true', "previous step"),
         ('task = "Watch the writes on A and C."', "", "requires a task"),
         ('title = "Stall the disk"', 'title = "Stall the disk"\ngoal = "time > 0s"', "only to the simulator"),
-        ('{ text = "No node", right = true },', '{ text = "No node", right = true },' * 3, "3 choices"),
+        ('"No node can write.", right = true },', '"1", right = true },' + '{ text = "2" },' * 2, "3 choices"),
     ],
 )
 def test_live_step_is_checked(old: str, new: str, fragment: str) -> None:
@@ -77,6 +77,13 @@ def test_catalog_finds_lessons_by_name() -> None:
     assert lesson.title == "The domino effect"
     with pytest.raises(LessonError, match=r"no lesson 'chess'; use one of .*domino"):
         find_lesson("chess")
+
+
+@pytest.mark.parametrize(
+    ("old_name", "name"), [("rebooted", "watchdog"), ("partition", "watchdog"), ("expected-votes", "catching-up")]
+)
+def test_name_of_a_merged_lesson_opens_its_replacement(old_name: str, name: str) -> None:
+    assert find_lesson(old_name).name == name
 
 
 @pytest.mark.slow

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import re
+import shutil
+from dataclasses import replace
 from itertools import pairwise
 from pathlib import Path
 
@@ -15,6 +17,7 @@ from tests.paths import TESTS
 from tests.session.tour import shows_direct_cause
 from tests.tui.harness import User, drive
 from tests.tui.lesson_player import LessonClock, finish_phase, locate_nodes, open_lesson, play_live_task, read_boxes
+from totemviz.events.status import State
 from totemviz.lessons.catalog import find_lesson
 from totemviz.lessons.challenges import CHALLENGE_LESSON
 from totemviz.lessons.pacing_validator import measure_playback_s
@@ -25,6 +28,7 @@ from totemviz.lessons.tracks import COURSE_ORDER, PUZZLE_TRACK, TRACKS
 from totemviz.model.steps.sizes import StepSize
 from totemviz.session.jobs import run_job
 from totemviz.session.stepper import Stepper
+from totemviz.session.storage_paths import write_private_file
 from totemviz.tui.app import TotemvizApp
 from totemviz.tui.lesson.panel import wrap_paragraph
 from totemviz.tui.lesson.text import Paragraph, build_lesson_text
@@ -152,10 +156,10 @@ async def follow_instruction(user: User) -> float:
     elif "{key:play}" in task:
         # Real playback would take as long as the simulated time.
         start = run.session.moment
-        layers = run.layers
+        stepper = run.stepper
         speed = run.step.speed
         run_job(wait_for_task_job(run, run.index, MAX_WAIT_NS))
-        playback_s = sum(measure_playback_s(Stepper(run.session.create_viewer(), layers, is_guided=True), start, speed))
+        playback_s = sum(measure_playback_s(replace(stepper, session=run.session.create_viewer()), start, speed))
         user.workspace.show_notice("")
         await user.settle()
     else:
@@ -370,7 +374,7 @@ async def test_boxes_stay_in_place_as_they_are_revealed(size: tuple[int, int]) -
             await finish_phase(user)
     assert all(earlier <= later for earlier, later in pairwise(pictures))
     assert {term for term, _ in pictures[0]} == {"corosync"}
-    assert {term for term, _ in pictures[-1]} >= {"corosync", "pmxcfs", "disk"}
+    assert {term for term, _ in pictures[-1]} >= {"corosync", "pmxcfs"}
 
 
 def locate_boxes(user: User) -> set[tuple[str, Region]]:
@@ -478,6 +482,18 @@ async def test_free_choice_of_a_fault_is_in_the_menu_of_a_node() -> None:
         assert "Reconnect C" in user.text
 
 
+@pytest.mark.slow
+async def test_one_press_leads_from_a_fault_to_the_new_membership_and_back(tmp_path: Path) -> None:
+    path = shutil.copy(TESTS / "lessons" / "data" / "isolation.toml", tmp_path / "quorum.toml")
+    async with drive(open_lesson(str(path)), (80, 24)) as user:
+        run = user.workspace.lesson
+        fault_ns = run.session.cursor_time_ns
+        await step_without_waiting(user, "right")
+        assert user.workspace.playback.step.spans[0].state is State.REMOVED
+        await user.press("left")
+        assert run.session.cursor_time_ns == fault_ns
+
+
 def test_term_has_the_color_of_its_object() -> None:
     palette = create_palette(LIGHT)
     (line,) = wrap_paragraph(Paragraph("**[token](token)** and [message](C)"), 40, palette)
@@ -538,6 +554,14 @@ async def test_course_does_not_skip_ahead_to_a_finished_lesson_that_has_moved() 
         ProgressStore().save_solution(name, 1)
     async with drive(TotemvizApp()) as user:
         assert user.simulator.lessons.find_next_lesson().name == TRACKS["failures"].lessons[0]
+
+
+@pytest.mark.slow
+async def test_course_continues_with_the_replacement_of_the_last_lesson() -> None:
+    saved = TESTS / "lessons" / "data" / "version-2.3" / "unfinished" / "partition.json"
+    write_private_file(ProgressStore().get_path("partition"), saved.read_text())
+    async with drive(TotemvizApp()) as user:
+        assert user.simulator.lessons.find_next_lesson().name == "watchdog"
 
 
 @pytest.mark.slow
