@@ -737,7 +737,10 @@ class LessonRun:
         if not isinstance(self.session, Simulation):
             return None, self.session.cursor.position
         bookmark = self._bookmark if self._bookmark is not None else Bookmark.at_cursor(self.session)
-        return bookmark.branch.world.get_scenario_until(bookmark.event_count - 1), bookmark.position
+        # After a rewind, the previous step's faults still lie ahead on this branch, and mustn't happen again.
+        is_rewound = self.step is not None and self.step.rewind and bookmark.position <= self._task_start_id
+        last_id = self._task_start_id if is_rewound else bookmark.event_count - 1
+        return bookmark.branch.world.get_scenario_until(last_id), bookmark.position
 
     # Internal state
 
