@@ -113,7 +113,7 @@ def test_lesson_continues_at_the_furthest_point_after_stepping_back() -> None:
 def test_failed_task_pauses_playback_and_its_advice_works() -> None:
     """Check that going back 30 seconds, as the feedback advises, leaves time to restore the links."""
     run = LessonRun.open(find_lesson("watchdog"))
-    while (run.index, run.phase) != (1, Phase.TASK):
+    while (run.index, run.phase) != (2, Phase.TASK):
         complete_phase(run)
     run.session.advance(600 * SECOND)
     run.update()

@@ -190,6 +190,7 @@ def test_hints_omit_completed_actions() -> None:
     run = LessonRun.open(find_lesson("quorum"))
     hints = ("Select “{fault:partition}.”", "Press {key:play}.")
     run.lesson = make_lesson(msgspec.structs.replace(run.step, hints=hints))
+    complete_phase(run)
     run.session.intervene(CutLinks(nodes=(3,)))
     run.update()
     assert run.remaining_solution == ()

@@ -438,7 +438,7 @@ async def test_values_that_diverged_end_up_equal_with_the_token() -> None:
 async def test_hung_disk_is_shown_as_the_cause() -> None:
     async with drive(open_lesson("one-disk"), (80, 24)) as user:
         assert "blocked" in read_boxes(user, "pmxcfs")[-1]
-        assert re.search("━┿━+┿━+▶", read_view(user)), "one line leads through the page cache"
+        assert re.search("━+▶", read_view(user)), "a line leads from pmxcfs to the disk"
         assert "hangs" in read_boxes(user, "disk")[-1]
         assert re.search("disk hangs → .*pmxcfs blocked", read_view(user)), user.text
 
@@ -539,8 +539,11 @@ async def test_course_does_not_skip_ahead_to_a_finished_lesson_that_has_moved() 
 
 
 @pytest.mark.slow
-async def test_finished_comparison_survives_rereading() -> None:
-    async with drive(open_lesson("real-recording"), (80, 24)) as user:
+async def test_finished_comparison_survives_rereading(tmp_path: Path) -> None:
+    head, *steps = find_lesson("real-recording").path.read_text().split("[[steps]]")
+    path = tmp_path / "ends-with-a-comparison.toml"
+    path.write_text("[[steps]]".join([head, *steps[:2]]))
+    async with drive(open_lesson(str(path)), (80, 24)) as user:
         while not user.workspace.lesson.finished:
             await finish_phase(user)
         await user.press("r", "r", "r", "escape")

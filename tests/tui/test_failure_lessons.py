@@ -1,0 +1,104 @@
+"""The last screen of a step in the lessons about failures shows what the simulated daemons really do."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import AsyncIterator
+
+import pytest
+
+from tests.tui.harness import User, drive
+from tests.tui.lesson_player import finish_phase, open_lesson, read_boxes
+from totemviz.lessons.runner import Phase
+from totemviz.protocols.totem.states import GATHER
+
+pytestmark = pytest.mark.slow
+
+SMALL = (80, 24)
+
+
+async def stop_at_last_screens(user: User) -> AsyncIterator[None]:
+    """Play the open lesson, and yield at the explanation of each step."""
+    run = user.workspace.lesson
+    while not run.finished:
+        if run.phase is Phase.EXPLAIN:
+            yield
+        await finish_phase(user)
+
+
+def read_running_guests(user: User) -> list[list[str]]:
+    """Return the IDs of the VMs that each node is shown to run, after checking them against the simulation."""
+    shown = [re.findall(r"VM (\d+)\b(?! down)", box) for box in read_boxes(user, "guests")]
+    state = user.workspace.state
+    for nodeid, vmids in zip(sorted(state.nodes), shown, strict=True):
+        assert set(vmids) == {str(guest.vmid) for guest in state.guests.values() if nodeid in guest.runs_on}, user.text
+    return [sorted(vmids) for vmids in shown]
+
+
+def read_picture(user: User) -> str:
+    """Return the text of the view, without the narration and the lesson panel."""
+    return " ".join(user.lines[y] for y in user.simulator.views.region.line_range)
+
+
+async def test_two_nodes_lose_both_guests_without_the_qdevice_and_keep_both_with_it() -> None:
+    outcomes = []
+    async with drive(open_lesson("two-nodes"), SMALL) as user:
+        async for _ in stop_at_last_screens(user):
+            nodes = user.workspace.state.nodes.values()
+            voters = [node.info.nodeid for node in nodes if node.corosync_alive and node.qdevice_vote == "granted"]
+            picture = read_picture(user)
+            assert "QDevice" in picture
+            assert ("● QDevice" in picture) == bool(voters), user.text
+            outcomes.append((voters, read_running_guests(user)))
+    assert outcomes == [
+        ([], [[], []]),
+        ([1, 2], [["110"], ["120"]]),
+        ([1], [["110", "120"], []]),
+        ([1], [["110"], ["120"]]),
+    ]
+
+
+@pytest.mark.parametrize(
+    ("name", "guests_of_c"),
+    [("watchdog", [["130"], [], ["130"], []]), ("failover", [[], ["130"]]), ("maintenance", [[], [], ["130"]])],
+)
+async def test_guests_are_shown_where_they_run_and_no_node_is_in_gather(
+    name: str, guests_of_c: list[list[str]]
+) -> None:
+    seen = []
+    async with drive(open_lesson(name), SMALL) as user:
+        async for _ in stop_at_last_screens(user):
+            nodes = user.workspace.state.nodes.values()
+            assert not any(node.corosync_alive and node.state == GATHER for node in nodes), user.text
+            seen.append(read_running_guests(user)[-1])
+    assert seen == guests_of_c
+
+
+@pytest.mark.parametrize("name", ["dead-node", "quorum", "backup-traffic"])
+async def test_quorate_members_show_the_same_value(name: str) -> None:
+    async with drive(open_lesson(name), SMALL) as user:
+        async for _ in stop_at_last_screens(user):
+            boxes = zip(user.workspace.state.nodes.values(), read_boxes(user, "pmxcfs"), strict=True)
+            values = {
+                tuple(re.findall(r"cores: \d", box)) for node, box in boxes if node.corosync_alive and node.quorate
+            }
+            (value,) = values
+            assert len(value) == 1, user.text
+
+
+async def test_stall_without_a_write_shows_no_values_and_no_wire_to_a_hidden_box() -> None:
+    async with drive(open_lesson("one-disk"), SMALL) as user:
+        while (user.workspace.lesson.index, user.workspace.lesson.phase) != (1, Phase.EXPLAIN):
+            await finish_phase(user)
+        assert "hangs" in read_boxes(user, "disk")[-1]
+        assert not re.search("cores|cache|HA", read_picture(user)), user.text
+
+
+async def test_lesson_that_is_resumed_after_a_rewind_does_not_repeat_the_previous_fault() -> None:
+    async with drive(open_lesson("two-nodes"), SMALL) as user:
+        while user.workspace.lesson.index < 1:
+            await finish_phase(user)
+    async with drive(open_lesson("two-nodes"), SMALL) as user:
+        assert user.workspace.lesson.index == 1
+        await finish_phase(user)
+        assert read_running_guests(user) == [["110"], ["120"]]
