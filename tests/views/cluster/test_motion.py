@@ -3,15 +3,27 @@
 from __future__ import annotations
 
 from collections import Counter
+from collections.abc import Iterator
 from itertools import groupby
 
 import pytest
 
+from tests.interop.qdevice_recorder import build_conf
 from tests.tiers import mark_all_but
-from tests.views.cluster.motion_audit import Press, audit, find_node, iter_presses, list_visited_nodes, locate_nodes
+from tests.views.cluster.motion_audit import (
+    Press,
+    audit,
+    find_node,
+    iter_presses,
+    list_visited_nodes,
+    locate_nodes,
+    read_votes,
+)
+from tests.views.cluster.rack_reader import DrawnRack
 from tests.views.cluster.situations import at, simulate
 from totemviz.lessons.recordings import find_recording
-from totemviz.model.steps.layers import PICTURE_LAYERS, Picture
+from totemviz.model.steps.layers import PICTURE_LAYERS, Picture, resolve_layers
+from totemviz.model.steps.resync import ResyncStage, find_resync_stage
 from totemviz.model.steps.step import StepKind
 from totemviz.protocols.totem import effects as totem
 from totemviz.session.actions import apply_actions_job, show_actions
@@ -33,6 +45,7 @@ WRITE = "write"
 MESSAGE = do.SendMessage(node=3)
 LOSS = do.DropMessage(target=2)
 STALL = do.InjectDiskFault(node=3, fault="stuck")
+PAUSE = do.PauseProcess(node=2, duration=at(1))
 
 NETWORK = {Leg.TOKEN, Leg.SEND, Leg.FLIGHT}
 JOURNEY = set(Leg) - {Leg.STALL}
@@ -44,7 +57,11 @@ RUNS = {
     "lost write": (Picture.RACK, 3, [LOSS, WRITE], JOURNEY),
     "write in a split": (Picture.RACK, 4, [WRITE, 4, do.CutLinks(nodes=(2,))], JOURNEY),
     "write and power cut": (Picture.RACK, 3, [WRITE, 4, do.CutPower(node=3)], JOURNEY),
-    "write and stall": (Picture.RACK, 3, [STALL, 2, WRITE], set(Leg)),
+    "write and stall": (Picture.RACK, 3, [STALL, 2, WRITE], set(Leg) - {Leg.CACHE}),  # It has no page cache.
+    "write behind a gap": (Picture.RACK, 3, [LOSS, MESSAGE, 3, WRITE], JOURNEY),
+    "write to a paused node": (Picture.RACK, 3, [WRITE, 4, PAUSE], JOURNEY - {Leg.QUEUE, Leg.SEND}),
+    "pass to a dead node": (Picture.RACK, 5, [WRITE, 3, do.CutPower(node=2)], JOURNEY),
+    "write between two rings": (Picture.RACK, 5, [do.CutLinks(nodes=(2, 4)), 6, WRITE], JOURNEY),
 }
 """The picture, the number of nodes, the actions and numbers of presses, and the legs that must be seen."""
 
@@ -74,7 +91,7 @@ def read_row(frame: Canvas, y: int, columns: range) -> str:
 def test_every_move_is_in_the_event_log(name: str) -> None:
     picture, node_count, script, expected = RUNS[name]
     legs = set()
-    for press in iter_presses(start(picture, node_count, script), [(80, 6), (80, 19), SIZE]):
+    for press in iter_presses(start(picture, node_count, script), [(44, 26), (80, 6), (80, 19), SIZE]):
         audit(press)
         legs |= {move.sprite.leg for move in press.transition.moves}
     assert legs >= expected - ({Leg.QUEUE, Leg.SEND} if script[0] == WRITE else set())
@@ -134,7 +151,7 @@ def test_slide_does_not_add_a_token_to_a_picture_that_has_another_one() -> None:
 def test_copy_reaches_the_socket_of_a_paused_corosync() -> None:
     stepper = start(Picture.RING, 3, [MESSAGE])
     find_press(stepper, Leg.SEND)
-    run_job(apply_actions_job(stepper.session, [do.PauseProcess(node=2, duration=at(1))]))
+    run_job(apply_actions_job(stepper.session, [PAUSE]))
     moves = [move for press in iter_presses(stepper, [SIZE], limit=8) for move in press.list_moves(Leg.FLIGHT)]
     assert {move.key[1] for move in moves if move.has_arrived} == {1, 2}
 
@@ -253,7 +270,89 @@ def test_red_line_grows_from_the_disk(model: HostModel) -> None:
             rows = (frame.get_text(move.cells[0].y) for frame in press.list_frames())
             tips += (row.index("━") for row in rows if "━" in row)
     assert tips == sorted(tips, reverse=True)
-    assert len(set(tips)) > 10
+    boxes = {spot.term: spot.region for spot in press.after.canvas.hotspots}
+    shaft = range(boxes["pmxcfs"].right, boxes["disk"].x - 1)
+    assert len(set(tips).intersection(shaft)) > len(shaft) // 2, "the line jumps"
+
+
+def step_through_racks(stepper: Stepper, size: tuple[int, int]) -> Iterator[tuple[Press, DrawnRack]]:
+    return ((press, DrawnRack(press.scene, size)) for press in iter_presses(stepper, [size]))
+
+
+@pytest.mark.parametrize("size", [(80, 19), pytest.param(SIZE, marks=pytest.mark.slow)])
+def test_token_moves_in_the_step_that_passes_it_and_not_in_the_next(size: tuple[int, int]) -> None:
+    presses = iter_presses(start(Picture.RACK, 3, [WRITE]), [size])
+    passing = next(press for press in presses if isinstance(press.scene.state.last_event.body, totem.TokenPassed))
+    assert passing.list_moves(Leg.TOKEN)
+    assert "pass" in DrawnRack(passing.scene, size).read_label(1, "stage")
+    assert not next(presses).list_moves(Leg.TOKEN)
+
+
+@pytest.mark.slow
+def test_copy_behind_a_gap_stays_visible_until_pmxcfs_applies_it() -> None:
+    seen = []
+    for press, rack in step_through_racks(start(Picture.RACK, 3, [LOSS, MESSAGE, 3, WRITE]), SIZE):
+        if seen or any(move.key[1] == LOSS.target for move in press.list_moves(Leg.FLIGHT)):
+            seen.append(press.scene.nodes[LOSS.target].gap)
+            assert "cores: 4" in rack.read_server(LOSS.target)
+    assert any(seen)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("script", "has_qdevice", "has_votes"),
+    [
+        ([LOSS, WRITE], False, False),
+        ([LOSS, WRITE], True, True),
+        ([do.SetExpectedVotes(node=1, votes=5), 3, WRITE], False, True),
+        ([do.CutPower(node=4), 6, WRITE], False, True),
+    ],
+)
+def test_votes_stay_as_they_are_during_a_write(script: list[object], has_qdevice: bool, has_votes: bool) -> None:
+    options = {"conf": build_conf(4, "ffsplit")} if has_qdevice else {}
+    for size in (80, 19), SIZE:
+        presses = iter_presses(start(Picture.RACK, 4, script, **options), [size], limit=18)
+        first, *others = (read_votes(press.after.canvas) for press in presses)
+        assert bool(first) == has_votes
+        assert all(votes == first for votes in others)
+
+
+def test_lesson_about_quorum_shows_the_votes_of_a_complete_ring() -> None:
+    session = simulate(6)
+    scene = build_scene(RenderContext(session, session.cursor_time_ns), resolve_layers(["quorum", "client"]))
+    assert "3 of 3 votes" in [text for _, text in read_votes(DrawnRack(scene, (80, 13)).canvas)]
+
+
+@pytest.mark.slow
+def test_rings_agree_on_the_dots_and_a_rebooted_node_still_has_no_qdevice_vote() -> None:
+    stepper = start(Picture.RACK, 2, [do.CutLinks(nodes=(2,)), 40], conf=build_conf(2, "ffsplit"))
+    assert not stepper.session.cursor.state.nodes[2].qdevice_votes, "the node has rebooted"
+    scene = build_scene(RenderContext(stepper.session, stepper.session.cursor_time_ns), stepper.layers)
+    has_dots = set()
+    for width in range(80, 140):
+        rack = DrawnRack(scene, (width, 19))
+        assert "no" in rack.read_label(2, "ring_vote")
+        (is_dotted,) = {"●" in rack.read_label(nodeid, "votes") for nodeid in scene.nodes}
+        has_dots.add(is_dotted)
+    assert has_dots == {False, True}
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("size", [(80, 19), SIZE])
+def test_entries_of_a_resync_travel_to_the_outdated_node(size: tuple[int, int]) -> None:
+    stepper = start(Picture.RACK, 3, [do.CutLinks(nodes=(3,)), 6, WRITE, 12, do.RestoreLinks()])
+    racks = step_through_racks(stepper, size)
+    press, rack = next(each for each in racks if find_resync_stage(each[0].scene.state) is ResyncStage.SENT)
+    assert {move.key[1] for move in press.list_moves(Leg.SEND)} == {3}
+    assert rack.find(2, "not_needed"), "the multicast also reaches the node that is up to date"
+    press, rack = next(racks)
+    assert {move.key[1] for move in press.list_moves(Leg.FLIGHT)} == {3}
+    count = press.scene.state.find_resync(press.scene.now_ns).update_count
+    assert [f"{count} entries" in rack.read_label(nodeid, "sync_updates") for nodeid in (1, 2, 3)] == [
+        True,
+        False,
+        True,
+    ]
 
 
 def test_recorded_copies_land_on_the_step_that_delivers_them() -> None:

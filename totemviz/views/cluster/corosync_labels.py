@@ -28,6 +28,7 @@ STAGES = (
     create_label("stage", Tone.FAINT, "3 multicast", "3 send", term="multicast stage"),
     create_label("stage", Tone.FAINT, "4 update and pass", "4 pass on", term="pass stage"),
 )
+NO_QUORUM = "no quorum"
 MAX_VOTE_DOTS = 7
 MAX_LATENESS_NS = 1 * MS
 """How long an empty bar remains visible. A timer can fire slightly after its deadline."""
@@ -223,14 +224,17 @@ def label_ring(state: ClusterState, ring: RingGroup, layers: Collection[Layer], 
         yield create_label("ring_forming", Tone.MEMBERSHIP, "forming a new membership", "forming", term="membership")
         return
     is_split = len(ring.nodeids) < len(state.nodes)
-    wants_votes = is_split or Layer.QUORUM in layers or state.nodes[ring.witness].quorate is False
+    witness = state.nodes[ring.witness]
+    lacks_votes = witness.quorate is False or 0 <= witness.votes < witness.expected_votes
+    wants_votes = is_split or lacks_votes or Layer.QUORUM in layers
     votes = _label_votes(state, ring) if wants_votes and not is_stalled else NO_LABEL
     if votes:
         yield votes
     if Layer.WINDOW in layers and ring.token is not None:
         yield _label_window(state, ring.token.fcc + count_unreported_messages(state, ring.nodeids))
     if ring.might_have_more_nodes:
-        yield create_label("partial_ring", Tone.FAINT, "the ring might have more nodes", "members unknown", term="ring")
+        wordings = "the ring might have more nodes", "members unknown", "more nodes?"
+        yield create_label("partial_ring", Tone.FAINT, *wordings, term="ring")
     elif not (is_split and votes):
         yield create_label("ring", Tone.TOKEN, "logical ring", "ring", term="ring")
     if state.qdevice is not None and Layer.QUORUM not in layers:  # That layer draws the QDevice itself.
@@ -271,7 +275,7 @@ def _label_votes(state: ClusterState, ring: RingGroup) -> Label:
     if len({node.quorate for node in known}) != 1 or any(node.state == DaemonState.DOWN for node in members):
         return NO_LABEL
     node = known[0]
-    word = "quorate" if node.quorate else "no quorum"
+    word = "quorate" if node.quorate else NO_QUORUM
     tone = Tone.SUCCESS if node.quorate else Tone.PROBLEM
     if node.votes < 0:
         span = state.spans.get_current(node.info.nodeid, Part.QUORUM)

@@ -2,11 +2,10 @@
 
 from __future__ import annotations
 
-from totemviz.formatting import pluralize
 from totemviz.model.state.cluster import ClusterState
 from totemviz.model.state.file_sync import SyncRole
 from totemviz.model.state.node import NodeSnapshot
-from totemviz.views.cluster.scene import NO_LABEL, Label, create_label
+from totemviz.views.cluster.scene import IDLE_WIRE, NO_LABEL, Flow, Label, WireScene, create_label
 from totemviz.views.drawing.palette import Tone
 
 _TONES: dict[SyncRole | None, Tone] = {
@@ -30,20 +29,34 @@ def label_sync_role(state: ClusterState, node: NodeSnapshot, now_ns: int) -> Lab
     role = sync.find_role(node, is_simulated=state.is_simulated)
     suffix = f"→ {sync.versions[sync.leader].version}" if role is SyncRole.UPDATED else role
     label = _create_version_label(f"{version} {suffix}" if suffix else version, _TONES.get(role, Tone.DIM))
-    return label._replace(solid=role is SyncRole.LEADER)
+    if role is SyncRole.LEADER:
+        return label._replace(wordings=(*label.wordings, role), solid=True)
+    return label
 
 
 def _create_version_label(version: int | str, tone: Tone, kind: str = "tree_version") -> Label:
     return create_label(kind, tone, f"version {version}", f"v{version}", term="leader")
 
 
-def label_updates(state: ClusterState, nodeid: int, now_ns: int) -> Label:
-    """Return a label with the number of entries that a node has sent as the leader of a resync, or `NO_LABEL`."""
-    sync = state.find_file_sync(nodeid, now_ns)
-    if sync is None or sync.leader != nodeid or not sync.update_count:
-        return NO_LABEL
-    entries = pluralize(sync.updates, "entry", "entries")
-    return create_label("sync_updates", Tone.TEXT, f"sent {sync.update_count} {entries}", term="state transfer")
+def format_entries(count: int) -> str:
+    """Return a number of entries of /etc/pve, such as "1 entry"."""
+    return f"{count} entry" if count == 1 else f"{count} entries"
+
+
+def label_transfer(state: ClusterState, node: NodeSnapshot, now_ns: int) -> WireScene:
+    """Return the wire between corosync and pmxcfs, with the entries that a node has sent or adopted in a resync."""
+    sync = state.find_file_sync(node.info.nodeid, now_ns)
+    if sync is None or not sync.update_count:
+        return IDLE_WIRE
+    if sync.leader == node.info.nodeid:
+        flow, verb = Flow.BACKWARD, "sent"
+    elif node.info.nodeid in sync.list_updated(state.nodes, is_simulated=state.is_simulated):
+        flow, verb = Flow.FORWARD, "got"
+    else:
+        return IDLE_WIRE
+    entries = format_entries(sync.update_count)
+    caption = create_label("sync_updates", Tone.DATA, f"{verb} {entries}", entries, term="state transfer")
+    return WireScene(flow, Tone.DATA, caption)
 
 
 def label_version(node: NodeSnapshot) -> Label:
