@@ -268,6 +268,13 @@ def label_vote_counts(node: NodeSnapshot) -> Iterator[Label]:
         yield create_label("votes_needed", Tone.DIM, *wordings, term="quorum")
 
 
+def shorten_quorum(state: ClusterState, votes: Label, width: int) -> Label:
+    """Return a ring's quorum without its count. It keeps its dots only if those of every ring fit in `width` cells."""
+    dot_count = max(node.expected_votes for node in state.nodes.values())
+    has_room = dot_count + len(f" {NO_QUORUM}") <= width
+    return votes._replace(wordings=votes.wordings[-2:]) if has_room else votes.shorten()
+
+
 def _label_votes(state: ClusterState, ring: RingGroup) -> Label:
     """Return the votes of a ring, or `NO_LABEL` if they are unknown, or if its members haven't all counted them."""
     members = [state.nodes[nodeid] for nodeid in ring.nodeids]
