@@ -284,7 +284,7 @@ def test_token_of_an_idle_ring_keeps_turning_during_playback():
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("situation", "size"), [("qdevice", LARGE), ("partition", SMALL)])
+@pytest.mark.parametrize(("situation", "size"), [("five-split", LARGE), ("partition", SMALL)])
 def test_token_never_hides_the_captions_of_its_ring(situation, size):
     session = get_context(situation).session
     context = RenderContext(session, session.cursor_time_ns, is_time_lapse=True)
