@@ -348,11 +348,8 @@ def test_entries_of_a_resync_travel_to_the_outdated_node(size: tuple[int, int]) 
     press, rack = next(racks)
     assert {move.key[1] for move in press.list_moves(Leg.FLIGHT)} == {3}
     count = press.scene.state.find_resync(press.scene.now_ns).update_count
-    assert [f"{count} entries" in rack.read_label(nodeid, "sync_updates") for nodeid in (1, 2, 3)] == [
-        True,
-        False,
-        True,
-    ]
+    captions = [rack.read_label(nodeid, "sync_updates") for nodeid in (1, 2, 3)]
+    assert captions == [f"sent {count} entries", "", f"got {count} entries"]
 
 
 def test_recorded_copies_land_on_the_step_that_delivers_them() -> None:

@@ -55,7 +55,7 @@ def label_transfer(state: ClusterState, node: NodeSnapshot, now_ns: int) -> Wire
     else:
         return IDLE_WIRE
     entries = format_entries(sync.update_count)
-    caption = create_label("sync_updates", Tone.DATA, f"{verb} {entries}", entries, term="state transfer")
+    caption = create_label("sync_updates", Tone.DATA, f"{verb} {entries}", term="state transfer")
     return WireScene(flow, Tone.DATA, caption)
 
 
