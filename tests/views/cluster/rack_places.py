@@ -33,8 +33,8 @@ FIXED_KINDS = {
 
 def list_box_labels(node: NodeScene) -> dict[Box, tuple[Label, ...]]:
     return {
-        COROSYNC: (*node.corosync, node.timeout, node.queued_change, node.ring_id_write.caption),
-        PMXCFS: (node.values.memory, *node.pmxcfs, node.version, node.updates, node.value_notice),
+        COROSYNC: (*node.corosync, node.stage, node.timeout, node.queued_change, node.ring_id_write.caption),
+        PMXCFS: (node.values.memory, *node.pmxcfs, node.version, node.value_notice),
         CACHE: (node.values.cache,),
         DISK: (node.values.disk, *node.disk),
         HA: (node.ha_role, node.ha, node.ha_daemon, node.lock, node.watchdog),
