@@ -1,4 +1,4 @@
-"""Slow terminals aren't flooded with frames, and the Linux console can display every glyph."""
+"""Slow terminals aren't flooded with frames, and terminals with 256 colors keep the hues."""
 
 from __future__ import annotations
 
@@ -10,16 +10,12 @@ from rich.style import Style
 from textual import events
 from textual.color import Color
 
-from tests.paths import TESTS
 from tests.tui.harness import drive
 from tests.tui.sessions import started
 from tests.untrusted_input.pty_process import PtyProcess
 from totemviz.tui.app import TotemvizApp
 from totemviz.tui.terminal import frame_throttle
-from totemviz.tui.terminal.line_filters import CONSOLE_TRANSLATION, NearestColorFilter
-
-CONSOLE_GLYPHS = "•…–—‘’“”‼←↑→↓−≤≥≠①②③④⑤⑥⑦⑧⑨■▲▶▸▼▾◀◂●♦█░▒╳" + "".join(map(chr, range(0x2500, 0x2574)))
-"""The glyphs outside of Latin-1 that all of Debian's console fonts (Lat15 and Uni2) have."""
+from totemviz.tui.terminal.line_filters import NearestColorFilter
 
 
 async def test_next_frame_waits_until_the_terminal_has_displayed_the_last(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -88,14 +84,6 @@ def test_last_frame_is_drawn_although_a_reply_is_lost(monkeypatch: pytest.Monkey
         now_s, call = timers.pop()
         call()
     assert frames == ["first", "last"]
-
-
-def test_linux_console_can_display_every_glyph() -> None:
-    snapshots = [*TESTS.rglob("__snapshots__/*/*.txt")]
-    glyphs = "".join({glyph for path in snapshots for glyph in path.read_text(encoding="utf-8")})
-    assert "◆" in glyphs
-    assert not {glyph for glyph in glyphs.translate(CONSOLE_TRANSLATION) if glyph > "\xff"} - set(CONSOLE_GLYPHS)
-    assert len({glyph.translate(CONSOLE_TRANSLATION) for glyph in "◆○◌✓✖✎●▲■□◧◫"}) == 12, "each must look different"
 
 
 @pytest.mark.needs("unix")

@@ -21,10 +21,12 @@ from totemviz.tui.settings import Settings
 from totemviz.tui.terminal.frame_throttle import FrameThrottle
 from totemviz.tui.terminal.input_queue import InputQueue
 from totemviz.tui.terminal.line_filters import (
+    CONSOLE_THEME,
+    LinuxConsoleFilter,
     NearestColorFilter,
     SanitizingFilter,
     create_error_console,
-    create_linux_console_filters,
+    is_linux_console,
 )
 from totemviz.tui.themes import build_textual_theme, read_palette
 from totemviz.tui.widgets.dialogs import PromptDialog
@@ -60,8 +62,8 @@ class BaseApp(App[None]):
         if not settings.animations:
             self.animation_level = "none"
         self.error_console = create_error_console()
-        self._output_filters = [SanitizingFilter(), *create_linux_console_filters()]
-        self._color_filter = NearestColorFilter()
+        self._sanitizing_filter = SanitizingFilter()
+        self._terminal_filters: list[LineFilter] = []
         self.color_depth = ColorDepth.TRUECOLOR
         self._colors: dict[str, str] = {}
         self.set_keymap(settings.keys)
@@ -69,9 +71,19 @@ class BaseApp(App[None]):
     # Appearance
 
     async def run_async(self, **options: Any) -> None:
-        """Run the app at the terminal's color depth. Exports and tests bypass this method and use full color."""
-        self.color_depth = _COLOR_DEPTHS.get(str(self.console.color_system), ColorDepth.TRUECOLOR)
+        """Run the app within the terminal's limits. Exports and tests bypass this method and use full color."""
+        self.adapt_to_terminal()
         await super().run_async(**options)
+
+    def adapt_to_terminal(self) -> None:
+        """Use only the colors and the glyphs that the terminal has. Call this before the app starts."""
+        self.color_depth = _COLOR_DEPTHS.get(str(self.console.color_system), ColorDepth.TRUECOLOR)
+        if is_linux_console():
+            self.color_depth = ColorDepth.ANSI  # The console has 16 colors, even if COLORTERM claims more.
+            self.ansi_theme_dark = self.ansi_theme_light = CONSOLE_THEME
+            self._terminal_filters = [LinuxConsoleFilter()]
+        elif self.color_depth is ColorDepth.EIGHT_BIT:
+            self._terminal_filters = [NearestColorFilter()]
 
     def on_load(self) -> None:
         """Apply the theme before the first frame, so that the stylesheet is parsed only once."""
@@ -131,8 +143,7 @@ class BaseApp(App[None]):
 
         They escape control characters, and replace the glyphs and colors that the terminal lacks.
         """
-        color_filters = [self._color_filter] if self.color_depth is ColorDepth.EIGHT_BIT else []
-        return [*self._output_filters, *super().get_line_filters(), *color_filters]
+        return [self._sanitizing_filter, *super().get_line_filters(), *self._terminal_filters]
 
     def copy_to_clipboard(self, text: str) -> None:
         """Copy `text` to the clipboard with control characters escaped. Newlines and tabs are kept."""

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 from collections.abc import Sequence
 from functools import cache
 from itertools import islice
@@ -25,7 +24,7 @@ from totemviz.session.stepper import Stepper
 from totemviz.tui.commands.table import Command, Keymap
 from totemviz.tui.pages.cluster import ClusterView
 from totemviz.tui.terminal.delayed_call import call_after_delay
-from totemviz.tui.terminal.line_filters import LINUX_CONSOLE_TERM
+from totemviz.tui.terminal.line_filters import is_linux_console
 from totemviz.tui.widgets.dialogs import JobRunner, MenuItem, build_menu_options
 from totemviz.tui.widgets.footer import KeyFooter, KeyHint
 from totemviz.tui.widgets.messages import CommandRequested
@@ -110,7 +109,7 @@ class StartScreen(Screen[None]):
 
     def compose(self) -> ComposeResult:
         name = _draw_logo([("totem", "viz")])
-        has_half_blocks = os.environ.get("TERM") != LINUX_CONSOLE_TERM
+        has_half_blocks = not is_linux_console()
         yield Static(_draw_logo(LOGO) if has_half_blocks else name, id="logo")
         yield Static(name, id="name")
         yield Static(TAGLINE, id="tagline")

@@ -3,8 +3,10 @@
 Textual draws text as it is, so `SanitizingFilter` escapes control characters (see `totemviz.sanitize`). It preserves
 the width of each line by truncating the end.
 
-`LinuxConsoleGlyphFilter` is for the Linux virtual console, which draws all glyphs that its font lacks as the same
-symbol. The replacements come from the character tables of Debian's console fonts.
+`LinuxConsoleFilter` is for the Linux virtual console, which is the screen of a Proxmox VE node. The console draws all
+glyphs that its font lacks as the same symbol, so the filter uses only those that both the kernel's font
+(`drivers/tty/vt/cp437.uni`) and Debian's fonts have. The console also has no bright backgrounds, and it shows bold,
+dim, italic, and underlined text by changing the text's color (`drivers/tty/vt/vt.c: build_attr`).
 
 `NearestColorFilter` is for terminals with 256 colors, which is the default in tmux and over SSH. The built-in themes
 define colors for such terminals, but Textual creates more colors by blending, such as those behind a dialog. Rich's own
@@ -19,10 +21,12 @@ from functools import lru_cache
 from math import dist
 
 from rich.color import Color as RichColor
+from rich.color import ColorSystem, parse_rgb_hex
 from rich.color_triplet import ColorTriplet
 from rich.console import Console
 from rich.segment import Segment
 from rich.style import Style
+from rich.terminal_theme import TerminalTheme
 from textual.color import Color
 from textual.filter import LineFilter
 
@@ -57,16 +61,19 @@ def create_error_console() -> Console:
     return Console(stderr=True, markup=False, highlight=False, color_system=None)
 
 
-LINUX_CONSOLE_TERM = "linux"
-"""The value of `TERM` on the Linux virtual console."""
-
 BRAILLE_BASE = 0x2800
 _GLYPH_FALLBACKS = {
-    **dict(zip("◆○◌✓✖✗✎△❚↖↗↘↙↔⋮⋯►◄", "♦o~+XX»▲|↑↑↓↓-:…▶◀", strict=True)),
+    **dict(zip("◆○◌✓✖✗✎△❚↖↗↘↙↔⋮⋯►◄", "♦o~+XX»▲|↑↑↓↓-:.▶◀", strict=True)),
     **dict(zip("▷◁", "><", strict=True)),  # Packets that haven't arrived.
     **dict(zip("□◧◫⊕", "_%=&", strict=True)),  # Guests (except a running one, ■) and the QDevice.
     **dict(zip("▁▂▃▄▅▆▇▀▓▉▊▋▌▍▎▏▐▕▔", "____▒▒▒▒▒▒▒▒││││││─", strict=True)),
     **dict(zip("✕‖╵╷╴╶›≈≥", "X|││──>~>", strict=True)),
+    **dict(zip("●▸▾◂╳…“”‘’–—−≠", "•▶▼◀X.\"\"''---#", strict=True)),
+    **dict(zip("①②③④⑤⑥⑦⑧⑨", "123456789", strict=True)),
+    **dict(zip("╭╮╰╯┯", "┌┐└┘┬", strict=True)),
+    **dict(zip("┄┈╌┆┊┇", "---:::", strict=True)),
+    # Debian's fonts draw double lines as single lines, so those can't mark the box of the current step.
+    **dict(zip("━┃╿┏┓┗┛┣┫┳┻╋╂┿", "=║║###########", strict=True)),
     "⏳": "zz",
     "🔎": "/ ",
 }
@@ -98,19 +105,57 @@ CONSOLE_TRANSLATION = str.maketrans(
 )
 
 
-class LinuxConsoleGlyphFilter(LineFilter):
-    """A line filter that replaces the glyphs that the Linux console lacks with others of equal width."""
+_VGA_COLORS = (
+    "000000 aa0000 00aa00 aa5500 0000aa aa00aa 00aaaa aaaaaa 555555 ff5555 55ff55 ffff55 5555ff ff55ff 55ffff ffffff"
+)
+_TRIPLETS: list[tuple[int, int, int]] = [*map(parse_rgb_hex, _VGA_COLORS.split())]
+CONSOLE_THEME = TerminalTheme(_TRIPLETS[0], _TRIPLETS[7], _TRIPLETS[:8], _TRIPLETS[8:])
+"""The console's colors. Behind a menu, Textual converts filtered colors back to RGB, which must not change them."""
+
+_BLACK = 0
+_GRAY = 7
+_BRIGHT = 8
+"""The difference between the numbers of a bright color and of its plain version."""
+_WHITE = _GRAY + _BRIGHT
+_LIGHT_BACKGROUNDS = (2, 6, _GRAY)
+"""Green, cyan, and gray need black text. The other backgrounds need white text, including yellow, which is brown."""
+
+
+def _find_standard_number(color: RichColor | None, default: int) -> int:
+    number = None if color is None else color.downgrade(ColorSystem.STANDARD).number
+    return default if number is None else number
+
+
+@lru_cache(maxsize=1024)
+def _use_console_colors(style: Style) -> Style:
+    """Return a style that has no attributes and a plain background, with text that is readable on it."""
+    text = _find_standard_number(style.color, _GRAY)
+    background = _find_standard_number(style.bgcolor, _BLACK)
+    if style.reverse:
+        text, background = background, text
+    if background != _BLACK:
+        background %= _BRIGHT
+        text = _BLACK if background in _LIGHT_BACKGROUNDS else _WHITE
+    elif style.bold and _BLACK < text < _BRIGHT:
+        text += _BRIGHT
+    colors = Style.from_color(RichColor.from_ansi(text), RichColor.from_ansi(background))
+    return colors + Style.from_meta(style.meta)  # Textual finds the target of a click in the metadata.
+
+
+class LinuxConsoleFilter(LineFilter):
+    """A line filter that replaces the glyphs and the styles that the Linux console lacks."""
 
     def apply(self, segments: list[Segment], background: Color) -> list[Segment]:
-        """Return a line's segments with the glyphs that the Linux console lacks replaced. `background` is ignored."""
+        """Return a line's segments as the Linux console can show them, at the same width. `background` is ignored."""
         return [
-            Segment(segment.text.translate(CONSOLE_TRANSLATION), segment.style, segment.control) for segment in segments
+            Segment(text.translate(CONSOLE_TRANSLATION), style and _use_console_colors(style), control)
+            for text, style, control in segments
         ]
 
 
-def create_linux_console_filters() -> list[LineFilter]:
-    """Return a `LinuxConsoleGlyphFilter` in a list on the Linux console, or an empty list elsewhere."""
-    return [LinuxConsoleGlyphFilter()] if os.environ.get("TERM") == LINUX_CONSOLE_TERM else []
+def is_linux_console() -> bool:
+    """Return whether the terminal is the Linux virtual console."""
+    return os.environ.get("TERM") == "linux"
 
 
 _FIXED_COLORS = {number: RichColor.from_ansi(number).get_truecolor() for number in range(16, 256)}
