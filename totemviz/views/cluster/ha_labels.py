@@ -6,13 +6,13 @@ from collections.abc import Collection, Sequence
 from itertools import product
 
 from totemviz.events.events import WORLD
-from totemviz.events.state_table import Severity
 from totemviz.events.status import Part, State
 from totemviz.formatting import format_count, format_seconds, pluralize
 from totemviz.model.narration.formatting import format_guest, format_nodes
 from totemviz.model.state.cluster import ClusterState
 from totemviz.model.state.guest import GuestSnapshot
 from totemviz.model.state.node import NodeSnapshot
+from totemviz.model.state.periods import select_spans
 from totemviz.model.state.spans import Span
 from totemviz.views.cluster.scene import NO_LABEL, Label, create_label
 from totemviz.views.cluster.status_labels import WRITE_PATH, StatusLabels, label_span
@@ -80,7 +80,8 @@ def label_ha(state: ClusterState, statuses: StatusLabels, problems: Sequence[Spa
     if label.kind == State.MASTER_MISSING and left:
         countdown = f"no HA master, its lock expires in {left}", "no HA master"
         return label._replace(wordings=countdown, share=None)
-    awaited = sorted(span.node for span in problems if span.state is State.AWAITING_LOCK)
+    waits = select_spans(problems, State.AWAITING_LOCK)
+    awaited = sorted(wait.node for wait in waits if not _is_lock_free(state, wait))
     if label or not (is_master and awaited):
         return label
     names = format_nodes(state, awaited)
@@ -89,14 +90,21 @@ def label_ha(state: ClusterState, statuses: StatusLabels, problems: Sequence[Spa
     return create_label(State.AWAITING_LOCK, Tone.MEMBERSHIP, *wordings, term="HA lock")
 
 
+def _is_lock_free(state: ClusterState, wait: Span) -> bool:
+    """Return whether an awaited lock has expired. The wait remains open until the master has recovered the guests."""
+    expiries = select_spans(state.spans, State.LOCK_EXPIRED)
+    return any(expiry.node == wait.node and expiry.id > wait.id for expiry in expiries)
+
+
 def label_watchdog(state: ClusterState, node: NodeSnapshot, statuses: StatusLabels) -> Label:
     """Return the state of a node's watchdog, or `NO_LABEL` if the node is off."""
     if span := statuses.find(Part.WATCHDOG):
         label = statuses.label(Part.WATCHDOG).add_prefix("watchdog ")
         left = statuses.format_time_left(Part.WATCHDOG)
-        brief = span.row.labels[-1] if span.row.severity is Severity.FAULT else left
-        shortest = f"watchdog {'≈' * span.is_inferred}{brief}"
-        return label._replace(wordings=(*label.wordings, shortest)) if left else label
+        if not (left and span.row.brief_countdown):
+            return label
+        brief = span.row.brief_countdown.format(left=f"≈{left}" if span.is_inferred else left)
+        return label._replace(wordings=(*label.wordings[:-1], brief))  # It replaces the wording without the time.
     status = state.spans.get_state(node.info.nodeid, Part.WATCHDOG)
     if node.is_powered_off:
         return NO_LABEL

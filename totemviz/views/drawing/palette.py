@@ -1,7 +1,7 @@
 """The color roles of the drawings, and their colors in a theme.
 
-Each hue has one meaning: amber is the token, blue is data, red is a problem, violet is a membership change, and green
-is success. Everything else is gray. No meaning depends on color alone.
+Each hue has one meaning: amber is the token, blue is data, red is a problem, violet is a membership change or HA's
+reaction to one, and green is success. Everything else is gray. No meaning depends on color alone.
 """
 
 from __future__ import annotations
