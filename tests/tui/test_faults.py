@@ -377,3 +377,18 @@ async def test_escape_closes_the_list_of_all_steps() -> None:
         await user.press("escape")
         assert user.app.screen is user.simulator
         assert not user.simulator.views.timeline.lists_all_steps
+
+
+@pytest.mark.slow
+async def test_ring_offers_the_rack_instead_of_a_token_visit_during_a_step_about_ha() -> None:
+    async with drive(open_sandbox(), (80, 24)) as user:
+        await user.press("x")
+        await user.submit("isolate")
+        await user.press("v")
+        for _ in range(30):
+            if "watchdog" in user.lines[1]:
+                break
+            await user.press("right")
+        assert "» watchdog" in user.text
+        assert "multicast" not in user.text
+        assert "v rack" in user.lines[-1]

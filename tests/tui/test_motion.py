@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
-from itertools import pairwise
+from itertools import groupby, pairwise
 from pathlib import Path
 from types import SimpleNamespace
 
@@ -65,13 +65,13 @@ class Viewer:
         await self.user.settle()
 
     async def watch(self, key: str) -> list[str]:
-        """Press a key, and return the distinct screens until the motion has ended."""
+        """Press a key, and return each change of the screen until the motion has ended."""
         await self.user.press(key)
         screens = [self.user.text]
         for _ in range(SAMPLES):
             await self.wait(TRANSITION_S / SAMPLES + 0.001)
             screens.append(self.user.text)
-        return list(dict.fromkeys(screens))
+        return [screen for screen, _ in groupby(screens)]
 
     async def collect_legs(self, *keys: str) -> set[Leg]:
         legs = set()

@@ -134,7 +134,7 @@ def test_panel_keeps_the_values_that_each_stage_has_changed():
 
 def test_each_phase_of_a_membership_change_has_its_own_picture_and_no_node_moves():
     session = simulate(4.5, do.CutPower(at=at(3), node=3))
-    assert "━" in "".join(read_node(draw(session, SMALL, resolve_layers(["fault"])), 1)), "the rack has the bar too"
+    assert "▄" in "".join(read_node(draw(session, SMALL, resolve_layers(["fault"])), 1)), "the rack has the bar too"
     canvases = [draw(session, LESSON)]
     while any(3 in session.cursor.state.nodes[nodeid].members for nodeid in (1, 2)):
         canvases.append(draw(seek(session, totem.StateEntered), LESSON))

@@ -37,6 +37,13 @@ def _trace_path(start: Offset, curve: Curve, end: Offset) -> tuple[Offset, ...]:
     return *_trace_link(start, cells[0]), *cells[:-1], *_trace_link(cells[-1], end), end
 
 
+@lru_cache(maxsize=256)
+def _list_cells_outside(curve: Curve, *boxes: Region) -> tuple[Offset, ...]:
+    """Return the cells of a curve at which the token, with its padding, doesn't cover any of the boxes."""
+    covered = [box.grow((0, 1, 0, 1)) for box in boxes]
+    return tuple(cell for cell in plot(curve) if not any(box.contains(*cell) for box in covered))
+
+
 def _find_nearest(path: Sequence[Offset], cell: Offset) -> int:
     return path.index(min(path, key=partial(math.dist, cell)))
 
@@ -80,9 +87,13 @@ class RingTracks:
         for x, y in middles:
             region = Region(x - width // 2, y, width, 1).translate_inside(self._area)
             if width <= self._area.width and not any(map(region.overlaps, self._taken)):
-                self._taken.append(region.grow((0, 1, 0, 1)))
+                self.reserve(region)
                 return region
         return None
+
+    def reserve(self, region: Region) -> None:
+        """Keep later labels out of a region, and one cell away from its ends."""
+        self._taken.append(region.grow((0, 1, 0, 1)))
 
     def draw_curve(self, curve: Curve, color: Paint) -> None:
         """Draw a curve with Braille dots."""
@@ -113,11 +124,15 @@ class RingTracks:
         """
         nodeids = tuple(seats)
         cells = [*seats.values()]
-        legs = [*map(_trace_path, cells, self.trace_hops(nodeids).values(), cells[1:] + cells)]
+        legs = [*map(self._trace_token_leg, cells, self.trace_hops(nodeids).values(), cells[1:] + cells)]
         index = nodeids.index(holder)
         path = tuple(chain(*legs))
         origin = lap * len(path) + sum(map(len, legs[:index]))
         return Sprite("◆", Tone.TOKEN, path, origin + _find_nearest(legs[index], cell), Leg.TOKEN, origin=origin)
+
+    def _trace_token_leg(self, seat: Offset, hop: Curve, next_seat: Offset) -> tuple[Offset, ...]:
+        """Return the cells from one seat to the next. The token skips the rest of each node, so it covers no name."""
+        return seat, *_list_cells_outside(hop, *self._boxes.values()), next_seat
 
     def create_packet_sprite(self, source: int, target: int, cell: Offset, slot: Region) -> Sprite:
         """Return the sprite, without its text, of a packet that is at `cell` and will land in `slot`."""

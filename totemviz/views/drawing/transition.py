@@ -244,7 +244,7 @@ def _erase(frame: Canvas, move: Move, ahead: Sequence[Offset]) -> None:
 def _draw_chips(frame: Canvas, chips: Iterable[tuple[Sprite, Offset]]) -> None:
     """Draw each sprite centered on its cell. The copies of a packet share one chip until their paths separate."""
     drawn: dict[Hashable, list[Region]] = defaultdict(list)
-    for sprite, (x, y) in chips:
+    for sprite, (x, y) in sorted(chips, key=lambda chip: chip[0].leg is Leg.TOKEN):  # Nothing covers the token.
         width = cell_len(sprite.text) + 2
         region = Region(x - width // 2, y, width, 1).translate_inside(Region(0, 0, frame.width, frame.height))
         if not any(map(region.overlaps, drawn[sprite.leg])):
