@@ -49,19 +49,21 @@ PAUSE = do.PauseProcess(node=2, duration=at(1))
 
 NETWORK = {Leg.TOKEN, Leg.SEND, Leg.FLIGHT}
 JOURNEY = set(Leg) - {Leg.STALL}
+WITHOUT_CACHE = JOURNEY - {Leg.CACHE}
+"""The legs of a write after a network fault, when HA has taken the place of the page cache."""
 RUNS = {
     "lost message": (Picture.RING, 3, [LOSS, MESSAGE], NETWORK),
     "lost token": (Picture.RING, 4, [do.DropToken(), MESSAGE], NETWORK),
     "split": (Picture.RING, 5, [MESSAGE, 3, do.CutLinks(nodes=(4, 5))], NETWORK),
     "power cut": (Picture.RING, 4, [MESSAGE, 3, do.CutPower(node=2)], NETWORK),
     "lost write": (Picture.RACK, 3, [LOSS, WRITE], JOURNEY),
-    "write in a split": (Picture.RACK, 4, [WRITE, 4, do.CutLinks(nodes=(2,))], JOURNEY),
+    "write in a split": (Picture.RACK, 4, [WRITE, 4, do.CutLinks(nodes=(2,))], WITHOUT_CACHE),
     "write and power cut": (Picture.RACK, 3, [WRITE, 4, do.CutPower(node=3)], JOURNEY),
     "write and stall": (Picture.RACK, 3, [STALL, 2, WRITE], set(Leg) - {Leg.CACHE}),  # It has no page cache.
     "write behind a gap": (Picture.RACK, 3, [LOSS, MESSAGE, 3, WRITE], JOURNEY),
     "write to a paused node": (Picture.RACK, 3, [WRITE, 4, PAUSE], JOURNEY - {Leg.QUEUE, Leg.SEND}),
     "pass to a dead node": (Picture.RACK, 5, [WRITE, 3, do.CutPower(node=2)], JOURNEY),
-    "write between two rings": (Picture.RACK, 5, [do.CutLinks(nodes=(2, 4)), 6, WRITE], JOURNEY),
+    "write between two rings": (Picture.RACK, 5, [do.CutLinks(nodes=(2, 4)), 6, WRITE], WITHOUT_CACHE),
 }
 """The picture, the number of nodes, the actions and numbers of presses, and the legs that must be seen."""
 
