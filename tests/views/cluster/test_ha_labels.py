@@ -38,7 +38,9 @@ def test_labels_of_a_fence_and_a_failover() -> None:
         if state in (State.WATCHDOG_OVERDUE, State.WATCHDOG_EXPIRED):
             watchdog = press.scene.nodes[3].watchdog
             assert not any("reset in" in wording for wording in watchdog.wordings)
-            assert re.fullmatch(r"\w+ in \d+ s", watchdog.fit(NARROW_BOX_WIDTH - len(MARKER)))
+            brief = watchdog.fit(NARROW_BOX_WIDTH - len(MARKER))
+            assert re.search(r"\d+ s$", brief)
+            assert ("fenc" in brief) == (state is State.WATCHDOG_EXPIRED), "only the last countdown ends in a fence"
         if state is State.AWAITING_LOCK:
             assert waits
         if state is State.LOCK_EXPIRED:
