@@ -87,6 +87,8 @@ async def test_membership_lesson_shows_the_sets_the_loop_and_a_ring_that_lasts(s
         assert find_all(user, r"fail (\w+)")[-2:] == ["C", "C"]
         assert find_all(user, r"(\w+) lap ═")[-4:] == ["first", "first", "second", "second"]
         assert find_all(user, r"● +● new membership ([\d.]+)")[-1] == str(ring_id)
+
+        await play_step(user)
         user.workspace.lesson.start_free_play()
         session.advance(20 * SECOND)
         for daemon in get_totem(user, A), get_totem(user, B):

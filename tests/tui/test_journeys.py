@@ -75,7 +75,7 @@ class Traveler:
         if rows := read_source_panel(user):
             text = f"[{rows[0]}] {sentences[0]}"
         if frame.trail:
-            trail = frame.pictures[0].rstrip().splitlines()[-1].strip()
+            trail = frame.pictures[0].rstrip().splitlines()[-1].strip(" ▔")
             text += f"\n    Trail: {trail.replace('→  ', '→ ')}"  # The highlight's padding isn't part of the text.
         return wrap(f"{key:5} {frame.moment.time_ns / SECOND:6.1f} s  {nodes or '-':4} {text}")
 

@@ -453,6 +453,7 @@ async def test_resent_token_shows_no_stages_of_an_earlier_visit() -> None:
         while not user.workspace.lesson.finished:
             await finish_phase(user)
         assert "resends message" not in read_view(user)
+        assert "token resent by A" in read_view(user)
 
 
 @pytest.mark.slow

@@ -82,6 +82,8 @@ def _describe(scene: ClusterScene, ring: RingScene) -> _Contents:
     if token is None:
         return _Contents(create_label("no_token", Tone.FAINT, "no token" if state.is_simulated else "token not seen"))
     title = create_label("token", token.tone, _TOKEN_TITLES[token.motion].format(format_node(state, token.node)))
+    if state.token.resends and token.motion is TokenMotion.IN_FLIGHT:
+        title = create_label("token", token.tone, f"◆ token resent by {format_node(state, token.node)}")
     visit = state.visit
     is_moving = token.motion in (TokenMotion.VISITING, TokenMotion.IN_FLIGHT)
     if visit is None or visit.node != token.node or not is_moving or state.token.resends:  # A resend isn't a visit.

@@ -27,6 +27,8 @@ def draw_countdown(canvas: Canvas, row: Region, cluster: StallCluster, *, is_fad
     elif cluster.rescue:
         countdown, now_ns = cluster.rescue
         label = f"{format_wait(cluster.rescue.margin_ns)} to spare"
+        if countdown.limit is State.WATCHDOG_EXPIRED:
+            label = f"watchdog: {label}"
         tone = Tone.SUCCESS
         colors = (Tone.SUCCESS, Tone.SUCCESS)
     else:
