@@ -48,7 +48,7 @@ async def test_two_nodes_lose_both_guests_without_the_qdevice_and_keep_both_with
             voters = [node.info.nodeid for node in nodes if node.corosync_alive and node.qdevice_vote == "granted"]
             picture = read_picture(user)
             assert "QDevice" in picture
-            assert ("● QDevice" in picture) == bool(voters), user.text
+            assert bool(re.search("● (QDevice )?vote", picture)) == bool(voters), user.text
             outcomes.append((voters, read_running_guests(user)))
     assert outcomes == [
         ([], [[], []]),
