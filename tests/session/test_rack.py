@@ -28,6 +28,7 @@ from totemviz.views.drawing.context import RenderContext
 
 OLD = "cores: 2"
 NEW = "cores: 4"
+ERASED = "RAM erased"
 STALL = do.StallDisk(node=3, duration=Duration(30 * SECOND))
 
 
@@ -91,7 +92,7 @@ def test_power_cut_on_all_nodes_is_one_step_that_leaves_only_the_old_value() -> 
     tour.forward()
     show_actions(tour.stepper, run_job(apply_actions_job(tour.session, [do.CutPower(node=each) for each in (1, 2, 3)])))
     assert [span.node for span in tour.stepper.step.spans] == [1, 2, 3]
-    assert {read_values(tour, nodeid) for nodeid in (1, 2, 3)} == {("erased", "erased", OLD)}
+    assert {read_values(tour, nodeid) for nodeid in (1, 2, 3)} == {(ERASED, ERASED, OLD)}
     assert read_scene(tour).nodes[1].client.state.kind == "client_ok"
 
 
@@ -514,7 +515,43 @@ def test_boxes_stay_in_place_for_a_power_cut_after_a_flushed_write() -> None:
     small_after, large_after = draw_racks(tour)
     assert small_after.layout.servers == small.layout.servers
     assert list(large_after.layout.servers[1].boxes) == [*large.layout.servers[1].boxes, HA]
-    assert read_values(tour, 1) == ("erased", "erased", NEW)
+    assert read_values(tour, 1) == (ERASED, ERASED, NEW)
+
+
+@pytest.mark.slow
+def test_client_keeps_its_ok_after_its_node_loses_power() -> None:
+    tour = start(Picture.RACK)
+    write(tour, 1)
+    step_to_ok(tour)
+    tour.act(do.CutPower(node=1))
+    for _ in range(4):
+        for rack in draw_racks(tour):
+            assert (
+                bool(rack.find(1, "heading"))
+                == bool(rack.find(1, "client_ok"))
+                == any(read_scene(tour).nodes[1].client)
+            )
+        tour.forward()
+
+
+@pytest.mark.slow
+def test_refused_write_stays_marked_as_failed_beside_the_wire_of_ha() -> None:
+    tour = start(Picture.RACK)
+    tour.act(do.CutLinks(nodes=(3,)))
+    step_to(tour, State.WATCHDOG_OVERDUE)
+    write(tour, 3)
+    step_to(tour, State.WATCHDOG_EXPIRED)
+    assert all("✕" in rack.read_label(3, "client_failed") for rack in draw_racks(tour))
+
+
+@pytest.mark.slow
+def test_temporary_file_of_a_save_stays_visible_until_it_is_renamed() -> None:
+    tour = start(Picture.RACK)
+    tour.act(do.WriteFile(node=1, path="datacenter.cfg", content="keyboard: en-us\n"))
+    for _ in range(3):
+        step_to_stage(tour, WriteStage.APPLIED, 1)
+        is_temporary = bool(read_scene(tour).nodes[1].pmxcfs.content)
+        assert all(bool(rack.find(1, "temporary")) == is_temporary for rack in draw_racks(tour))
 
 
 @pytest.mark.slow

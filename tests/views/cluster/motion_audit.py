@@ -203,10 +203,12 @@ def check_votes(press: Press, rack: DrawnRack) -> None:
     flights = press.list_moves(Leg.FLIGHT)
     votes = [each for each in rack.placed if each.label.kind in (*VOTE_KINDS, "ring_forming")]
     for label, text, region in votes:
-        assert text in label.wordings or label.kind == "vote_count", f"{text!r} is orphaned"
+        lines = [each.text for each in votes if each.label is label and abs(each.region.y - region.y) <= 1]
+        can_wrap = label.kind in ("vote_count", "ring_forming")
+        assert text in label.wordings or (can_wrap and " ".join(lines) in label.wordings), f"{text!r} is orphaned"
         beside = [nodeid for nodeid, server in rack.layout.servers.items() if region.y in server.region.line_range]
         for ring in map(press.scene.find_ring, beside if label.kind != "ring_vote" else ()):
-            own = (each.wordings[-1] for each in (*ring.captions, *ring.vote_counts))
+            own = (wording for each in (*ring.captions, *ring.vote_counts) for wording in each.wordings)
             assert label.wordings[-1] in own, f"{text!r} is beside another ring"
         if rack.canvas.width >= 80 and rack.layout.shape.upper and len({move.key[0] for move in flights}) == 1:
             wires = (cell for move in flights for cell in move.sprite.route)

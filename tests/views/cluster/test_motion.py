@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections import Counter
 from collections.abc import Iterator
 from itertools import groupby
@@ -347,6 +348,7 @@ def test_entries_of_a_resync_travel_to_the_outdated_node(size: tuple[int, int]) 
     press, rack = next(each for each in racks if find_resync_stage(each[0].scene.state) is ResyncStage.SENT)
     assert {move.key[1] for move in press.list_moves(Leg.SEND)} == {3}
     assert rack.find(2, "not_needed"), "the multicast also reaches the node that is up to date"
+    assert all(re.search(r"\d", rack.read_label(nodeid, "tree_version")) for nodeid in (1, 2, 3))
     press, rack = next(racks)
     assert {move.key[1] for move in press.list_moves(Leg.FLIGHT)} == {3}
     count = press.scene.state.find_resync(press.scene.now_ns).update_count

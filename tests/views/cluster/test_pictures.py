@@ -231,6 +231,9 @@ def test_rack_has_the_places_of_a_value_in_order_with_the_fsync_between_the_last
 def test_tall_corosync_box_lists_the_four_stages():
     rack = DrawnRack(build_scene(get_context("write")), LARGE)
     assert re.findall(r"\b\d\b", rack.read_box(2, "corosync")) == ["1", "2", "3", "4"]
+    session = seek(start_write(), totem.MessageSubmitted)
+    queued = DrawnRack(build_scene(RenderContext(session, session.cursor_time_ns)), LARGE)
+    assert re.search(r"1 .* 2 .* 3 .* 4 .* send queue", queued.read_box(1, "corosync"))
 
 
 @pytest.mark.slow

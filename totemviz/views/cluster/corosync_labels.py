@@ -221,7 +221,8 @@ def label_token_fields(state: ClusterState, ring: RingGroup, layers: Collection[
 def label_ring(state: ClusterState, ring: RingGroup, layers: Collection[Layer], *, is_stalled: bool) -> Iterator[Label]:
     """Yield the captions of a ring, with the most important one first. A stalled ring's votes might be outdated."""
     if ring.status is RingStatus.FORMING:
-        yield create_label("ring_forming", Tone.MEMBERSHIP, "forming a new membership", "forming", term="membership")
+        wordings = "forming a new membership", "membership forming", "forming"
+        yield create_label("ring_forming", Tone.MEMBERSHIP, *wordings, term="membership")
         return
     is_split = len(ring.nodeids) < len(state.nodes)
     witness = state.nodes[ring.witness]
@@ -272,7 +273,8 @@ def shorten_quorum(state: ClusterState, votes: Label, width: int) -> Label:
     """Return a ring's quorum without its count. It keeps its dots only if those of every ring fit in `width` cells."""
     dot_count = max(node.expected_votes for node in state.nodes.values())
     has_room = dot_count + len(f" {NO_QUORUM}") <= width
-    return votes._replace(wordings=votes.wordings[-2:]) if has_room else votes.shorten()
+    dotted, *_ = votes.wordings[-2:]
+    return votes._replace(wordings=(dotted,)) if has_room else votes.shorten()
 
 
 def _label_votes(state: ClusterState, ring: RingGroup) -> Label:

@@ -27,11 +27,10 @@ def label_sync_role(state: ClusterState, node: NodeSnapshot, now_ns: int) -> Lab
     if not sync.is_decided(state.nodes):
         return _create_version_label(version, Tone.HEAD)
     role = sync.find_role(node, is_simulated=state.is_simulated)
-    suffix = f"→ {sync.versions[sync.leader].version}" if role is SyncRole.UPDATED else role
+    current = sync.versions[sync.leader].version if role is SyncRole.UPDATED else version
+    suffix = f"→ {current}" if role is SyncRole.UPDATED else role
     label = _create_version_label(f"{version} {suffix}" if suffix else version, _TONES.get(role, Tone.DIM))
-    if role is SyncRole.LEADER:
-        return label._replace(wordings=(*label.wordings, role), solid=True)
-    return label
+    return label._replace(wordings=(*label.wordings, f"v{current}"), solid=role is SyncRole.LEADER)
 
 
 def _create_version_label(version: int | str, tone: Tone, kind: str = "tree_version") -> Label:
