@@ -213,7 +213,7 @@ def test_rewritten_lesson_stays_finished(tmp_path: Path, name: str) -> None:
 @pytest.mark.parametrize(
     ("old_names", "name", "glyph"),
     [
-        (["rebooted"], "watchdog", "▸"),
+        (["rebooted"], "watchdog", "✓"),
         (["rebooted", "partition"], "watchdog", "✓"),
         (["expected-votes"], "catching-up", "✓"),
         (["expected-votes"], "watchdog", "·"),

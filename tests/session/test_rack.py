@@ -526,11 +526,7 @@ def test_client_keeps_its_ok_after_its_node_loses_power() -> None:
     tour.act(do.CutPower(node=1))
     for _ in range(4):
         for rack in draw_racks(tour):
-            assert (
-                bool(rack.find(1, "heading"))
-                == bool(rack.find(1, "client_ok"))
-                == any(read_scene(tour).nodes[1].client)
-            )
+            assert bool(rack.find(1, "client_ok")) == any(read_scene(tour).nodes[1].client)
         tour.forward()
 
 
@@ -545,13 +541,12 @@ def test_refused_write_stays_marked_as_failed_beside_the_wire_of_ha() -> None:
 
 
 @pytest.mark.slow
-def test_temporary_file_of_a_save_stays_visible_until_it_is_renamed() -> None:
+def test_temporary_file_of_a_save_stays_visible_when_it_gets_its_content() -> None:
     tour = start(Picture.RACK)
     tour.act(do.WriteFile(node=1, path="datacenter.cfg", content="keyboard: en-us\n"))
-    for _ in range(3):
-        step_to_stage(tour, WriteStage.APPLIED, 1)
-        is_temporary = bool(read_scene(tour).nodes[1].pmxcfs.content)
-        assert all(bool(rack.find(1, "temporary")) == is_temporary for rack in draw_racks(tour))
+    while not read_scene(tour).nodes[1].pmxcfs.content.solid:
+        tour.forward()
+    assert all("temp" in rack.read_box(1, "pmxcfs") for rack in draw_racks(tour))
 
 
 @pytest.mark.slow

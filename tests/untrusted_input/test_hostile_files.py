@@ -98,7 +98,7 @@ def test_lint_survives_a_bad_ring_number_and_a_token_that_never_rests() -> None:
 
 
 def test_lesson_that_would_run_for_a_year_is_rejected(tmp_path: Path) -> None:
-    text = re.sub(r"(?m)^start = .*\n", "", (LESSONS / "rebooted.toml").read_text(encoding="utf-8"))
+    text = re.sub(r"(?m)^start = .*\n", "", (LESSONS / "watchdog.toml").read_text(encoding="utf-8"))
     (tmp_path / "late.toml").write_text(f'start = "8000h"\n{text}', encoding="utf-8")
     result = run_totemviz("lesson", "--check", tmp_path / "late.toml")
     assert (result.returncode, "takes too long to simulate" in result.stderr) == (2, True)

@@ -21,7 +21,7 @@ from totemviz.lessons.quiz import QuizAnswer
 from totemviz.lessons.runner import LessonRun, LessonRunSnapshot
 from totemviz.lessons.schema import Lesson
 from totemviz.lessons.task_solver import complete_phase
-from totemviz.lessons.tracks import MERGED_LESSONS, list_merged_names
+from totemviz.lessons.tracks import MERGED_LESSONS
 from totemviz.protocols.corosync.conf import ConfError
 from totemviz.session.jobs import Job, run_job
 from totemviz.session.storage_paths import PROGRESS_SUBDIR, get_state_dir, list_files, write_private_file
@@ -128,10 +128,10 @@ class ProgressStore:
     def finished_names(self) -> set[str]:
         """The names of the lessons and challenges that the learner has ever finished.
 
-        A lesson also counts as finished if the learner finished all the lessons that were merged into it.
+        A lesson also counts as finished if the learner finished a lesson that was merged into it.
         """
         names = {name for name, record in self.records.items() if record.ever_finished}
-        names |= {name for name in MERGED_LESSONS.values() if names.issuperset(list_merged_names(name))}
+        names |= {MERGED_LESSONS[name] for name in names if name in MERGED_LESSONS}
         return names.union(*(record.also_finished for record in self.records.values()))
 
     def save(self, run: LessonRun) -> None:

@@ -55,11 +55,6 @@ MENU_TRACKS = [*TRACKS.values()]
 MENU_TRACKS.insert(1, PUZZLE_TRACK)
 
 
-def list_merged_names(lesson_name: str) -> list[str]:
-    """Return the names of the lessons of earlier versions that were merged into a lesson."""
-    return [old_name for old_name, new_name in MERGED_LESSONS.items() if new_name == lesson_name]
-
-
 def find_track(lesson_name: str) -> Track | None:
     """Return the track that contains a lesson, or None if the lesson isn't part of the course."""
     return next((track for track in TRACKS.values() if lesson_name in track.lessons), None)

@@ -66,7 +66,7 @@ _GLYPH_FALLBACKS = {
     **dict(zip("◆○◌✓✖✗✎△❚↖↗↘↙↔⋮⋯►◄", "♦o~+XX»▲|↑↑↓↓-:.▶◀", strict=True)),
     **dict(zip("▷◁", "><", strict=True)),  # Packets that haven't arrived.
     **dict(zip("□◧◫⊕", "_%=&", strict=True)),  # Guests (except a running one, ■) and the QDevice.
-    **dict(zip("▁▂▃▄▅▆▇▀▓▉▊▋▌▍▎▏▐▕▔", "____▒▒▒▒▒▒▒▒││││││─", strict=True)),
+    **dict(zip("▁▂▃▄▅▆▇▀▓▉▊▋▌▍▎▏▐▕▔", "___▒▒▒▒▒▒▒▒▒││││││─", strict=True)),
     **dict(zip("✕‖╵╷╴╶›≈≥", "X|││──>~>", strict=True)),
     **dict(zip("●▸▾◂╳…“”‘’–—−≠", "•▶▼◀X.\"\"''---#", strict=True)),
     **dict(zip("①②③④⑤⑥⑦⑧⑨", "123456789", strict=True)),
