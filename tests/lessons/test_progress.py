@@ -210,6 +210,20 @@ def test_rewritten_lesson_stays_finished(tmp_path: Path, name: str) -> None:
 
 
 @pytest.mark.slow
+def test_looking_back_to_a_rewind_keeps_the_learners_own_faults_in_the_save(tmp_path: Path) -> None:
+    lesson = find_lesson("catching-up")
+    run = LessonRun.open(lesson)
+    while not run.step.rewind:
+        complete_phase(run)
+    start_id = run.session.cursor.position
+    while run.phase is not Phase.EXPLAIN:
+        complete_phase(run)
+    run.session.seek(start_id, 0)
+    ProgressStore(tmp_path).save(run)
+    assert ProgressStore(tmp_path).resume(lesson).session.world.applied == run.session.world.applied
+
+
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("old_names", "name", "glyph"),
     [

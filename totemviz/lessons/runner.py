@@ -11,6 +11,7 @@ from typing import NamedTuple, cast
 import msgspec
 
 from totemviz.events.events import Event
+from totemviz.events.timeline import Timeline
 from totemviz.lessons.free_play_bookmark import Bookmark
 from totemviz.lessons.hints import find_performed_actions, list_hints
 from totemviz.lessons.learner_actions import TIMED_COMMANDS, LessonAction, StepForwardAction, WaitAction, get_command_id
@@ -150,6 +151,7 @@ class LessonRun:
         self._tracker: TaskTracker | None = None
         self._newly_completed: list[LessonStep] = []
         self._bookmark: Bookmark | None = None
+        self._rewound_timeline: Timeline | None = None
         self._pages: dict[LessonPage, _Place] = {}
         self._place_before_rereading: _Place | None = None
         self._connect(session)
@@ -753,7 +755,7 @@ class LessonRun:
             return None, self.session.cursor.position
         bookmark = self._bookmark if self._bookmark is not None else Bookmark.at_cursor(self.session)
         # After a rewind, the previous step's faults still lie ahead on this branch, and mustn't happen again.
-        is_rewound = self.step is not None and self.step.rewind and bookmark.position <= self._task_start_id
+        is_rewound = bookmark.branch.timeline is self._rewound_timeline and bookmark.position <= self._task_start_id
         last_id = self._task_start_id if is_rewound else bookmark.event_count - 1
         return bookmark.branch.world.get_scenario_until(last_id), bookmark.position
 
@@ -838,6 +840,7 @@ class LessonRun:
         self.hints_shown = 0
         if self.step is not None and self.step.rewind:
             self.session.seek(previous_start_id, 0)
+            self._rewound_timeline = self.session.timeline
             self.attach(self.session)  # Otherwise, an intervention at this point would reopen the previous task.
         else:
             self._enter_phase()

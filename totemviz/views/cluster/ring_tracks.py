@@ -39,7 +39,7 @@ def _trace_path(start: Offset, curve: Curve, end: Offset) -> tuple[Offset, ...]:
 
 @lru_cache(maxsize=256)
 def _list_cells_outside(curve: Curve, *boxes: Region) -> tuple[Offset, ...]:
-    """Return the cells of a curve at which the token, with its padding, doesn't cover any of the boxes."""
+    """Return the curve's cells where the padded token overlaps no box."""
     covered = [box.grow((0, 1, 0, 1)) for box in boxes]
     return tuple(cell for cell in plot(curve) if not any(box.contains(*cell) for box in covered))
 

@@ -57,7 +57,7 @@ def _fold_run(run: list[Row]) -> Iterator[Row]:
     """Yield the rows that stand for consecutive routine rows: a few of them, and folds for the others."""
     is_gather = all(row.kind is RowKind.JOIN for row in run)
     if is_gather and len(run) < MIN_FOLDED_ROWS:
-        return  # Between the join messages that have new sets, a repeated one would look like a reply.
+        return  # Hide repeated join messages, because they would look like replies.
     is_forming = is_gather or all(map(_is_in_recovery, run))  # A membership change needs the room for its own rows.
     context = 0 if is_forming else CONTEXT_ROWS
     has_fold = len(run) >= 2 * context + MIN_FOLDED_ROWS
