@@ -60,7 +60,7 @@ async def test_two_nodes_lose_both_guests_without_the_qdevice_and_keep_both_with
 
 @pytest.mark.parametrize(
     ("name", "guests_of_c"),
-    [("watchdog", [["130"], [], ["130"], []]), ("failover", [[], ["130"]]), ("maintenance", [[], [], ["130"]])],
+    [("watchdog", [["130"], [], ["130"], []]), ("maintenance", [[], [], ["130"]])],
 )
 async def test_guests_are_shown_where_they_run_and_no_node_is_in_gather(
     name: str, guests_of_c: list[list[str]]
@@ -92,6 +92,44 @@ async def test_stall_without_a_write_shows_no_values_and_no_wire_to_a_hidden_box
             await finish_phase(user)
         assert "hangs" in read_boxes(user, "disk")[-1]
         assert not re.search("cores|cache|HA", read_picture(user)), user.text
+
+
+async def test_failover_shows_the_stages_of_the_downtime_and_then_the_vm_on_two_nodes() -> None:
+    async with drive(open_lesson("failover"), SMALL) as user:
+        screens = stop_at_last_screens(user)
+        await anext(screens)
+        assert re.search("removed.*lock of C.*runs again", read_picture(user)), user.text
+        await anext(screens)
+        assert read_running_guests(user) == [["110", "130"], ["120"], ["130"]]
+
+
+@pytest.mark.parametrize(
+    ("name", "index", "pattern"),
+    [
+        ("one-disk", 1, "corosync blocked → +token timeout"),
+        ("one-disk", 3, "C watchdog.*expires"),
+        ("real-recording", 2, r"▸ \S+ +pve2 +\S+ \] Failed to receive the leave message"),
+    ],
+)
+async def test_last_screen_shows_the_decisive_event(name: str, index: int, pattern: str) -> None:
+    async with drive(open_lesson(name), SMALL) as user:
+        while (user.workspace.lesson.index, user.workspace.lesson.phase) != (index, Phase.EXPLAIN):
+            await finish_phase(user)
+        assert re.search(pattern, read_picture(user)), user.text
+
+
+async def test_log_stays_at_the_start_of_the_outage_after_the_diagnosis() -> None:
+    async with drive(open_lesson("diagnose"), SMALL) as user:
+        selected = re.search(r"› \S+ +pve\d", read_picture(user))[0]
+        await finish_phase(user)
+        assert selected in read_picture(user)
+
+
+async def test_step_without_a_task_shows_its_own_headline() -> None:
+    async with drive(open_lesson("parts-of-a-node"), SMALL) as user:
+        while user.workspace.lesson.index < 1:
+            await finish_phase(user)
+        assert user.workspace.lesson.step.headline in user.lines[1]
 
 
 async def test_lesson_that_is_resumed_after_a_rewind_does_not_repeat_the_previous_fault() -> None:

@@ -17,7 +17,7 @@ from totemviz.protocols.totem.states import GATHER, OPERATIONAL
 from totemviz.tui.app import TotemvizApp
 from totemviz.units import SECOND
 
-A, B, C = 1, 2, 3
+A, B, C, D = 1, 2, 3, 4
 SIZES = pytest.mark.parametrize("size", [(80, 24), (120, 40)], ids="{0[0]}x{0[1]}".format)
 
 
@@ -65,6 +65,8 @@ def format_fail_set(user: User, nodeid: int) -> str:
 async def test_membership_lesson_shows_the_sets_the_loop_and_a_ring_that_lasts(size: tuple[int, int]) -> None:
     async with drive(open_lesson("membership-sets"), size) as user:
         session = user.workspace.simulation
+        if size == (80, 24):
+            assert not find_all(user, "sync|version|hidden")
         await play_step(user)
         assert [get_totem(user, nodeid).state for nodeid in (A, B, C)] == [GATHER] * 3
         assert find_all(user, r"fail (\w+)") == [format_fail_set(user, nodeid) for nodeid in (A, B, C)]
@@ -76,6 +78,7 @@ async def test_membership_lesson_shows_the_sets_the_loop_and_a_ring_that_lasts(s
 
         await play_step(user)
         assert get_totem(user, B).state == GATHER
+        assert find_all(user, r"makes (\w) gather") == ["C", "B"]
         assert find_all(user, r"new membership ([\d.]+)")[-1] == str(get_totem(user, A).ring_id)
 
         await play_step(user)
@@ -97,26 +100,62 @@ async def test_membership_lesson_shows_the_sets_the_loop_and_a_ring_that_lasts(s
 
 @pytest.mark.slow
 @SIZES
-async def test_recovery_lesson_shows_both_laps_and_fills_the_gap_in_place(size: tuple[int, int]) -> None:
+async def test_recovery_lesson_shows_that_one_lap_is_not_enough_and_fills_the_gap(size: tuple[int, int]) -> None:
     async with drive(open_lesson("recovery"), size) as user:
         await play_step(user)
         await play_step(user)
-        arus = str(get_totem(user, B).aru), str(get_totem(user, C).aru)
-        assert read_vm_config(user, B) != read_vm_config(user, C)
-        [(gap_y, gap_x)] = [(y, line.index("✕ missing")) for y, line in enumerate(user.lines) if "✕ missing" in line]
+        arus = tuple(str(get_totem(user, nodeid).aru) for nodeid in (B, C, D))
+        assert read_vm_config(user, B) == read_vm_config(user, C) != read_vm_config(user, D)
+        assert len(find_all(user, "✕ missing")) == 1
+
+        await user.press("enter")
+        if size == (80, 24):
+            assert not find_all(user, "resend")
+        await play_step(user)
+        assert find_all(user, r"(first|second) lap") == ["first"] * 3 + ["second"] * 3
+        entries = find_all(user, r"aru: B (\d+), C (\S+), D (\S+)")
+        assert entries[:3] == [(arus[0], "?", "?"), (*arus[:2], "?"), arus]
 
         await play_step(user)
-        assert find_all(user, r"(\w+) lap ═") == ["first", "first", "second", "second"]
-        assert find_all(user, r"aru: B (\d+), C (\S+)") == [(arus[0], "?"), arus, arus, arus]
+        assert find_all(user, r"(\d+)  memory: 4096")[-1] == arus[0]
 
         await play_step(user)
-        assert find_all(user, r"●━+ (\d+)  memory: 4096 ━+▶")[-1] == arus[0]
-
-        await play_step(user)
-        assert re.match(r"A +mem\S+ ?4096", user.lines[gap_y][gap_x:]), user.text
-        for nodeid in B, C:
+        assert not find_all(user, "✕ missing")
+        for nodeid in B, C, D:
             assert "memory: 4096" in read_vm_config(user, nodeid)
             assert "memory: 4096" in read_boxes(user, "pmxcfs")[nodeid - 1]
+
+
+async def test_key_of_a_later_task_is_not_offered_and_changes_nothing() -> None:
+    async with drive(open_lesson("catching-up"), (80, 24)) as user:
+        run = user.workspace.lesson
+        await play_step(user)
+        await user.press("enter")
+        for key in "x", "right":
+            applied = list(user.workspace.simulation.world.applied)
+            assert "w write" not in user.lines[-1]
+            await user.press("w")
+            assert user.workspace.simulation.world.applied == applied
+            assert "instruction marked ▸" in user.text
+            await user.press(key)
+        while not run.tasks[1][1]:
+            await user.press("right")
+        assert "w write" in user.lines[-1]
+
+
+@pytest.mark.slow
+async def test_write_that_could_let_the_majority_win_must_be_undone() -> None:
+    async with drive(open_lesson("catching-up"), (80, 24)) as user:
+        run = user.workspace.lesson
+        await play_step(user)
+        await play_step(user)
+        await user.press("enter")
+        await finish_phase(user)
+        await user.press("w")
+        assert run.has_failed
+        await user.press("u")
+        await play_step(user)
+        assert "memory: 2048" in read_vm_config(user, A)
 
 
 @pytest.mark.slow

@@ -419,8 +419,14 @@ class LessonRun:
 
     @property
     def headline(self) -> str:
-        """The headline of the step whose task was completed by the event at the cursor, or "" if there is none."""
+        """The headline of the step whose task was completed by the event at the cursor, or "" if there is none.
+
+        A step without a task shows its headline from the start.
+        """
         position = self.session.cursor.position
+        step = self.step
+        if step is not None and step.headline and not step.task and position == self._task_start_id:
+            return self.render_text(step.headline)
         indexes = [index for index, event_id in self.completed_at.items() if event_id == position]
         return self.render_text(self.lesson.steps[max(indexes)].headline) if indexes else ""
 
@@ -573,6 +579,14 @@ class LessonRun:
         all_groups = (cast("list[AnyIntervention]", list(actions)) for _, actions in runs)
         groups = (group for group in all_groups if get_command_id(group[0]) == command_id)
         return next(islice(groups, sum(key in text for text in done), None), [])
+
+    def is_too_early_for(self, command_id: str) -> bool:
+        """Return whether a command intervenes, and its key is mentioned by a later task but not by the current one."""
+        if self.step is None or command_id not in map(get_command_id, self.step.solution):
+            return False
+        key = f"{{key:{command_id}}}"
+        current, *later = (text for text, is_done in self.tasks if not is_done)
+        return key not in current and any(key in text for text in later)
 
     @property
     def awaited_intervention(self) -> AnyIntervention | None:

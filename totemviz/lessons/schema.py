@@ -126,6 +126,7 @@ class LessonStep(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_d
         hints: The hints, in the order in which they are revealed.
         solution: The actions that complete the task.
         headline: The sentence that the narration begins with at the end of the task, or "" for the usual narration.
+            In a step without a task, it is shown from the start.
         saw: The question about what happened, which follows any task.
         why: The explanation that ends the step.
     """
@@ -455,7 +456,7 @@ def _validate_live_step(step: LessonStep, setup: LiveSetup, previous: LiveSetup 
 
 def _validate_task(step: LessonStep, conf: CorosyncConf) -> None:
     if not step.task:
-        for field in ("check", "goal", "near", "headline", "solution"):
+        for field in ("check", "goal", "near", "solution"):
             if getattr(step, field):
                 raise LessonFieldError((field,), f"{field} requires a task. Add a task key to this step.")
     elif not step.check and not step.goal:

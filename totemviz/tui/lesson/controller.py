@@ -185,7 +185,8 @@ class LessonController:
             return [*mentioned, "step.back"]
         commands = filter(None, map(get_command_id, run.step.solution))
         needed = [each for each in commands if each in mentioned or not run.step.names_key(each)]
-        return [*dict.fromkeys(("step.next", *needed, "lesson.hint", *mentioned, "play"))]
+        useful = dict.fromkeys(("step.next", *needed, "lesson.hint", *mentioned, "play"))
+        return [each for each in useful if not run.is_too_early_for(each)]
 
     # What the lesson allows
 

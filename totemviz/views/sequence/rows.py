@@ -173,6 +173,7 @@ class RowBuilder:
         self._join_notes: dict[int, Span] = {}
         self._resend_event_id = -1
         self._latest_arrival: _Arrival | None = None
+        self._latest_receipt: Event | None = None
         self._has_shown_duplicate = False
         self._resent_token_seqs: dict[int, int] = {}
         self._nodes_with_lost_resend: set[int] = set()
@@ -218,6 +219,7 @@ class RowBuilder:
             self._note_gap(event.node, body)
         elif type(body) is totem.StateEntered and body.state == GATHER:
             self._note_adoption(event, body)
+            self._note_merge(event)
         elif type(body) is totem.TokenReleased and body.reason == RETRANSMIT_TIMEOUT:
             self._resend_event_id = event.id
         elif type(body) is ev.Status and event.node in self._state.nodes:
@@ -425,6 +427,22 @@ class RowBuilder:
             source = format_node(self._state, arrival.row.event.node)
             self._join_notes[event.id] = f"{format_node(self._state, event.node)} adopts {source}'s set.", Tone.HEAD
 
+    def _note_merge(self, event: Event) -> None:
+        """If a packet from outside its membership has just made a node gather, point out that packet."""
+        receipt = self._latest_receipt
+        if receipt is None or receipt.id != event.cause or self._read_previous_state(event.node) != OPERATIONAL:
+            return
+        received: Any = receipt.body
+        row = self._rows_by_packet.get(received.sent)
+        if row is None or row.event.node in self._state.nodes[event.node].members:
+            return
+        if event.node not in row.targets:  # A message also reaches the nodes that it isn't meant for.
+            row.targets += (event.node,)
+            row.outcomes[event.node] = receipt
+            row.readers.add(event.node)
+        row.note = row.note or (f"This makes {format_node(self._state, event.node)} gather.", Tone.HEAD)
+        row.is_background = row.is_routine = False
+
     def _add_commit_token(self, event: Event, token: wire.CommitToken) -> Row:
         lap = "first lap" if token.token_seq <= len(token.addr) else "second lap"
         labels = ("commit", Emphasis.CHANGED), (lap, Emphasis.NONE)
@@ -437,6 +455,8 @@ class RowBuilder:
         return row
 
     def _add_outcome(self, event: Event, body: ev.DatagramReceived | ev.DatagramDropped | ev.DatagramQueued) -> None:
+        if isinstance(body, ev.DatagramReceived):
+            self._latest_receipt = event
         row = self._rows_by_packet.get(body.sent)
         nodeid = body.target if isinstance(body, ev.DatagramDropped) else event.node
         if row is None or nodeid not in row.targets:

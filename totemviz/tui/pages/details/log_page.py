@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from totemviz.events import events as ev
 from totemviz.events.events import Event
+from totemviz.events.timeline import Timeline
 from totemviz.model.narration.formatting import format_node, format_wall_time
 from totemviz.protocols.totem import effects as totem
 from totemviz.protocols.totem.effects import LogLevel
@@ -31,19 +32,28 @@ class LogPage(EventListPage):
     def __init__(self) -> None:
         super().__init__(predicate=self._is_log)
         self._node = self._since_ns = 0
+        self._outage: Timeline | None = None
         self._clock_changes = FilteredEventIndex(lambda event: isinstance(event.body, ev.ClockSet))
 
     def watch_render_context(self) -> None:
         context = self.render_context
-        if context is not None and (context.selected_node, context.hides_cause) != (self._node, self._since_ns > 0):
+        if context is not None and context.hides_cause:
+            self._outage = context.timeline
+        if context is not None and (context.selected_node, self._shows_outage) != (self._node, self._since_ns > 0):
             self._node = context.selected_node
             self._since_ns = 0
-            if context.hides_cause:
+            if self._shows_outage:
                 from totemviz.lessons.outage_variants import STARTUP_NS  # noqa: PLC0415 - already loaded during a lesson
 
                 self._since_ns = STARTUP_NS
             self.set_filter(self._is_log)
         self.request_redraw()
+
+    @property
+    def _shows_outage(self) -> bool:
+        """Whether the log begins at an outage to diagnose. It stays there while the lesson explains the cause."""
+        context = self.render_context
+        return context is not None and context.in_lesson and context.timeline is self._outage
 
     def format_timestamp(self, event: Event, context: RenderContext) -> str:
         """Return the event's time of day on its node's own clock, or its virtual time if the run has no date."""
@@ -54,8 +64,8 @@ class LogPage(EventListPage):
         return f" {format_wall_time(context.state, event.time_ns + self._get_clock_offset_ns(event, context))}"
 
     def choose_initial_row(self, context: RenderContext) -> int | None:
-        """Return the row to highlight: 0 while the user has to diagnose an outage, or else None for the cursor's."""
-        return 0 if context.hides_cause else None
+        """Return the row to highlight: 0 for an outage that the user diagnoses, or else None for the cursor's."""
+        return 0 if self._shows_outage else None
 
     def _is_log(self, event: Event) -> bool:
         body = event.body
