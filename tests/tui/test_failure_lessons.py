@@ -120,9 +120,10 @@ async def test_last_screen_shows_the_decisive_event(name: str, index: int, patte
 
 async def test_log_stays_at_the_start_of_the_outage_after_the_diagnosis() -> None:
     async with drive(open_lesson("diagnose"), SMALL) as user:
-        selected = re.search(r"› \S+ +pve\d", read_picture(user))[0]
+        await user.wait_until(lambda: "›" in read_picture(user))
+        selected = re.search(r"› +\S+", read_picture(user))[0]
         await finish_phase(user)
-        assert selected in read_picture(user)
+        assert selected in read_picture(user), user.text
 
 
 async def test_step_without_a_task_shows_its_own_headline() -> None:
