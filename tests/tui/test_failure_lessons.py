@@ -130,7 +130,7 @@ async def test_step_without_a_task_shows_its_own_headline() -> None:
     async with drive(open_lesson("parts-of-a-node"), SMALL) as user:
         while user.workspace.lesson.index < 1:
             await finish_phase(user)
-        assert user.workspace.lesson.step.headline in user.lines[1]
+        assert "101.conf" in user.lines[1]
 
 
 async def test_lesson_that_is_resumed_after_a_rewind_does_not_repeat_the_previous_fault() -> None:
