@@ -220,7 +220,7 @@ def test_looking_back_to_a_rewind_keeps_the_learners_own_faults_in_the_save(tmp_
         complete_phase(run)
     run.session.seek(start_id, 0)
     ProgressStore(tmp_path).save(run)
-    assert ProgressStore(tmp_path).resume(lesson).session.world.applied == run.session.world.applied
+    assert list(ProgressStore(tmp_path).resume(lesson).session.scenario.interventions) == run.session.world.applied
 
 
 @pytest.mark.slow

@@ -11,7 +11,6 @@ from typing import NamedTuple, cast
 import msgspec
 
 from totemviz.events.events import Event
-from totemviz.events.timeline import Timeline
 from totemviz.lessons.free_play_bookmark import Bookmark
 from totemviz.lessons.hints import find_performed_actions, list_hints
 from totemviz.lessons.learner_actions import TIMED_COMMANDS, LessonAction, StepForwardAction, WaitAction, get_command_id
@@ -151,7 +150,7 @@ class LessonRun:
         self._tracker: TaskTracker | None = None
         self._newly_completed: list[LessonStep] = []
         self._bookmark: Bookmark | None = None
-        self._rewound_timeline: Timeline | None = None
+        self._interventions_before_rewind: list[Intervention] | None = None
         self._pages: dict[LessonPage, _Place] = {}
         self._place_before_rereading: _Place | None = None
         self._connect(session)
@@ -587,8 +586,8 @@ class LessonRun:
         if self.step is None or command_id not in map(get_command_id, self.step.solution):
             return False
         key = f"{{key:{command_id}}}"
-        current, *later = (text for text, is_done in self.tasks if not is_done)
-        return key not in current and any(key in text for text in later)
+        mentions = [key in text for text, is_done in self.tasks if not is_done]
+        return any(mentions) and not mentions[0]
 
     @property
     def awaited_intervention(self) -> AnyIntervention | None:
@@ -769,7 +768,8 @@ class LessonRun:
             return None, self.session.cursor.position
         bookmark = self._bookmark if self._bookmark is not None else Bookmark.at_cursor(self.session)
         # After a rewind, the previous step's faults still lie ahead on this branch, and mustn't happen again.
-        is_rewound = bookmark.branch.timeline is self._rewound_timeline and bookmark.position <= self._task_start_id
+        is_unchanged = bookmark.branch.world.applied == self._interventions_before_rewind
+        is_rewound = is_unchanged and bookmark.position <= self._task_start_id
         last_id = self._task_start_id if is_rewound else bookmark.event_count - 1
         return bookmark.branch.world.get_scenario_until(last_id), bookmark.position
 
@@ -854,7 +854,8 @@ class LessonRun:
         self.hints_shown = 0
         if self.step is not None and self.step.rewind:
             self.session.seek(previous_start_id, 0)
-            self._rewound_timeline = self.session.timeline
+            if isinstance(self.session, Simulation):
+                self._interventions_before_rewind = list(self.session.world.applied)
             self.attach(self.session)  # Otherwise, an intervention at this point would reopen the previous task.
         else:
             self._enter_phase()

@@ -164,6 +164,19 @@ def test_ha_traffic_is_hidden_by_default_but_its_numbers_are_accounted_for():
     assert set(background) <= set(fold_rows(rows, Detail.ALL_MESSAGES))
 
 
+def test_ring_of_one_node_is_shown_if_a_filter_selects_it_or_no_larger_ring_exists():
+    def count_late_rows(session: Session, predicate=None) -> int:
+        builder = RowBuilder(ClusterState())
+        builder.add_events(session.timeline, predicate)
+        rows = fold_rows(builder.rows, Detail.ESSENTIAL)
+        return sum(row.event.node == 1 and row.event.time_ns > 11 * SECOND for row in rows)
+
+    split = simulate(14, do.CutLinks(at=at(3), nodes=(1,)))
+    assert not count_late_rows(split)
+    assert count_late_rows(split, lambda event: event.node == 1)
+    assert count_late_rows(simulate(14, do.CutPower(at=at(3), node=2), nodes=2))
+
+
 @EACH_RUN
 def test_only_routine_rows_are_folded(name):
     rows = get_rows(name)

@@ -197,7 +197,7 @@ class RowBuilder:
             if is_change:
                 self._add_value(event, old_value)
             elif type(body) is ev.DatagramSent:
-                self._add_packet(event, body)
+                self._add_packet(event, body, is_filtered=predicate is not None)
             elif type(body) is totem.StateEntered:
                 self._add_state(event, body, is_filtered=predicate is not None)
             elif type(body) in _LABELS:
@@ -304,7 +304,7 @@ class RowBuilder:
 
     # Packets
 
-    def _add_packet(self, event: Event, body: ev.DatagramSent) -> None:
+    def _add_packet(self, event: Event, body: ev.DatagramSent, *, is_filtered: bool) -> None:
         packet = decode_if_valid(body.data)
         if packet is None:
             return
@@ -320,9 +320,13 @@ class RowBuilder:
             case _:
                 row = self._add_row(RowKind.CONTROL, event, Tone.DIM, (PACKET_LABELS[body.kind], Emphasis.NONE))
         row.targets = (body.target,) if body.target else self._list_recipients(event.node, row.kind)
-        is_solitary = {*row.targets} <= {event.node} and len(self._state.nodes) > 1
-        row.is_minor = is_solitary and row.kind is not RowKind.JOIN and not row.has_subject
+        is_solitary = {*row.targets} <= {event.node} and row.kind is not RowKind.JOIN and not row.has_subject
+        row.is_minor = is_solitary and not is_filtered and self._has_larger_ring()
         self._rows_by_packet[event.id] = row
+
+    def _has_larger_ring(self) -> bool:
+        """Return whether any running node has a membership with other nodes, whose packets matter more."""
+        return any(node.corosync_alive and len(node.members) > 1 for node in self._state.nodes.values())
 
     def _list_recipients(self, sender: int, kind: RowKind) -> tuple[int, ...]:
         """Return the running nodes that a multicast addresses. A message goes only to the members."""
