@@ -133,6 +133,19 @@ async def test_step_without_a_task_shows_its_own_headline() -> None:
         assert "101.conf" in user.lines[1]
 
 
+@pytest.mark.slow
+async def test_isolating_a_second_node_in_the_quorum_lesson_gets_a_correction() -> None:
+    async with drive(open_lesson("quorum"), SMALL) as user:
+        run = user.workspace.lesson
+        while run.index < 2:
+            await finish_phase(user)
+        await user.press("x", "enter")
+        for _ in range(4):
+            await user.press("right")
+        assert not any(node.quorate for node in user.workspace.state.nodes.values())
+        assert run.near_miss_text
+
+
 async def test_lesson_that_is_resumed_after_a_rewind_does_not_repeat_the_previous_fault() -> None:
     async with drive(open_lesson("two-nodes"), SMALL) as user:
         while user.workspace.lesson.index < 1:
