@@ -146,6 +146,39 @@ async def test_isolating_a_second_node_in_the_quorum_lesson_gets_a_correction() 
         assert run.near_miss_text
 
 
+@pytest.mark.slow
+async def test_hint_suggests_an_undo_if_an_extra_write_has_made_the_task_impossible() -> None:
+    async with drive(open_lesson("what-ok-means"), SMALL) as user:
+        run = user.workspace.lesson
+        while (run.index, run.phase) != (1, Phase.TASK):
+            await finish_phase(user)
+        await user.press("w")
+        while run.reveal_hint():
+            pass
+        await user.press("h")
+        assert run.is_at_task(1)
+        assert "undo" in user.text
+
+
+@pytest.mark.slow
+async def test_each_save_raises_the_version_by_three() -> None:
+    async with drive(open_lesson("catching-up"), SMALL) as user:
+        run = user.workspace.lesson
+        while run.index < 1:
+            await finish_phase(user)
+        before = user.workspace.state.nodes[3].version
+        while run.phase is not Phase.EXPLAIN:
+            await finish_phase(user)
+        assert user.workspace.state.nodes[3].version - before == 2 * 3
+
+
+@pytest.mark.slow
+async def test_no_step_of_the_failover_lesson_ends_in_gather() -> None:
+    async with drive(open_lesson("failover"), SMALL) as user:
+        async for _ in stop_at_last_screens(user):
+            assert not any(node.corosync_alive and node.state == GATHER for node in user.workspace.state.nodes.values())
+
+
 async def test_lesson_that_is_resumed_after_a_rewind_does_not_repeat_the_previous_fault() -> None:
     async with drive(open_lesson("two-nodes"), SMALL) as user:
         while user.workspace.lesson.index < 1:

@@ -114,7 +114,7 @@ async def test_recovery_lesson_shows_that_one_lap_is_not_enough_and_fills_the_ga
         await play_step(user)
         assert find_all(user, r"(first|second) lap") == ["first"] * 3 + ["second"] * 3
         entries = find_all(user, r"aru: B (\d+), C (\S+), D (\S+)")
-        assert entries[:3] == [(arus[0], "?", "?"), (*arus[:2], "?"), arus]
+        assert entries == [(arus[0], "?", "?"), (*arus[:2], "?"), *[arus] * 4]
 
         await play_step(user)
         assert find_all(user, r"(\d+)  memory: 4096")[-1] == arus[0]

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import math
+import re
 from collections import Counter, defaultdict
 from collections.abc import Callable, Iterator
 from itertools import product
@@ -142,7 +143,8 @@ def test_every_label_has_one_place(run: tuple[str, int, str]) -> None:
                 places.add(region.y)
                 assert len(places) == 1, f"the {name} of node {nodeid} has moved"
             if count <= 5 and any(node.highlight for node in scene.nodes.values()):
-                assert MARKER in screen
+                assert MARKER.strip() in screen
+            assert not re.search(r"» [^→\n]*\w…", screen), "the label of the step is cut"
         except AssertionError as error:
             error.add_note(screen)
             raise

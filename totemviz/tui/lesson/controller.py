@@ -352,7 +352,14 @@ class LessonController:
             workspace.playback.pause()
             clear_notice = partial(workspace.show_notice, "")  # Even a canceled job has changed the run.
             job = solve_task_job(run)
-            workspace.run_job(job, lambda _: clear_notice(), "Completing the task", on_cancel=clear_notice)
+            report = partial(self._report_solution, run.index)
+            workspace.run_job(job, lambda _: report(), "Completing the task", on_cancel=clear_notice)
+
+    def _report_solution(self, index: int) -> None:
+        """Suggest an undo if the solution didn't complete the task of the step at `index`."""
+        undo = self.workspace.keymap.describe("undo")
+        notice = f"An earlier action might prevent this task from completing. Press {undo} to undo it."
+        self.workspace.show_notice(notice if self.run.is_at_task(index) else "")
 
     def toggle_free_play(self) -> None:
         """Leave the lesson to experiment with its cluster (free play), or return to the lesson where it was left.
@@ -372,7 +379,7 @@ class LessonController:
         run.start_free_play()
         workspace.save_progress()
         workspace.set_autosave(True)
-        notice = f"To return to the lesson, press {workspace.keymap.describe('lesson.next')}."
+        notice = f"To return to the lesson, press {workspace.keymap.describe('lesson.next')} in the Cluster view."
         if "quorum" in self.shown_names and run.session.can_intervene and not workspace.simulation.scenario.ha.nodes:
             notice += " This cluster has no HA-managed guests, so HA won't fence any node."
         workspace.show_notice(notice)

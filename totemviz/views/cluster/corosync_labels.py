@@ -273,8 +273,9 @@ def shorten_quorum(state: ClusterState, votes: Label, width: int) -> Label:
     """Return a ring's quorum without its count. It keeps its dots only if those of every ring fit in `width` cells."""
     dot_count = max(node.expected_votes for node in state.nodes.values())
     has_room = dot_count + len(f" {NO_QUORUM}") <= width
-    dotted, *_ = votes.wordings[-2:]
-    return votes._replace(wordings=(dotted,)) if has_room else votes.shorten()
+    if has_room and len(votes.wordings) > 1:  # The last two wordings differ only in the dots.
+        return votes._replace(wordings=(votes.wordings[-2],))
+    return votes.shorten()
 
 
 def _label_votes(state: ClusterState, ring: RingGroup) -> Label:
