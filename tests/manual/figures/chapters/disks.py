@@ -40,7 +40,7 @@ def tell_article_model(story: Story) -> None:
 
 def tell_hung_disk(story: Story) -> None:
     story.start(f"seed = 7\n{HA_GUESTS}", at_s=18.5)  # This run is close to the median of the measured ones.
-    story.show("disk", "watchdog", "lock")
+    story.show("disk-only", "watchdog", "lock")
     story.do(HANG_DISK)
     story.run_until("node(C).blocked > 500ms")
     story.step(
@@ -160,7 +160,7 @@ def tell_slow_node(story: Story) -> None:
 
 def tell_ring_id(story: Story) -> None:
     story.start(UNCHANGED_VM_100, at_s=20)
-    story.show("disk")
+    story.show("disk-only")
     story.do(do.StopClusterServices(node=A))
     story.wait(5)
     story.do(HANG_DISK)
