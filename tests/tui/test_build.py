@@ -141,7 +141,8 @@ async def test_finale_shows_the_code_beside_the_rack_and_ends_with_a_lesson() ->
             ("node.deliver(", "6144 6144 6144"),
         ):
             assert code in user.text
-            assert ("client ✓ OK" in user.text) or values != "4096 2048 2048"  # The OK doesn't wait for B or C.
+            # The OK doesn't wait for B or C.
+            assert re.search("client .*✓ OK", user.text) or values != "4096 2048 2048", user.text
             assert re.findall(r"memory: (\d+)", "".join(read_boxes(user, "pmxcfs"))) == values.split()
             await user.press("right")
         assert "del node.copies[seq]" in user.text and "free_messages" in user.text

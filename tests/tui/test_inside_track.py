@@ -7,8 +7,8 @@ import re
 import pytest
 
 from tests.tui.harness import User, drive
+from tests.tui.lesson_checks import follow_instruction
 from tests.tui.lesson_player import LessonClock, finish_phase, open_lesson, read_boxes
-from tests.tui.test_lessons import follow_instruction
 from totemviz.lessons.paper_scenarios import PAPER_LESSON, load_quirk_scenarios
 from totemviz.lessons.runner import Phase
 from totemviz.lessons.tracks import TRACKS

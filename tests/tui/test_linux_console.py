@@ -13,10 +13,10 @@ from textual.screen import ModalScreen
 from textual.strip import Strip
 
 from tests.paths import TESTS
+from tests.tui.colors import contrast
 from tests.tui.harness import User, drive, open_sandbox
 from tests.tui.lesson_player import finish_phase, open_lesson, play_live_task
 from tests.tui.linux_console import BLACK, BROWN, DEBIAN_GLYPHS, KERNEL_GLYPHS, Cell, get_vga_color, iter_cells
-from tests.tui.test_theme import contrast
 from tests.untrusted_input.pty_process import PtyProcess
 from totemviz.lessons.runner import Phase
 from totemviz.tui.terminal.line_filters import CONSOLE_TRANSLATION

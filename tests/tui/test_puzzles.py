@@ -186,7 +186,7 @@ async def test_the_run_continues_in_the_sandbox() -> None:
 async def test_a_phone_shows_the_three_nodes_with_their_values(name: str) -> None:
     async with drive(open_level(name), (44, 36)) as user:
         await user.press("enter", "2")
-        assert len({user.find(host)[1] for host in ("pve1", "pve2", "pve3")}) == 3
+        assert re.findall(r"(?m)[│◆╮]  ([ABC])\b", user.text) == ["A", "B", "C"]
         assert all("2048" in box for box in read_boxes(user, "pmxcfs"))
 
 

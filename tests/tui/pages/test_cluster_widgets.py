@@ -88,10 +88,10 @@ async def test_widgets_follow_steps_notices_and_resizes():
         app.narration.notice = "Saved."
         await pilot.pause()
         assert app.lines[1].strip() == "Saved."
-        assert app.find("◆ 4")
+        assert app.find("passes ")
         await pilot.resize_terminal(45, 30)
         await pilot.pause()
-        assert app.find("◆ 4")[0] < 40
+        assert app.find("passes ")[0] < 40
 
 
 async def test_steps_taken_while_the_view_is_hidden_appear_when_it_is_shown():
@@ -104,7 +104,7 @@ async def test_steps_taken_while_the_view_is_hidden_appear_when_it_is_shown():
         await pilot.pause()
         app.view.display = True
         await pilot.pause()
-        assert app.find("◆ 4")
+        assert app.find("passes ")
 
 
 def test_sentences_are_dropped_whole():
