@@ -234,6 +234,7 @@ _HOLD = struct.Struct("<5sIIIQ")
 _RTR = struct.Struct("<IQI")
 _ENTRY = struct.Struct("<IQIII")
 _HEADER_SIZE = 13
+_TYPE_OFFSET = 3
 TOKEN_SIZE = _TOKEN.size
 MCAST_SIZE = _MCAST.size
 _TOKEN_HEAD = _HEADERS[ORF_TOKEN]
@@ -241,6 +242,16 @@ _MCAST_HEAD = _HEADERS[MCAST][:4]
 
 
 _TOKEN_IDENTITY = struct.Struct("<17xI8x12s")
+
+
+def peek_type(data: bytes) -> int:
+    """Read the type in a packet's header, such as `ORF_TOKEN`, without decoding or checking the packet."""
+    return data[_TYPE_OFFSET]
+
+
+def peek_type_name(data: bytes) -> str:
+    """Read the name of the type in a valid packet's header, such as "orf_token"."""
+    return TYPE_NAMES[data[_TYPE_OFFSET]]
 
 
 def peek_token_identity(data: bytes) -> tuple[int, bytes]:
@@ -277,7 +288,7 @@ def decode(data: bytes, sender: str = "?") -> TotemMessage:
         raise WireError(f"Message received from {sender} has bad magic number (probably sent by {guess}).. Ignoring")
     if data[2] != VERSION:
         raise WireError(f"Message received from {sender} has unsupported version {data[2]}... Ignoring")
-    kind = data[3]
+    kind = peek_type(data)
     if kind >= _TYPE_COUNT:
         raise WireError(f"Message received from {sender} has wrong type...  ignoring {kind}.")
     try:
