@@ -12,7 +12,7 @@ from msgspec.structs import replace
 from tests.model.debugger.states import state
 from tests.views.cluster.situations import at, simulate
 from totemviz.api.scenario_builder import ClusterOptions, build_scenario
-from totemviz.model.analysis.packet_causes import find_last_event
+from totemviz.model.debugger.event_search import find_last_event
 from totemviz.model.steps.sizes import StepSize
 from totemviz.session.jobs import run_job
 from totemviz.session.serialize import (

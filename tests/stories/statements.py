@@ -9,7 +9,7 @@ from tests.headlines import open_stepper
 from tests.stories.player import Player
 from totemviz.events.actions import describe_past_action
 from totemviz.events.state_table import StateSubject
-from totemviz.model.analysis.tiles import Edge, locate
+from totemviz.model.analysis.tiles import Edge
 from totemviz.model.analysis.why import Change, explain
 from totemviz.model.narration.clauses import Phraser
 from totemviz.model.narration.problem_text import describe_problems
@@ -109,7 +109,7 @@ def _find_wrong_merges(session: Session) -> Iterator[str]:
         if tile.span.row.subject is StateSubject.CLUSTER:
             continue
         shown_ns = range(tile.time_ns - PRECISION_NS, tile.time_ns + tile.spread_ns + PRECISION_NS)
-        on_time = {span.key for span in tile.spans if locate(span, tile.edge)[0] in shown_ns}
+        on_time = {span.key for span in tile.spans if tile.edge.get_time_ns(span) in shown_ns}
         if on_time != {span.key for span in tile.spans}:
             yield f"The time of “{text}” doesn't hold for everything that it names."
 

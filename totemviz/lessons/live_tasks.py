@@ -79,7 +79,7 @@ class LiveSetup(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_de
 
 def _has_waited_for_token(cluster: StallCluster) -> bool:
     write = cluster.list_writes(WITNESS)[-1]
-    return cluster.chain.is_token_stuck and write.finished_ns < 0 and cluster.now_ns - write.started_ns >= SECOND // 2
+    return cluster.chain.is_token_stuck and not write.is_finished and cluster.now_ns - write.started_ns >= SECOND // 2
 
 
 def _can_write(cluster: StallCluster, nodeid: int) -> bool:

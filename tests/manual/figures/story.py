@@ -12,7 +12,7 @@ from totemviz.lessons.dials.experiment import DialExperiment
 from totemviz.model.debugger.conditions import Condition, compile_condition
 from totemviz.model.state.cluster import ClusterState
 from totemviz.model.state.kept_copies import CopyStatus, get_copy_status
-from totemviz.model.state.places import Places, read_places
+from totemviz.model.state.stored_values import StoredValues, read_stored_values
 from totemviz.model.state.token import TokenVisit
 from totemviz.model.state.watched_line import WatchedValue
 from totemviz.model.state.watched_values import find_watched_line
@@ -187,10 +187,10 @@ class Story:
         """The watched number on the disk of each node."""
         return tuple(_read_number(places.disk) for places in self._list_places())
 
-    def _list_places(self) -> list[Places]:
+    def _list_places(self) -> list[StoredValues]:
         line = find_watched_line(self.state)
         assert line is not None
-        return [read_places(self.state, nodeid, line) for nodeid in sorted(self.state.nodes)]
+        return [read_stored_values(self.state, nodeid, line) for nodeid in sorted(self.state.nodes)]
 
     def has_logged(self, nodeid: int, text: str) -> bool:
         """Return whether a node has logged a message with this text since the latest call of `do`."""

@@ -9,9 +9,10 @@ from tests.model.analysis.histories import run_demo, simulate
 from tests.sim.runs import seconds
 from totemviz.events.events import WriteFinished
 from totemviz.model.analysis.history import History
-from totemviz.model.analysis.packet_causes import find_last_event, trace_causes
+from totemviz.model.analysis.packet_causes import trace_causes
 from totemviz.model.analysis.why import Topic, choose_topic, explain, find_root_action, find_topic
 from totemviz.model.debugger.cursor import Cursor
+from totemviz.model.debugger.event_search import find_last_event
 from totemviz.protocols.pmxcfs.effects import ChangeApplied
 from totemviz.protocols.totem.effects import RetransmitChecked
 from totemviz.sim import interventions as do

@@ -12,7 +12,7 @@ from tests.views.cluster.mechanism_situations import open_recording
 from totemviz.events.events import Event
 from totemviz.model.state.cluster import ClusterState
 from totemviz.model.state.commit_table import read_commit_table
-from totemviz.model.state.kept_copies import CopyStatus, find_message_at_stake, get_copy_status
+from totemviz.model.state.kept_copies import CopyStatus, find_missed_message, get_copy_status
 from totemviz.protocols.totem import effects as totem
 from totemviz.session.session import Session
 
@@ -32,7 +32,7 @@ def replay(session: Session) -> Iterator[tuple[Event, ClusterState]]:
 def test_a_copy_is_kept_until_two_readings_cover_it():
     visits = []
     for event, state in replay(mechanism_runs.lose_a_message()):
-        message = find_message_at_stake(state, state.nodes)
+        message = find_missed_message(state, state.nodes)
         if message and event.node == B and isinstance(event.body, totem.TokenReceived):
             readings = state.nodes[B].aru_readings
             statuses = get_copy_status(state, B, message.seq), get_copy_status(state, C, message.seq)
@@ -41,7 +41,7 @@ def test_a_copy_is_kept_until_two_readings_cover_it():
     assert visits[0] == (False, True, CopyStatus.KEPT, CopyStatus.MISSING), "one reading proves nothing"
     assert visits[-1] == (True, True, CopyStatus.DISCARDED, CopyStatus.KEPT)
     assert all(own is CopyStatus.KEPT for _, _, own, _ in visits[:-1])
-    assert find_message_at_stake(state, state.nodes) is None
+    assert find_missed_message(state, state.nodes) is None
 
 
 @pytest.mark.slow

@@ -10,7 +10,7 @@ from totemviz.lessons.lessons_directory import find_lessons_dir
 from totemviz.model.debugger.cursor import Cursor
 from totemviz.model.state.cluster import ClusterState
 from totemviz.model.state.commit_table import read_commit_table
-from totemviz.model.state.kept_copies import CopyStatus, find_message_at_stake, get_copy_status
+from totemviz.model.state.kept_copies import CopyStatus, find_missed_message, get_copy_status
 from totemviz.session.session import Session
 from totemviz.units import SECOND
 
@@ -30,7 +30,7 @@ def go_to(session: Session, is_reached: Moment, after_s: float = 3) -> Session:
 
 def decides_on_copy(*, is_discarded: bool) -> Moment:
     def is_reached(state: ClusterState) -> bool:
-        message = find_message_at_stake(state, state.nodes)
+        message = find_missed_message(state, state.nodes)
         if message is None or state.nodes[2].aru_readings.latest < message.seq:
             return False
         return (get_copy_status(state, 2, message.seq) is CopyStatus.DISCARDED) == is_discarded

@@ -109,7 +109,7 @@ class StallCluster:
 
     def _write(self, nodeid: int) -> None:
         writes = self.list_writes(nodeid)
-        is_waiting = bool(writes) and writes[-1].finished_ns < 0
+        is_waiting = bool(writes) and not writes[-1].is_finished
         if not is_waiting and not self.simulation.cursor.state.nodes[nodeid].is_powered_off:
             path = f"nodes/pve{nodeid}/qemu-server/1{nodeid}0.conf"
             content = f"cores: {self.now_ns // SECOND % 8 + 1}\n"

@@ -80,7 +80,7 @@ class StallRun:
         if not self.has_ha:
             return self.is_stalled and self.now_ns >= self._longest_stall_end_ns
         stages = {cluster.chain.stage for cluster in self.clusters}
-        return Stage.GONE in stages and stages <= {Stage.GONE, Stage.HEALTHY}
+        return Stage.FENCED_AND_REMOVED in stages and stages <= {Stage.FENCED_AND_REMOVED, Stage.HEALTHY}
 
     @property
     def is_stopped(self) -> bool:

@@ -67,7 +67,7 @@ def describe_cluster(run: StallRun, cluster: StallCluster) -> str:
     stage = cluster.chain.stage
     if run.stalled_ns is None:
         return _INTRODUCTIONS[cluster.model]
-    if stage is Stage.GONE:
+    if stage is Stage.FENCED_AND_REMOVED:
         return _describe_order(cluster)
     if run.has_ended:
         return _describe_survivor(cluster)

@@ -27,9 +27,7 @@ def _format_token_timer(node: NodeSnapshot) -> str:
 
 
 def _format_fsync(node: NodeSnapshot) -> str:
-    return (
-        "waits" if node.fsync_since_ns >= 0 else format_duration(node.last_fsync_ns) if node.last_fsync_ns >= 0 else "–"
-    )
+    return "waits" if node.is_in_fsync else format_duration(node.last_fsync_ns) if node.last_fsync_ns >= 0 else "–"
 
 
 _NODE_VALUE_FORMATTERS: dict[str, Callable[[NodeSnapshot], str]] = {

@@ -126,18 +126,3 @@ def _iter_losses(timeline: Timeline, before: ev.Event, seqs: set[int]) -> Iterat
                 message = decode_multicast(getattr(timeline[sent].body, "data", b""))
                 if message and message.seq in seqs:
                     yield event
-
-
-def find_last_event(timeline: Timeline, kind: str, node: int = 0, until: int | None = None) -> int | None:
-    """Return the ID of the latest event of a given kind, or None if there is none.
-
-    Args:
-        timeline: The timeline to search.
-        kind: The event kind in snake case, such as `node_fenced`.
-        node: The ID of the event's node, or 0 for any node.
-        until: The ID of the last event to consider, or None for the end of the timeline.
-    """
-    for event in timeline.iter_before(len(timeline) if until is None else until + 1):
-        if node in (0, event.node) and ev.get_event_kind(event.body) == kind:
-            return event.id
-    return None

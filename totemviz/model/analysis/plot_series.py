@@ -20,13 +20,13 @@ class Timeouts(NamedTuple):
     Attributes:
         token_ns: The shortest token timeout of any node.
         hold_ns: The longest time for which a node holds an idle token.
-        do_differ: Whether some nodes have a longer token timeout.
+        differs_by_node: Whether some nodes have a longer token timeout.
     """
 
     since_ns: int
     token_ns: int = 0
     hold_ns: int = 0
-    do_differ: bool = False
+    differs_by_node: bool = False
 
 
 class PlotSeries:

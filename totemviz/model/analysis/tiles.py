@@ -46,6 +46,18 @@ class Edge(IntEnum):
     END = 0
     START = 1
 
+    def get_time_ns(self, span: Span) -> int:
+        """Return the time of this edge of a span. For `END`, the span must have ended."""
+        time_ns = span.start_ns if self is Edge.START else span.end_ns
+        assert time_ns is not None
+        return time_ns
+
+    def get_event_id(self, span: Span) -> EventId:
+        """Return the ID of the event at this edge of a span. For `END`, the span must have ended."""
+        event_id = span.id if self is Edge.START else span.end_id
+        assert event_id is not None
+        return event_id
+
 
 @dataclass(eq=False)
 class Tile:
@@ -93,12 +105,12 @@ class Tile:
     @property
     def time_ns(self) -> int:
         """The time of the first occurrence."""
-        return locate(self.span, self.edge)[0]
+        return self.edge.get_time_ns(self.span)
 
     @property
     def last_ns(self) -> int:
         """The time of the last occurrence."""
-        return locate(self.spans[-1], self.edge)[0]
+        return self.edge.get_time_ns(self.spans[-1])
 
     @property
     def spread_ns(self) -> int:
@@ -109,7 +121,7 @@ class Tile:
     @property
     def event_id(self) -> EventId:
         """The ID of the event of the first occurrence."""
-        return locate(self.span, self.edge)[1]
+        return self.edge.get_event_id(self.span)
 
     @cached_property
     def count(self) -> int:
@@ -250,18 +262,9 @@ def list_incidents(spans: SpanLog, now_ns: int) -> list[Incident]:
     return builder.incidents
 
 
-def locate(span: Span, edge: Edge) -> tuple[int, EventId]:
-    """Return the time and the event ID of a span's start, or of the end of a span that has ended."""
-    if edge is Edge.START:
-        return span.start_ns, span.id
-    assert span.end_ns is not None
-    assert span.end_id is not None
-    return span.end_ns, span.end_id
-
-
 def measure_spread_ns(spans: Iterable[Span], edge: Edge) -> int:
     """Return the time from the earliest to the latest `edge` of `spans`, or 0 if it is too short to show."""
-    times_ns = [locate(span, edge)[0] for span in spans]
+    times_ns = [edge.get_time_ns(span) for span in spans]
     spread_ns = max(times_ns) - min(times_ns)
     return spread_ns if spread_ns >= SAME_TIME_NS else 0
 
@@ -272,7 +275,7 @@ def _iter_notable_edges(spans: SpanLog, now_ns: int) -> Iterator[tuple[int, Even
     for span in list(filterfalse(_is_ordinary_use, notable)) or notable:
         yield span.notable_ns, span.id, Edge.START, span.id
         if span.has_recovered:
-            yield *locate(span, Edge.END), Edge.END, span.id
+            yield Edge.END.get_time_ns(span), Edge.END.get_event_id(span), Edge.END, span.id
 
 
 def _is_ordinary_use(span: Span) -> bool:
@@ -382,7 +385,9 @@ def _is_simultaneous(earlier: Tile, tile: Tile) -> bool:
 
 
 def _merge(earlier: Tile, tile: Tile) -> None:
-    insort(earlier.spans, tile.span, lo=1, key=lambda span: locate(span, tile.edge))
+    edge = tile.edge
+    # The first span defines the tile, so it stays first.
+    insort(earlier.spans, tile.span, lo=1, key=lambda span: (edge.get_time_ns(span), edge.get_event_id(span)))
     if _is_simultaneous(earlier, tile):
         known = [cause for cause in tile.causes if cause.number < earlier.number]
         earlier.causes = list(dict.fromkeys([*earlier.causes, *known]))

@@ -19,7 +19,7 @@ from totemviz.formatting import format_count, format_duration
 from totemviz.model.analysis.counterfactuals import ActionEffect
 from totemviz.model.analysis.history import History
 from totemviz.model.analysis.packet_causes import trace_causes
-from totemviz.model.analysis.tiles import Edge, Tile, list_outcomes, locate, measure_spread_ns
+from totemviz.model.analysis.tiles import Edge, Tile, list_outcomes, measure_spread_ns
 from totemviz.model.debugger.cursor import Cursor
 from totemviz.model.narration.clauses import Phraser
 from totemviz.model.narration.event_text import describe_event, is_milestone
@@ -80,12 +80,12 @@ class Change(NamedTuple):
     @property
     def time_ns(self) -> int:
         """When the change happened."""
-        return locate(self.span, self.edge)[0]
+        return self.edge.get_time_ns(self.span)
 
     @property
     def event_id(self) -> ev.EventId:
         """The ID of the event that reported the change."""
-        return locate(self.span, self.edge)[1]
+        return self.edge.get_event_id(self.span)
 
 
 Topic: TypeAlias = Change | ev.Event
@@ -195,7 +195,7 @@ def _find_result(history: History, tiles: list[Tile], current: ev.Event, now_ns:
     writes = [tile for tile in others if tile.span.status.part is Part.CLIENT]
     # If the outcome has directly affected the user's write, the write's explanation includes the outcome.
     worst = next((tile for tile in writes if worst in tile.causes), worst)
-    reached = [span for span in worst.spans if locate(span, worst.edge)[0] <= now_ns]
+    reached = [span for span in worst.spans if worst.edge.get_time_ns(span) <= now_ns]
     span = max(reached, key=lambda span: span.get_duration_ns(now_ns))
     stakes = [other for other in ongoing if other.status.part in _PARTS_AT_STAKE]
     stakes += map(attrgetter("span"), writes)

@@ -1,4 +1,4 @@
-"""Breakpoints, and the selection of an event range by time or condition.
+"""Advances a cursor until a breakpoint triggers.
 
 Breakpoints are edge-triggered. They pause playback when their condition changes from false to true, so resuming doesn't
 immediately pause again.
@@ -8,10 +8,8 @@ from __future__ import annotations
 
 import msgspec
 
-from totemviz.errors import UserError
 from totemviz.events.events import Event
-from totemviz.events.timeline import Timeline
-from totemviz.model.debugger.conditions import Condition, ConditionError, compile_condition
+from totemviz.model.debugger.conditions import Condition
 from totemviz.model.debugger.cursor import Cursor
 
 
@@ -78,51 +76,6 @@ def _find_event_trigger(
             triggered = text
         was_true[text] = is_true and condition.is_true(cursor.state, None, now_ns)
     return triggered
-
-
-def select_event_range(timeline: Timeline, begin: str | None, until: str | None) -> range:
-    """Return the IDs of the events between the `--from` and `--until` options.
-
-    Args:
-        timeline: The timeline to search.
-        begin: A time since the start of the run (`4.7s`), a time of day (`00:51:38`), or a breakpoint condition
-            (`node(2).state == GATHER`). None or "" means the first event.
-        until: The end, in the same format. The search for it starts at `begin`. None or "" means the last event.
-
-    Raises:
-        UserError: A condition is invalid or never becomes true.
-    """
-    cursor = Cursor(timeline)
-    first = _seek(cursor, "--from", begin) if begin else 0
-    if not until:
-        return range(first, len(timeline))
-    _seek(cursor, "--until", until)
-    return range(first, cursor.position + 1)
-
-
-def get_wall_time_range(timeline: Timeline, event_ids: range) -> tuple[int, int]:
-    """Return the wall-clock times of the first and last event in a range, in Unix nanoseconds.
-
-    `event_ids` must not be empty.
-    """
-    start_ns = timeline.start.effective_epoch_ns
-    return start_ns + timeline[event_ids.start].time_ns, start_ns + timeline[event_ids.stop - 1].time_ns
-
-
-def _seek(cursor: Cursor, option: str, condition_text: str) -> int:
-    """Advance the cursor until a condition is true, and return the ID of the first event there.
-
-    `option` is the name of the command-line option, for error messages.
-    """
-    try:
-        condition = compile_condition(condition_text, cursor.timeline.start.nodes)
-    except ConditionError as error:
-        raise UserError(f"{option} {error}") from None
-    if (event_id := cursor.seek(condition)) is None:
-        raise UserError(
-            f"{option} {condition_text}: This point is never reached. Use an earlier time or another condition."
-        )
-    return event_id
 
 
 def _find_timed_trigger(

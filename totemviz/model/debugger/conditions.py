@@ -81,7 +81,7 @@ def _is_unsent(write: WriteProgress) -> bool:
 
 def _is_in_progress(write: WriteProgress, state: ClusterState) -> bool:
     running_nodes = sum(node.pmxcfs_alive for node in state.nodes.values())
-    return not write.failed and (write.finished_ns < 0 or _count_nodes_at_stage(write, "applied") < running_nodes)
+    return not write.failed and (not write.is_finished or _count_nodes_at_stage(write, "applied") < running_nodes)
 
 
 class ConditionAttribute(NamedTuple):
@@ -183,14 +183,12 @@ TOKEN_ATTRIBUTES = {
 }
 
 WRITE_ATTRIBUTES = {
-    "done": ConditionAttribute(
-        BOOLEAN, "Whether the write has returned.", lambda write, context: write.finished_ns >= 0
-    ),
+    "done": ConditionAttribute(BOOLEAN, "Whether the write has returned.", lambda write, context: write.is_finished),
     "failed": ConditionAttribute(BOOLEAN, "Whether the write has failed.", lambda write, context: write.failed),
     "age": ConditionAttribute(
         TIME,
         "How long the write took, or has taken so far.",
-        lambda write, context: (write.finished_ns if write.finished_ns >= 0 else context.now_ns) - write.started_ns,
+        lambda write, context: (write.finished_ns if write.is_finished else context.now_ns) - write.started_ns,
     ),
     "delivered": ConditionAttribute(
         NUMBER,

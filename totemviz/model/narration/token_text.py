@@ -12,7 +12,7 @@ from totemviz.formatting import format_count, pluralize
 from totemviz.model.narration.formatting import format_node, format_nodes, format_seqs, get_miss_count, get_window_size
 from totemviz.model.narration.message_text import describe_message
 from totemviz.model.state.cluster import ClusterState
-from totemviz.model.state.kept_copies import CopyStatus, find_message_at_stake, get_copy_status
+from totemviz.model.state.kept_copies import CopyStatus, find_missed_message, get_copy_status
 from totemviz.model.state.token import TokenVisit
 from totemviz.protocols.totem import effects as totem
 from totemviz.protocols.totem.config import ProtocolRule
@@ -153,7 +153,7 @@ def describe_copy_decision(state: ClusterState, nodeid: int) -> list[str]:
     The list is empty if the token's aru decides nothing about such a message.
     """
     readings = state.nodes[nodeid].aru_readings
-    message = find_message_at_stake(state, state.nodes[nodeid].members)
+    message = find_missed_message(state, state.nodes[nodeid].members)
     if readings is None or message is None or not readings.discarded_before < message.seq <= readings.latest:
         return []
     node = format_node(state, nodeid)

@@ -14,7 +14,8 @@ from totemviz.formatting import format_duration, pluralize
 from totemviz.model.narration.formatting import format_errno, format_host, format_node, format_nodes
 from totemviz.model.narration.token_text import describe_full_window, name_peer
 from totemviz.model.state.cluster import ClusterState
-from totemviz.model.state.durability import is_background, is_safe_everywhere
+from totemviz.model.state.durability import is_safe_everywhere
+from totemviz.model.state.followed_writes import is_background
 from totemviz.model.state.node import NodeSnapshot
 from totemviz.model.state.stalls import find_stall
 from totemviz.model.state.writes import FileOperationProgress, WriteProgress, WriteStage

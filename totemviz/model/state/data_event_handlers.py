@@ -24,7 +24,7 @@ from totemviz.protocols.totem.states import OPERATIONAL
 def on_datagram_sent(state: ClusterData, event: ev.Event, body: ev.DatagramSent) -> None:
     """Remember the content of a multicast. In a capture, also watch the file that it writes."""
     progress = state.multicasts.find_by_event(event.id)
-    if state.is_recorded and progress is not None and len(progress.send_event_ids) > 1:
+    if state.is_recorded and progress is not None and progress.was_resent:
         return  # A retransmission changes nothing until it arrives.
     if state.has_uninferred_deliveries and body.kind in ("mcast", "orf_token"):
         _infer_deliveries(state)  # The token's aru might have confirmed a message, or a new membership has begun.

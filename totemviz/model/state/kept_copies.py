@@ -67,7 +67,7 @@ def get_copy_status(state: ClusterData, nodeid: int, seq: int) -> CopyStatus | N
     return CopyStatus.MISSING if is_missing else CopyStatus.NOT_YET
 
 
-def find_message_at_stake(state: ClusterData, nodeids: Collection[int]) -> MulticastProgress | None:
+def find_missed_message(state: ClusterData, nodeids: Collection[int]) -> MulticastProgress | None:
     """Return the oldest message that one of the nodes has missed, and that the nodes haven't finished discarding.
 
     A message still counts during the visit in which the last node discards it. Return None if there is no such message.

@@ -86,6 +86,11 @@ class MulticastProgress(msgspec.Struct):
         return self.lost | self.requested_by
 
     @property
+    def was_resent(self) -> bool:
+        """Whether the message has been sent more than once."""
+        return len(self.send_event_ids) > 1
+
+    @property
     def is_delayed(self) -> bool:
         """Whether an action has delayed every copy that is still on its way to another node."""
         copies = {(self.send_event_ids[-1], target) for target in self.in_flight - {self.source}}

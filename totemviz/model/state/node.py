@@ -164,6 +164,11 @@ class NodeSnapshot(msgspec.Struct):
         return frozenset(self.proc).difference(self.failed, self.answered)
 
     @property
+    def is_in_fsync(self) -> bool:
+        """Whether a process on the node is waiting for fsync to return."""
+        return self.fsync_since_ns >= 0
+
+    @property
     def replicates_files(self) -> bool:
         """Whether pmxcfs is in its CPG group, so that it gets the changes to /etc/pve."""
         return self.corosync_alive and self.dcdb_mode in JOINED_MODES

@@ -289,7 +289,7 @@ class OrderTable:
         if nodeid in progress.received:
             has_gap = state.multicasts.get_aru(nodeid, progress.ring_id) < column.seq
             return Absence.HELD_BACK if has_gap else Absence.RECEIVED
-        is_missing = nodeid in progress.lacking or len(progress.send_event_ids) > 1
+        is_missing = nodeid in progress.lacking or progress.was_resent
         return Absence.MISSING if is_missing else Absence.ON_ITS_WAY
 
 

@@ -1,4 +1,8 @@
-"""Uses the spans to find the periods in which a node had no working ring."""
+"""Finds the outages of each node, which are the periods in which it had no working ring.
+
+An outage consists of consecutive spans of one node. For example, the token times out, a new membership forms, and
+corosync synchronizes its services.
+"""
 
 from __future__ import annotations
 
@@ -7,51 +11,76 @@ from typing import NamedTuple
 
 from totemviz.events.events import EventId
 from totemviz.events.status import State
+from totemviz.model.state.periods import collect_states, select_spans
 from totemviz.model.state.spans import Span
 from totemviz.units import SECOND
 
-_CHANGING = (State.FORMING, State.TOKEN_TIMEOUT, State.SERVICES_SYNCING)
+_OUTAGE_STATES = (State.TOKEN_TIMEOUT, State.FORMING, State.SERVICES_SYNCING)
 
 
 class Outage(NamedTuple):
     """The time from a node's token timeout, or from its first join message, until it is in a working ring again.
 
     Attributes:
-        duration_ns: The duration that the recording shows. The token usually stopped earlier.
-        has_stalled: Whether a synchronization stalled, or the token was lost during the membership change.
-        has_known_end: Whether the outage ends with a working ring, or with the last evidence of a stall.
-        assumed_ns: The part of the duration for which the only evidence in a log is a line at its start.
+        node: The ID of the node.
+        start_ns: The time at which the first span was reported. The token usually stopped earlier.
+        duration_ns: The total duration of the spans.
+        has_stalled: Whether the membership change got stuck, because the synchronization of the services stalled or
+            the token timed out during the change.
+        has_known_end: Whether a working ring follows the outage, or the outage ends with a logged stall.
+        unconfirmed_ns: The part of the duration outside of logged stalls. A log shows only the start and the end of
+            such a period, so it could also be a gap in the log.
     """
 
-    duration_ns: int
     node: int
-    since_ns: int
-    has_stalled: bool = False
-    has_known_end: bool = False
-    assumed_ns: int = 0
+    start_ns: int
+    duration_ns: int
+    has_stalled: bool
+    has_known_end: bool
+    unconfirmed_ns: int
 
 
 def list_outages(spans: Iterable[Span], now_ns: int) -> list[Outage]:
-    """Return the outages of all nodes up to the virtual time `now_ns`. `spans` must be in order."""
-    by_end_id: dict[tuple[int, EventId | None], Outage] = {}
-    for span in spans:
-        if span.state not in _CHANGING:
-            continue
-        earlier = by_end_id.pop((span.node, span.id), None)
-        outage = earlier or Outage(0, span.node, span.start_ns)
-        has_stalled = span.state is State.SERVICES_SYNCING or (span.state is State.TOKEN_TIMEOUT and bool(earlier))
-        duration_ns = span.get_duration_ns(now_ns)
-        is_logged_stall = span.is_inferred and span.state is not State.TOKEN_TIMEOUT
-        by_end_id[span.node, span.end_id] = outage._replace(
-            duration_ns=outage.duration_ns + duration_ns,
-            has_stalled=outage.has_stalled or has_stalled,
-            has_known_end=span.next_state is State.OK or is_logged_stall,
-            assumed_ns=outage.assumed_ns + (0 if is_logged_stall else duration_ns),
-        )
-    return list(by_end_id.values())
+    """Return the outages of all nodes up to the virtual time `now_ns`. `spans` must be oldest first."""
+    groups = _group_consecutive(select_spans(spans, *_OUTAGE_STATES))
+    return [_create_outage(group, now_ns) for group in groups]
 
 
 def select_longest(outages: Iterable[Outage]) -> list[Outage]:
-    """Return the outages that were within a second of the longest one, starting with that one."""
-    ranked = sorted(outages, reverse=True)
+    """Return the longest outage and those that were less than a second shorter, longest first."""
+    ranked = sorted(outages, key=lambda outage: (outage.duration_ns, outage.node, outage.start_ns), reverse=True)
     return [outage for outage in ranked if ranked[0].duration_ns - outage.duration_ns < SECOND]
+
+
+def _group_consecutive(spans: Iterable[Span]) -> list[list[Span]]:
+    """Group the spans that directly follow each other on a node."""
+    groups = []
+    # The event that ends a span begins the next one, so a span's `end_id` is the ID of its successor.
+    by_next_id: dict[EventId, list[Span]] = {}
+    for span in spans:
+        group = by_next_id.pop(span.id, None)
+        if group is None:
+            group = []
+            groups.append(group)
+        group.append(span)
+        if span.end_id is not None:
+            by_next_id[span.end_id] = group
+    return groups
+
+
+def _create_outage(spans: list[Span], now_ns: int) -> Outage:
+    first, *later = spans
+    last = spans[-1]
+    return Outage(
+        node=first.node,
+        start_ns=first.start_ns,
+        duration_ns=sum(span.get_duration_ns(now_ns) for span in spans),
+        has_stalled=State.SERVICES_SYNCING in collect_states(spans) or State.TOKEN_TIMEOUT in collect_states(later),
+        has_known_end=last.has_recovered or _is_logged_stall(last),
+        unconfirmed_ns=sum(span.get_duration_ns(now_ns) for span in spans if not _is_logged_stall(span)),
+    )
+
+
+def _is_logged_stall(span: Span) -> bool:
+    """Return whether a span is a stall that was inferred from log lines, which show how long it lasted."""
+    return span.is_inferred and span.state is not State.TOKEN_TIMEOUT

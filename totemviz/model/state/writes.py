@@ -113,6 +113,11 @@ class WriteProgress(msgspec.Struct):
         return self.content == _RESERVED_CONFIG
 
     @property
+    def is_finished(self) -> bool:
+        """Whether the write has ended, with or without success."""
+        return self.finished_ns >= 0
+
+    @property
     def failed(self) -> bool:
         """Whether the write has ended without success, because it returned an error or because its node went down."""
         return self.finished_ns >= 0 and (self.result is None or self.result < 0)

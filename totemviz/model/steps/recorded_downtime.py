@@ -49,4 +49,4 @@ def measure_downtime(state: ClusterState, outcome: Step) -> Downtime:
 
 def _is_supported_by_logs(outage: Outage) -> bool:
     """Return whether an outage is real, rather than a gap in a log excerpt."""
-    return outage.has_known_end and outage.assumed_ns <= MAX_UNLOGGED_NS
+    return outage.has_known_end and outage.unconfirmed_ns <= MAX_UNLOGGED_NS

@@ -1,6 +1,6 @@
 """Selects the captured messages that get steps, so that a busy capture takes about as many steps as a quiet one.
 
-As with the retransmissions of a simulation (see `totemviz.model.state.series`), the first message of each kind is shown
+As with the retransmissions of a simulation (see `state.retransmissions`), the first message of each kind is shown
 in full, and one step summarizes the repeats. That step is the last captured token pass before a fault, a membership
 change, or the end. The selection also records the *notable* periods. Stepping can skip all events outside these
 periods.
@@ -29,7 +29,7 @@ from totemviz.events.status import State, Status
 from totemviz.events.timeline import Timeline
 from totemviz.model.state.file_sync import SYNC_PURPOSES
 from totemviz.model.state.multicasts import MessageKey
-from totemviz.model.state.series import PAUSE_NS
+from totemviz.model.state.retransmissions import PAUSE_NS
 from totemviz.model.steps.recorded_repeats import MembershipRepeats
 from totemviz.model.steps.step import FoldedMessages
 from totemviz.protocols.totem import effects as totem

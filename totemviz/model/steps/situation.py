@@ -100,7 +100,7 @@ class Situation:
             return token_text.describe_token_position(state, explains_holding=False)
         if Layer.SYNC in self._focus.layers and state.find_resync(self._now_ns):  # The trail shows the details.
             return ["A resync has found differences between the nodes' replicas of /etc/pve."]
-        if self._write is not None and self._write.finished_ns < 0:
+        if self._write is not None and not self._write.is_finished:
             return [write_text.describe_pending_write(state, self._write)]
         return []
 

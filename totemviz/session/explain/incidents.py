@@ -7,7 +7,7 @@ from dataclasses import replace
 from totemviz.events.events import NodeAdded, RunStarted, StallEnded, TimeoutsChanged
 from totemviz.events.state_table import get_rank
 from totemviz.events.status import Part, State, Status
-from totemviz.model.analysis.tiles import Edge, Incident, Tile, list_incidents, list_outcomes, locate
+from totemviz.model.analysis.tiles import Edge, Incident, Tile, list_incidents, list_outcomes
 from totemviz.model.narration.clauses import Phraser
 from totemviz.model.narration.summary import summarize
 from totemviz.model.state.cluster import ClusterState
@@ -228,7 +228,7 @@ class RecordedIncidents:
         return f" (the last one at {last})" if tile.last_ns - tile.time_ns >= SECOND else ""
 
     def _find_lines(self, tile: Tile) -> list[LogLine]:
-        lines = (self._recording.lines.get(locate(span, tile.edge)[1]) for span in tile.spans)
+        lines = (self._recording.lines.get(tile.edge.get_event_id(span)) for span in tile.spans)
         return [line for line in lines if line is not None]
 
 

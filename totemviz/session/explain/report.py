@@ -15,7 +15,8 @@ from totemviz.events.logcatalog.rows import LogEvent, Message
 from totemviz.events.status import State
 from totemviz.fileio.filetypes import FileType
 from totemviz.formatting import format_count, join_with_and
-from totemviz.model.analysis.outcome import Outcome, build_outcome
+from totemviz.model.analysis.outcome import Outcome
+from totemviz.model.analysis.outcome_builder import build_outcome
 from totemviz.model.narration.stall_text import describe_longest_stall
 from totemviz.recording.inputs import Inputs
 from totemviz.recording.logs.line_reader import JOURNALCTL_COMMAND

@@ -20,7 +20,7 @@ def describe_stall(spans: Sequence[Span], phraser: Phraser) -> str:
         return ""
     nodes = phraser.name_nodes({outage.node for outage in longest})
     wait = format_duration(longest[-1].duration_ns)
-    since_ns = longest[0].since_ns
+    since_ns = longest[0].start_ns
     stops = [span for span in select_spans(spans, State.COROSYNC_DOWN) if abs(span.start_ns - since_ns) < SECOND]
     change = "A membership change"
     if stops:

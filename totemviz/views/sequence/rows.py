@@ -23,7 +23,7 @@ from totemviz.model.narration.formatting import format_node, format_nodes, forma
 from totemviz.model.narration.message_text import label_message
 from totemviz.model.narration.watched_value_text import format_value
 from totemviz.model.state.cluster import ClusterState
-from totemviz.model.state.kept_copies import find_message_at_stake
+from totemviz.model.state.kept_copies import find_missed_message
 from totemviz.model.state.multicasts import NO_ARU
 from totemviz.model.state.node import DaemonState
 from totemviz.model.state.stalls import find_stall
@@ -248,7 +248,7 @@ class RowBuilder:
         lifelines = {
             nodeid: Lifeline(
                 state=node.state,
-                is_blocked=nodeid in self._stalled or node.fsync_since_ns >= 0,
+                is_blocked=nodeid in self._stalled or node.is_in_fsync,
                 is_stalled=nodeid in self._stalled,
                 lacks_message=nodeid in lacking,
             )
@@ -368,7 +368,7 @@ class RowBuilder:
     def _note_discard(self, nodeid: int) -> None:
         """If a node has just discarded its copy of a message that a node had missed, note that for its next hop."""
         readings = self._state.nodes[nodeid].aru_readings
-        message = find_message_at_stake(self._state, self._state.nodes)
+        message = find_missed_message(self._state, self._state.nodes)
         if readings and message and readings.discarded_before < message.seq <= readings.discarded:
             first = readings.discarded_before + 1 if readings.discarded_before >= 0 else message.seq
             seqs = format_seqs(range(first, readings.discarded + 1))
@@ -396,7 +396,7 @@ class RowBuilder:
         name = format_node(self._state, event.node)
         if is_recovered:
             row.note = f"{name} resends an old message.", Tone.HEAD
-        elif message is not None and len(message.send_event_ids) > 1:
+        elif message is not None and message.was_resent:
             row.note = f"{name} resends its copy.", Tone.HEAD
         row.is_background = row.is_routine = is_background and row.note is None
         if not row.is_background:

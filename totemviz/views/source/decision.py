@@ -144,7 +144,7 @@ def _choose_function(context: RenderContext, event: Event) -> Function | None:
         case pmxcfs.ChangeCommitted(rows=[_, *_]):
             return functions.BY_RESYNC_STAGE[ResyncStage.ADOPTED]
         case ev.DatagramSent(kind="mcast") if message := context.state.multicasts.find_by_event(event.id):
-            is_resent = len(message.send_event_ids) > 1
+            is_resent = message.was_resent
             return Case.RESEND.value if is_resent else functions.BY_EVENT[totem.MessagesMulticast]
     return functions.BY_EVENT.get(type(event.body))
 

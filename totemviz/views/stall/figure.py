@@ -191,7 +191,7 @@ class Figure:
         # Scrolling by one cell would make a row of check marks flicker, so it scrolls by two.
         first = max(FIRST_WRITE_NS // _WRITE_CELL_NS - 1, (now_ns // _WRITE_CELL_NS - cell_count + 2) // 2 * 2)
         for write in reversed(self._cluster.list_writes(nodeid)):
-            is_waiting = write.finished_ns < 0
+            is_waiting = not write.is_finished
             start = max(0, write.started_ns // _WRITE_CELL_NS - first)
             end = (now_ns if is_waiting else write.finished_ns) // _WRITE_CELL_NS - first
             if end < 0:

@@ -160,7 +160,7 @@ class TokenPlot:
         """Write the longest wait, the timeout, and a note about the longest calm period where there is room."""
         self._label_peak()
         for token_ns, columns in self._list_timeout_lines():
-            prefix = "shortest " if self._timeouts[columns[-1]].do_differ else ""
+            prefix = "shortest " if self._timeouts[columns[-1]].differs_by_node else ""
             labels = [f"{prefix}{name} {token_ns / SECOND:g} s" for name in ("token timeout", "timeout")]
             self._surface.annotate(self._to_y(token_ns), columns, labels, Tone.DIM)
         self._label_calm_period()

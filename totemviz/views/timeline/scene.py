@@ -8,7 +8,7 @@ from typing import NamedTuple
 
 from totemviz.formatting import format_time_of_day
 from totemviz.model.analysis.history import History
-from totemviz.model.analysis.tiles import Incident, Tile, locate
+from totemviz.model.analysis.tiles import Incident, Tile
 from totemviz.model.analysis.why import Reason
 from totemviz.model.steps.step import Step
 from totemviz.units import SECOND
@@ -108,7 +108,7 @@ class TimelineScene:
     def selected_tile(self) -> Tile | None:
         """The tile of the first run whose event is at the cursor, or None."""
         for tile in self.incidents[self.runs[0]].tiles:
-            event_ids = (locate(span, tile.edge)[1] for span in tile.spans)
+            event_ids = (tile.edge.get_event_id(span) for span in tile.spans)
             if self.step is not None and any(map(self.step.is_about, event_ids)):
                 return tile
             if Stop(tile.time_ns, tile.event_id) == (self.cursor_ns, self.cursor_event_id):

@@ -10,7 +10,6 @@ from itertools import pairwise
 from typing import NamedTuple
 
 from totemviz.events.status import Part, State
-from totemviz.model.analysis.tiles import locate
 from totemviz.model.analysis.time_series import RESOLUTION_NS
 from totemviz.units import SECOND
 from totemviz.views.timeline.scene import TimelineScene
@@ -167,7 +166,7 @@ def fit_axis_to_incident(scene: TimelineScene, width: int) -> TimeAxis:
 def list_tile_times(scene: TimelineScene) -> list[int]:
     """Return the axis time of every state change that the scene's tiles represent."""
     return [
-        locate(span, tile.edge)[0] - run.origin_ns
+        tile.edge.get_time_ns(span) - run.origin_ns
         for run in scene.runs
         for tile in scene.rank_tiles(run)
         for span in tile.spans

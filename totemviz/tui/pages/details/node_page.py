@@ -12,7 +12,7 @@ from totemviz.events.state_table import Severity, load_table
 from totemviz.events.status import Part, State
 from totemviz.formatting import format_clock_skew, format_count, format_countdown, format_duration, format_time_ago
 from totemviz.model.analysis.node_values import format_if_known
-from totemviz.model.analysis.packet_causes import find_last_event
+from totemviz.model.debugger.event_search import find_last_event
 from totemviz.model.narration.formatting import (
     format_node,
     format_node_state,
@@ -271,7 +271,7 @@ def _draw_disk(node: NodeSnapshot, now_ns: int) -> list[Line]:
     if not node.disk:
         return []
     lines = [_draw_field("disk type", node.disk)]
-    if node.fsync_since_ns >= 0:
+    if node.is_in_fsync:
         waits_ns = now_ns - node.fsync_since_ns
         tone = Tone.PROBLEM if waits_ns > SLOW_FSYNC_NS else Tone.TEXT
         lines.append(_draw_field("fsync", f"waiting for {format_countdown(waits_ns)}", tone))

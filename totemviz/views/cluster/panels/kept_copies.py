@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from totemviz.model.state.kept_copies import CopyStatus, find_message_at_stake, get_copy_status
+from totemviz.model.state.kept_copies import CopyStatus, find_missed_message, get_copy_status
 from totemviz.model.state.multicasts import MulticastProgress
 from totemviz.model.steps.layers import Layer
 from totemviz.protocols.totem.config import ProtocolRule
@@ -39,7 +39,7 @@ def _find_subject(scene: ClusterScene) -> MulticastProgress | None:
     state = scene.state
     is_forming = any(node.is_forming for node in scene.nodes.values())
     running = [nodeid for nodeid, node in state.nodes.items() if node.state == OPERATIONAL]
-    message = find_message_at_stake(state, state.nodes if scene.is_lesson else () if is_forming else running)
+    message = find_missed_message(state, state.nodes if scene.is_lesson else () if is_forming else running)
     is_taught = scene.is_lesson and Layer.STAGES not in scene.layers
     if message is None and (is_taught or ProtocolRule.SECOND_ARU_READING in state.missing_rules):
         return next(reversed(state.multicasts.messages.values()), None)

@@ -2,19 +2,16 @@
 
 from __future__ import annotations
 
-from itertools import islice
 from typing import NamedTuple
 
 from totemviz.events.status import Part, State
 from totemviz.model.state.cluster_data import ClusterData
+from totemviz.model.state.followed_writes import list_recent_writes
 from totemviz.model.state.watched_line import Presence, WatchedLine, WatchedValue
 from totemviz.model.state.watched_values import read_from_tree, read_watched_value
-from totemviz.model.state.writes import WriteProgress
-
-_MAX_RECENT_WRITES = 4
 
 
-class Places(NamedTuple):
+class StoredValues(NamedTuple):
     """The value of the watched line in one node's memory, page cache, and disk.
 
     An unavailable value has `Presence.UNKNOWN`. Only a new value has a `writer`. A value is new if the latest write
@@ -37,33 +34,30 @@ class Places(NamedTuple):
         return is_known and (self.cache.presence, self.cache.text) != (self.disk.presence, self.disk.text)
 
 
-def read_places(state: ClusterData, nodeid: int, line: WatchedLine) -> Places:
+def read_stored_values(state: ClusterData, nodeid: int, line: WatchedLine) -> StoredValues:
     """Return the values of `line` on a node. For a recording, the page cache and the disk are unknown."""
     memory = read_watched_value(state, nodeid, line)
     cache = read_from_tree(state, state.databases.cached.get(nodeid), line)
     disk = read_from_tree(state, state.databases.on_disk.get(nodeid), line)
     if not state.is_simulated:
-        return Places(memory, cache, disk)
+        return StoredValues(memory, cache, disk)
     if state.spans.get_state(nodeid, Part.PMXCFS) is State.PMXCFS_DOWN:  # The process might still be exiting.
         memory = WatchedValue(Presence.UNKNOWN)
     node = state.nodes[nodeid]
-    is_committing = node.fsync_since_ns >= 0 and not node.only_wal_header_written
+    is_committing = node.is_in_fsync and not node.only_wal_header_written
     if node.dcdb_mode == "UPDATE" and is_committing:  # pmxcfs reports the leader's tree only after the fsync.
         cache = WatchedValue(Presence.UNKNOWN)
-    written = [_read_written(write, line) for write in list_recent_writes(state, line)]
+    written = _list_written_values(state, line)
 
-    def mark(value: WatchedValue) -> WatchedValue:
-        is_new = value in written[:1] or (value in written and value != disk)
-        return value if is_new else value._replace(writer=0)
+    def keep_writer_if_new(value: WatchedValue) -> WatchedValue:
+        is_latest = bool(written) and value == written[0]
+        is_unflushed = value in written and value != disk
+        return value if is_latest or is_unflushed else value._replace(writer=0)
 
-    return Places(mark(memory), mark(cache), mark(disk))
-
-
-def list_recent_writes(state: ClusterData, line: WatchedLine) -> list[WriteProgress]:
-    """Return the user's latest writes to the file that contains `line`, newest first."""
-    latest = islice(reversed(state.writes.values()), _MAX_RECENT_WRITES)
-    return [write for write in latest if line.matches(write.path)]
+    return StoredValues(keep_writer_if_new(memory), keep_writer_if_new(cache), keep_writer_if_new(disk))
 
 
-def _read_written(write: WriteProgress, line: WatchedLine) -> WatchedValue:
-    return line.select(write.content)._replace(writer=write.node)
+def _list_written_values(state: ClusterData, line: WatchedLine) -> list[WatchedValue]:
+    """Return the values that the recent writes have given `line`, newest first."""
+    writes = (write for write in list_recent_writes(state) if line.matches(write.path))
+    return [line.select(write.content)._replace(writer=write.node) for write in writes]

@@ -12,7 +12,7 @@ PAUSE_NS = SECOND
 """How long to wait after the last repeat before reporting the repeats."""
 
 
-class Series(NamedTuple):
+class RetransmissionSeries(NamedTuple):
     """A series of messages that were retransmitted.
 
     Attributes:
@@ -28,11 +28,11 @@ class Series(NamedTuple):
     latest_ns: int = 0
     step_id: EventId | None = None
 
-    def add(self, message: MessageKey, now_ns: int) -> Series:
+    def add(self, message: MessageKey, now_ns: int) -> RetransmissionSeries:
         """Return the series with one more retransmission added."""
         return self if message == self.first else self._replace(repeats=self.repeats + 1, latest_ns=now_ns)
 
-    def offer_step(self, event: Event) -> Series:
+    def offer_step(self, event: Event) -> RetransmissionSeries:
         """Return the series with `event` as its summary step if that step is due. Otherwise, return it unchanged."""
         is_due = self.step_id is None and self.repeats > 0 and event.time_ns >= self.latest_ns + PAUSE_NS
         return self._replace(step_id=event.id) if is_due else self

@@ -1,0 +1,156 @@
+"""Builds the `Outcome` of a simulation or a recording from its spans.
+
+`totemviz.session.outcome` adds the figures that only a simulation can measure.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterable, Iterator
+
+from totemviz.events.actions import describe_action
+from totemviz.events.state_table import get_rank
+from totemviz.events.status import Part, State
+from totemviz.model.analysis.outcome import ChainStep, Outcome
+from totemviz.model.analysis.tiles import list_incidents
+from totemviz.model.narration.clauses import Phraser
+from totemviz.model.narration.formatting import list_node_labels
+from totemviz.model.narration.stall_text import describe_longest_stall
+from totemviz.model.narration.summary import summarize
+from totemviz.model.state.cluster import ClusterState
+from totemviz.model.state.guarantees import check_guarantees
+from totemviz.model.state.periods import group_by_state, has_harmless_timeout, list_periods, select_spans
+from totemviz.model.state.spans import Span
+from totemviz.model.state.watchdog_timer import measure_time_to_reset_ns
+from totemviz.units import SECOND
+
+
+def build_outcome(state: ClusterState, now_ns: int, *, since_ns: int = 0) -> Outcome:
+    """Build the outcome from the spans of `state`. Its summary is empty if nothing notable happened.
+
+    Args:
+        state: The cluster state at the end of the run.
+        now_ns: The time at which the run ends.
+        since_ns: The end of the startup. A state that began earlier doesn't count, unless it lasts until `now_ns`.
+    """
+    periods = [each for each in list_periods(state.spans, now_ns) if each.start_ns >= since_ns or each.end_ns is None]
+    groups = group_by_state(periods)
+
+    def total_s(*states: State) -> dict[str, float]:
+        return _sum_durations_s(state, select_spans(periods, *states), now_ns)
+
+    def list_now(*states: State) -> tuple[str, ...]:
+        return _name_owners(state, select_spans(state.spans.list_current(), *states))
+
+    sentences = summarize(state.spans, periods, Phraser.with_host_names(state, now_ns), start_id=0)
+    if not state.is_recorded and _has_kept_members(state, since_ns):
+        sentences.append("The ring formed again with the same members.")
+    return Outcome(
+        summary=" ".join(filter(None, [*sentences, describe_longest_stall(state)])),
+        duration_s=now_ns / SECOND,
+        letters=_list_letters(state),
+        states_s={group[0].state.value: _sum_durations_s(state, group, now_ns) for group in groups},
+        inferred=tuple(group[0].state.value for group in groups if any(span.is_inferred for span in group)),
+        fenced=tuple(total_s(State.FENCED)),
+        removed=tuple(total_s(State.REMOVED)),
+        without_quorum_s=total_s(State.NO_QUORUM, State.AWAITING_QUORUM),
+        quorate=_list_quorate(state),
+        inquorate=list_now(State.NO_QUORUM, State.AWAITING_QUORUM),
+        forming=list_now(State.TOKEN_TIMEOUT, State.FORMING, State.SERVICES_SYNCING),
+        offline=list_now(State.OFF, State.FENCED, State.BOOT_STALLED),
+        without_corosync=list_now(State.COROSYNC_DOWN, State.COROSYNC_EXITED),
+        hanging=list_now(State.COROSYNC_PAUSED, State.COROSYNC_BLOCKED, State.FROZEN),
+        without_pmxcfs=list_now(State.PMXCFS_DOWN, State.PMXCFS_FAILED, State.PMXCFS_PAUSED, State.PMXCFS_BLOCKED),
+        pending_resets_s=_list_pending_resets_s(state, now_ns),
+        downtime_s=total_s(State.GUEST_DOWN),
+        guests_down=list_now(State.GUEST_DOWN),
+        guarantees=list_guarantees(state),
+        chain=list_chain(state, now_ns, since_ns=since_ns),
+        without_effect=tuple(_iter_actions_without_effect(state, now_ns)),
+    )
+
+
+def _iter_actions_without_effect(state: ClusterState, now_ns: int) -> Iterator[str]:
+    phraser = Phraser.with_host_names(state, now_ns)
+    for span in state.spans:
+        action = span.intervention
+        if action is not None and action.no_effect_reason:
+            command = describe_action(action, phraser.name_nodes)
+            yield f"At {span.start_ns / SECOND:.1f} s, “{command}” had no immediate effect: {action.no_effect_reason}."
+
+
+def _has_kept_members(state: ClusterState, since_ns: int) -> bool:
+    """Return whether a token timeout was the worst problem of a simulation, and no node left or joined."""
+    spans = [span for span in state.spans if span.start_ns >= since_ns and not span.is_neutral]
+    is_worst = all(span.rank >= get_rank(State.TOKEN_TIMEOUT) for span in spans)
+    joins = select_spans(spans, State.JOINED)
+    is_forming = any(span.end_ns is None for span in select_spans(spans, State.FORMING))
+    return is_worst and has_harmless_timeout(spans) and not (joins or is_forming)
+
+
+def list_chain(state: ClusterState, now_ns: int, *, since_ns: int = 0) -> tuple[ChainStep, ...]:
+    """Return the tiles of all incidents from `since_ns` to `now_ns`, oldest first."""
+    tiles = [tile for incident in list_incidents(state.spans, now_ns) for tile in incident.tiles]
+    return tuple(
+        ChainStep(
+            time_s=tile.time_ns / SECOND,
+            kind=tile.kind,
+            text=" ".join(tile.describe(lambda nodeids: " ".join(list_node_labels(state, nodeids)), now_ns)),
+            nodes=_name_owners(state, (span for span in tile.spans if span.node)),
+            count=tile.count,
+            spread_s=tile.spread_ns / SECOND,
+        )
+        for tile in sorted(tiles, key=lambda tile: tile.time_ns)
+        if tile.spans[-1].start_ns >= since_ns
+    )
+
+
+def list_guarantees(state: ClusterState) -> dict[str, str]:
+    """Return the status of each guarantee, by its name."""
+    return {name.value: verdict.status.value for name, verdict in check_guarantees(state).items()}
+
+
+def _list_letters(state: ClusterState) -> dict[str, str]:
+    return {node.info.name: node.info.label for node in state.sorted_nodes}
+
+
+def _list_quorate(state: ClusterState) -> tuple[str, ...]:
+    names = []
+    for nodeid, node in sorted(state.nodes.items()):
+        if state.spans.get_state(nodeid, Part.QUORUM) not in (State.OK, State.QUORUM_FORCED):
+            continue
+        is_removed = state.spans.get_state(nodeid, Part.MEMBERSHIP) is State.REMOVED
+        has_yet_to_notice = is_removed and any(_has_removed(state, peer, nodeid) for peer in node.members)
+        if not has_yet_to_notice:
+            names.append(node.info.name)
+    return tuple(names)
+
+
+def _has_removed(state: ClusterState, peer: int, nodeid: int) -> bool:
+    return peer in state.nodes and nodeid not in state.nodes[peer].members
+
+
+def _list_pending_resets_s(state: ClusterState, now_ns: int) -> dict[str, float]:
+    return {
+        node.info.name: left_ns / SECOND
+        for nodeid, node in sorted(state.nodes.items())
+        if (left_ns := measure_time_to_reset_ns(state.spans, nodeid, now_ns)) is not None
+    }
+
+
+def _sum_durations_s(state: ClusterState, spans: Iterable[Span], now_ns: int) -> dict[str, float]:
+    totals_ns: Counter[str] = Counter()
+    for span in sorted(spans, key=lambda span: span.key):
+        totals_ns[_name_owner(state, span)] += span.get_duration_ns(now_ns)
+    return {owner: total_ns / SECOND for owner, total_ns in totals_ns.items()}
+
+
+def _name_owners(state: ClusterState, spans: Iterable[Span]) -> tuple[str, ...]:
+    ordered = sorted(spans, key=lambda span: span.key)
+    return tuple(dict.fromkeys(_name_owner(state, span) for span in ordered))
+
+
+def _name_owner(state: ClusterState, span: Span) -> str:
+    if span.node in state.nodes:
+        return state.nodes[span.node].info.name
+    return f"node {span.node}" if span.node else span.status.name or "cluster"
