@@ -99,7 +99,7 @@ def _open_recording(name: str) -> Session:
 def _is_about_token_loss(lesson: Lesson, index: int) -> bool:
     """Return whether a step shows the timers or the phases of a membership change, or waits for one of them."""
     names = lesson.get_shown_names(index)
-    if "timers" in names or "phases" in names or get_focus(resolve_step_layers(names)).has_phases:
+    if "timers" in names or "phases" in names or get_focus(resolve_step_layers(names)).stops_at_phases:
         return True
     return any(
         check.event in ("timer_expired", "state_entered") or check.where.get("state") in TOKEN_LOSS_STATES

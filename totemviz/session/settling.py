@@ -14,7 +14,7 @@ if TYPE_CHECKING:
     from totemviz.sim.interventions import Intervention
 
 
-def iter_remaining_parts_ns(session: Simulation) -> Iterator[int]:
+def iter_durations_until_settled(session: Simulation) -> Iterator[int]:
     """Yield durations until a run is finished. The caller simulates each one before it asks for the next."""
     world = session.world
     if session.scenario.has_stop_time or not (world.script or world.applied):

@@ -16,7 +16,7 @@ from totemviz.model.state.settling import SETTLING_CHECK_NS
 from totemviz.protocols.ha.daemon_base import ROUND_S
 from totemviz.session.jobs import Job, T, run_job, run_world_job
 from totemviz.session.process_pool import count_cpus, open_process_pool
-from totemviz.session.settling import find_faults_end_ns, iter_remaining_parts_ns
+from totemviz.session.settling import find_faults_end_ns, iter_durations_until_settled
 from totemviz.session.simulation import Simulation
 from totemviz.sim.scenario import DEFAULT_STOP_AFTER, Scenario, parse_scenario, resolve_scenario
 from totemviz.sim.scenario_limits import MAX_EVENTS, MIB
@@ -92,8 +92,8 @@ def run_trial_job(trial: Trial[T]) -> Job[T]:
     world = session.world
     faults_end_ns = find_faults_end_ns(scenario.interventions)
     try:
-        for part_ns in iter_remaining_parts_ns(session):
-            for _ in run_world_job(world, world.now_ns + part_ns, CHUNK_EVENTS):
+        for duration_ns in iter_durations_until_settled(session):
+            for _ in run_world_job(world, world.now_ns + duration_ns, CHUNK_EVENTS):
                 _read_new_events(session, trial.max_events)
                 yield world.now_ns / (max(faults_end_ns, world.now_ns) + SETTLING_CHECK_NS)
             _read_new_events(session, trial.max_events)

@@ -4,9 +4,15 @@ from __future__ import annotations
 
 from collections import Counter
 from dataclasses import replace
+from typing import NamedTuple
 
 from totemviz.model.steps.layers import Layer
 from totemviz.model.steps.step import Moment, Step
+
+
+class _Trip(NamedTuple):
+    duration_ns: int
+    laps: int
 
 
 class Trips:
@@ -19,7 +25,7 @@ class Trips:
         self._start_ns = 0
         self._visits: Counter[int] = Counter()
         self._interrupted_at: Moment | None = None
-        self._finished: dict[tuple[Moment, frozenset[Layer]], tuple[int, int]] = {}
+        self._finished: dict[tuple[Moment, frozenset[Layer]], _Trip] = {}
 
     def depart(self, moment: Moment) -> None:
         """Begin a trip, or continue the one that was interrupted at this moment."""
@@ -44,12 +50,12 @@ class Trips:
         self._interrupted_at = None
         if moment.time_ns > self._start_ns:
             laps = max(self._visits.values(), default=1) - 1
-            self._finished[moment, layers] = moment.time_ns - self._start_ns, laps
+            self._finished[moment, layers] = _Trip(moment.time_ns - self._start_ns, laps)
 
     def annotate(self, step: Step, layers: frozenset[Layer]) -> Step:
         """Return `step` with `waited_ns` and `skipped_laps` filled in, if a trip to it was recorded."""
         trip = self._finished.get((step.moment, layers))
         if trip is None:
             return step
-        waited_ns, laps = trip
-        return replace(step, waited_ns=waited_ns, skipped_laps=laps if Layer.STAGES in layers else 0)
+        laps = trip.laps if Layer.STAGES in layers else 0
+        return replace(step, waited_ns=trip.duration_ns, skipped_laps=laps)

@@ -1,4 +1,8 @@
-"""The visible contents of a picture, which determine the available steps and the topics of the headline."""
+"""Decides which kinds of steps a picture has, given its layers.
+
+The other modules of this package ask a `Focus` how to step. They test a layer only to learn whether one particular
+detail, such as the aru, is drawn.
+"""
 
 from __future__ import annotations
 
@@ -12,9 +16,10 @@ from totemviz.events.status import Part
 from totemviz.model.steps.layers import HA_LAYERS, VALUE_ONLY, Layer
 from totemviz.model.steps.step import Step, StepKind
 
-_RING_PARTS = (Part.HOST, Part.COROSYNC, Part.NETWORK, Part.KNET, Part.TOKEN, Part.MEMBERSHIP)
+_BASIC_PARTS = (Part.HOST, Part.COROSYNC, Part.NETWORK, Part.KNET, Part.TOKEN, Part.MEMBERSHIP)
+"""The parts that both the ring and the rack draw without any additional layer."""
 
-_LAYER_PARTS = {
+_PARTS_BY_LAYER = {
     Layer.QUORUM: (Part.QUORUM, Part.QDEVICE),
     Layer.PMXCFS: (Part.PMXCFS, Part.REPLICATION, Part.QUORUM, Part.CLIENT),
     Layer.DISK: (Part.DISK, Part.FSYNC),
@@ -24,76 +29,118 @@ _LAYER_PARTS = {
 }
 
 _SLOW_LAYERS = HA_LAYERS | {Layer.QUORUM, Layer.MEMBERSHIP, Layer.FILE, Layer.PMXCFS}
-"""The layers that change more slowly than the token.
-
-If one is visible, token visits are steps only if the `STAGES` layer is also visible.
-"""
+"""The layers that change so much more slowly than the token that a step for each token visit would bury the changes."""
 
 
 @dataclass(frozen=True)
 class Focus:
-    """The visible contents of a picture. Use `get_focus` to get an instance.
+    """What a picture draws, and where the cursor stops in it. Use `get_focus` to get an instance.
+
+    Every picture stops at cascade steps, which show a fault and its effects. Some pictures also stop at protocol
+    stages, which show how a token visit, a membership change, or a write proceeds.
 
     Attributes:
         layers: The visible layers.
-        parts: The parts whose states are drawn.
-        has_visits: Whether the token's visits are steps.
-        has_phases: Whether the phases of a membership change are steps.
+        parts: The parts of the cluster whose states are drawn.
+        follows_writes: Whether the picture is about writes to /etc/pve, as the rack is. Their stages are steps, and a
+            Totem message matters only as a part of a write.
+        follows_token: Whether the picture is about the token and its messages, as the ring picture is. A picture can't
+            follow both writes and the token.
+        stops_at_visits: Whether token visits can be steps. This can also be true if the picture follows writes.
+        stops_at_phases: Whether the phases of a membership change are steps.
     """
 
     layers: frozenset[Layer]
     parts: frozenset[Part]
-    has_visits: bool
-    has_phases: bool
+    follows_writes: bool
+    follows_token: bool
+    stops_at_visits: bool
+    stops_at_phases: bool
 
     @property
-    def has_stages(self) -> bool:
-        """Whether the steps include protocol stages in addition to cascade steps."""
-        return self.has_visits or self.has_phases or Layer.FILE in self.layers
+    def stops_at_stages(self) -> bool:
+        """Whether any protocol stages are steps."""
+        return self.stops_at_visits or self.stops_at_phases or self.follows_writes
 
     @property
-    def has_places(self) -> bool:
-        """Whether the rack shows the watched line's value in the page cache and on the disk."""
-        return Layer.FILE in self.layers and Layer.DISK in self.layers
+    def stops_at_whole_visits(self) -> bool:
+        """Whether a token visit with something to show has a step for each of its stages, even an uneventful one."""
+        return self.follows_token and Layer.STAGES in self.layers
 
     @property
-    def has_token_resends(self) -> bool:
-        """Whether each attempt to resend a lost token is a step.
+    def stops_at_phases_per_node(self) -> bool:
+        """Whether each phase of a membership change has a step for every node, instead of one step for all nodes."""
+        return Layer.MEMBERSHIP in self.layers
 
-        This is false for the rack, on which all attempts would look the same.
-        """
-        return self.has_visits and Layer.FILE not in self.layers
+    @property
+    def is_detailed_rack(self) -> bool:
+        """Whether the picture has both writes and token visits, so that it must choose what to show at each step."""
+        return self.follows_writes and self.stops_at_visits
+
+    @property
+    def shows_cache_and_disk(self) -> bool:
+        """Whether the picture shows a written value in the page cache and on the disk."""
+        return self.follows_writes and Layer.DISK in self.layers
+
+    @property
+    def shows_only_values(self) -> bool:
+        """Whether the picture shows each node's value, but not corosync, the ring, or the token."""
+        return self.layers == VALUE_ONLY
 
     def stops_at(self, step: Step, *, only_if_drawn: bool = False) -> bool:
-        """Return whether the cursor stops at a cascade step. A step that duplicates a protocol stage is skipped.
+        """Return whether the cursor stops at a cascade step. It doesn't if a protocol stage shows the same thing.
 
-        If the affected part isn't drawn, the node's title is highlighted instead. If `only_if_drawn` is true, such a
-        step is skipped.
+        Args:
+            step: The cascade step.
+            only_if_drawn: Whether to skip a change in a part that isn't drawn. Otherwise, such a step highlights the
+                node's title.
         """
         span = step.spans[0]
-        can_show = not only_if_drawn or span.status.part in self.parts
+        is_visible = span.status.part in self.parts or not only_if_drawn
         if step.kind is StepKind.RECURS:
-            return can_show
-        if action := span.intervention:
-            is_ordinary_use = get_action_row(action).tile is None
-            return not (is_ordinary_use and self.has_stages)
-        match span.row.stage:
+            return is_visible
+        if span.intervention is not None:
+            is_ordinary_use = get_action_row(span.intervention).tile is None  # An example is a write.
+            return not (is_ordinary_use and self.stops_at_stages)
+        if span.row.stage is None:
+            return is_visible
+        return self._needs_cascade_step(step, span.row.stage)
+
+    def _needs_cascade_step(self, step: Step, stage: ProtocolStage) -> bool:
+        """Return whether to keep a cascade step for a change that some pictures show as the protocol stage `stage`."""
+        match stage:
             case ProtocolStage.WRITE:
-                return Layer.FILE in self.layers and not self.has_visits
+                return self.follows_writes and not self.stops_at_visits
             case ProtocolStage.TOKEN_RESEND:
-                # If the hop is unknown, there is no packet to show as a stage.
-                return not self.has_token_resends or span.node == WORLD
+                is_sender_unknown = step.spans[0].node == WORLD  # There is then no packet to show as a stage.
+                return is_sender_unknown or not self.follows_token
             case ProtocolStage.MESSAGE_RESEND:
-                return not (self.has_visits and Layer.MESSAGES in self.layers)
+                has_resend_stages = self.stops_at_visits and Layer.MESSAGES in self.layers
+                return not has_resend_stages
             case ProtocolStage.GATHER:
-                return step.hides_repeats or not self.has_phases
-        return can_show
+                return step.hides_repeats or not self.stops_at_phases
 
 
 @cache
 def get_focus(layers: frozenset[Layer]) -> Focus:
     """Return the `Focus` of a picture with the given layers."""
-    parts = frozenset(_RING_PARTS).union(*(_LAYER_PARTS.get(layer, ()) for layer in layers))
-    has_visits = Layer.STAGES in layers or layers.isdisjoint(_SLOW_LAYERS)
-    has_phases = Layer.MEMBERSHIP in layers or (has_visits and Layer.FILE not in layers)
-    return Focus(layers, frozenset() if layers == VALUE_ONLY else parts, has_visits, has_phases)
+    follows_writes = Layer.FILE in layers
+    stops_at_visits = Layer.STAGES in layers or layers.isdisjoint(_SLOW_LAYERS)
+    follows_token = stops_at_visits and not follows_writes
+    return Focus(
+        layers=layers,
+        parts=_collect_drawn_parts(layers),
+        follows_writes=follows_writes,
+        follows_token=follows_token,
+        stops_at_visits=stops_at_visits,
+        stops_at_phases=follows_token or Layer.MEMBERSHIP in layers,
+    )
+
+
+def _collect_drawn_parts(layers: frozenset[Layer]) -> frozenset[Part]:
+    if layers == VALUE_ONLY:
+        return frozenset()
+    parts = set(_BASIC_PARTS)
+    for layer in layers:
+        parts.update(_PARTS_BY_LAYER.get(layer, ()))
+    return frozenset(parts)

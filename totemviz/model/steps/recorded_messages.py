@@ -40,7 +40,7 @@ from totemviz.units import SECOND
 LOOKAHEAD_NS = SECOND
 """How far to read past the cursor, so that a token visit's sent and lost messages are known when the visit starts."""
 
-MAX_REPAIR_LAPS = 8
+MAX_RETRANSMIT_LAPS = 8
 """The maximum number of laps for which the handling of a lost message is shown in steps.
 
 By default, a node waits five laps before it requests a retransmission.
@@ -50,6 +50,13 @@ MIN_FOLDED_MESSAGES = 10
 """The minimum number of repeats for a summary step before a fault or a membership change. Fewer are carried over."""
 
 _FOLLOWED_PURPOSES = FOREGROUND_PURPOSES | BACKGROUND_PURPOSES
+
+
+class _ContentKind(NamedTuple):
+    """What makes a message new enough to be followed. `operation` is "" unless the message changes a file."""
+
+    purpose: Purpose
+    operation: str
 
 
 class FollowedMessage(NamedTuple):
@@ -72,7 +79,7 @@ class MessageSelection:
     Attributes:
         followed: The messages that have steps: the first of each purpose, the first of each kind of file operation,
             and the first that was lost.
-        lost: The first message that was lost, or None.
+        first_loss: The first message that was lost, or None.
         folds: The repeats, by the time and the `token_seq` of the token pass at which a step summarizes them.
         memberships: The memberships that repeat. A recurring one has no steps, so no summary precedes it.
     """
@@ -80,7 +87,7 @@ class MessageSelection:
     def __init__(self, timeline: Timeline, since_ns: int, until_ns: float = inf) -> None:
         self.timeline = timeline
         self.followed: dict[MessageKey, FollowedMessage] = {}
-        self.lost: MessageKey | None = None
+        self.first_loss: MessageKey | None = None
         self.folds: dict[tuple[int, int], FoldedMessages] = {}
         self.memberships = MembershipRepeats()
         self._since_ns = since_ns
@@ -88,18 +95,31 @@ class MessageSelection:
         self._items = timeline.iter_stored()
         self._is_complete = False
         self._contents = ContentReader()
-        self._kinds: set[tuple[Purpose, str]] = set()
+        self._kinds: set[_ContentKind] = set()
         self._highest_seqs: dict[totem.RingId, int] = {}
         self._undelivered: set[MessageKey] = set()
         self._ring_id: totem.RingId | None = None
         self._passed_ns = since_ns
+        """The time of the latest token pass that has been read."""
         self._token_seq = 0
         self._fold: FoldedMessages | None = None
         self._notable_starts_ns: list[int] = []
         self._notable_ends_ns: list[float] = []
         self._notable_passes = 0
         """The number of token passes until the last notable period ends."""
-        self._note(laps=1)
+        self._mark_notable(laps=1)
+
+    def is_notable(self, time_ns: int) -> bool:
+        """Return whether a virtual time is in a notable period."""
+        return self.find_notable_ns(time_ns, time_ns + 1) == time_ns
+
+    def find_notable_ns(self, since_ns: int, until_ns: int) -> int:
+        """Return the first time at or after `since_ns` that is in a notable period, but no later than `until_ns`."""
+        self._read_until(until_ns)
+        index = bisect_left(self._notable_ends_ns, since_ns)
+        if index < len(self._notable_starts_ns):
+            until_ns = min(until_ns, self._notable_starts_ns[index])
+        return max(since_ns, until_ns)
 
     def _read_until(self, time_ns: int) -> None:
         while not self._is_complete and self._passed_ns <= time_ns + LOOKAHEAD_NS:
@@ -107,19 +127,13 @@ class MessageSelection:
             if item is None or item.time_ns >= self._until_ns:
                 self._is_complete = True
                 self._close_fold(is_last=True)
-                self._note(laps=1)
+                self._mark_notable(laps=1)
             elif isinstance(item, CompactTokenRun):
                 self._read_run(item)
             elif item.time_ns >= self._since_ns:
                 self._read_event(item)
 
-    def find_notable_ns(self, since_ns: int, until_ns: int) -> int:
-        """Return the first time at or after `since_ns` that is in a notable period, but no later than `until_ns`."""
-        self._read_until(until_ns)
-        index = bisect_left(self._notable_ends_ns, since_ns)
-        return max(since_ns, min([until_ns, *self._notable_starts_ns[index : index + 1]]))
-
-    def _note(self, laps: int) -> None:
+    def _mark_notable(self, laps: int) -> None:
         """Start a notable period at the latest token pass, or extend the current one, for at least `laps` more laps."""
         if not self._notable_passes:
             self._notable_starts_ns.append(self._passed_ns)
@@ -130,7 +144,7 @@ class MessageSelection:
         for time_ns, source, data in zip(run.times_ns, run.sources, run.datagrams, strict=True):
             if not self._since_ns <= time_ns < self._until_ns:
                 continue
-            if data[3] == wire.MCAST:
+            if wire.peek_type(data) == wire.MCAST:
                 self._read_multicast(time_ns, data)
             elif source == run.node:
                 token = wire.decode_token(data)
@@ -145,30 +159,33 @@ class MessageSelection:
                 self._read_pass(event.time_ns, event.body)
             case totem.TokenReceived(ring_id=ring_id):
                 self._ring_id = ring_id
-            case ev.DatagramDropped(kind="mcast", sent=sent) if self.lost is None:
+            case ev.DatagramDropped(kind="mcast", sent=sent) if self.first_loss is None:
                 self._read_loss(self.timeline[sent])
-            case totem.RetransmitChecked(requested=(seq, *_)) if self.lost is None:  # The message wasn't captured.
-                self.lost = self._ring_id, seq
-                self._follow(self.lost, FollowedMessage(has_all_stages=True))
+            case totem.RetransmitChecked(requested=(seq, *_)) if self.first_loss is None:  # It wasn't captured.
+                self.first_loss = self._ring_id, seq
+                self._follow(self.first_loss, FollowedMessage(has_all_stages=True))
             case Status(state=State.FORMING | State.TOKEN_TIMEOUT) if self.memberships.is_recurring:
-                self._note(laps=1)
+                self._mark_notable(laps=1)
             case Status(state=state) if state is State.FORMING or get_row(state).severity is Severity.FAULT:
                 self._close_fold(is_last=False)
-                self._note(laps=1)
+                self._mark_notable(laps=1)
             case Status(state=State.TOKEN_LOST) | ev.StallEnded() | ev.CaptureGap():
-                self._note(laps=1)
+                self._mark_notable(laps=1)
             case totem.MembershipInstalled():
                 self.memberships.add(event.body)
-                self._note(laps=1)
+                self._mark_notable(laps=1)
             case totem.StateEntered():
-                self._note(laps=1)
+                self._mark_notable(laps=1)
 
     def _read_pass(self, time_ns: int, token: wire.Token | totem.TokenPassed) -> None:
         self._passed_ns = time_ns
         self._token_seq = token.token_seq
-        if confirmed := {key for key in self._undelivered if key[0] == self._ring_id and seq_lte(key[1], token.aru)}:
+        confirmed = {
+            (ring, seq) for ring, seq in self._undelivered if ring == self._ring_id and seq_lte(seq, token.aru)
+        }
+        if confirmed:
             self._undelivered -= confirmed
-            self._note(laps=3)  # The delivery is inferred after the aru has been seen twice.
+            self._mark_notable(laps=3)  # The delivery is inferred after the aru has been seen twice.
         if self._notable_passes == 1:
             self._notable_ends_ns[-1] = time_ns
         self._notable_passes = max(0, self._notable_passes - 1)
@@ -176,21 +193,23 @@ class MessageSelection:
     def _read_multicast(self, time_ns: int, data: bytes) -> None:
         message = decode_multicast(data)
         if message is None or message.encapsulated != wire.ORDINARY:  # Recovery has its own steps.
-            self._note(laps=1)
+            self._mark_notable(laps=1)
             return
         key = message.ring_id, message.seq
-        if seq_lte(message.seq, self._highest_seqs.get(message.ring_id, message.seq - 1)):
-            if key != self.lost:
+        highest_seq = self._highest_seqs.get(message.ring_id)
+        if highest_seq is not None and seq_lte(message.seq, highest_seq):
+            if key != self.first_loss:
                 self._count(time_ns, retransmissions=1)
             return
         self._highest_seqs[message.ring_id] = message.seq
         contents = self._contents.read(message)
         if has_purpose(contents, *SYNC_PURPOSES):
-            self._note(laps=1)
-        if new_kinds := set(_list_kinds(contents)) - self._kinds:
-            purposes = {purpose for purpose, _ in new_kinds}
-            has_new_purpose = bool(purposes - {purpose for purpose, _ in self._kinds})
-            self._follow(key, FollowedMessage(has_new_purpose, Purpose.FILE_CHANGE in purposes))
+            self._mark_notable(laps=1)
+        if new_kinds := set(_iter_kinds(contents)) - self._kinds:
+            purposes = {kind.purpose for kind in new_kinds}
+            has_new_purpose = bool(purposes - {kind.purpose for kind in self._kinds})
+            changes_file = Purpose.FILE_CHANGE in purposes
+            self._follow(key, FollowedMessage(has_all_stages=has_new_purpose, changes_file=changes_file))
             self._kinds |= new_kinds
         else:
             self._count(time_ns, messages=1, file_changes=int(has_purpose(contents, Purpose.FILE_CHANGE)))
@@ -199,16 +218,16 @@ class MessageSelection:
         message = decode_multicast(sent.body.data) if isinstance(sent.body, ev.DatagramSent) else None
         if message is None or message.encapsulated != wire.ORDINARY:
             return
-        self.lost = message.ring_id, message.seq
+        self.first_loss = message.ring_id, message.seq
         fold = self._fold
-        if self.lost not in self.followed and fold is not None:  # The message was just counted as a repeat.
+        if self.first_loss not in self.followed and fold is not None:  # The message was just counted as a repeat.
             self._fold = fold._replace(messages=fold.messages - 1) if fold.messages > 1 else None
-        self._follow(self.lost, FollowedMessage(has_all_stages=True))
+        self._follow(self.first_loss, FollowedMessage(has_all_stages=True))
 
     def _follow(self, key: MessageKey, message: FollowedMessage) -> None:
         self.followed.setdefault(key, message)
         self._undelivered.add(key)
-        self._note(laps=MAX_REPAIR_LAPS + 2)
+        self._mark_notable(laps=MAX_RETRANSMIT_LAPS + 2)
 
     def _count(self, time_ns: int, *, messages: int = 0, retransmissions: int = 0, file_changes: int = 0) -> None:
         fold = self._fold or FoldedMessages(time_ns, time_ns)
@@ -225,16 +244,18 @@ class MessageSelection:
         fold = self._fold
         if fold is None or not fold.messages or self._passed_ns < fold.since_ns:
             return
-        if is_last or (fold.messages >= MIN_FOLDED_MESSAGES and fold.until_ns - fold.since_ns >= PAUSE_NS):
+        is_worth_step = fold.messages >= MIN_FOLDED_MESSAGES and fold.until_ns - fold.since_ns >= PAUSE_NS
+        if is_last or is_worth_step:
             self.folds[self._passed_ns, self._token_seq] = fold
             self._fold = None
 
 
-def _list_kinds(contents: Iterable[MessageContent]) -> Iterator[tuple[Purpose, str]]:
-    """Yield the (purpose, file operation) pair of each content item whose purpose is followed.
+def _iter_kinds(contents: Iterable[MessageContent]) -> Iterator[_ContentKind]:
+    """Yield the kind of each content item whose purpose is followed.
 
     The operation matters because a write takes three operations, and only the last one changes the file.
     """
     for content in contents:
         if content.purpose in _FOLLOWED_PURPOSES:
-            yield content.purpose, content.operation if content.purpose is Purpose.FILE_CHANGE else ""
+            operation = content.operation if content.purpose is Purpose.FILE_CHANGE else ""
+            yield _ContentKind(content.purpose, operation)

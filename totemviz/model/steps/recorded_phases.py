@@ -10,7 +10,7 @@ from __future__ import annotations
 from totemviz.events import events as ev
 from totemviz.model.state.cluster import ClusterState
 from totemviz.model.state.node import NodeSnapshot
-from totemviz.model.steps.stages import is_first_to_gather
+from totemviz.model.steps.phases import is_first_to_gather
 from totemviz.protocols.totem import effects as totem
 from totemviz.protocols.totem.states import GATHER, OPERATIONAL
 
@@ -33,8 +33,10 @@ def is_phase_step(state: ClusterState, event: ev.Event) -> bool:
 
 
 def _is_gather_step(state: ClusterState, node: NodeSnapshot) -> bool:
-    if not node.added_to_sets.isdisjoint(node.failed):
+    has_new_failures = not node.added_to_sets.isdisjoint(node.failed)
+    if has_new_failures:
         return is_first_to_gather(state, node)
-    was_gathering = bool(node.members) and set(node.proc) - node.added_to_sets > set(node.members)
+    previous_proc = set(node.proc) - node.added_to_sets
+    was_gathering = bool(node.members) and previous_proc > set(node.members)
     # A node that hangs in a later phase doesn't take part in this change.
     return not was_gathering and all(other is node or other.state != GATHER for other in state.nodes.values())

@@ -1,13 +1,13 @@
 """Detects the protocol stages in a recording. They match a simulation's stages as far as the packets allow.
 
-Stepping shows only the *followed* messages, which `recorded_messages` selects. Token visits are known only for captured
-nodes. For other nodes, stepping shows only their packets and their changes to the token.
+A capture has too many messages to step through, so only the *followed* messages and the first lost message get steps.
+`recorded_messages` selects them. The stages of a token visit are known only for a captured node. For any other node,
+the steps show the packets that it sends. Start reading at `RecordedStages.find`.
 """
 
 from __future__ import annotations
 
 from dataclasses import dataclass, replace
-from typing import NamedTuple
 
 from totemviz.events import events as ev
 from totemviz.events.state_table import Severity
@@ -17,7 +17,8 @@ from totemviz.model.state.token import TokenVisit
 from totemviz.model.steps.cascade import Cascade
 from totemviz.model.steps.focus import Focus
 from totemviz.model.steps.layers import Layer
-from totemviz.model.steps.recorded_messages import MAX_REPAIR_LAPS, MessageSelection
+from totemviz.model.steps.recorded_deliveries import Delivery, find_sent_message, has_message, list_deliveries
+from totemviz.model.steps.recorded_messages import MAX_RETRANSMIT_LAPS, MessageSelection
 from totemviz.model.steps.recorded_phases import PHASE_TYPES, is_phase_step
 from totemviz.model.steps.recorded_repeats import MIN_REPEATS
 from totemviz.model.steps.stages import VISIT_STAGE_TYPES, create_step, find_stage
@@ -32,73 +33,6 @@ STALL_FACTOR = 1.25
 """The factor by which a stall must exceed the longest earlier stall for its end to be a step."""
 
 
-class Delivery(NamedTuple):
-    """A message that a node is now known to have. `progress` records whether the node had missed it."""
-
-    node: int
-    progress: MulticastProgress
-
-    @property
-    def closes_gap(self) -> bool:
-        """Whether the node had missed the message."""
-        return self.node in self.progress.missed_by
-
-
-def list_deliveries(state: ClusterState) -> list[Delivery]:
-    """Return the deliveries that a step at the latest event can show, sorted by sequence number.
-
-    On a real network, a message often arrives before its sender has passed the token on. Such a delivery is shown after
-    the token is passed, so that the sender's four stages are consecutive steps.
-    """
-    messages = state.multicasts.messages
-    deliveries = [
-        Delivery(nodeid, progress)
-        for nodeid, message in state.inferred_deliveries
-        if (progress := messages.get((message.membership.ring_id, message.seq)))
-        and not _is_in_regular_visit(state, progress.source)
-    ]
-    for progress in _list_messages_of_finished_visit(state):
-        have_it = (each for each in progress.recipients if _has_message(state, each, progress))
-        deliveries += (Delivery(nodeid, progress) for nodeid in have_it)
-    return sorted(deliveries, key=lambda delivery: (delivery.progress.seq, delivery.node))
-
-
-def find_sent_message(state: ClusterState) -> MulticastProgress | None:
-    """Return the message that was sent in the latest event, or None.
-
-    If the event ends stage 3 of a token visit, return the first message that was sent in that stage.
-    """
-    event = state.last_event
-    assert event is not None
-    if not isinstance(event.body, totem.MessagesMulticast):
-        return state.multicasts.find_by_event(event.id)
-    ring_id = state.nodes[event.node].ring_id
-    return state.multicasts.messages.get((ring_id, event.body.seqs[0])) if event.body.count else None
-
-
-def _has_message(state: ClusterState, nodeid: int, message: MulticastProgress) -> bool:
-    return state.multicasts.get_aru(nodeid, message.ring_id) >= message.seq
-
-
-def _is_in_regular_visit(state: ClusterState, nodeid: int) -> bool:
-    visit = state.visit
-    is_visited = visit is not None and visit.node == nodeid and visit.passed is None
-    return is_visited and state.nodes[nodeid].state != RECOVERY
-
-
-def _list_messages_of_finished_visit(state: ClusterState) -> list[MulticastProgress]:
-    """If the token has just left a node, return the messages that the node has sent or resent during the visit."""
-    event = state.last_event
-    visit = state.visit
-    if event is None or visit is None or not visit.sent_count or not visit.passed:
-        return []
-    is_token = ev.is_sending_of(event.body, "orf_token")
-    if not is_token or (event.node, event.time_ns) != (visit.node, state.nodes[visit.node].last_token_ns):
-        return []
-    seqs = (*(visit.checked.resent if visit.checked else ()), *(visit.multicast.seqs if visit.multicast else ()))
-    return [*filter(None, (state.multicasts.messages.get((visit.received.ring_id, seq)) for seq in seqs))]
-
-
 @dataclass(frozen=True)
 class RecordedStages:
     """Finds the stage that the latest event of a recording has completed.
@@ -106,7 +40,7 @@ class RecordedStages:
     Attributes:
         state: The cluster state at the cursor.
         cascade: The cascade steps up to the cursor, and the timeline in which to look ahead.
-        focus: The visible contents of the picture.
+        focus: Where the cursor stops in the picture.
         selection: The messages that have steps around the cursor.
     """
 
@@ -119,15 +53,51 @@ class RecordedStages:
         """Return the step at the cursor, or None if there is no stage or it is skipped."""
         event = self.state.last_event
         assert event is not None
-        if self.selection.find_notable_ns(event.time_ns, event.time_ns + 1) > event.time_ns:
+        if not self.selection.is_notable(event.time_ns):
             return None
-        step = self._find_stage(event)
+        step = self._find_candidate(event)
         if step is not None and step.kind is StepKind.MEMBERSHIP:
-            return self._filter_phase(step, event)
+            return self._skip_recurring_membership(step, event)
         return step
 
-    def _filter_phase(self, phase: Step, event: ev.Event) -> Step | None:
-        """Return the step for a phase of a membership change, or None if the node's membership is recurring.
+    def _find_candidate(self, event: ev.Event) -> Step | None:
+        """Apply the rules for events that only recordings have, or that a simulation treats differently."""
+        body = event.body
+        if isinstance(body, PHASE_TYPES) and not self.focus.stops_at_phases_per_node:
+            kind = StepKind.MEMBERSHIP
+            is_step = self.focus.stops_at_phases and is_phase_step(self.state, event)
+        elif isinstance(body, ev.StallEnded):
+            kind = StepKind.STALL
+            is_step = self.focus.follows_token and body.lasted_ns > STALL_FACTOR * self.state.earlier_stall_ns
+        elif isinstance(body, ev.CaptureGap):
+            kind = StepKind.EVENT
+            is_step = self.focus.stops_at_visits and body.lasted_ns != ev.UNKNOWN
+        else:
+            return self._adapt_simulated_stage(event)
+        return create_step(event, kind) if is_step else None
+
+    def _adapt_simulated_stage(self, event: ev.Event) -> Step | None:
+        """Find the stage as in a simulation, but limit token visits and packets to the selected messages."""
+        stage = find_stage(self.state, self.focus)
+        if stage is not None and stage.kind in (StepKind.SYNC, StepKind.MEMBERSHIP):
+            return stage
+        if self._is_showing_fault():
+            return None
+        if stage is not None and stage.kind is not StepKind.VISIT:
+            return stage
+        if not self.focus.stops_at_visits:
+            return None
+
+        if summary := self._find_summary(event):
+            return summary
+        if stage is None:
+            return self._find_packet_step(event)
+        if isinstance(event.body, VISIT_STAGE_TYPES):
+            return self._filter_visit_stage(stage)
+        return self._filter_token_resend(stage, event.node)
+
+    def _skip_recurring_membership(self, phase: Step, event: ev.Event) -> Step | None:
+        """Return the step for a phase of a membership change, or None if the same membership keeps forming.
 
         Whether the members change is known only at the end, so a change that ends the repeats has only its last step.
         """
@@ -136,69 +106,44 @@ class RecordedStages:
         if repeats < MIN_REPEATS:
             return phase
         has_formed = isinstance(event.body, totem.MembershipInstalled) or node.state == OPERATIONAL
-        return replace(phase, hides_repeats=True) if has_formed and repeats == MIN_REPEATS else None
-
-    def _find_stage(self, event: ev.Event) -> Step | None:
-        if isinstance(event.body, PHASE_TYPES) and Layer.MEMBERSHIP not in self.focus.layers:
-            is_step = self.focus.has_phases and is_phase_step(self.state, event)
-            return create_step(event, StepKind.MEMBERSHIP) if is_step else None
-        if isinstance(event.body, ev.StallEnded):
-            is_step = self.focus.has_token_resends and event.body.lasted_ns > STALL_FACTOR * self.state.earlier_stall_ns
-            return create_step(event, StepKind.STALL) if is_step else None
-        if isinstance(event.body, ev.CaptureGap):
-            is_step = self.focus.has_visits and event.body.lasted_ns != ev.UNKNOWN
-            return create_step(event, StepKind.EVENT) if is_step else None
-        stage = find_stage(self.state, self.focus)
-        stage_kind = stage.kind if stage else None
-        if self._is_showing_fault():
-            return stage if stage_kind in (StepKind.SYNC, StepKind.MEMBERSHIP) else None
-        if stage is not None and stage.kind is not StepKind.VISIT:
-            return stage
-        if not self.focus.has_visits:
-            return None
-        if isinstance(event.body, VISIT_STAGE_TYPES):
-            return self._find_fold(event) or (stage and self._filter_visit_stage(stage))
-        if stage is not None:
-            return stage if self._is_first_resend_of_shown_loss(stage, event.node) else None
-        kind = self._classify_packet(event)
-        return None if kind is None else create_step(event, kind)
+        if has_formed and repeats == MIN_REPEATS:
+            return replace(phase, hides_repeats=True)
+        return None
 
     def _is_showing_fault(self) -> bool:
-        """Return whether the rack is showing a fault, in which case stepping skips writes."""
-        if Layer.FILE not in self.focus.layers or not self.focus.has_visits:
+        """Return whether the rack is showing a fault, in which case stepping skips writes and token visits."""
+        if not self.focus.is_detailed_rack:
             return False
         problems = self.state.spans.list_problems(self.state.time_ns)
         return any(span.row.severity is Severity.FAULT for span in problems)
 
-    def _is_first_resend_of_shown_loss(self, resend: Step, sender: int) -> bool:
-        """Return whether this is the first resend of a token whose loss was shown as a step."""
-        latest = next(self.cascade.iter_before(resend.moment), None)
-        has_step = latest is not None and latest.moment.time_ns >= self.state.nodes[sender].last_token_ns
-        return has_step and self.state.token.resends == 1
+    # Which messages have steps
 
-    def _find_fold(self, event: ev.Event) -> Step | None:
+    def _can_show_messages(self) -> bool:
+        """Return whether messages can have steps now. If the aru is stuck, further laps only repeat the request."""
+        visit = self.state.visit
+        is_stuck = visit is not None and visit.stuck_hops > MAX_RETRANSMIT_LAPS * len(self.state.nodes)
+        return Layer.MESSAGES in self.focus.layers and not is_stuck
+
+    def _is_followed(self, ring_id: totem.RingId, seq: int) -> bool:
+        followed = self.selection.followed.get((ring_id, seq))
+        if followed is None:
+            return False
+        return followed.changes_file or not self.focus.follows_writes
+
+    def _is_first_loss(self, ring_id: totem.RingId, seq: int) -> bool:
+        return (ring_id, seq) == self.selection.first_loss
+
+    def _find_summary(self, event: ev.Event) -> Step | None:
+        """Return the step that counts the skipped messages, if it belongs to this event."""
         if not isinstance(event.body, totem.TokenPassed):
             return None
         folded = self.selection.folds.get((event.time_ns, event.body.token_seq))
-        if folded is None or (Layer.FILE in self.focus.layers and not folded.file_changes):
+        if folded is None:
+            return None
+        if self.focus.follows_writes and not folded.file_changes:
             return None
         return replace(create_step(event, StepKind.REPEATS), folded=folded)
-
-    @property
-    def _shows_messages(self) -> bool:
-        """Whether messages can have steps now. If the aru is stuck, further laps only repeat the request."""
-        visit = self.state.visit
-        is_stuck = visit is not None and visit.stuck_hops > MAX_REPAIR_LAPS * len(self.state.nodes)
-        return Layer.MESSAGES in self.focus.layers and not is_stuck
-
-    def _follows(self, ring_id: totem.RingId, seq: int) -> bool:
-        """Return whether a message has steps. The rack shows only messages that change a file."""
-        if (ring_id, seq) not in self.selection.followed:
-            return False
-        return Layer.FILE not in self.focus.layers or self.selection.followed[ring_id, seq].changes_file
-
-    def _is_first_loss(self, ring_id: totem.RingId, *seqs: int) -> bool:
-        return any((ring_id, seq) == self.selection.lost for seq in seqs)
 
     # The token visits of captured nodes
 
@@ -206,33 +151,39 @@ class RecordedStages:
         """Return the step for a stage of a token visit, or None if the visit has nothing to show."""
         visit = self.state.visit
         assert visit is not None
-        if not self._shows_messages:
+        if not self._can_show_messages():
             return None
         ring_id = visit.received.ring_id
         check, multicast = self._look_ahead(visit)
-        sent = [seq for seq in (multicast.seqs if multicast else ()) if self._follows(ring_id, seq)]
-        repairs = check is not None and self._repairs_first_loss(visit, check)
+        sent_seqs = multicast.seqs if multicast else ()
+        followed = [self.selection.followed[ring_id, seq] for seq in sent_seqs if self._is_followed(ring_id, seq)]
+        handles_loss = self._handles_first_loss(visit, check)
+
         match visit.stage:
-            case 1:
+            case 1:  # The token's aru can reveal that an uncaptured node has lost a message.
                 is_eventful = bool(visit.lowered_by) and self._is_first_loss(ring_id, visit.received.aru + 1)
-            case 3:
-                is_eventful = bool(sent)
-            case _:
-                is_eventful = repairs and (not stage.is_routine or (visit.stage == 2 and _shows_new_gap(visit, check)))
+            case 2:  # The node resends a message, requests one, or notices that one is missing.
+                is_eventful = handles_loss and (not stage.is_routine or _find_new_gap(visit, check) is not None)
+            case 3:  # The node sends new messages.
+                is_eventful = bool(followed)
+            case _:  # The node passes the token on, possibly with a request.
+                is_eventful = handles_loss and not stage.is_routine
         if is_eventful:
             return replace(stage, is_routine=False)
-        if Layer.STAGES not in self.focus.layers or Layer.FILE in self.focus.layers:
-            return None
-        has_all_stages = repairs or any(self.selection.followed[ring_id, seq].has_all_stages for seq in sent)
-        return stage if has_all_stages else None
 
-    def _repairs_first_loss(self, visit: TokenVisit, check: totem.RetransmitChecked) -> bool:
+        is_shown_in_full = handles_loss or any(message.has_all_stages for message in followed)
+        return stage if is_shown_in_full and self.focus.stops_at_whole_visits else None
+
+    def _handles_first_loss(self, visit: TokenVisit, check: totem.RetransmitChecked | None) -> bool:
         """Return whether a token visit detects the first lost message, or is part of the first attempt to resend it."""
-        gap = [check.missing[0][0]] if _shows_new_gap(visit, check) else []
-        if not self._is_first_loss(visit.received.ring_id, *check.resent, *check.requested, *gap):
+        first_loss = self.selection.first_loss
+        if check is None or first_loss is None:
             return False
-        assert self.selection.lost is not None
-        return not self.state.multicasts.was_resent_earlier(self.selection.lost)
+        ring_id, seq = first_loss
+        is_handled = seq in check.resent or seq in check.requested or seq == _find_new_gap(visit, check)
+        if ring_id != visit.received.ring_id or not is_handled:
+            return False
+        return not self.state.multicasts.was_resent_earlier(first_loss)
 
     def _look_ahead(self, visit: TokenVisit) -> tuple[totem.RetransmitChecked | None, totem.MessagesMulticast | None]:
         """Return the results of stages 2 and 3 of a visit, even if the cursor hasn't reached them."""
@@ -250,43 +201,50 @@ class RecordedStages:
                     break
         return check, None
 
+    def _filter_token_resend(self, resend: Step, sender: int) -> Step | None:
+        """Keep the step only for the first resend of a token whose loss was shown as a cascade step."""
+        latest = next(self.cascade.iter_before(resend.moment), None)
+        was_loss_shown = latest is not None and latest.moment.time_ns >= self.state.nodes[sender].last_token_ns
+        return resend if was_loss_shown and self.state.token.resends == 1 else None
+
     # Packets
 
-    def _classify_packet(self, event: ev.Event) -> StepKind | None:
-        state = self.state
-        if not isinstance(event.body, ev.DatagramSent | ev.DatagramReceived) or not self._shows_messages:
+    def _find_packet_step(self, event: ev.Event) -> Step | None:
+        """Return the step for a packet that sends a message or proves its arrival, or None."""
+        if not isinstance(event.body, ev.DatagramSent | ev.DatagramReceived) or not self._can_show_messages():
             return None
-        sent = find_sent_message(state)
+        sent = find_sent_message(self.state)
         if sent is not None and (kind := self._classify_multicast(sent)):
-            return kind
-        is_arrival = any(map(self._is_notable_delivery, list_deliveries(state))) or self._is_held_back(event)
-        return StepKind.ARRIVAL if is_arrival else None
-
-    def _classify_multicast(self, message: MulticastProgress) -> StepKind | None:
-        if self._is_sending(message.source) or not message.recipients:
-            return None
-        if self.state.nodes[message.source].state == RECOVERY:
-            return StepKind.MEMBERSHIP if self._begins_burst(message) else None
-        match len(message.send_event_ids):
-            case 1 if self._follows(message.ring_id, message.seq):
-                return StepKind.MULTICAST
-            case 2 if self._is_first_loss(message.ring_id, message.seq):
-                return StepKind.MULTICAST
+            return create_step(event, kind)
+        if any(map(self._is_notable_delivery, list_deliveries(self.state))) or self._is_held_back(event):
+            return create_step(event, StepKind.ARRIVAL)
         return None
 
-    def _is_sending(self, nodeid: int) -> bool:
-        """Return whether a node is in a captured token visit whose stage 3 isn't over."""
+    def _classify_multicast(self, message: MulticastProgress) -> StepKind | None:
+        """Return the kind of step for a message that has just been sent, or None if it needs no step of its own."""
+        if self._will_send_in_visit(message.source) or not message.recipients:
+            return None
+        if self.state.nodes[message.source].state == RECOVERY:
+            return StepKind.MEMBERSHIP if self._is_first_recovered_in_visit(message) else None
+        send_count = len(message.send_event_ids)
+        if send_count == 1 and self._is_followed(message.ring_id, message.seq):
+            return StepKind.MULTICAST
+        if send_count == 2 and self._is_first_loss(message.ring_id, message.seq):
+            return StepKind.MULTICAST
+        return None
+
+    def _will_send_in_visit(self, nodeid: int) -> bool:
+        """Return whether a node is in a captured token visit whose stage 3, which shows its messages, is yet to end."""
         visit = self.state.visit
         return visit is not None and visit.node == nodeid and visit.stage < 3
 
-    def _begins_burst(self, message: MulticastProgress) -> bool:
-        """Return whether `message` is the first one that its sender resends during a token visit."""
-        return not any(
-            (other.ring_id, other.source, other.hop) == (message.ring_id, message.source, message.hop)
-            and other.recovery_seq
-            for other in self.state.multicasts.messages.values()
-            if other is not message
-        )
+    def _is_first_recovered_in_visit(self, message: MulticastProgress) -> bool:
+        """Return whether `message` is the first one that its sender resends during a token visit of the recovery."""
+        for other in self.state.multicasts.messages.values():
+            is_same_visit = (other.ring_id, other.source, other.hop) == (message.ring_id, message.source, message.hop)
+            if is_same_visit and other.recovery_seq and other is not message:
+                return False
+        return True
 
     def _is_notable_delivery(self, delivery: Delivery) -> bool:
         """Return whether a delivery gets a step.
@@ -294,35 +252,38 @@ class RecordedStages:
         It does if it fills the gap of the first lost message or of a message that recovery has resent. It also does if
         a followed message has now reached every member whose copy wasn't lost.
         """
-        message = delivery.progress
+        message = delivery.message
         if delivery.closes_gap:
             return self._is_first_loss(message.ring_id, message.seq) or bool(message.recovery_seq)
-        if delivery.node == message.origin or not self._follows(message.ring_id, message.seq):
+        if delivery.node == message.origin or not self._is_followed(message.ring_id, message.seq):
             return False
         successor = message.ring_id, message.seq + 1
-        if successor in self.state.multicasts.messages and self._follows(*successor):  # One step covers both messages.
-            return False
+        if successor in self.state.multicasts.messages and self._is_followed(*successor):
+            return False  # The step for the next message covers both.
         awaited = set(self.state.nodes[delivery.node].members) - message.lost
-        return all(_has_message(self.state, nodeid, message) for nodeid in awaited)
+        return all(has_message(self.state, nodeid, message) for nodeid in awaited)
 
     def _is_held_back(self, event: ev.Event) -> bool:
-        """Return whether `event` is the arrival of the first message that a node holds back after the first loss.
-
-        If the step that sends this message is still to come, its arrival isn't a step.
-        """
+        """Return whether `event` is the arrival of the first message that a node holds back after the first loss."""
+        if self.focus.follows_writes or not isinstance(event.body, ev.DatagramReceived):
+            return False
         multicasts = self.state.multicasts
-        message = multicasts.find_by_event(event.body.sent) if isinstance(event.body, ev.DatagramReceived) else None
-        if message is None or Layer.FILE in self.focus.layers or self._is_sending(message.source):
+        message = multicasts.find_by_event(event.body.sent)
+        if message is None or not self._is_followed(message.ring_id, message.seq):
+            return False
+        if self._will_send_in_visit(message.source):  # The arrival must not be shown before the sending.
             return False
         missing_seq = multicasts.get_aru(event.node, message.ring_id) + 1
-        if not self._follows(message.ring_id, message.seq) or not self._is_first_loss(message.ring_id, missing_seq):
+        if not self._is_first_loss(message.ring_id, missing_seq):
             return False
-        return multicasts.find_gaps(event.node)[1] == (message.seq,)
+        _, held_back_seqs = multicasts.find_gaps(event.node)
+        return held_back_seqs == (message.seq,)
 
 
-def _shows_new_gap(visit: TokenVisit, check: totem.RetransmitChecked | None) -> bool:
-    """Return whether a node is missing a message, and the incoming token's aru doesn't reflect that yet."""
+def _find_new_gap(visit: TokenVisit, check: totem.RetransmitChecked | None) -> int | None:
+    """Return the first sequence number that a node is missing, unless the incoming token's aru already shows that."""
     if check is None or not check.missing:
-        return False
+        return None
     seq, _ = check.missing[0]
-    return (visit.received.aru_addr, visit.received.aru + 1) != (visit.node, seq)
+    is_known = visit.received.aru_addr == visit.node and visit.received.aru + 1 == seq
+    return None if is_known else seq

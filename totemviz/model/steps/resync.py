@@ -58,7 +58,7 @@ def find_resync_stage(state: ClusterState) -> ResyncStage | None:
     return None
 
 
-def is_at_resync_stop(state: ClusterState) -> bool:
+def is_resync_step(state: ClusterState) -> bool:
     """Return whether stepping stops at the latest event because it has completed a stage of a resync.
 
     Until the user has written a file, a simulated resync is routine, so only its last stage is a step.
@@ -71,14 +71,17 @@ def is_at_resync_stop(state: ClusterState) -> bool:
 def _classify_multicast(state: ClusterState, sync: FileSync, event: ev.Event) -> ResyncStage | None:
     assert isinstance(event.body, MessagesMulticast)
     ring_id = sync.membership.ring_id
-    messages = [*filter(None, (state.deliveries.find_message(ring_id, seq) for seq in event.body.seqs))]
+    found = (state.deliveries.find_message(ring_id, seq) for seq in event.body.seqs)
+    messages = [message for message in found if message is not None]
     purposes = {content.purpose for message in messages for content in message.contents if content.is_complete}
     if any(carries_watched_file(state, message) for message in messages):
         return ResyncStage.SENT
     line = find_watched_line(state)
-    if Purpose.SYNC_COMPLETE in purposes and sync.update_count and not (line and line.file_name in sync.updates):
+    updates_watched_file = line is not None and line.file_name in sync.updates
+    if Purpose.SYNC_COMPLETE in purposes and sync.update_count and not updates_watched_file:
         return ResyncStage.SENT
-    is_last = [*sync.versions][-1:] == [event.node]
+    announcers = list(sync.versions)
+    is_last = bool(announcers) and announcers[-1] == event.node
     return ResyncStage.COMPARED if is_last and Purpose.SYNC_STATE in purposes else None
 
 

@@ -35,7 +35,8 @@ class Situation:
         self._has_details = has_details
         """Whether to mention what changes too quickly to read during playback, such as the token's position."""
         self._phraser = Phraser.with_labels(state, now_ns)
-        self._write = next(reversed(state.writes.values()), None) if Layer.FILE in focus.layers else None
+        self._write = next(reversed(state.writes.values()), None) if focus.follows_writes else None
+        """The latest write, or None if there is none or the picture isn't about writes."""
 
     def describe(self, latest: list[str]) -> list[str]:
         """Return sentences about the cluster, with the most important one first.
@@ -45,10 +46,13 @@ class Situation:
         """
         problems = [span for span in self._state.spans.list_problems(self._now_ns) if self._can_mention(span)]
         sentences = describe_problems(self._state.spans, problems, self._phraser) if problems else []
-        if news := latest or self._describe_refusal():
-            return news + sentences[:1]
-        if earlier := self._describe_worse_past(problems):
-            return sentences[:1] + earlier
+        worst = sentences[:1]
+        if latest:
+            return latest + worst
+        if refusal := self._describe_refusal():
+            return refusal + worst
+        if earlier := self._describe_worse_effect(problems):
+            return worst + earlier
         return sentences or self._describe_activity() or self._describe_outcome() or self._describe_ring()
 
     def _can_mention(self, span: Span) -> bool:
@@ -65,28 +69,31 @@ class Situation:
 
     # After an incident
 
-    def _describe_worse_past(self, problems: list[Span]) -> list[str]:
+    def _describe_worse_effect(self, problems: list[Span]) -> list[str]:
         """Describe an earlier, more severe effect of an ongoing fault, unless a timer is running."""
         if not problems or any(span.status.deadline_ns and span.row.timer for span in problems):
             return []
         roots = collect_roots(problems)
         incident = _list_last_incident(self._state, self._state.spans.event_id, self._focus.parts)
         worse = [span for span in incident if span.rank < problems[0].rank and not roots.isdisjoint(span.roots)]
+        if not worse:
+            return []
         # The recovery of the guests is what ends an incident.
         guests = select_spans(worse, State.GUEST_DOWN)
-        return [f"Earlier, {self._phraser.describe_fully(group)}." for group in group_by_state(guests or worse)[:1]]
+        worst = group_by_state(guests or worse)[0]
+        return [f"Earlier, {self._phraser.describe_fully(worst)}."]
 
     def _describe_outcome(self) -> list[str]:
         """Summarize the last incident, unless the user has moved on to a new write."""
-        arguments = (self._state, self._state.spans.event_id, self._focus.parts)
-        end_ns = max((span.end_ns or 0 for span in _list_last_incident(*arguments)), default=0)
+        incident = _list_last_incident(self._state, self._state.spans.event_id, self._focus.parts)
+        end_ns = max((span.end_ns or 0 for span in incident), default=0)
         action = self._state.last_action
         is_user_action = action is not None and not action.is_scripted
         write = next(reversed(self._state.writes.values()), None)
         has_new_write = write is not None and end_ns < self._state.last_intervention_ns <= write.started_ns
         if is_user_action and has_new_write:
             return []
-        return list(_summarize_last_incident(*arguments))
+        return list(_summarize_last_incident(self._state, self._state.spans.event_id, self._focus.parts))
 
     # A healthy cluster
 
@@ -122,7 +129,8 @@ def find_refusal(spans: SpanLog, now_ns: int) -> Span | None:
     return None
 
 
-# These functions read all spans, which rarely change between frames. `version` is the log's `event_id`.
+# These functions are cached because they read all spans, which rarely change between frames. `version` is the
+# `event_id` of the span log, and only serves to invalidate the cache.
 
 
 @lru_cache(maxsize=1)
