@@ -40,7 +40,9 @@ def run_file(name: str) -> World:
 
 def make_lab_cluster(nodes: int = 3, transport: Transport = Transport.KNET) -> ClusterSpec:
     """Return a cluster with the token timeouts of most recordings, which predate pve-cluster 9.1."""
-    return ClusterSpec(nodes=nodes, transport=transport, totem={"token_coefficient": DEFAULT_TOKEN_COEFFICIENTS_MS[0]})
+    return ClusterSpec(
+        nodes=nodes, transport=transport, totem={"token_coefficient": DEFAULT_TOKEN_COEFFICIENTS_MS.corosync}
+    )
 
 
 def run_cluster(until_s: float, *interventions: AnyIntervention, **scenario: object) -> World:

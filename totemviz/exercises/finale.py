@@ -82,9 +82,8 @@ class _Cluster(World):
 
     def _drop_next_message(self, end_ns: int) -> None:
         while self.now_ns < end_ns and self.step():
-            for delivery in self.find_packets_in_flight(0, _VICTIM, "mcast"):
-                _, _, sent_event, _ = delivery.args
-                self.intervene(do.DropPacket(sent_event=sent_event, kind="mcast", target=_VICTIM))
+            for packet in self.find_packets_in_flight(0, _VICTIM, "mcast"):
+                self.intervene(do.DropPacket(sent_event=packet.sent, kind="mcast", target=_VICTIM))
                 return
 
     def check_file(self, memory: int) -> None:

@@ -69,7 +69,7 @@ def _list_timeout_removals(conf: CorosyncConf) -> list[ConfEdit]:
 def _shorten_timeouts(conf: CorosyncConf) -> tuple[ConfEdit, ...]:
     """Return the fewest edits that restore default timeouts so that a second attempt beats the watchdog."""
     resets = _list_timeout_removals(conf)
-    resets.insert(0, ConfEdit("totem.token_coefficient", str(DEFAULT_TOKEN_COEFFICIENTS_MS[1])))
+    resets.insert(0, ConfEdit("totem.token_coefficient", str(DEFAULT_TOKEN_COEFFICIENTS_MS.pvecm)))
     for edits in (*([edit] for edit in resets), resets[1:], resets):
         if can_apply_edits(conf, *edits):
             totem = apply_edits(conf, edits, []).totem

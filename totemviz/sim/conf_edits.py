@@ -71,9 +71,8 @@ def copy_with_node(conf: CorosyncConf, nodeid: int) -> CorosyncConf:
         return conf
     ipv6 = any(":" in address for node in conf.nodes for address in node.addresses)
     entries = {"name": f"pve{nodeid}", "nodeid": str(nodeid), "quorum_votes": "1"}
-    entries |= {
-        f"ring{link}_addr": f"fd77:{link}::{nodeid:x}" if ipv6 else f"10.77.{link}.{nodeid}" for link in conf.links
-    }
+    for link in conf.links:
+        entries[f"ring{link}_addr"] = f"fd77:{link}::{nodeid:x}" if ipv6 else f"10.77.{link}.{nodeid}"
     node = ConfSection("node", 0, tuple(ConfEntry(key, value, 0) for key, value in entries.items()))
     nodelist = next(conf.tree.find_sections("nodelist"))
     extended = msgspec.structs.replace(nodelist, sections=(*nodelist.sections, node))
@@ -92,7 +91,10 @@ def copy_with_qdevice(conf: CorosyncConf) -> CorosyncConf:
     if conf.quorum.device is not None:
         return conf
     settings = {"model": "net", "net.host": "10.77.0.254", "net.tls": "on"}
-    settings |= {"net.algorithm": "lms"} if len(conf.nodes) % 2 else {"net.algorithm": "ffsplit", "votes": "1"}
+    if len(conf.nodes) % 2 == 0:
+        settings |= {"net.algorithm": "ffsplit", "votes": "1"}
+    else:
+        settings["net.algorithm"] = "lms"
     tree = conf.tree
     for key, value in settings.items():
         tree = tree.with_value(f"quorum.device.{key}", value)

@@ -83,7 +83,8 @@ def find_nodeid(node: object, nodes: Collection[NodeInfo]) -> int:
     nodeids = {info.letter: info.nodeid for info in nodes if info.letter}
     nodeids |= {info.name: info.nodeid for info in nodes}
     nodeids |= {str(info.nodeid): info.nodeid for info in nodes}
-    nodeids = {label.lower(): nodeid for label, nodeid in nodeids.items()} | nodeids
+    lowercase = {label.lower(): nodeid for label, nodeid in nodeids.items()}
+    nodeids = lowercase | nodeids  # An exact match takes precedence.
     text = str(node)
     for label in (text, text.lower(), text.lower().removeprefix("node").strip()):
         if label in nodeids:

@@ -78,6 +78,7 @@ HARMLESS_KEYS = (
     "totem.rrp_mode",
     "totem.threads",
 )
+"""The keys that have no effect on anything that is simulated."""
 
 ASSUMED_VALUES = {
     "quorum.device.heuristics.mode": "off",
@@ -101,6 +102,7 @@ IGNORED_FILES = {
     "ha/groups.cfg": "HA groups",
     "replication.cfg": "storage replication",
 }
+"""The feature that each of these files in /etc/pve configures."""
 
 _SECTIONS_WITHOUT_SCHEMA = ("quorum.device", "resources", "nozzle")
 _ONBOOT = re.compile(rb"^onboot: *1", re.MULTILINE)
@@ -172,10 +174,10 @@ def iter_ignored_files(read_file: FileReader) -> Iterator[str]:
     if read_file(COROSYNC_CONF) is None:
         yield "a missing /etc/pve/corosync.conf"
 
-    for kind, _, options in list(file_formats.parse_sections(read_file(file_formats.RULES_PATH))):
+    for kind, _, options in file_formats.parse_sections(read_file(file_formats.RULES_PATH)):
         if kind == "resource-affinity" and "disable" not in options:
             yield "resource affinity rules"
-    for _, _, options in list(file_formats.parse_sections(read_file(file_formats.RESOURCES_PATH))):
+    for _, _, options in file_formats.parse_sections(read_file(file_formats.RESOURCES_PATH)):
         if "group" in options:
             yield "HA groups"
 

@@ -24,7 +24,8 @@ def read_attachment(directory: Path, name: str, max_bytes: int) -> bytes:
         AttachmentError: The file is outside the directory, isn't a regular file, is larger than `max_bytes`, or can't
             be read.
     """
-    prefix = f"cannot read {escape_controls(name if len(name) <= 80 else f'{name[:40]}…')}: "
+    short_name = name if len(name) <= 80 else f"{name[:40]}…"
+    prefix = f"cannot read {escape_controls(short_name)}: "
     hint = "copy the file to the scenario's directory, and give only its name"
     try:
         path = (directory / name).resolve()
@@ -34,7 +35,8 @@ def read_attachment(directory: Path, name: str, max_bytes: int) -> bytes:
         if not stat.S_ISREG(status.st_mode) or status.st_size > max_bytes:
             raise AttachmentError(f"{prefix}it must be a regular file of at most {max_bytes} bytes")
         return path.read_bytes()
+    except AttachmentError:
+        raise
     except (OSError, ValueError, RuntimeError) as error:  # A symbolic link loops, or the name contains a NUL.
-        if isinstance(error, AttachmentError):
-            raise
-        raise AttachmentError(f"{prefix}{getattr(error, 'strerror', None) or 'invalid file name'}; {hint}") from None
+        reason = getattr(error, "strerror", None) or "invalid file name"
+        raise AttachmentError(f"{prefix}{reason}; {hint}") from None

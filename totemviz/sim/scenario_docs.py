@@ -6,7 +6,8 @@ import ast
 import inspect
 from collections.abc import Iterator
 from importlib import import_module
-from itertools import pairwise
+from itertools import groupby, pairwise
+from operator import attrgetter
 from pathlib import Path
 from textwrap import dedent, indent, wrap
 from typing import Any, Literal, get_args, get_origin
@@ -58,21 +59,27 @@ def render_scenario_reference() -> Iterator[str]:
         if isinstance(field.default, msgspec.Struct)
     }
     quirks = [name for name in sections if name.endswith("quirks")]
-    for name in [name for name in sections if name not in (*quirks, "rules")]:
-        yield from _render_struct(f"[{name}]", sections[name])
-    subject = ""
-    for action, struct_type in sorted(INTERVENTION_TYPES.items(), key=lambda item: item[1].__module__):
-        if struct_type.__module__ != subject:
-            subject = struct_type.__module__
-            yield ""
-            for paragraph in f"[[interventions]] {inspect.getdoc(import_module(subject))}".split("\n\n"):
-                yield from ("", *wrap(paragraph, WIDTH))
-        yield from _render_struct(action, struct_type, skip=Intervention.__struct_fields__)
+    for name, section in sections.items():
+        if name not in (*quirks, "rules"):
+            yield from _render_struct(f"[{name}]", section)
+    yield from _render_actions()
     yield from ("", "", "Quirks of the real daemons that you can turn off")
     for name in quirks:
         yield from _render_struct(f"[{name}]", sections[name])
     yield from ("", "", "Rules of the protocols that you can turn off")
     yield from _render_struct("[rules]", sections["rules"])
+
+
+def _render_actions() -> Iterator[str]:
+    """Yield the actions, grouped by module. The docstring of each module introduces its group."""
+    get_module = attrgetter("__module__")
+    for module, struct_types in groupby(sorted(INTERVENTION_TYPES.values(), key=get_module), get_module):
+        yield ""
+        for paragraph in f"[[interventions]] {inspect.getdoc(import_module(module))}".split("\n\n"):
+            yield from ("", *wrap(paragraph, WIDTH))
+        for struct_type in struct_types:
+            action = str(struct_type.__struct_config__.tag)
+            yield from _render_struct(action, struct_type, skip=Intervention.__struct_fields__)
 
 
 def _render_struct(name: str, struct_type: type[msgspec.Struct], skip: tuple[str, ...] = ()) -> Iterator[str]:

@@ -86,7 +86,8 @@ def _iter_violations(value: Any, key_path: KeyPath) -> Iterator[LimitViolation]:
         for field in value.__struct_fields__:
             yield from _iter_violations(getattr(value, field), [*key_path, field])
     elif isinstance(value, dict | tuple):
-        for key, item in value.items() if isinstance(value, dict) else enumerate(value):
+        items = value.items() if isinstance(value, dict) else enumerate(value)
+        for key, item in items:
             yield from _iter_violations(item, [*key_path, str(key)])
     elif isinstance(value, int | float) and not isinstance(value, bool):
         name = next((part for part in reversed(key_path) if not part.isdecimal()), "it")
@@ -102,7 +103,7 @@ def _iter_violations(value: Any, key_path: KeyPath) -> Iterator[LimitViolation]:
 def _format_number(value: float) -> str:
     if isinstance(value, Duration):
         return str(value)
-    return f"{value:.15g}" if not abs(value) > 10**300 else "extremely large"
+    return "extremely large" if abs(value) > 10**300 else f"{value:.15g}"
 
 
 def find_excessive_write(interventions: Iterable[Any]) -> int | None:

@@ -24,6 +24,7 @@ class ScheduledAction(NamedTuple):
 
 
 _TIMER_ORDER_OFFSET = 1 << 62
+"""Added to the `number` of a timer, so that it sorts after all other actions with the same time."""
 
 
 class Scheduler:
@@ -42,6 +43,7 @@ class Scheduler:
     def __init__(self) -> None:
         self.now_ns = 0
         self._heap: list[tuple[int, int, Callable[..., None], tuple[Any, ...]]] = []
+        """The fields of each pending `ScheduledAction`, as a plain tuple, which is faster to create."""
         self._number = 0
         self.steps = 0
 
@@ -65,6 +67,10 @@ class Scheduler:
         assert delay_ns >= 0
         self._number += 1
         heappush(self._heap, (self.now_ns + delay_ns, self._number, action, args))
+
+    def repeat(self, scheduled: ScheduledAction, delay_ns: int) -> None:
+        """Schedule the same call as `scheduled` again, `delay_ns` after its original time."""
+        self.at(scheduled.time_ns + delay_ns, scheduled.action, *scheduled.args)
 
     def iter_pending(self) -> Iterator[ScheduledAction]:
         """Return an iterator over the pending actions, in no particular order."""

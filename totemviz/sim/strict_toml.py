@@ -34,25 +34,37 @@ def find_line_number(text: str, key_path: list[str]) -> int:
     missing, this returns the line of the nearest enclosing table, or 1.
     """
     header: list[str] = []
-    counts: dict[tuple[str, ...], int] = {}
-    best = 1
+    last_indexes: dict[tuple[str, ...], int] = {}
+    table_line = 1
     for number, line in enumerate(text.splitlines(), start=1):
         if match := re.match(r"\s*(\[\[?)\s*([\w.\-]+)\s*\]", line):
-            header = []
-            (*above, name) = match[2].split(".")
-            for part in above:  # A nested table belongs to the latest element of an array of tables.
-                header.append(part)
-                header += [str(counts[tuple(header)])] if tuple(header) in counts else []
-            header.append(name)
-            if match[1] == "[[":
-                counts[tuple(header)] = index = counts.get(tuple(header), -1) + 1
+            brackets, dotted_name = match.groups()
+            header = _resolve_table_name(dotted_name, last_indexes)
+            if brackets == "[[":
+                index = last_indexes.get(tuple(header), -1) + 1
+                last_indexes[tuple(header)] = index
                 header.append(str(index))
-            best = number if header == key_path[: len(header)] else best
+            if header == key_path[: len(header)]:
+                table_line = number
         elif match := re.match(r"\s*([\w\-\"']+)\s*=", line):
             key = [*header, match[1].strip("\"'")]
             if key == key_path[: len(key)]:
                 return number
-    return best
+    return table_line
+
+
+def _resolve_table_name(dotted_name: str, last_indexes: dict[tuple[str, ...], int]) -> list[str]:
+    """Return the key path of a table. A table within an array of tables belongs to the array's latest element.
+
+    `last_indexes` has the index of that element, by the key path of each array.
+    """
+    *parents, name = dotted_name.split(".")
+    key_path = []
+    for parent in parents:
+        key_path.append(parent)
+        if tuple(key_path) in last_indexes:
+            key_path.append(str(last_indexes[tuple(key_path)]))
+    return [*key_path, name]
 
 
 def parse_toml(
@@ -98,16 +110,16 @@ def parse_toml(
             f"{path}:{find_line_number(text, key_path)}: {_truncate(message)}{get_hint(message)}"
         ) from None
     if violation := find_limit_violation(result):
-        raise error_type(f"{path}:{find_line_number(text, violation[0])}: {violation[1]}")
+        key_path, message = violation
+        raise error_type(f"{path}:{find_line_number(text, key_path)}: {message}")
     return result
 
 
 def _truncate(message: str) -> str:
-    return (
-        message
-        if len(message) <= MAX_ERROR_LENGTH
-        else f"{message[: MAX_ERROR_LENGTH // 2]} … {message[-MAX_ERROR_LENGTH // 2 :]}"
-    )
+    if len(message) <= MAX_ERROR_LENGTH:
+        return message
+    half = MAX_ERROR_LENGTH // 2
+    return f"{message[:half]} … {message[-half:]}"
 
 
 def decode_duration(kind: type, value: Any) -> Any:

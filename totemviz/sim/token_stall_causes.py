@@ -5,7 +5,7 @@ from __future__ import annotations
 from totemviz.events.events import EventId
 from totemviz.protocols.totem.effects import RingId, TokenIgnored, TokenReceived
 from totemviz.protocols.totem.seq import seq_lte
-from totemviz.protocols.totem.wire import ORF_TOKEN, decode_token
+from totemviz.protocols.totem.wire import ORF_TOKEN, decode_token, peek_type
 
 
 class TokenStallCauses:
@@ -16,16 +16,18 @@ class TokenStallCauses:
     """
 
     def __init__(self) -> None:
-        self._events: dict[RingId, int] = {}
+        self._causes: dict[RingId, EventId] = {}
         self._held: dict[int, RingId] = {}
+        """The ring whose token each node holds, by node ID."""
         self._arrived_seqs: dict[RingId, int] = {}
+        """The `token_seq` of the newest token that any node has read, for each ring."""
 
     def note_token_received(self, nodeid: int, token: TokenReceived) -> None:
         """Note that a node has accepted a ring's token, which clears the ring's stall cause."""
         self._held[nodeid] = token.ring_id
         self._arrived_seqs[token.ring_id] = token.token_seq
-        if self._events:
-            self._events.pop(token.ring_id, None)
+        if self._causes:
+            self._causes.pop(token.ring_id, None)
 
     def note_token_ignored(self, token: TokenIgnored) -> None:
         """Note that a token has reached a node that didn't accept it."""
@@ -52,9 +54,9 @@ class TokenStallCauses:
         If the packet is a token, the event becomes the cause of its ring's stall, unless there is an earlier cause.
         Other packets are ignored. `queued_on` is the ID of the node in whose socket the packet waits, if any.
         """
-        if datagram[3] == ORF_TOKEN:
+        if peek_type(datagram) == ORF_TOKEN:
             token = decode_token(datagram)
-            self._events.setdefault(token.ring_id, event)
+            self._causes.setdefault(token.ring_id, event)
             if queued_on:
                 self._held[queued_on] = token.ring_id
 
@@ -64,21 +66,21 @@ class TokenStallCauses:
         If the node holds the token, the event becomes the cause of its ring's stall, unless there is an earlier cause.
         """
         if nodeid in self._held:
-            self._events.setdefault(self._held[nodeid], event)
+            self._causes.setdefault(self._held[nodeid], event)
 
     def forget_wait(self, nodeid: int) -> None:
         """Forget why the token is stuck on a node, because that wait was too short to explain a timeout."""
         if nodeid in self._held:
-            self._events.pop(self._held[nodeid], None)
+            self._causes.pop(self._held[nodeid], None)
 
     def forget_cause(self, event: EventId) -> None:
         """Forget `event` as the cause of any stall, because its effect on the token has ended."""
-        self._events = {ring_id: cause for ring_id, cause in self._events.items() if cause != event}
+        self._causes = {ring_id: cause for ring_id, cause in self._causes.items() if cause != event}
 
     def note_formation_blocked(self, ring_id: RingId, event: EventId) -> None:
         """Store `event` as the reason why the new ring `ring_id` can't form, replacing any earlier cause."""
-        self._events[ring_id] = event
+        self._causes[ring_id] = event
 
     def get_cause(self, ring_id: RingId, default: EventId) -> EventId:
         """Return the ID of the event that stalled a ring's token, or `default` if none is known."""
-        return self._events.get(ring_id, default)
+        return self._causes.get(ring_id, default)

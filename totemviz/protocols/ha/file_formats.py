@@ -7,7 +7,6 @@ The formats follow `PVE/HA/Config.pm` and `PVE/SectionConfig.pm`, and the defaul
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator
 from typing import NamedTuple, TypeVar
 
 import msgspec
@@ -172,13 +171,12 @@ class NodeAffinityRule(NamedTuple):
     strict: bool
 
 
-def parse_sections(content: bytes | None) -> Iterator[tuple[str, str, dict[str, str]]]:
-    """Yield (type, name, options) for each section of a Proxmox VE file such as `ha/resources.cfg`.
-
-    A section's options are filled in after it is yielded, so exhaust the iterator before you read them.
+def parse_sections(content: bytes | None) -> list[tuple[str, str, dict[str, str]]]:
+    """Return (type, name, options) for each section of a Proxmox VE file such as `ha/resources.cfg`.
 
     `content` is None if the file is missing.
     """
+    sections = []
     options: dict[str, str] | None = None
     for line in (content or b"").decode(errors="replace").splitlines():
         if line.lstrip().startswith("#"):
@@ -190,13 +188,14 @@ def parse_sections(content: bytes | None) -> Iterator[tuple[str, str, dict[str, 
                 options.setdefault(option[1], option[2] or "")
         elif header := _HEADER.fullmatch(line):
             options = {}
-            yield header[1].lower(), header[2], options
+            sections.append((header[1].lower(), header[2], options))
+    return sections
 
 
 def parse_resources(content: bytes | None) -> dict[str, HaResource]:
     """Parse `ha/resources.cfg` into resources by service ID. Their `node` fields are left empty."""
     resources = {}
-    for kind, name, options in list(parse_sections(content)):
+    for kind, name, options in parse_sections(content):
         if kind not in CONFIG_DIRECTORIES:
             continue
         resource = HaResource(f"{kind}:{name}")
@@ -215,7 +214,7 @@ def set_resource_state(content: bytes | None, sid: str, state: str) -> bytes:
     missing.
     """
     text = ""
-    for kind, name, options in list(parse_sections(content)):
+    for kind, name, options in parse_sections(content):
         if f"{kind}:{name}" == sid:
             if not state:
                 continue
@@ -227,7 +226,7 @@ def set_resource_state(content: bytes | None, sid: str, state: str) -> bytes:
 def parse_rules(content: bytes | None) -> list[NodeAffinityRule]:
     """Return the valid, enabled node affinity rules in the content of `ha/rules.cfg`."""
     rules = []
-    for kind, name, options in list(parse_sections(content)):
+    for kind, name, options in parse_sections(content):
         if kind == "node-affinity" and "disable" not in options and _RULE_NAME.fullmatch(name):
             nodes = [node for node in map(_NODE.fullmatch, _split_list(options.get("nodes", ""))) if node is not None]
             resources = tuple(dict.fromkeys(_split_list(options.get("resources", ""))))

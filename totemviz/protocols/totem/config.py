@@ -10,7 +10,7 @@ import tomllib
 from collections.abc import Mapping
 from enum import StrEnum, auto
 from pathlib import Path
-from typing import Any
+from typing import Any, NamedTuple
 
 import msgspec
 
@@ -65,11 +65,18 @@ TOTEM_KEYS = msgspec.convert(
 )
 """The integer keys of the `totem` section, by name."""
 
-DEFAULT_TOKEN_COEFFICIENTS_MS = 650, 125
-"""Two values of `token_coefficient`: corosync's default, and the one that `pvecm create` writes.
 
-`pvecm create` sets the key since pve-cluster 9.1.0 (`API2/ClusterConfig.pm`).
-"""
+class TokenCoefficients(NamedTuple):
+    """The two defaults of `token_coefficient`: that of `corosync` itself, and the value that `pvecm create` writes.
+
+    `pvecm create` sets the key since pve-cluster 9.1.0 (`API2/ClusterConfig.pm`).
+    """
+
+    corosync: int
+    pvecm: int
+
+
+DEFAULT_TOKEN_COEFFICIENTS_MS = TokenCoefficients(corosync=650, pvecm=125)
 
 COUNTER_KEYS = (
     "window_size",

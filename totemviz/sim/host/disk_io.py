@@ -25,6 +25,7 @@ LONG_WAIT_NS = 250 * MS
 """How long a process must wait for a responsive disk to be reported as blocked."""
 
 DONE_STORE_RINGID = 21
+"""Corosync's exit status if it can't store the ring ID."""
 
 # The line numbers in `exec/main.c` that corosync 3.1.7 logs when it can't store the ring ID.
 CREATE_FAILED_LINE = 707
@@ -54,10 +55,11 @@ class HostStorage:
         self.disk = disk
         self._sync_ring_id = sync_ring_id
         self._processes = processes
-        self._fault_event = -1
+        self._fault_event = ev.NO_CAUSE
         self._waiting: dict[Callable[[], None], pmxcfs.DiskIo] = {}
         """The pending request of each blocked process, keyed by the callback that resumes the process."""
         self._flusher_ns: int | None = None
+        """The time of the kernel's next writeback, or None if none is scheduled."""
         self.effect_handlers: EffectHandlers = {
             totem.StoreRingId: self._store_ring_id,
             pmxcfs.DiskIo: self._handle_disk_io,
@@ -110,12 +112,12 @@ class HostStorage:
         disk = self.disk
         now_ns = self._processes.scheduler.now_ns
         event = self._processes.record(cause, io)
-        if io.op != "write" or (disk.device.is_unresponsive(now_ns) and self._processes.model is HostModel.MEASURED):
+        can_write_block = self._processes.model is HostModel.MEASURED and disk.device.is_unresponsive(now_ns)
+        if io.op != "write" or can_write_block:
             cost_ns = disk.start_io(io, now_ns)
             if cost_ns is None or cost_ns >= NOTICEABLE_BLOCK_NS:
-                self._block_process(
-                    process, io, cost_ns, f"{_OPERATION_LABELS[io.op]} {io.file}", self._get_slowness_cause(event)
-                )
+                reason = f"{_OPERATION_LABELS[io.op]} {io.file}"
+                self._block_process(process, io, cost_ns, reason, self._get_slowness_cause(event))
         disk.complete(io, now_ns)
         if self._flusher_ns is None:
             self._schedule_flusher()
@@ -149,12 +151,15 @@ class HostStorage:
     ) -> None:
         """Block a process until the disk responds. A `cost_ns` of None means indefinitely."""
         is_stalled = self.disk.device.is_unresponsive(self._processes.now_ns)
-        is_long = cost_ns is None or cost_ns >= (NOTICEABLE_BLOCK_NS if is_stalled else LONG_WAIT_NS)
+        long_wait_ns = NOTICEABLE_BLOCK_NS if is_stalled else LONG_WAIT_NS
+        is_long = cost_ns is None or cost_ns >= long_wait_ns
         wait = UninterruptibleSleep(process, reason, is_sync=io.op == "sync", is_long=is_long)
         # A sync has its own events, which show its duration.
         delay_reason = "" if done is not None else self._describe_delay()
-        reason, disk = (f"{reason}: {delay_reason}", "fails") if delay_reason else (reason, "works")
-        resume = self._processes.block(wait, cost_ns, reason, disk, cause, done)
+        if delay_reason:
+            reason = f"{reason}: {delay_reason}"
+        disk_state = "fails" if delay_reason else "works"
+        resume = self._processes.block(wait, cost_ns, reason, disk_state, cause, done)
         self._waiting[resume] = io
         if cost_ns is not None:
             # If the disk still works, this request precedes any fault that has the same timestamp.
@@ -165,7 +170,7 @@ class HostStorage:
         """End a wait, unless it began during a stall that another fault has prolonged."""
         device = self.disk.device
         now_ns = self._processes.now_ns
-        if device.is_unresponsive(now_ns) and device.silent_since_ns <= began_ns:
+        if device.is_unresponsive(now_ns) and device.unresponsive_since_ns <= began_ns:
             if not device.stuck:  # Otherwise, only a repair ends the wait.
                 self._processes.scheduler.at(device.stalled_until_ns, self._complete_wait, resume, began_ns)
         elif self._waiting.pop(resume, None) is not None:
@@ -176,7 +181,7 @@ class HostStorage:
         device = self.disk.device
         now_ns = self._processes.now_ns
         is_slow = device.is_unresponsive(now_ns) or device.is_saturated(now_ns) or device.slowness > 1
-        return self._fault_event if is_slow and self._fault_event >= 0 else default
+        return self._fault_event if is_slow and self._fault_event != ev.NO_CAUSE else default
 
     def _describe_delay(self) -> str:
         """Return why the disk delays an operation other than a sync, or "" if the disk is healthy."""
@@ -259,7 +264,7 @@ class HostStorage:
         disk.full = disk.io_error = disk.lies = False
         disk.device.repair()
         self._processes.record(cause, ev.DiskRepaired())
-        self._fault_event = -1
+        self._fault_event = ev.NO_CAUSE
         for resume, io in self._waiting.items():
             cost_ns = disk.start_io(io, self._processes.now_ns)
             assert cost_ns is not None

@@ -1,7 +1,8 @@
 """Execution of the programs that access /etc/pve, one blocking system call at a time.
 
-The programs are defined in `pve_commands`. A program isn't a write, because it can also wait for a lock or a copy. Only
-an uninterrupted series of its system calls is recorded as a write, with the duration and the result of those calls.
+The programs are defined in `pve_commands`. Each uninterrupted series of a program's system calls is recorded as one
+write, with the duration and the result of those calls. The time that a program spends in between, such as waiting for a
+lock, doesn't belong to any write.
 """
 
 from __future__ import annotations
@@ -28,21 +29,33 @@ CompletionCallback = Callable[[int, EventId], None]
 
 
 class _OpenWrite(msgspec.Struct):
-    """A write that hasn't ended. Its events are recorded under the ID `number`, and `call` is its latest system call.
+    """A write that hasn't ended.
 
-    `result` is that of the latest call, unless a call has failed and no retry has succeeded. In that case, `failure`
-    has that call and the ID of its last event, because the calls after it only clean up.
+    Attributes:
+        number: The ID of the write in its events.
+        started_ns: The virtual time of its first system call.
+        call: Its latest system call.
+        result: The result of `failed_call` if there is one, because later calls only clean up, or else of `call`.
+        failed_call: The call that has failed, unless a retry has succeeded.
+        failure_event: The ID of the last event of `failed_call`.
     """
 
     number: int
     started_ns: int
     call: pve_commands.SystemCall
     result: int = 0
-    failure: tuple[pve_commands.SystemCall, EventId] | None = None
+    failed_call: pve_commands.SystemCall | None = None
+    failure_event: EventId = ev.NO_CAUSE
 
 
 class _RunningProgram(msgspec.Struct, eq=False):
-    """The state of a running program. `path` and `content` describe its next write. `pid` is for the cluster log."""
+    """The state of a running program. Most attributes are the arguments of `FuseClients.run`.
+
+    Attributes:
+        pid: The process ID that appears in the cluster log.
+        write: The current write, or None between writes.
+        result: The result of the last system call, until it has been passed to the program.
+    """
 
     pid: int
     node: int
@@ -60,9 +73,10 @@ class _RunningProgram(msgspec.Struct, eq=False):
         self.result = result
         write = self.write
         assert write is not None
-        if write.failure is None or write.failure[0] == write.call:
+        if write.failed_call is None or write.failed_call == write.call:
             write.result = result
-            write.failure = (write.call, event) if result < 0 else None
+            write.failed_call = write.call if result < 0 else None
+            write.failure_event = event
 
 
 class FuseClients:
@@ -76,10 +90,11 @@ class FuseClients:
     def __init__(self) -> None:
         self.hosts: dict[int, HostProcesses] = {}
         """The process table of each node, by node ID."""
-        self._writes = 0
-        self._service_writes = 0
-        self._call_ids = 0
+        self._user_write_count = 0
+        self._background_write_count = 0
+        self._last_call_id = 0
         self._in_call: dict[int, _RunningProgram] = {}
+        """The programs that are waiting for a reply from pmxcfs, by the ID of the system call."""
         self._running: list[_RunningProgram] = []
 
     def write(self, nodeid: int, path: str, content: bytes, cause: EventId, *, replace: bool = False) -> None:
@@ -90,7 +105,7 @@ class FuseClients:
         path = self._resolve_path(nodeid, path)
         read_file = self.hosts[nodeid].read_file
         if replace:
-            program = pve_commands.save_file(path, f"{path}.tmp.{self._writes + 1}", content)
+            program = pve_commands.save_file(path, f"{path}.tmp.{self._user_write_count + 1}", content)
         else:
             program = pve_commands.overwrite_file(read_file, path, content)
         self.run(nodeid, path, program, cause, content=content)
@@ -132,8 +147,8 @@ class FuseClients:
                 isn't called if the host loses power first.
             by_daemon: Whether a daemon makes the write, rather than the user. Such writes get negative IDs.
         """
-        pid = 1 + (-self._service_writes if by_daemon else self._writes)
-        client = _RunningProgram(pid, nodeid, program, path, content, by_daemon, cause, on_done)
+        earlier_writes = self._background_write_count if by_daemon else self._user_write_count
+        client = _RunningProgram(earlier_writes + 1, nodeid, program, path, content, by_daemon, cause, on_done)
         self._running.append(client)
         self._resume(client, cause)
 
@@ -192,8 +207,8 @@ class FuseClients:
                 case pve_commands.SystemCall():
                     cause = self._record_syscall(client, step, cause)
                     if host.pmxcfs is not None:
-                        self._in_call[self._call_ids] = client
-                        host.submit_syscall(self._call_ids, cause, step)
+                        self._in_call[self._last_call_id] = client
+                        host.submit_syscall(self._last_call_id, cause, step)
                         return
                     client.set_result(-Errno.ENOTCONN, cause)
                 case pve_commands.SleepStep():
@@ -211,29 +226,30 @@ class FuseClients:
 
     def _record_syscall(self, client: _RunningProgram, call: pve_commands.SystemCall, cause: EventId) -> EventId:
         """Record a system call as part of the program's current write or of a new write, and return the event's ID."""
+        # A call that manages a lock is a write of its own.
         if client.write is not None and pve_commands.LockCall in (type(call), type(client.write.call)):
             cause = self._end_write(client, cause)
         host = self.hosts[client.node]
         if client.write is None:
-            started = self._number_write(client, call)
+            started = self._begin_write(client, call)
             cause = host.record(cause, started)
             client.write = _OpenWrite(started.write, host.now_ns, call)
         client.write.call = call
-        self._call_ids += 1
-        return host.record(cause, ev.SystemCallMade(client.write.number, self._call_ids, call.operation, call.path))
+        self._last_call_id += 1
+        return host.record(cause, ev.SystemCallMade(client.write.number, self._last_call_id, call.operation, call.path))
 
-    def _number_write(self, client: _RunningProgram, call: pve_commands.SystemCall) -> ev.WriteStarted:
-        """Assign an ID to the write that begins with `call`, and return the body of its first event."""
+    def _begin_write(self, client: _RunningProgram, call: pve_commands.SystemCall) -> ev.WriteStarted:
+        """Return the first event of the write that begins with `call`. Background writes get negative IDs."""
         if isinstance(call, pve_commands.LockCall):
-            self._service_writes -= 1
-            return ev.WriteStarted(self._service_writes, call.path, 0)
+            self._background_write_count += 1
+            return ev.WriteStarted(-self._background_write_count, call.path, 0)
         content = client.content
         client.content = b""
         if client.by_daemon:
-            self._service_writes -= 1
-            return ev.WriteStarted(self._service_writes, client.path, len(content))
-        self._writes += 1
-        return ev.WriteStarted(self._writes, client.path, len(content), content[:MAX_KEPT_BYTES])
+            self._background_write_count += 1
+            return ev.WriteStarted(-self._background_write_count, client.path, len(content))
+        self._user_write_count += 1
+        return ev.WriteStarted(self._user_write_count, client.path, len(content), content[:MAX_KEPT_BYTES])
 
     def _end_write(self, client: _RunningProgram, cause: EventId, *, is_aborted: bool = False) -> EventId:
         """Record the end of the program's current write, and return the event's ID, or `cause` if there is no write."""
@@ -242,7 +258,7 @@ class FuseClients:
         client.write = None
         if write is None:
             return cause
-        if write.failure is not None and not is_aborted:
-            cause = write.failure[1]
+        if write.failed_call is not None and not is_aborted:
+            cause = write.failure_event
         result = None if is_aborted else write.result
         return host.record(cause, ev.WriteFinished(write.number, result, host.now_ns - write.started_ns))

@@ -39,6 +39,11 @@ _SID_PREFIX_BY_TYPE = {"qemu": "vm", "lxc": "ct", "openvz": "ct"}
 _TYPE_BY_SID_PREFIX = {"vm": "qemu", "ct": "lxc"}
 
 
+def _matches(guest: str, vmid: int) -> bool:
+    """Return whether a service ID, such as `vm:100`, has the given VMID. A `vmid` of 0 matches every guest."""
+    return not vmid or guest.endswith(f":{vmid}")
+
+
 class GuestManager:
     """A record of which guests are running on which nodes, with methods that start, stop, and migrate them.
 
@@ -59,11 +64,11 @@ class GuestManager:
 
     def list_running(self, nodeid: int, vmid: int = 0) -> list[str]:
         """Return the sorted service IDs of the guests that run on a node. A nonzero `vmid` selects only that guest."""
-        return [
-            guest
-            for guest in sorted(self.running_on)
-            if self.is_running(guest, nodeid) and (not vmid or guest[3:] == str(vmid))
-        ]
+        return [guest for guest in sorted(self.running_on) if self.is_running(guest, nodeid) and _matches(guest, vmid)]
+
+    def repair(self, vmid: int) -> None:
+        """Allow the guest `vmid` to start on any node again, or all guests if `vmid` is 0."""
+        self.broken = {(guest, nodeid) for guest, nodeid in self.broken if not _matches(guest, vmid)}
 
     @staticmethod
     def get_service_id(guest: pve_commands.GuestRef) -> str:
@@ -108,9 +113,8 @@ class GuestManager:
         ids = self._map_names_to_ids()
         if guest_path is None or guest_path.node not in ids:
             return cause
-        return self.record_placement(
-            f"{_SID_PREFIX_BY_TYPE[guest_path.type]}:{guest_path.vmid}", ids[guest_path.node], cause
-        )
+        guest = f"{_SID_PREFIX_BY_TYPE[guest_path.type]}:{guest_path.vmid}"
+        return self.record_placement(guest, ids[guest_path.node], cause)
 
     def mark_started(self, guest: str, nodeid: int, cause: EventId, source: int = 0) -> EventId:
         """Mark `guest`, such as `vm:100`, as running on a node, and return the ID of the `GuestStarted` event.
@@ -205,19 +209,20 @@ class GuestManager:
         """
         clients = self._clients
         target = next(nodeid for nodeid, host in clients.hosts.items() if host.info.name == target_name)
-        kind, vmid = guest.split(":")
-        source_guest = pve_commands.GuestRef(int(vmid), _TYPE_BY_SID_PREFIX[kind], clients.hosts[node].info.name)
-        target_guest = source_guest._replace(node_name=target_name)
+        source_host = clients.hosts[node]
         target_host = clients.hosts[target]
+        kind, vmid = guest.split(":")
+        source_guest = pve_commands.GuestRef(int(vmid), _TYPE_BY_SID_PREFIX[kind], source_host.info.name)
+        target_guest = source_guest._replace(node_name=target_name)
         is_accepted = target_host.is_quorate if self.is_running(guest, node) else target_host.powered
-        target_boot = target_host.reset_count if is_accepted else None
+        resets_at_start = target_host.reset_count
 
         def is_target_up() -> bool:
-            return target_host.powered and target_host.reset_count == target_boot
+            return is_accepted and target_host.powered and target_host.reset_count == resets_at_start
 
         def report_copy(*, is_copying: bool) -> None:
             if not by_daemon:  # The HA state of a guest already shows a migration by HA.
-                clients.hosts[node].record(cause, ev.GuestCopyChanged(guest, target, is_copying))
+                source_host.record(cause, ev.GuestCopyChanged(guest, target, is_copying))
 
         def copy() -> pve_commands.ClientProgram:
             report_copy(is_copying=True)
@@ -228,21 +233,22 @@ class GuestManager:
             return 0 if is_target_up() else -Errno.EIO
 
         def finish_migration(result: int, event: EventId) -> None:
-            if result >= 0 and not is_target_up():  # The target failed during the rename, so the guest is down.
-                event = self.mark_stopped(guest, node, "moved", self.record_placement(guest, target, event))
-            elif result >= 0:
-                event = self.record_placement(guest, target, event)
-                if self.is_running(guest, node):
-                    event = self.mark_started(guest, target, self.mark_stopped(guest, node, "moved", event), node)
-                clients.hosts[node].scheduler.after(REMOTE_COMMAND_NS, unlock, event)
-            else:
-                event = clients.hosts[node].record(event, ev.GuestMigrationFailed(guest, target))
-            on_done(result >= 0, event)
+            if result < 0:
+                on_done(False, source_host.record(event, ev.GuestMigrationFailed(guest, target)))
+                return
+            was_running = self.is_running(guest, node)
+            event = self.record_placement(guest, target, event)
+            event = self.mark_stopped(guest, node, "moved", event)
+            if is_target_up():  # If the target has failed during the rename, the guest stays down.
+                if was_running:
+                    event = self.mark_started(guest, target, event, node)
+                source_host.scheduler.after(REMOTE_COMMAND_NS, unlock, event)
+            on_done(True, event)
 
         def unlock(event: EventId) -> None:
-            unlock_program = pve_commands.unlock_guest(clients.hosts[target].make_client_process(), target_guest)
+            unlock_program = pve_commands.unlock_guest(target_host.make_client_process(), target_guest)
             clients.run(target, target_guest.path, unlock_program, event, by_daemon=by_daemon)
 
-        process = clients.hosts[node].make_client_process()
+        process = source_host.make_client_process()
         program = pve_commands.migrate_guest(process, source_guest, target_name, copy())
         clients.run(node, source_guest.path, program, cause, on_done=finish_migration, by_daemon=by_daemon)

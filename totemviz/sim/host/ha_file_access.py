@@ -10,6 +10,7 @@ from totemviz.events import events as ev
 from totemviz.events.events import EventId
 from totemviz.protocols.ha import syscalls
 from totemviz.protocols.ha.cluster_fs import LOCK_DIRECTORY
+from totemviz.protocols.ha.crm import MANAGER_LOCK
 from totemviz.protocols.ha.syscalls import PMXCFS_DOWN_ERROR
 from totemviz.protocols.pmxcfs.linux_errno import Errno, strerror
 from totemviz.sim.host import pve_commands
@@ -19,7 +20,7 @@ from totemviz.sim.host.ha_process import HaTask
 from totemviz.sim.host.processes import HostProcesses
 from totemviz.sim.host.threads import PMXCFS, ThreadTask
 
-MASTER_LOCK = "priv/lock/ha_manager_lock"
+MANAGER_LOCK_PATH = f"{LOCK_DIRECTORY}/{MANAGER_LOCK}"
 
 PENDING = object()
 """The result of a call that blocks. The real result is delivered later."""
@@ -111,11 +112,9 @@ class HaFileAccess:
         return syscalls.ClusterSnapshot(pmxcfs.online, self._guests.list_configured(pmxcfs))
 
     def _read_file(self, path: str) -> bytes | syscalls.SyscallError | None:
-        return (
-            syscalls.SyscallError(PMXCFS_DOWN_ERROR)
-            if self._processes.pmxcfs is None
-            else self._processes.read_file(path)
-        )
+        if self._processes.pmxcfs is None:
+            return syscalls.SyscallError(PMXCFS_DOWN_ERROR)
+        return self._processes.read_file(path)
 
     def _run_file_operation(self, task: HaTask, call: syscalls.FileOperationCall) -> Any:
         read_file = self._processes.read_file
@@ -123,40 +122,30 @@ class HaFileAccess:
         lock = f"{LOCK_DIRECTORY}/{path}"
         match call.operation:
             case "lock":
-                return self._run_program(
-                    task,
-                    lock,
-                    pve_commands.acquire_lock(read_file, path),
-                    partial(pve_commands.format_lock_error, path),
-                )
-            case "unlock":
-                return self._run_program(
-                    task, lock, pve_commands.run_single_call(pve_commands.SystemCall("delete", lock))
-                )
+                program = pve_commands.acquire_lock(read_file, path)
+                return self._run_program(task, lock, program, partial(pve_commands.format_lock_error, path))
             case "rename":
-                return self._run_program(
-                    task, path, self._rename_guest_config(task, pve_commands.SystemCall("rename", path, call.to))
-                )
+                return self._run_program(task, path, self._rename_guest_config(task, path, call.to))
+            case "unlock":
+                step = pve_commands.SystemCall("delete", lock)
             case "utime":
                 if self._is_futile(call):
                     return syscalls.SyscallError(strerror(-Errno.EACCES))
                 step = pve_commands.SystemCall("mtime", path, offset=call.time_s)
             case "rmdir":
                 step = pve_commands.SystemCall("delete", path)
-            case _:
-                is_responsive = self._processes.pmxcfs is not None and not self._processes.threads[PMXCFS].blocked
-                if (
-                    is_responsive and read_file(path) is not None
-                ):  # The kernel answers from its cache without asking pmxcfs.
+            case "mkdir":
+                # If the directory exists, the kernel answers from its cache without asking pmxcfs.
+                if read_file(path) is not None and not self._processes.threads[PMXCFS].blocked:
                     return syscalls.SyscallError(strerror(-Errno.EEXIST))
                 step = pve_commands.SystemCall("mkdir", path)
-        return self._run_program(task, path, pve_commands.run_single_call(step))
+        return self._run_program(task, step.path, pve_commands.run_single_call(step))
 
-    def _rename_guest_config(self, task: HaTask, step: pve_commands.SystemCall) -> pve_commands.ClientProgram:
+    def _rename_guest_config(self, task: HaTask, path: str, to: str) -> pve_commands.ClientProgram:
         """Rename a guest's configuration file, and record the guest's new owner on success."""
-        result: int = yield step
+        result: int = yield pve_commands.SystemCall("rename", path, to)
         if result >= 0:
-            task.process.last_event = self._guests.record_placement_by_path(step.to, task.process.last_event)
+            task.process.last_event = self._guests.record_placement_by_path(to, task.process.last_event)
         return result
 
     def _run_program(
@@ -173,8 +162,10 @@ class HaFileAccess:
         def finish(result: int, event: EventId) -> None:
             if path == f"{LOCK_DIRECTORY}/ha_agent_{process.name}_lock":
                 self.lock_refused = -result in (Errno.EACCES, Errno.EEXIST)
-                self.lock_renewed_event = event if result >= 0 else self.lock_renewed_event
-            self._resume(task, syscalls.SyscallError(format_error(result)) if result < 0 else None, event)
+                if result >= 0:
+                    self.lock_renewed_event = event
+            error = syscalls.SyscallError(format_error(result)) if result < 0 else None
+            self._resume(task, error, event)
 
         def begin() -> object:
             process.in_call = True
@@ -190,21 +181,15 @@ class HaFileAccess:
         Every CRM that isn't the master sends this request once per second, and the node with the lowest ID ignores it
         while the lock is fresh. These requests are two thirds of the messages in an idle cluster, so they are skipped.
         """
+        is_expiry_request = call.path == MANAGER_LOCK_PATH and call.time_s == 0
+        if self.sends_futile_requests or not is_expiry_request:
+            return False
         pmxcfs = self._processes.pmxcfs
-        if (
-            self.sends_futile_requests
-            or call.time_s
-            or call.path != MASTER_LOCK
-            or pmxcfs is None
-            or not pmxcfs.quorate
-        ):
+        if pmxcfs is None or not pmxcfs.quorate:
             return False
         if not pmxcfs.dcdb.members:
             return False  # pmxcfs hasn't joined its process group yet.
         lowest = self._clients.hosts[min(member.nodeid for member in pmxcfs.dcdb.members)]
-        are_responsive = not any(host.threads[PMXCFS].blocked for host in (self._processes, lowest))
-        return (
-            are_responsive
-            and lowest.pmxcfs is not None
-            and lowest.pmxcfs.is_lock_fresh(self._processes.now_ns, call.path)
-        )
+        if any(host.threads[PMXCFS].blocked for host in (self._processes, lowest)):
+            return False
+        return lowest.pmxcfs is not None and lowest.pmxcfs.is_lock_fresh(self._processes.now_ns, call.path)

@@ -30,7 +30,7 @@ class HaProcess:
     Args:
         processes: The host's process table, which assigns the PID.
         on_state_change: Called with this process and the arguments of each `report_state_change` call.
-        name: The name of the daemon, such as `pve-ha-lrm`.
+        daemon: The name of the daemon, such as `pve-ha-lrm`.
         cause: The ID of the event that started the process.
         parent: The process that forked this worker, or None for a daemon.
 
@@ -40,33 +40,39 @@ class HaProcess:
         is_watched: Whether the process has an open connection to watchdog-mux.
         holds_lock: Whether the process is an LRM that holds its HA lock.
         warning_events: For watchdog-mux, the ID of the latest warning about each client, by PID.
-        daemon: The name of the daemon, from the `name` argument.
         name: The name of the node that the process runs on.
+        manager: The CRM or LRM object, which handles SIGTERM. None for watchdog-mux and for workers.
+        fed_at_ns: The virtual time at which the process last fed the watchdog.
+        fed_at_s: The same time by the host's wall clock.
+        first_round_s: The maximum duration of the daemon's first round, or 0 for the normal duration.
+        tasks: The main program, followed by any active signal handler. Only the last task runs.
+        deferred_resume: Resumes the main program, if its call has returned while a signal handler was running.
+        result: The return value of the main program, or None until it returns.
     """
 
     def __init__(
         self,
         processes: HostProcesses,
         on_state_change: StateChangeCallback,
-        name: str,
+        daemon: str,
         cause: EventId,
         parent: HaProcess | None = None,
     ) -> None:
-        self.daemon = name
+        self.daemon = daemon
         self.last_event = cause
         self.parent = parent
         self.pid: int = processes.next_pid()
         self.name = processes.info.name
         self.manager: HaDaemon | None = None
-        """The CRM or LRM object, which handles SIGTERM. None for watchdog-mux and for workers."""
         self.warning_events: dict[int, EventId] = {}
-        self.alive = self.in_call = self.is_watched = self.holds_lock = False
-        self.fed_at_ns = self.fed_at_s = 0
-        """When the process last fed the watchdog, in virtual time and by the host's wall clock."""
+        self.alive = False
+        self.in_call = False
+        self.is_watched = False
+        self.holds_lock = False
+        self.fed_at_ns = 0
+        self.fed_at_s = 0
         self.first_round_s = 0
-        """The maximum duration of the daemon's first round, or 0 for the normal duration."""
         self.tasks: list[HaTask] = []
-        """The main program, followed by any active signal handler. Only the last task runs."""
         self.deferred_resume: Callable[[], None] | None = None
         self.result: Any = None
         self.on_exit: ExitCallback = lambda _: None
@@ -123,5 +129,6 @@ class HaTask:
     def __init__(self, process: HaProcess, program: syscalls.HaCoroutine[Any]) -> None:
         self.process = process
         self.program = program
-        self.alarm_id = self.until_s = 0
+        self.alarm_id = 0
+        self.until_s = 0
         self.is_sleeping = False

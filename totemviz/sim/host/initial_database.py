@@ -55,6 +55,11 @@ def create_initial_database(
     files |= {get_guest_config_path(sid, node): DEFAULT_GUEST_CONFIG for sid, node in guests.items()}
     if guests and ha_managed:
         files[RESOURCES_PATH] = "".join(f"{sid.replace(':', ': ')}\n\tstate started\n\n" for sid in guests).encode()
+    return _build_database(directories, files, epoch_s)
+
+
+def _build_database(directories: list[str], files: dict[str, bytes], epoch_s: int) -> bytes:
+    """Return the content of a config.db with the given directories and files."""
     disk = Disk(DISK_PROFILES["nvme"], Random(0))
     database = Database(lambda: disk.connect(CONFIG_DB), disk.drain_io)
     entries, _ = database.open(epoch_s)
@@ -74,7 +79,10 @@ def create_initial_database(
 
 def make_scratch_disk(content: bytes, wal: bytes) -> Disk:
     """Return an in-memory disk that holds a config.db and its write-ahead log, which can be empty."""
-    return Disk(DISK_PROFILES["nvme"], Random(0), {CONFIG_DB: content} | ({f"{CONFIG_DB}-wal": wal} if wal else {}))
+    files = {CONFIG_DB: content}
+    if wal:
+        files[f"{CONFIG_DB}-wal"] = wal
+    return Disk(DISK_PROFILES["nvme"], Random(0), files)
 
 
 def load_memdb(content: bytes, wal: bytes) -> Memdb:
@@ -110,7 +118,8 @@ def _check_name(name: bytes) -> None:
     try:
         name.decode()
     except UnicodeDecodeError:
-        raise DatabaseError(f"the name {repr(name[:40])[1:]} isn't valid UTF-8, so rename that file") from None
+        quoted = repr(name[:40]).removeprefix("b")
+        raise DatabaseError(f"the name {quoted} isn't valid UTF-8, so rename that file") from None
 
 
 def compress_database(content: bytes, wal: bytes) -> str:

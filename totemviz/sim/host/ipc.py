@@ -10,11 +10,11 @@ from __future__ import annotations
 from collections import deque
 from collections.abc import Callable
 from functools import partial
-from typing import Any, TypeAlias
+from typing import Any, NamedTuple, TypeAlias
 
 from msgspec.structs import replace
 
-from totemviz.events.events import EventId
+from totemviz.events.events import NO_CAUSE, EventId
 from totemviz.protocols.corosync import effects as corosync
 from totemviz.protocols.corosync.daemon import CorosyncDaemon
 from totemviz.protocols.corosync.flow_control import REQUESTS_PER_EVENT
@@ -26,6 +26,7 @@ from totemviz.sim.host.threads import COROSYNC, PMXCFS, EffectHandlers, Observat
 
 ClientEvent: TypeAlias = corosync.CpgConfchg | corosync.CpgDelivered
 CpgResponse: TypeAlias = tuple[corosync.CpgError, list[Any]]
+"""The result of a request, and the effects that corosync has to execute."""
 CpgRequest: TypeAlias = Callable[[CorosyncDaemon], CpgResponse]
 
 
@@ -40,6 +41,14 @@ MEMBER_BYTES = 24
 
 _MIN_OMITTED_ZEROS = 1 << 16
 _KEPT_ZEROS = 64
+
+
+class _QueuedRequest(NamedTuple):
+    """A request of pmxcfs that corosync hasn't read yet."""
+
+    run: CpgRequest
+    cause: EventId
+    expects_reply: bool
 
 
 def get_cpg_event_size(event: ClientEvent) -> int:
@@ -67,11 +76,15 @@ class _CpgConnection:
         self.closed = False
         self._processes = processes
         self._client = client
-        self._is_open = self._is_finalized = self._reading = self._dispatching = False
-        self._requests: deque[tuple[CpgRequest, int, bool]] = deque()
-        """The unread requests, as (request, cause, whether a reply is expected)."""
-        self._events: deque[tuple[ClientEvent, int]] = deque()
-        self._unread_bytes = self._queued = 0
+        self._is_open = False
+        self._is_finalized = False
+        self._is_read_scheduled = False
+        self._is_dispatch_scheduled = False
+        self._requests: deque[_QueuedRequest] = deque()
+        self._events: deque[tuple[ClientEvent, EventId]] = deque()
+        self._unread_bytes = 0
+        self._overflow_count = 0
+        """The number of events that corosync has had to queue since the shared memory became full."""
 
     def _run_unless_closed(self, run: Callable[[], None]) -> None:
         if not self.closed:
@@ -104,9 +117,11 @@ class _CpgConnection:
         daemon = self._processes.daemon
         if self._is_open and daemon is not None and daemon.flow.blocks_senders:
             self._reply_immediately(corosync.CpgError.TRY_AGAIN, cause)
-        elif self._send(
+            return
+        is_queued = self._send(
             lambda daemon: daemon.cpg_mcast(self._processes.now_ns, self._client, payload), cause, expects_reply=False
-        ):
+        )
+        if is_queued:
             self._reply_immediately(corosync.CpgError.OK, cause)
 
     def close(self, cause: EventId, *, died: bool) -> None:
@@ -159,8 +174,9 @@ class _CpgConnection:
         if daemon is None or daemon is not self._processes.daemon:  # A restarted corosync never had this connection.
             return
         while self._requests and not daemon.flow.blocks_senders:
-            request, request_cause, _ = self._requests.popleft()
-            self._processes.execute_effects(COROSYNC, request(daemon)[1], request_cause)
+            request = self._requests.popleft()
+            _, outputs = request.run(daemon)
+            self._processes.execute_effects(COROSYNC, outputs, request.cause)
         _, outputs = daemon.cpg_disconnect(self._processes.now_ns, self._client)
         self._processes.execute_effects(COROSYNC, outputs, cause)
 
@@ -170,7 +186,7 @@ class _CpgConnection:
             no_daemon = self._processes.daemon is None
             self._reply_immediately(corosync.CpgError.LIBRARY if no_daemon else corosync.CpgError.BAD_HANDLE, cause)
             return False
-        self._requests.append((request, cause, expects_reply))
+        self._requests.append(_QueuedRequest(request, cause, expects_reply))
         self._wake_corosync(IPC_NS)
         return True
 
@@ -180,25 +196,25 @@ class _CpgConnection:
             self._wake_corosync(0)
 
     def _wake_corosync(self, delay_ns: int) -> None:
-        if not self._dispatching:
-            self._dispatching = True
+        if not self._is_dispatch_scheduled:
+            self._is_dispatch_scheduled = True
             self._post_later(COROSYNC, self._dispatch, delay_ns)
 
     def _dispatch(self) -> None:
         """Let corosync process a batch of requests. The batch shrinks as its send queue fills."""
         daemon = self._processes.daemon
         thread = self._processes.threads[COROSYNC]
-        self._dispatching = False
+        self._is_dispatch_scheduled = False
         if daemon is None:
             return
         for _ in range(REQUESTS_PER_EVENT[daemon.flow.level]):
             if daemon.flow.blocks_senders or not self._requests or thread.blocked:
                 break
-            request, cause, expects_reply = self._requests.popleft()
-            error, outputs = request(daemon)
-            self._processes.execute_effects(COROSYNC, outputs, cause)
-            if expects_reply:
-                self._post_later(PMXCFS, partial(self._deliver_reply, error, cause))
+            request = self._requests.popleft()
+            error, outputs = request.run(daemon)
+            self._processes.execute_effects(COROSYNC, outputs, request.cause)
+            if request.expects_reply:
+                self._post_later(PMXCFS, partial(self._deliver_reply, error, request.cause))
         if self._requests and not daemon.flow.blocks_senders:
             self._wake_corosync(0)
 
@@ -207,32 +223,35 @@ class _CpgConnection:
     @property
     def unread_count(self) -> int:
         """The number of unread events, excluding the event that pmxcfs is about to read."""
-        return len(self._events) - self._reading if self._events else 0
+        if self._events and self._is_read_scheduled:
+            return len(self._events) - 1
+        return len(self._events)
 
     def deliver(self, body: ClientEvent, event: EventId) -> None:
         if self._is_open:
             self._events.append((body, event))
             self._unread_bytes += get_cpg_event_size(body)
-            self._queued += self._queued > 0 or self._unread_bytes > RING_BUFFER_BYTES
-            if not self._reading:
-                self._reading = True
+            if self._overflow_count or self._unread_bytes > RING_BUFFER_BYTES:
+                self._overflow_count += 1
+            if not self._is_read_scheduled:
+                self._is_read_scheduled = True
                 self._post_later(PMXCFS, self._read_event)
 
     def _read_event(self) -> None:
         """Pass one event to pmxcfs, as `cpg_dispatch` does, and schedule the next event."""
         processes = self._processes
         machine = self._processes.pmxcfs
-        self._reading = False
+        self._is_read_scheduled = False
         body, event = self._events.popleft()
         self._unread_bytes -= get_cpg_event_size(body)
-        if self._queued and self._unread_bytes <= RING_BUFFER_BYTES:
-            text = f"Q empty, queued:0 sent:{self._queued}."
+        if self._overflow_count and self._unread_bytes <= RING_BUFFER_BYTES:
+            text = f"Q empty, queued:0 sent:{self._overflow_count}."
             processes.record(event, Log(LogLevel.INFO, "MAIN", text))
-            self._queued = 0
+            self._overflow_count = 0
         if machine is not None:
             processes.execute_effects(PMXCFS, machine.cpg_event(processes.now_ns, body), event)
         if self._events and not self.closed:
-            self._reading = True
+            self._is_read_scheduled = True
             self._post_later(PMXCFS, self._read_event, 0)
 
 
@@ -248,8 +267,8 @@ class LocalIpc:
         self._processes = processes
         self._connections = [_CpgConnection(processes, client) for client in (0, 1)]
         """The CPG connections, indexed by the client numbers in `totemviz.protocols.pmxcfs.effects`."""
-        self.quorum_event = -1
-        """The ID of the event at which this node last gained or lost quorum, or -1."""
+        self.quorum_event = NO_CAUSE
+        """The ID of the event at which this node last gained or lost quorum, or `NO_CAUSE`."""
         self.effect_handlers: EffectHandlers = {
             pmxcfs.CpgCall: self._handle_cpg_call,
             corosync.CpgDelivered: self._record_delivery,
@@ -323,12 +342,12 @@ class LocalIpc:
         Nothing happens if pmxcfs isn't running.
         """
         daemon = self._processes.daemon
-        votes = daemon is None or daemon.conf.has_quorum
-        if daemon is not None and votes:
+        has_votequorum = daemon is None or daemon.conf.has_quorum
+        if daemon is not None and has_votequorum:
             quorate = daemon.votequorum.quorate
             self._processes.post_pmxcfs(cause, lambda pmxcfs: pmxcfs.set_quorum(self._processes.now_ns, quorate))
         self._processes.post_pmxcfs(
-            cause, lambda pmxcfs: pmxcfs.corosync_available(self._processes.now_ns, votes=votes)
+            cause, lambda pmxcfs: pmxcfs.corosync_available(self._processes.now_ns, votes=has_votequorum)
         )
 
     # Process exits

@@ -25,7 +25,9 @@ LOOP_COMMITS = 16
 """The number of failed merges within `LOOP_WINDOW_NS` that marks a merge loop."""
 
 LOOP_WINDOW_NS = SECOND
+
 MAX_COMMIT_DELAY_NS = MS
+"""The upper limit of the random delay of a commit token during a merge loop."""
 
 
 class JoinStormLimiter:

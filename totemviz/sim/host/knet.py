@@ -15,7 +15,7 @@ from functools import partial
 from random import Random
 from typing import Protocol
 
-from totemviz.events.events import UNKNOWN, Body, EventId, HostLinkChanged
+from totemviz.events.events import NO_CAUSE, UNKNOWN, Body, EventId, HostLinkChanged
 from totemviz.protocols.corosync.conf import CorosyncConf
 from totemviz.protocols.totem.effects import Log, LogLevel
 from totemviz.sim.host.fuse_clients import FuseClients
@@ -56,7 +56,7 @@ class KnetEnvironment(Protocol):
     def record(self, node: int, cause: EventId, body: Body) -> EventId:
         """Append an event to the timeline at the current time, and return its ID.
 
-        `node` is the ID of the node on which the event occurs, or 0 for none. `cause` is -1 if the event has no cause.
+        `node` is the ID of the node on which the event occurs, or 0 for none. `cause` can be `NO_CAUSE`.
         """
 
 
@@ -176,7 +176,7 @@ class KnetLinkMonitor:
             links[host, node],
             partial(self._get_status, node),
             partial(self._get_status, host),
-            lambda: self._find_switch_failure(node, host, link) >= 0,
+            lambda: self._find_switch_failure(node, host, link) != NO_CAUSE,
             lambda: self._world.make_rng(f"knet/{node}→{host}/{link}/{self._first_ping_ns[node]}"),
         )
 
@@ -211,7 +211,8 @@ class KnetLinkMonitor:
             ]
         else:
             self._lost_links[node].add((host, link))
-            cause = self._low_setting_causes.get(node, cause) if heartbeat.low_setting else cause
+            if heartbeat.low_setting:
+                cause = self._low_setting_causes.get(node, cause)
             event = record(node, cause, HostLinkChanged(host, link, "down", UNKNOWN, heartbeat.low_setting))
             lines = [f"link: host: {host} link: {link} is down"]
         for line in lines:
@@ -222,7 +223,7 @@ class KnetLinkMonitor:
         """Select and log the link that carries the traffic to a host (`host.c: _host_dstcache_update_sync`)."""
         world = self._world
         best = self._select_link(node, host)
-        world.network.links[node, host].knet_down_event = cause if best is None else -1
+        world.network.links[node, host].knet_down_event = cause if best is None else NO_CAUSE
         if best is not None and len(self._links) > 1:
             round_trip_ns = self._heartbeats[node][host][best].route.round_trip_ns
             world.record(node, cause, HostLinkChanged(host, best, "best", round_trip_ns))
@@ -240,6 +241,8 @@ class KnetLinkMonitor:
         return best
 
     def _find_switch_failure(self, node: int, host: int, link: int | None) -> EventId:
-        """Return the ID of the switch failure that breaks a link between two nodes, or -1 if there is none."""
-        failures = self._failed_switches.items()
-        return next((event for event, (failed, port) in failures if failed == link and port in (0, node, host)), -1)
+        """Return the ID of the switch failure that breaks a link between two nodes, or `NO_CAUSE`."""
+        for event, (failed_link, port) in self._failed_switches.items():
+            if failed_link == link and port in (0, node, host):
+                return event
+        return NO_CAUSE

@@ -20,7 +20,7 @@ from totemviz.protocols.ha.cluster_fs import LOCK_DIRECTORY
 from totemviz.protocols.ha.file_formats import parse_resources
 from totemviz.protocols.pmxcfs.linux_errno import Errno, strerror
 from totemviz.protocols.pmxcfs.vmlist import DIRECTORY_BY_GUEST_TYPE
-from totemviz.units import SECOND
+from totemviz.units import MS, SECOND
 
 MAX_FUSE_WRITE_BYTES = 128 * 1024
 """FUSE splits a write into requests of at most this size. Each request becomes one message."""
@@ -29,6 +29,7 @@ DEFAULT_GUEST_CONFIG = b"cores: 2\nmemory: 2048\n"
 LOCK_TIMEOUT_S = 10
 _RETRIES_PER_S = 10
 _OPEN_TRIES = 3
+_JIFFY_NS = 10 * MS
 _RESERVED_CONFIG = b"lock: create\n"
 _PENDING_SECTION = "\n[PENDING]\n"
 
@@ -134,7 +135,7 @@ class ClientProcess(NamedTuple):
 
         `kind` is the task type, such as `qmcreate`. The format follows `PVE/Tools.pm: upid_encode`.
         """
-        jiffies = self.uptime_ns // 10_000_000
+        jiffies = self.uptime_ns // _JIFFY_NS
         return f"UPID:{self.node_name}:{self.pid:08X}:{jiffies:08X}:{self.start_s:08X}:{kind}:{vmid}:root@pam:"
 
 
@@ -156,7 +157,8 @@ def overwrite_file(read_file: ReadFile, path: str, content: bytes) -> ClientProg
     call, and returns the last result, which is a negative errno on failure.
     """
     exists = read_file(path) is not None
-    result = yield SystemCall("write", path, truncate=True) if exists else SystemCall("create", path)
+    open_call = SystemCall("write", path, truncate=True) if exists else SystemCall("create", path)
+    result = yield open_call
     if result >= 0:
         result = yield from _write(path, content, result)
     return result
@@ -169,7 +171,9 @@ def replace_file(read_file: ReadFile, path: str, temporary: str, content: bytes)
     yields each system call, and returns the last result, which is a negative errno on failure.
     """
     result = yield from overwrite_file(read_file, temporary, content)
-    return result if result < 0 else (yield SystemCall("rename", temporary, to=path))
+    if result >= 0:
+        result = yield SystemCall("rename", temporary, to=path)
+    return result
 
 
 def _write(path: str, content: bytes, result: int = 0) -> ClientProgram:
@@ -229,7 +233,8 @@ def acquire_lock(read_file: ReadFile, name: str) -> ClientProgram:
         is_last_try = (slept_ns + sleep_ns) // SECOND >= LOCK_TIMEOUT_S
         result = -int(Errno.EEXIST)
         if read_file(path) is None:
-            result = yield (SystemCall if is_last_try else LockCall)("mkdir", path)  # The last try decides the result.
+            call_type = SystemCall if is_last_try else LockCall  # The last try decides the result.
+            result = yield call_type("mkdir", path)
         if result >= 0:
             return result
         if is_last_try:
@@ -308,9 +313,11 @@ def create_guest(
         return result
     task = process.make_upid("qmcreate" if guest.kind == "qemu" else "vzcreate", guest.vmid)
     yield ClusterLogWrite("pvedaemon", f"starting task {task}")
-    disks = _wait(duration_ns)
+    create_disks = _wait(duration_ns)
     lock = f"storage-{storage}"
-    result = yield from (run_with_lock(process.read_file, lock, disks, f"{guest.tool} create") if storage else disks)
+    if storage:
+        create_disks = run_with_lock(process.read_file, lock, create_disks, f"{guest.tool} create")
+    result = yield from create_disks
     error_text = format_lock_error(lock, result)
     if result >= 0:
         yield NextWrite(config)
@@ -343,7 +350,8 @@ def migrate_guest(process: ClientProcess, guest: GuestRef, target_name: str, cop
         result = yield from file_set_contents(process, guest.path, locked)
     error_text = "migration aborted"
     if result >= 0:
-        if (result := (yield from copy)) < 0:
+        result = yield from copy
+        if result < 0:
             yield from unlock_guest(process, guest)
             return (yield from _end_task(task, result, error_text))
         result = yield SystemCall("rename", guest.path, to=guest._replace(node_name=target_name).path)
@@ -365,8 +373,10 @@ def create_node_directories(process: ClientProcess) -> ClientProgram:
     The generator yields each system call, and returns a negative errno on failure.
     """
     for path in list_node_directories(process.node_name):
-        if process.read_file(path) is None and (result := (yield SystemCall("mkdir", path))) < 0:
-            return result
+        if process.read_file(path) is None:
+            result = yield SystemCall("mkdir", path)
+            if result < 0:
+                return result
     return 0
 
 
@@ -389,8 +399,9 @@ def set_config_option(config: bytes, option: str, value: str) -> bytes:
     """
     current, mark, pending = config.decode(errors="replace").partition(_PENDING_SECTION)
     lines = [line for line in current.splitlines() if line.partition(":")[0] != option]
-    lines = sorted([*lines, f"{option}: {value}"] if value else lines)
-    return ("".join(f"{line}\n" for line in lines) + mark + pending).encode()
+    if value:
+        lines.append(f"{option}: {value}")
+    return ("".join(f"{line}\n" for line in sorted(lines)) + mark + pending).encode()
 
 
 def format_write_error(pid: int, path: str, result: int) -> str:

@@ -16,7 +16,7 @@ from functools import partial
 from random import Random
 from typing import Any
 
-from totemviz.events.events import Body, EventId, ProcessStarted, QdeviceVoted, QnetdConnectionsChanged
+from totemviz.events.events import NO_CAUSE, Body, EventId, ProcessStarted, QdeviceVoted, QnetdConnectionsChanged
 from totemviz.protocols.corosync import effects as corosync
 from totemviz.protocols.corosync.conf import CorosyncConf
 from totemviz.protocols.corosync.effects import CpgError
@@ -114,7 +114,7 @@ class QnetdServer:
         conf: The cluster's initial configuration.
         network: The network, which must have links to the QNetd host.
         scheduler: The scheduler of the simulation.
-        streams: Returns the seeded random generator with a given name.
+        make_rng: Returns the seeded random generator with a given name.
         record: Records an event, given its cause and body, and returns the event ID.
         cause: The ID of the event that powered on the host.
     """
@@ -124,16 +124,17 @@ class QnetdServer:
         conf: CorosyncConf,
         network: Network,
         scheduler: Scheduler,
-        streams: Callable[[str], Random],
+        make_rng: Callable[[str], Random],
         record: Callable[[EventId, Body], EventId],
         cause: EventId,
     ) -> None:
         self.conf = conf
         self.network = network
         self.scheduler = scheduler
-        self.streams = streams
+        self.make_rng = make_rng
         self._record = record
-        self._dead_peer_timeout_ns = get_heartbeat_interval_ns(conf) * 3 // 2
+        self._heartbeat_ns = get_heartbeat_interval_ns(conf)
+        self._dead_peer_timeout_ns = self._heartbeat_ns * 3 // 2
         self.reset_count = 0
         self.set_power(True, cause)
 
@@ -141,7 +142,8 @@ class QnetdServer:
         """Power the host on (True) or off (False). Every call drops all connections without notifying the nodes."""
         self.powered = powered
         self.powered_by = cause
-        self.reset_count += not powered
+        if not powered:
+            self.reset_count += 1
         self._connections: dict[int, QnetdConnection] = {}
         quorum = self.conf.quorum
         self._qnetd = Qnetd(
@@ -212,7 +214,7 @@ class QnetdServer:
             if self._connections.get(nodeid) is connection:
                 self._qnetd.decide(nodeid)
 
-        self.scheduler.after(self._dead_peer_timeout_ns // 6, decide)
+        self.scheduler.after(self._heartbeat_ns // 4, decide)
 
 
 class QdeviceDaemon:
@@ -226,7 +228,7 @@ class QdeviceDaemon:
         server: The QNetd host to connect to.
 
     Attributes:
-        changed_by: The ID of the event that last stopped or blocked the daemon, or -1.
+        changed_by: The ID of the event that last stopped or blocked the daemon, or `NO_CAUSE`.
     """
 
     def __init__(self, processes: HostProcesses, server: QnetdServer) -> None:
@@ -235,13 +237,15 @@ class QdeviceDaemon:
         self._heartbeat_ns = get_heartbeat_interval_ns(server.conf)
         self._poll_ns = server.conf.quorum.device_timeout_ms * MS // 2
         self.nodeid = processes.info.nodeid
-        self.changed_by = -1
-        self._incarnation = 0
+        self.changed_by = NO_CAUSE
+        self._stop_count = 0
         self._connection: QnetdConnection | None = None
-        self._is_connected = self._is_answered = self._is_polling = False
+        self._is_connected = False
+        self._is_heartbeat_answered = False
+        self._is_polling = False
         self._membership: corosync.QdeviceVoteRequested | None = None
         self._vote: bool | None = None
-        self._voted_by = -1
+        self._voted_by = NO_CAUSE
         self.listeners: ObservationListeners = {corosync.QdeviceVoteRequested: self._on_new_membership}
 
     @property
@@ -268,16 +272,19 @@ class QdeviceDaemon:
         if self._connection is not None and self._processes.powered:
             self._send(QnetdServer.disconnect, cause)
         self.changed_by = cause
-        self._incarnation += 1
-        self._connection = self._membership = self._vote = None
-        self._is_connected = self._is_polling = False
+        self._stop_count += 1
+        self._connection = None
+        self._membership = None
+        self._vote = None
+        self._is_connected = False
+        self._is_polling = False
 
     def _schedule(self, delay_ns: int, handler: Callable[..., None], *args: Any) -> None:
         """Call `handler(*args)` after a delay, unless the daemon has stopped by then."""
-        incarnation = self._incarnation
+        stop_count = self._stop_count
 
         def due() -> None:
-            if incarnation == self._incarnation:
+            if stop_count == self._stop_count:
                 handler(*args)
 
         self._processes.scheduler.after(delay_ns, due)
@@ -369,7 +376,8 @@ class QdeviceDaemon:
         Nothing happens if the daemon has closed or replaced that connection in the meantime.
         """
         if self._is_current(connection):
-            self._is_connected = self._is_answered = True
+            self._is_connected = True
+            self._is_heartbeat_answered = True
             self._schedule(self._heartbeat_ns, self._send_heartbeat, connection)
             self._send_membership(cause)
 
@@ -390,8 +398,8 @@ class QdeviceDaemon:
         if self._is_polling:
             self.changed_by = self._processes.threads[COROSYNC].blocked_event
             self._schedule(RETRY_NS, self._send_heartbeat, connection)
-        elif self._is_answered:
-            self._is_answered = False
+        elif self._is_heartbeat_answered:
+            self._is_heartbeat_answered = False
             self._send(QnetdServer.handle_heartbeat)
             self._schedule(self._heartbeat_ns, self._send_heartbeat, connection)
         else:
@@ -403,7 +411,7 @@ class QdeviceDaemon:
 
         `connection` is unused. `QnetdConnection.send` passes it to every handler.
         """
-        self._is_answered = True
+        self._is_heartbeat_answered = True
 
     def handle_vote(self, connection: QnetdConnection, ring_id: RingId, vote: bool | None, cause: EventId) -> None:
         """Apply and acknowledge a vote from QNetd for the membership `ring_id`.
@@ -415,7 +423,7 @@ class QdeviceDaemon:
             return
         if ring_id == self._membership.ring_id:
             if vote is not None:
-                daemon = self._processes.daemon  # The number changes when a node is added.
+                daemon = self._processes.daemon  # The QDevice's votes change when a node is added.
                 votes = daemon.votequorum.table.qdevice.votes if vote and daemon is not None else 0
                 cause = self._processes.record(cause, QdeviceVoted("granted" if vote else "withheld", votes))
             self._set_vote(vote, cause)
@@ -427,8 +435,9 @@ class QdeviceDaemon:
         The node loses the QDevice's vote. If `log_message` isn't empty, it is logged as an error. Nothing happens if
         the connection is already closed or replaced.
         """
-        stream = self._server.streams(f"qdevice/{self.nodeid}/{self._processes.now_ns}")
-        self._drop_connection(connection, cause, stream.randrange(self._poll_ns * 9 // 10), log_message)
+        rng = self._server.make_rng(f"qdevice/{self.nodeid}/{self._processes.now_ns}")
+        pause_ns = rng.randrange(self._poll_ns * 9 // 10)
+        self._drop_connection(connection, cause, pause_ns, log_message)
 
     def _drop_connection(self, connection: QnetdConnection, cause: EventId, pause_ns: int, log_message: str) -> None:
         """Close the connection, log any message, withdraw the vote, and reconnect after `pause_ns`."""

@@ -12,11 +12,11 @@ from __future__ import annotations
 from collections import deque
 from collections.abc import Callable
 from enum import StrEnum
-from typing import Any, Literal, TypeAlias
+from typing import Any, Literal, NamedTuple, TypeAlias
 
 import msgspec
 
-from totemviz.events.events import EventId
+from totemviz.events.events import NO_CAUSE, EventId
 from totemviz.protocols.corosync.flow_control import RECHECK_TIMER
 from totemviz.protocols.corosync.stall_monitors import GATHER_MONITOR_TIMER, SCHEDULER_MONITOR_TIMER
 from totemviz.protocols.totem.effects import TotemTimer
@@ -40,6 +40,11 @@ ObservationListeners: TypeAlias = dict[type, Callable[[Any, EventId], None]]
 
 NOTICEABLE_BLOCK_NS = 1_000_000
 """Minimum blocking time for a `ProcessBlocked` event. Shorter waits appear only as fsync events."""
+
+QUIET_TIMERS: frozenset[str] = frozenset(
+    {TotemTimer.PAUSE, SCHEDULER_MONITOR_TIMER, GATHER_MONITOR_TIMER, RECHECK_TIMER}
+)
+"""Periodic timers whose expiry is recorded only if it produces a log message."""
 
 
 class HostModel(StrEnum):
@@ -80,12 +85,23 @@ class ThreadTask(msgspec.Struct, eq=False):
         run: Handles the input when the thread gets to it.
         on_queued: For a packet, called if the packet must wait for a blocked thread.
         on_dropped: For a packet, called with the cause if the packet is discarded unread.
+        is_packet: Whether the input is a packet from the network, instead of a local request.
     """
 
     process: str
     run: Callable[[], None]
     on_queued: Callable[[], None] | None = None
     on_dropped: Callable[[EventId], None] | None = None
+    is_packet: bool = False
+
+
+class PendingEffects(NamedTuple):
+    """The rest of a list of effects that was interrupted. The fields are the arguments of `continue_effects`."""
+
+    process: str
+    outputs: tuple[Any, ...]
+    cause: EventId
+    last_event: EventId
 
 
 class UninterruptibleSleep(msgspec.Struct, eq=False):
@@ -123,11 +139,10 @@ class SimulatedThread:
         paused: Whether the thread is stopped, for example by SIGSTOP.
         paused_until_ns: The virtual time at which the latest pause ends.
         wait: The current disk wait, or None.
-        blocked_event: The ID of the event that recorded the blocking, or -1.
+        blocked_event: The ID of the event that recorded the blocking, or `NO_CAUSE`.
         inbox: The tasks that arrived while the thread was blocked.
         due_timers: The (process name, timer name) pairs that expired while the thread was blocked.
-        pending_effects: The arguments for `HostProcesses.continue_effects`, for each list of effects that the blocking
-            interrupted.
+        pending_effects: The effects to execute when the thread resumes.
     """
 
     def __init__(self, processes: tuple[str, ...]) -> None:
@@ -135,11 +150,12 @@ class SimulatedThread:
         self.blocked = False
         self.paused = False
         self.wait: UninterruptibleSleep | None = None
-        self.blocked_event = -1
-        self.blocked_since_ns = self.paused_until_ns = 0
+        self.blocked_event = NO_CAUSE
+        self.blocked_since_ns = 0
+        self.paused_until_ns = 0
         self.inbox: deque[ThreadTask] = deque()
         self.due_timers: list[tuple[str, str]] = []
-        self.pending_effects: deque[tuple[str, tuple[Any, ...], int, int]] = deque()
+        self.pending_effects: deque[PendingEffects] = deque()
 
     @property
     def long_wait(self) -> UninterruptibleSleep | None:
@@ -178,7 +194,8 @@ class TimerTable:
         self._due = due
         self._running: dict[tuple[str, str], tuple[int, int]] = {}
         """The (deadline, cause) of each running timer."""
-        self._on_heap: dict[tuple[str, str], int] = {}
+        self._next_check_ns: dict[tuple[str, str], int] = {}
+        """The time of the scheduler entry that checks each timer."""
 
     def set(self, process: str, timer: str, deadline_ns: int, cause: EventId) -> None:
         """Start or restart a process's named timer, to expire at the virtual time `deadline_ns`.
@@ -187,9 +204,9 @@ class TimerTable:
         """
         key = (process, timer)
         self._running[key] = deadline_ns, cause
-        waiting = self._on_heap.get(key)
-        if waiting is None or waiting > deadline_ns:
-            self._on_heap[key] = deadline_ns
+        check_ns = self._next_check_ns.get(key)
+        if check_ns is None or check_ns > deadline_ns:
+            self._next_check_ns[key] = deadline_ns
             self._schedule_at(deadline_ns, self._check_deadline, key, deadline_ns)
 
     def cancel(self, process: str, timer: str) -> None:
@@ -198,8 +215,9 @@ class TimerTable:
 
     def cancel_all(self, process: str) -> None:
         """Stop all timers of the process with this name."""
-        for key in [key for key in self._running if key[0] == process]:
-            del self._running[key]
+        for owner, timer in list(self._running):
+            if owner == process:
+                del self._running[owner, timer]
 
     def pop_if_due(self, process: str, timer: str, now_ns: int) -> tuple[int, int] | None:
         """Remove a process's named timer if its deadline has been reached at the virtual time `now_ns`.
@@ -208,33 +226,29 @@ class TimerTable:
             The deadline in nanoseconds and the ID of the event that set the timer, or None if the timer isn't running
             or isn't due yet.
         """
-        running = self._running.get((process, timer))
-        if running is None or running[0] > now_ns:
+        deadline_ns = self.get_deadline_ns(process, timer)
+        if deadline_ns is None or deadline_ns > now_ns:
             return None
-        del self._running[process, timer]
-        return running
+        return self._running.pop((process, timer))
 
     def get_deadline_ns(self, process: str, timer: str) -> int | None:
         """Return the virtual time at which a process's named timer expires, or None if it isn't running."""
         running = self._running.get((process, timer))
-        return None if running is None else running[0]
+        if running is None:
+            return None
+        deadline_ns, _ = running
+        return deadline_ns
 
     def _check_deadline(self, key: tuple[str, str], scheduled_ns: int) -> None:
-        if self._on_heap.get(key) != scheduled_ns:
+        if self._next_check_ns.get(key) != scheduled_ns:
             return  # An entry with an earlier time has replaced this one.
-        del self._on_heap[key]
+        del self._next_check_ns[key]
         running = self._running.get(key)
         if running is None:
             return
         deadline_ns, _ = running
         if deadline_ns > scheduled_ns:
-            self._on_heap[key] = deadline_ns
+            self._next_check_ns[key] = deadline_ns
             self._schedule_at(deadline_ns, self._check_deadline, key, deadline_ns)
         else:
             self._due(*key)
-
-
-QUIET_TIMERS: frozenset[str] = frozenset(
-    {TotemTimer.PAUSE, SCHEDULER_MONITOR_TIMER, GATHER_MONITOR_TIMER, RECHECK_TIMER}
-)
-"""Periodic timers whose expiry is recorded only if it produces a log message."""

@@ -6,7 +6,7 @@ wall clock is set. Log timestamps, pmxcfs, the HA manager, and watchdog-mux all 
 
 from __future__ import annotations
 
-from totemviz.events.events import EventId
+from totemviz.events.events import NO_CAUSE, EventId
 from totemviz.units import SECOND
 
 
@@ -18,13 +18,14 @@ class WallClock:
 
     Attributes:
         ahead_ns: The offset from true time. Negative if the clock is behind.
-        event: The ID of the event that last set the clock, or -1.
+        event: The ID of the event that last set the clock, or `NO_CAUSE`.
         step_ns: How far the clock jumped when it was last set. Negative for a jump backward.
     """
 
     def __init__(self, epoch_s: int) -> None:
-        self.ahead_ns = self.step_ns = 0
-        self.event = -1
+        self.ahead_ns = 0
+        self.step_ns = 0
+        self.event = NO_CAUSE
         self._set_ns = 0
         self._epoch_ns = epoch_s * SECOND
 
@@ -48,7 +49,7 @@ class WallClock:
         Returns:
             The size of the step, which is negative for a step backward, or 0 if the timestamp is newer than the step.
         """
-        was_set_meanwhile = self.event >= 0 and age_s > (now_ns - self._set_ns) // SECOND
+        was_set_meanwhile = self.event != NO_CAUSE and age_s > (now_ns - self._set_ns) // SECOND
         return self.step_ns // SECOND if was_set_meanwhile else 0
 
     def read_ns(self, now_ns: int) -> int:

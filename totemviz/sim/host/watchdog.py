@@ -30,7 +30,7 @@ class WatchdogDevice:
     Attributes:
         is_working: Whether an expiry resets the host.
         stays_off: Whether the host stays off after a reset.
-        reset_cause: The ID of the event to record as the cause of a reset, or -1.
+        reset_cause: The ID of the event to record as the cause of a reset, or `NO_CAUSE`.
     """
 
     def __init__(self, processes: HostProcesses, reset: Callable[[EventId], None]) -> None:
@@ -39,10 +39,12 @@ class WatchdogDevice:
         self.reset_cause = ev.NO_CAUSE
         self._processes = processes
         self._reset = reset
-        self._pinged_ns = -1
+        self._is_armed = False
+        self._pinged_ns = 0
         self._updates_ns: dict[str, int] = {}
         """The wall-clock time of each client's last update, by daemon name."""
-        self._certain_reset_ns = -1
+        self._certain_reset_ns: int | None = None
+        """The time of a reset that no update can prevent anymore, or None."""
         self._recorded = ev.WatchdogChanged("idle")
 
     @property
@@ -52,12 +54,13 @@ class WatchdogDevice:
 
     def handle_open(self) -> None:
         """Cancel a pending reset, because a new watchdog-mux has opened the device and is about to ping it."""
-        self._certain_reset_ns = -1
+        self._certain_reset_ns = None
         self.reset_cause = ev.NO_CAUSE
 
     def ping(self, cause: EventId) -> None:
         """Restart the countdown. The first ping arms the watchdog. `cause` is the last event of watchdog-mux."""
-        if self._pinged_ns < 0:
+        if not self._is_armed:
+            self._is_armed = True
             self._processes.scheduler.after(TIMEOUT_NS, self._check_timeout)
         self._pinged_ns = self._processes.now_ns
         self.record_change(cause)
@@ -65,7 +68,7 @@ class WatchdogDevice:
     @property
     def is_reset_certain(self) -> bool:
         """Whether updates no longer count, because a client has expired or watchdog-mux has exited uncleanly."""
-        return self._certain_reset_ns >= 0
+        return self._certain_reset_ns is not None
 
     def handle_unexpected_close(self, cause: EventId) -> None:
         """Keep the watchdog armed after watchdog-mux exits without writing the magic character.
@@ -73,15 +76,16 @@ class WatchdogDevice:
         The kernel pings the device one last time (`drivers/watchdog/watchdog_dev.c: watchdog_release`). `cause` is
         the ID of the event that a later reset is attributed to, unless a cause is already recorded.
         """
-        self.reset_cause = self.reset_cause if self.reset_cause >= 0 else cause
+        if self.reset_cause == ev.NO_CAUSE:
+            self.reset_cause = cause
         self._certain_reset_ns = self._processes.now_ns + TIMEOUT_NS
         self.ping(self.reset_cause)
         self._log("watchdog: watchdog0: watchdog did not stop!", self.reset_cause)
 
     def power_off(self) -> None:
         """Disarm the watchdog, because the host has lost power."""
-        self._pinged_ns = -1
-        self._certain_reset_ns = -1
+        self._is_armed = False
+        self._certain_reset_ns = None
         self.reset_cause = ev.NO_CAUSE
         self._updates_ns.clear()
         self._recorded = self.describe()  # The event about the host already says that the watchdog has stopped.
@@ -114,41 +118,50 @@ class WatchdogDevice:
         """Return the current state of the watchdog, and the time of the reset if no more updates come."""
         if not self.is_working:
             return ev.WatchdogChanged("broken")
+        if self._certain_reset_ns is not None:
+            return ev.WatchdogChanged("expired", self._postpone_until_thaw(self._certain_reset_ns))
         mux = self._processes.threads.get(WATCHDOG_MUX)
-        corosync = self._processes.threads[COROSYNC]
-        is_paused = mux is not None and mux.paused
-        thaw_ns = mux.paused_until_ns if mux is not None and mux.paused and corosync.paused else -1
-        if self.is_reset_certain:
-            return ev.WatchdogChanged("expired", max(self._certain_reset_ns, thaw_ns))
-        # watchdog-mux uses the wall clock. Even after a jump, it notices an expiry only at its next check.
-        earliest_ns = self._pinged_ns + (1 + RESET_AFTER_EXPIRY_S) * SECOND
-        offset_ns = RESET_AFTER_UPDATE_S * SECOND - self._processes.clock.read_ns(0)
-        resets_ns = {daemon: max(time_ns + offset_ns, earliest_ns) for daemon, time_ns in self._updates_ns.items()}
-        if is_paused and self._pinged_ns >= 0:
-            return ev.WatchdogChanged("paused", max(self.timeout_ns, thaw_ns))
-        if not resets_ns:
+        if self._is_armed and mux is not None and mux.paused:
+            return ev.WatchdogChanged("paused", self._postpone_until_thaw(self.timeout_ns))
+        if not self._updates_ns:
             return ev.WatchdogChanged("idle")
-        return ev.WatchdogChanged("armed", min(resets_ns.values()))
+
+        # watchdog-mux uses the wall clock. Even after a jump, it notices an expiry only at its next check.
+        oldest_update_ns = min(self._updates_ns.values()) - self._processes.clock.read_ns(0)
+        reset_ns = oldest_update_ns + RESET_AFTER_UPDATE_S * SECOND
+        earliest_ns = self._pinged_ns + (1 + RESET_AFTER_EXPIRY_S) * SECOND
+        return ev.WatchdogChanged("armed", max(reset_ns, earliest_ns))
+
+    def _postpone_until_thaw(self, reset_ns: int) -> int:
+        """Return the time of a reset that is due at `reset_ns`. On a frozen host, it waits until the freeze ends."""
+        mux = self._processes.threads.get(WATCHDOG_MUX)
+        if mux is not None and mux.paused and self._processes.threads[COROSYNC].paused:
+            return max(reset_ns, mux.paused_until_ns)
+        return reset_ns
 
     def _check_timeout(self) -> None:
         """Reset the node if the watchdog wasn't fed in time, or check again later."""
-        if self._pinged_ns < 0:
+        if not self._is_armed:
             return
         left_ns = self._pinged_ns + TIMEOUT_NS - self._processes.now_ns
         if left_ns > 0:
             self._processes.scheduler.after(left_ns, self._check_timeout)
             return
         # A reset needs no network or daemon, so other nodes can rely on it.
-        self._pinged_ns = -1
+        self._is_armed = False
         self._fire()
 
     def _fire(self) -> None:
         """Reset the node now or, if it is frozen, as soon as it resumes."""
         mux = self._processes.threads.get(WATCHDOG_MUX)
-        cause = mux.blocked_event if mux is not None and mux.blocked_event >= 0 else self.reset_cause
-        if mux is not None and mux.paused and self._processes.threads[COROSYNC].paused:
+        corosync = self._processes.threads[COROSYNC]
+        cause = self.reset_cause
+        if mux is not None and mux.blocked_event != ev.NO_CAUSE:
+            cause = mux.blocked_event
+        if mux is not None and mux.paused and corosync.paused:
             # On a frozen host, the kernel timer fires late, but before any process runs again.
-            cause = cause if cause >= 0 else self._processes.threads[COROSYNC].blocked_event
+            if cause == ev.NO_CAUSE:
+                cause = corosync.blocked_event
             mux.inbox.appendleft(ThreadTask(WATCHDOG_MUX, partial(self._expire, cause)))
             self._certain_reset_ns = mux.paused_until_ns
             self.record_change(cause)

@@ -28,7 +28,10 @@ from totemviz.sim.interventions.network import *
 
 def _iter_leaf_classes(base: type[Intervention]) -> Iterator[type[Intervention]]:
     for subclass in base.__subclasses__():
-        yield from _iter_leaf_classes(subclass) if subclass.__subclasses__() else (subclass,)
+        if subclass.__subclasses__():
+            yield from _iter_leaf_classes(subclass)
+        else:
+            yield subclass
 
 
 INTERVENTION_TYPES = {str(kind.__struct_config__.tag): kind for kind in _iter_leaf_classes(Intervention)}

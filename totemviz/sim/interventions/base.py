@@ -1,7 +1,8 @@
-"""The base class for interventions."""
+"""The base class for interventions, and the checks that several interventions share."""
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from typing import TYPE_CHECKING, ClassVar, Final, Literal, NamedTuple, Self, TypeAlias
 
 import msgspec
@@ -38,8 +39,19 @@ def find_unknown_node_error(nodeid: int | str, conf: CorosyncConf) -> str:
     return "" if str(nodeid) in known else f"there is no node {nodeid}; the cluster has {', '.join(known)}"
 
 
+def _find_unknown_endpoint_error(endpoint: Endpoint, conf: CorosyncConf) -> str:
+    if endpoint != QNETD:
+        return find_unknown_node_error(endpoint, conf)
+    if conf.quorum.device is None:
+        return "there is no QNetd host, because the cluster has no QDevice; add a QDevice"
+    return ""
+
+
 class NoEffect(NamedTuple):
-    """Why an intervention changes nothing. A report gives only the reason, and a refusal adds the advice."""
+    """The `reason` why an intervention changes nothing, and any `advice` on what to do instead.
+
+    The timeline records only the reason. If the intervention is refused, the error message also has the advice.
+    """
 
     reason: str
     advice: str = ""
@@ -99,6 +111,16 @@ class Intervention(
     scripted: bool = False
     with_previous: bool = False
 
+    @property
+    def was_applied(self) -> bool:
+        """Whether the intervention comes from a run in which it has already been applied."""
+        return self.after_event >= 0
+
+    @property
+    def has_exact_position(self) -> bool:
+        """Whether the intervention is tied to one scheduler step, instead of only to the time `at`."""
+        return self.after_step >= 0
+
     def without_position(self) -> Self:
         """Return a copy that is scheduled only by its time `at`, so that it can be used in another run.
 
@@ -117,7 +139,7 @@ class Intervention(
         reason = ""
         if world is not None:
             no_effect = self.explain_no_effect(world)
-            reason = no_effect.reason if no_effect else self.explain_dormancy(world)
+            reason = no_effect.reason if no_effect else self.explain_delayed_effect(world)
         return Intervened(
             self.action_name,
             is_scripted=self.scripted,
@@ -131,8 +153,8 @@ class Intervention(
         """Return the intervention as a command, such as `isolate node 3`."""
         return describe_action(self.to_event_body(), format_nodes)
 
-    def explain_dormancy(self, world: SimulationApi) -> str:
-        """Return why the change takes effect only later. The result is empty if a state already shows this."""
+    def explain_delayed_effect(self, world: SimulationApi) -> str:
+        """Return why the change takes effect only later, or "" if it acts now or a status already shows the delay."""
         return ""
 
     @property
@@ -143,8 +165,11 @@ class Intervention(
     @property
     def arguments(self) -> dict[str, object]:
         """The fields that this type of intervention adds to the base class, with times as integer nanoseconds."""
-        own = (item for item in msgspec.structs.asdict(self).items() if item[0] not in Intervention.__struct_fields__)
-        return {name: int(value) if isinstance(value, Duration) else value for name, value in own}
+        return {
+            name: int(value) if isinstance(value, Duration) else value
+            for name, value in msgspec.structs.asdict(self).items()
+            if name not in Intervention.__struct_fields__
+        }
 
     def apply(self, world: SimulationApi, event: EventId) -> None:
         """Make the change in `world`. Subclasses override this method, and `World.intervene` calls it.
@@ -197,17 +222,21 @@ class Intervention(
     def validate(self, conf: CorosyncConf) -> FieldError:
         """Return (field, message) if the intervention is invalid for this cluster, otherwise None."""
         if violation := find_limit_violation(self):
-            return violation[0][0], violation[1]
-        for field in ("node", "nodes", "source", "target"):
-            value = getattr(self, field, ())
-            allows_zero = self.zero_means_all_nodes and not isinstance(value, tuple)
-            for nodeid in value if isinstance(value, tuple) else (value,):
-                if nodeid == QNETD:
-                    if conf.quorum.device is None:
-                        return field, "there is no QNetd host, because the cluster has no QDevice; add a QDevice"
-                elif not (allows_zero and nodeid == 0) and (error := find_unknown_node_error(nodeid, conf)):
-                    return field, error
+            key_path, message = violation
+            return key_path[0], message
+        for field, endpoint in self._iter_endpoints():
+            if error := _find_unknown_endpoint_error(endpoint, conf):
+                return field, error
         process = getattr(self, "process", "")
         if process and process not in self.valid_processes:
             return "process", f"unknown process {process!r}; use {' or '.join(self.valid_processes)}"
         return self.validate_fields(conf)
+
+    def _iter_endpoints(self) -> Iterator[tuple[str, Endpoint]]:
+        """Yield each node or QNetd host that the intervention names, along with the name of the field."""
+        for field in ("node", "nodes", "source", "target"):
+            value = getattr(self, field, ())
+            if isinstance(value, tuple):
+                yield from ((field, endpoint) for endpoint in value)
+            elif value != 0 or not self.zero_means_all_nodes:
+                yield field, value

@@ -107,6 +107,6 @@ class ClusterPlan(NamedTuple):
         return "" if nodeid in guests.values() else f"node {nodeid} has no guests; choose another node"
 
     def explain_needless_move(self, vmid: int, target: int) -> str:
-        """Return an error message if the guest is already on `target`."""
+        """Return an error message if the guest is already on the node with the ID `target`, and otherwise ""."""
         is_there = self.is_undisturbed and self.initial_guests.get(vmid) == target
         return f"guest {vmid} is already on node {target}; choose another target" if is_there else ""

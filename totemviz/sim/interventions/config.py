@@ -92,7 +92,7 @@ class EditConf(Intervention, frozen=True, kw_only=True, tag="edit_conf"):
     file: Literal["/etc/pve/corosync.conf", "/etc/corosync/corosync.conf"] = "/etc/pve/corosync.conf"
     increment_version: bool = True
 
-    def explain_dormancy(self, world: SimulationApi) -> str:
+    def explain_delayed_effect(self, world: SimulationApi) -> str:
         return "corosync reads this file only at its next start or reload" if self.file == HOST_PATH else ""
 
     def validate_fields(self, conf: CorosyncConf) -> FieldError:
@@ -109,10 +109,12 @@ class EditConf(Intervention, frozen=True, kw_only=True, tag="edit_conf"):
 
     def apply(self, world: SimulationApi, event: EventId) -> None:
         host = world.hosts[self.node]
-        clients = world.clients
         is_local = self.file == HOST_PATH
-        cluster_content = None if host.pmxcfs is None else host.pmxcfs.memdb.read(COROSYNC_CONF)
-        text = ((host.host_conf.content if is_local else cluster_content) or b"").decode(errors="replace")
+        if is_local:
+            old_content = host.host_conf.content
+        else:
+            old_content = None if host.pmxcfs is None else host.pmxcfs.memdb.read(COROSYNC_CONF)
+        text = (old_content or b"").decode(errors="replace")
         try:
             content = edit_conf_text(
                 text, key=self.key, value=self.value, increment_version=self.increment_version
@@ -125,7 +127,7 @@ class EditConf(Intervention, frozen=True, kw_only=True, tag="edit_conf"):
             return
         # Proxmox VE writes the file in the same way, in `atomic_write_conf`.
         program = pve_commands.replace_file(host.processes.read_file, COROSYNC_CONF, f"{COROSYNC_CONF}.new", content)
-        clients.run(self.node, COROSYNC_CONF, program, event, content=content)
+        world.clients.run(self.node, COROSYNC_CONF, program, event, content=content)
 
 
 class ReloadConf(Intervention, frozen=True, kw_only=True, tag="reload_conf"):
@@ -188,9 +190,10 @@ class SetExpectedVotes(Intervention, frozen=True, kw_only=True, tag="expected_vo
 
     def explain_no_effect(self, world: SimulationApi) -> NoEffect | None:
         daemon = world.hosts[self.node].daemon
-        if daemon is not None and (current := daemon.votequorum).quorate:
+        if daemon is not None and daemon.votequorum.quorate:
+            current = daemon.votequorum
             # The command also lowers a quorum that is left over from a higher value.
-            is_lowest = current.quorum <= self.votes // 2 + 1
+            is_lowest = current.quorum <= compute_majority(self.votes)
             if is_lowest and current.total_votes == current.us.expected_votes == self.votes:
                 return NoEffect(f"the expected votes are already set to {self.votes}")
         if self._is_blocked_by_qdevice(world):

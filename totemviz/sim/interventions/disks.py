@@ -23,7 +23,7 @@ class DiskIntervention(Intervention, frozen=True, kw_only=True):
 
     node: int
 
-    def explain_dormancy(self, world: SimulationApi) -> str:
+    def explain_delayed_effect(self, world: SimulationApi) -> str:
         host = world.hosts[self.node]
         return "" if host.processes.powered or host.is_boot_stalled else "the node is off"
 
@@ -46,7 +46,8 @@ class SetDiskProfile(DiskIntervention, frozen=True, kw_only=True, tag="set_disk"
     profile: str
 
     def validate_fields(self, conf: CorosyncConf) -> FieldError:
-        return ("profile", unknown) if (unknown := find_profile_error(self.profile)) else None
+        message = find_profile_error(self.profile)
+        return ("profile", message) if message else None
 
     def explain_inapplicable(self, plan: ClusterPlan) -> str:
         is_initial = get_profile(self.profile) == plan.get_disk_profile(self.node)

@@ -90,9 +90,8 @@ class CutPower(Intervention, frozen=True, kw_only=True, tag="power_loss"):
         return None if host.processes.powered or is_booting else NoEffect("the node is already off")
 
     def apply(self, world: SimulationApi, event: EventId) -> None:
-        world.hosts[self.node].power_cut(
-            event, world.make_rng(f"power/{self.node}/{event}") if self.torn_writes else None
-        )
+        rng = world.make_rng(f"power/{self.node}/{event}") if self.torn_writes else None
+        world.hosts[self.node].power_cut(event, rng)
 
 
 class StartNode(Intervention, frozen=True, kw_only=True, tag="restart"):

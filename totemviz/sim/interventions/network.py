@@ -53,7 +53,7 @@ def _get_link_id(endpoint: Endpoint) -> int:
     return endpoint if isinstance(endpoint, int) else QNETD_ID
 
 
-def _crosses_border(nodes: tuple[Endpoint, ...], source: int, target: int) -> bool:
+def _crosses_partition(nodes: tuple[Endpoint, ...], source: int, target: int) -> bool:
     """Return whether exactly one end of the link from `source` to `target` is among `nodes`."""
     inside = [_get_link_id(endpoint) for endpoint in nodes]
     return (source in inside) != (target in inside)
@@ -99,7 +99,7 @@ class LinkIntervention(Intervention, frozen=True, kw_only=True):
     def selects(self, source: int, target: int) -> bool:
         """Return whether this intervention applies to the link from the node ID `source` to the node ID `target`."""
         if self.nodes:
-            return _crosses_border(self.nodes, source, target)
+            return _crosses_partition(self.nodes, source, target)
         ends = (self.source, source), (self.target, target)
         return all(selected == 0 or _get_link_id(selected) == actual for selected, actual in ends)
 
@@ -133,7 +133,7 @@ class CutLinks(Intervention, frozen=True, kw_only=True, tag="partition"):
         change_links(world, event, self._selects, cut=True)
 
     def _selects(self, *link: int) -> bool:
-        return _crosses_border(self.nodes, *link) and not (self.keep_qnetd and QNETD_ID in link)
+        return _crosses_partition(self.nodes, *link) and not (self.keep_qnetd and QNETD_ID in link)
 
 
 class CutLinkOneWay(Intervention, frozen=True, kw_only=True, tag="partition_one_way"):
@@ -276,7 +276,9 @@ class FailSwitch(Intervention, frozen=True, kw_only=True, tag="fail_switch"):
         knet = world.knet if len(world.conf.links) > 1 else None
 
         def is_cut(*pair: int) -> bool:
-            return (not self.node or self.node in pair) and (QNETD_ID in pair or knet is None)
+            is_affected = not self.node or self.node in pair
+            can_fail_over = knet is not None and QNETD_ID not in pair
+            return is_affected and not can_fail_over
 
         _cut_temporarily(world, event, int(self.duration), is_cut)
         if knet is not None:
@@ -343,7 +345,8 @@ class PacketIntervention(Intervention, frozen=True, kw_only=True):
         return NoEffect("no packet of this type is in flight")
 
     def validate_fields(self, conf: CorosyncConf) -> FieldError:
-        if self.kind not in PACKET_LABELS and (self.kind or not self.sent_event):
+        is_selected_only_by_event = self.sent_event and not self.kind
+        if self.kind not in PACKET_LABELS and not is_selected_only_by_event:
             return "kind", f"unknown packet type {self.kind!r}; use {', '.join(PACKET_LABELS)}"
         return None
 
@@ -357,9 +360,10 @@ class DropPacket(PacketIntervention, frozen=True, kw_only=True, tag="drop_packet
 
     def apply(self, world: SimulationApi, event: EventId) -> None:
         for packet in world.find_packets_in_flight(self.sent_event, self.target, self.kind):
-            world.scheduler.cancel(packet)
-            source, target, sent, data = packet.args
-            world.record_packet_drop(source, target, sent, data, ev.MANUAL_DROP_REASON, event)
+            world.scheduler.cancel(packet.arrival)
+            world.record_packet_drop(
+                packet.source, packet.target, packet.sent, packet.data, ev.MANUAL_DROP_REASON, event
+            )
 
 
 class DelayPacket(PacketIntervention, frozen=True, kw_only=True, tag="delay_packet"):
@@ -376,9 +380,9 @@ class DelayPacket(PacketIntervention, frozen=True, kw_only=True, tag="delay_pack
 
     def apply(self, world: SimulationApi, event: EventId) -> None:
         for packet in world.find_packets_in_flight(self.sent_event, self.target, self.kind):
-            world.scheduler.cancel(packet)
-            world.scheduler.at(packet.time_ns + int(self.duration), packet.action, *packet.args)
-            world.stall_causes.note_packet_blocked(packet.args[3], event)
+            world.scheduler.cancel(packet.arrival)
+            world.scheduler.repeat(packet.arrival, int(self.duration))
+            world.stall_causes.note_packet_blocked(packet.data, event)
 
 
 class DuplicatePacket(PacketIntervention, frozen=True, kw_only=True, tag="duplicate_packet"):
@@ -392,7 +396,7 @@ class DuplicatePacket(PacketIntervention, frozen=True, kw_only=True, tag="duplic
 
     def apply(self, world: SimulationApi, event: EventId) -> None:
         for packet in world.find_packets_in_flight(self.sent_event, self.target, self.kind):
-            world.scheduler.at(packet.time_ns + int(self.duration), packet.action, *packet.args)
+            world.scheduler.repeat(packet.arrival, int(self.duration))
 
 
 class ReorderPacket(PacketIntervention, frozen=True, kw_only=True, tag="reorder_packet"):
@@ -404,9 +408,9 @@ class ReorderPacket(PacketIntervention, frozen=True, kw_only=True, tag="reorder_
 
     def apply(self, world: SimulationApi, event: EventId) -> None:
         for packet in world.find_packets_in_flight(self.sent_event, self.target, self.kind):
-            world.scheduler.cancel(packet)
-            world.network.held.setdefault(packet.args[:2], []).append(packet.args)
-            world.stall_causes.note_packet_blocked(packet.args[3], event)
+            world.scheduler.cancel(packet.arrival)
+            world.network.hold(packet)
+            world.stall_causes.note_packet_blocked(packet.data, event)
 
 
 class DropToken(Intervention, frozen=True, kw_only=True, tag="drop_token"):

@@ -8,7 +8,7 @@ from typing import Protocol
 from totemviz.events.events import EventId
 from totemviz.protocols.corosync.conf import CorosyncConf
 from totemviz.sim.host.host import Host, HostEnvironment
-from totemviz.sim.scheduler import ScheduledAction
+from totemviz.sim.net.links import PacketInFlight
 
 
 class SimulationApi(HostEnvironment, Protocol):
@@ -32,15 +32,11 @@ class SimulationApi(HostEnvironment, Protocol):
         stays unchanged.
         """
 
-    def find_packets_in_flight(self, sent: EventId, target: int, kind: str) -> list[ScheduledAction]:
-        """Return the pending deliveries of one packet to other nodes, in the order they were scheduled.
+    def find_packets_in_flight(self, sent: EventId, target: int, kind: str) -> list[PacketInFlight]:
+        """Return the copies of one packet that are on their way to other nodes, in the order they were scheduled.
 
         Args:
             sent: The ID of the event that sent the packet, or 0 for the latest packet of `kind`.
             target: The ID of the receiving node, or 0 for all nodes.
             kind: The name of the packet type, such as `orf_token`. It is used only if `sent` is 0.
-
-        Returns:
-            One scheduled action for each copy that hasn't arrived. Its `args` are (source ID, target ID, ID of the send
-            event, packet).
         """

@@ -10,12 +10,13 @@ down and unreachable, schedules nothing until the network or one of the two host
 
 from __future__ import annotations
 
+import math
 from collections.abc import Callable
 from enum import Enum, auto
 from random import Random
 from typing import NamedTuple
 
-from totemviz.events.events import EventId
+from totemviz.events.events import NO_CAUSE, EventId
 from totemviz.protocols.corosync.conf import CorosyncConf
 from totemviz.sim.net.links import Link
 from totemviz.sim.scheduler import Scheduler
@@ -56,7 +57,7 @@ def compute_ping_timers(conf: CorosyncConf, link: int) -> PingTimers:
     pong_count = section.get_int("knet_pong_count") or DEFAULT_PONG_COUNT
     timeout_ms = section.get_int("knet_ping_timeout") or conf.totem.token_ms // pong_count
     interval_ms = section.get_int("knet_ping_interval") or conf.totem.token_ms // (2 * pong_count)
-    ticks = max(1, -(-interval_ms * MS // TIMER_RESOLUTION_NS))
+    ticks = max(1, math.ceil(interval_ms * MS / TIMER_RESOLUTION_NS))
     interval_ns = ticks * TIMER_RESOLUTION_NS
     timeout_ns = timeout_ms * MS
     setting = "knet_ping_timeout" if section.get_int("knet_ping_timeout") else "totem.token"
@@ -65,11 +66,7 @@ def compute_ping_timers(conf: CorosyncConf, link: int) -> PingTimers:
 
 
 class CorosyncStatus(Enum):
-    """The status of corosync on a host, which decides what happens to a knet ping that is sent to the host.
-
-    A `RUNNING` corosync answers the ping. If corosync is `PAUSED`, the ping waits in the socket buffer. If corosync has
-    `EXITED`, the kernel rejects the ping. If the host is `POWERED_OFF`, the ping is lost.
-    """
+    """The status of corosync on a host, which decides what happens to a knet ping that is sent to the host."""
 
     RUNNING = auto()
     """Corosync answers the ping, even if its main thread is waiting for the disk."""
@@ -164,7 +161,9 @@ class LinkHeartbeat:
         self._was_rejected = False
         self._was_cut = False
         """Whether the route was cut after the link last worked, and both hosts have kept running."""
-        self._backoff_since_ns = scheduler.now_ns - (MAX_BACKOFF * SECOND if is_up else 0)
+        self._backoff_since_ns = scheduler.now_ns
+        if is_up:  # The backoff of a link that has been up for a long time is over.
+            self._backoff_since_ns -= MAX_BACKOFF * SECOND
         # knet adds twice the mean latency to the timeout. The mean covers 2048 pongs, so it hardly changes in a run.
         self._latency_allowance_ns = 2 * route.round_trip_ns
         self._waiting_pings: list[int] = []
@@ -172,7 +171,7 @@ class LinkHeartbeat:
         self._next_check_ns: int | None = None
         """The time of the next check, or None while the heartbeat is idle."""
         self._conditions: tuple[object, ...] = ()
-        self._cause = -1
+        self._cause = NO_CAUSE
         self._rng: Random | None = None
 
     @property
@@ -202,11 +201,11 @@ class LinkHeartbeat:
         if self._next_check_ns is None:
             self._skip_idle_pings()
         self._timers = timers
-        if peer is not CorosyncStatus.PAUSED:
-            waiting_pings = self._waiting_pings
-            self._waiting_pings = []
-            for sent_ns in waiting_pings if peer is CorosyncStatus.RUNNING else ():
+        if peer is CorosyncStatus.RUNNING:
+            for sent_ns in self._waiting_pings:
                 self._transmit(route.inbound, self._receive_pong, sent_ns)
+        if peer is not CorosyncStatus.PAUSED:
+            self._waiting_pings.clear()
         if self._next_check_ns is None:
             if not self._is_steady():
                 self._schedule_check(now_ns + (self._next_ping_ns - now_ns) % TIMER_RESOLUTION_NS)
@@ -252,7 +251,8 @@ class LinkHeartbeat:
             self._transmit(self.route.outbound, self._receive_ping, now_ns)
         backoff = max(1, MAX_BACKOFF - (now_ns - self._backoff_since_ns) // SECOND)
         timeout_ns = backoff * self._timers.timeout_ns + self._latency_allowance_ns
-        if self._was_rejected or (self._last_pong_ns is not None and now_ns - self._last_pong_ns >= timeout_ns):
+        has_timed_out = self._last_pong_ns is not None and now_ns - self._last_pong_ns >= timeout_ns
+        if has_timed_out or self._was_rejected:
             self.low_setting = self._timers.low_setting if self._is_working() else ""
             self._last_pong_ns = None
             self._pongs = 0

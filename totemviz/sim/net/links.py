@@ -10,25 +10,31 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable
 from itertools import permutations
 from random import Random
-from typing import TypeAlias
+from typing import NamedTuple, TypeAlias
 
 import msgspec
 
 from totemviz.events.events import (
     KNET_LINK_DOWN_REASON,
     MANUAL_DROP_REASON,
+    NO_CAUSE,
     NORMAL_DELAY_NS,
     RANDOM_LOSS_REASON,
     EventId,
     LinkChanged,
 )
+from totemviz.protocols.totem.wire import peek_type
+from totemviz.sim.scheduler import ScheduledAction
 from totemviz.units import US, Duration
 
 LOOPBACK_NS = 5 * US
+"""The time that the sender's own copy of a packet takes to arrive."""
+
 QNETD_ID = 0
 """The ID that represents the QNetd host in a link. It isn't a node and receives no Totem packets."""
 
 _Recorder: TypeAlias = Callable[[EventId, LinkChanged], EventId]
+"""Records the change of a link, given its cause and body, and returns the event ID."""
 
 
 class NetworkSpec(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True):
@@ -53,8 +59,11 @@ class Link(msgspec.Struct):
         loss_percent: The chance that a packet is dropped, from 0 to 100.
         duplicate_percent: The chance that a packet arrives twice, from 0 to 100.
         cut: Whether the link drops all packets.
-        changed_by: The ID of the event that last changed the link, or -1.
+        changed_by: The ID of the event that last changed the link, or `NO_CAUSE`.
         cut_by: The faults that keep the link cut, oldest first.
+        switch_failure_event: The ID of the event that broke the knet link that the sender still uses, or `NO_CAUSE`.
+        knet_down_event: The ID of the event at which the sender lost its last knet link to the target, or `NO_CAUSE` if
+            a link is up.
     """
 
     delay_ns: int
@@ -62,12 +71,10 @@ class Link(msgspec.Struct):
     loss_percent: float = 0.0
     duplicate_percent: float = 0.0
     cut: bool = False
-    changed_by: int = -1
+    changed_by: EventId = NO_CAUSE
     cut_by: tuple[LinkRule, ...] = ()
-    switch_failure_event: int = -1
-    """The ID of the event that broke the knet link that the sender is still using, or -1."""
-    knet_down_event: int = -1
-    """The ID of the event at which the sender lost its last knet link to the target, or -1 if a link is up."""
+    switch_failure_event: EventId = NO_CAUSE
+    knet_down_event: EventId = NO_CAUSE
 
 
 class LinkRule(msgspec.Struct, eq=False):
@@ -87,6 +94,10 @@ class LinkRule(msgspec.Struct, eq=False):
         """Return whether a link has the values of this rule."""
         return all(getattr(link, field) == value for field, value in self.state.items())
 
+    def overrides(self, older: LinkRule) -> bool:
+        """Return whether this rule sets the same fields as `older`, but to other values."""
+        return self.state.keys() == older.state.keys() and self.state != older.state
+
 
 class DropRule(msgspec.Struct):
     """A rule that drops the next packets of one Totem packet type.
@@ -101,7 +112,25 @@ class DropRule(msgspec.Struct):
 
     count: int
     target: int
-    cause: int
+    cause: EventId
+
+
+class PacketInFlight(NamedTuple):
+    """One copy of a Totem packet that hasn't arrived yet.
+
+    Attributes:
+        arrival: The scheduled call that delivers the copy. The other attributes are its arguments.
+        source: The ID of the sending node.
+        target: The ID of the receiving node.
+        sent: The ID of the event that sent the packet.
+        data: The encoded packet.
+    """
+
+    arrival: ScheduledAction
+    source: int
+    target: int
+    sent: EventId
+    data: bytes
 
 
 class Network:
@@ -110,22 +139,24 @@ class Network:
     Args:
         nodeids: The IDs of the nodes.
         link: The initial state of every link.
-        streams: Returns the random generator with a given name.
+        make_rng: Returns the random generator with a given name.
         schedule: Called as `schedule(delay_ns, action, *args)`.
         on_arrival: Called with (source, target, ID of the send event, packet).
         on_drop: Called with the same arguments, plus the reason and the ID of the event that caused the drop, which is
-            -1 for random loss.
+            `NO_CAUSE` for random loss.
         has_qdevice: Whether to add links to the QNetd host.
 
     Attributes:
         links: The links by (source ID, target ID), between all nodes, and between each node and the QNetd host (ID 0).
+        rules: The rules that the links of a new node inherit, oldest first.
+        drops: The active drop rules, by Totem packet type.
     """
 
     def __init__(
         self,
         nodeids: Iterable[int],
         link: Link,
-        streams: Callable[[str], Random],
+        make_rng: Callable[[str], Random],
         schedule: Callable[..., None],
         on_arrival: Callable[[int, int, int, bytes], None],
         on_drop: Callable[[int, int, int, bytes, str, int], None],
@@ -133,32 +164,33 @@ class Network:
         has_qdevice: bool = False,
     ) -> None:
         self._nodeids = tuple(nodeids)
-        self._others = (QNETD_ID,) if has_qdevice else ()
+        self._qnetd_ids = (QNETD_ID,) if has_qdevice else ()
+        self._initial_link = link
+        self._make_rng = make_rng
         self._schedule = schedule
         self._on_arrival = on_arrival
         self._on_drop = on_drop
-        self.links = {pair: msgspec.structs.replace(link) for pair in permutations((*self._nodeids, *self._others), 2)}
-        self._link = link
-        self._named_stream = streams
-        self._streams = {pair: streams(f"network/{pair[0]}→{pair[1]}") for pair in self.links}
+        self.links: dict[tuple[int, int], Link] = {}
         self.rules: list[LinkRule] = []
-        """The rules that the links of a new node inherit, oldest first."""
         self.drops: dict[int, DropRule] = {}
-        """The active drop rules, by Totem packet type."""
-        self.held: dict[tuple[int, int], list[tuple[int, int, int, bytes]]] = {}
-        """The packets that are held until the next packet overtakes them, by (source, target)."""
+        self._streams: dict[tuple[int, int], Random] = {}
+        self._held: dict[tuple[int, int], list[PacketInFlight]] = {}
+        for source, target in permutations((*self._nodeids, *self._qnetd_ids), 2):
+            self._create_link(source, target)
+
+    def _create_link(self, source: int, target: int) -> None:
+        self.links[source, target] = msgspec.structs.replace(self._initial_link)
+        self._streams[source, target] = self._make_rng(f"network/{source}→{target}")
 
     def record_initial_links(self, cause: EventId, record: _Recorder) -> None:
-        """Record the links that start with packet loss or an unusual delay. `record` is as for `apply_rule`."""
+        """Record the links that start with packet loss or an unusual delay."""
         for pair, link in self.links.items():
-            if link.changed_by < 0 and (link.loss_percent or link.jitter_ns or link.delay_ns != NORMAL_DELAY_NS):
+            is_unusual = link.loss_percent or link.jitter_ns or link.delay_ns != NORMAL_DELAY_NS
+            if is_unusual and link.changed_by == NO_CAUSE:
                 self._record_link(pair, cause, record)
 
     def apply_rule(self, rule: LinkRule, record: _Recorder) -> None:
-        """Change the links that a rule selects, and forget the rules that no longer hold on any of their links.
-
-        `record` is called with the cause and the body of each change, and returns the ID of the new event.
-        """
+        """Change the links that a rule selects, and forget the rules that no longer hold on any of their links."""
         for pair in self.links:
             if rule.selects(*pair):
                 self._change_link(pair, rule, record)
@@ -184,7 +216,7 @@ class Network:
         link.changed_by = record(cause, body)
 
     def end_outage(self, outage: LinkRule, record: _Recorder) -> None:
-        """Restore the links that a rule has cut, unless another fault keeps them cut. `record` is as for `apply_rule`.
+        """Restore the links that a rule has cut, unless another fault keeps them cut.
 
         If another fault takes over as the cause of a cut, the unchanged link is recorded again with that cause.
         """
@@ -197,17 +229,26 @@ class Network:
                 self._record_link(pair, link.cut_by[0].cause if link.cut else outage.cause, record)
 
     def add_node(self, nodeid: int, record: _Recorder) -> None:
-        """Add the links of a new node, and apply the faults that are in effect. `record` is as for `apply_rule`."""
-        for pair in [pair for other in (*self._nodeids, *self._others) for pair in ((nodeid, other), (other, nodeid))]:
-            self.links[pair] = msgspec.structs.replace(self._link)
-            self._streams[pair] = self._named_stream(f"network/{pair[0]}→{pair[1]}")
-            deciding: list[LinkRule] = []
-            for rule in (rule for rule in self.rules if rule.selects(*pair)):
-                kept = (old for old in deciding if old.state == rule.state or old.state.keys() != rule.state.keys())
-                deciding = [*kept, rule]
-            for rule in deciding:
-                self._change_link(pair, rule, record)
+        """Add the links of a new node, and apply the faults that are in effect."""
+        for other in (*self._nodeids, *self._qnetd_ids):
+            for pair in ((nodeid, other), (other, nodeid)):
+                self._create_link(*pair)
+                for rule in self._list_inherited_rules(*pair):
+                    self._change_link(pair, rule, record)
         self._nodeids = (*self._nodeids, nodeid)
+
+    def _list_inherited_rules(self, source: int, target: int) -> list[LinkRule]:
+        """Return the rules that select a new link and that no later rule overrides, oldest first."""
+        inherited: list[LinkRule] = []
+        for rule in self.rules:
+            if rule.selects(source, target):
+                inherited = [older for older in inherited if not rule.overrides(older)]
+                inherited.append(rule)
+        return inherited
+
+    def hold(self, packet: PacketInFlight) -> None:
+        """Deliver a packet right after the next packet on its link. The caller must cancel its original arrival."""
+        self._held.setdefault((packet.source, packet.target), []).append(packet)
 
     def send(self, source: int, target: int, datagram: bytes, sent: EventId) -> None:
         """Send an encoded Totem packet, and schedule the arrival of each copy or report it as dropped.
@@ -222,14 +263,20 @@ class Network:
             self._schedule(LOOPBACK_NS, self._on_arrival, source, source, sent, datagram)
         if target == source:
             return
-        drop = self.drops.get(datagram[3])
+        drop = self._use_drop_rule(source, peek_type(datagram)) if self.drops else None
+        receivers = (target,) if target else self._nodeids
+        for nodeid in receivers:
+            if nodeid != source:
+                self._send_copy(source, nodeid, datagram, sent, drop)
+
+    def _use_drop_rule(self, source: int, packet_type: int) -> DropRule | None:
+        """Return the drop rule for a packet, if there is one, and count the packet against it."""
+        drop = self.drops.get(packet_type)
         if drop is not None and drop.target != source:  # Don't count packets that the target itself sends.
             drop.count -= 1
             if drop.count <= 0:
-                del self.drops[datagram[3]]
-        for nodeid in (target,) if target else self._nodeids:
-            if nodeid != source:
-                self._send_copy(source, nodeid, datagram, sent, drop)
+                del self.drops[packet_type]
+        return drop
 
     def _send_copy(self, source: int, target: int, datagram: bytes, sent: EventId, drop: DropRule | None) -> None:
         link = self.links[source, target]
@@ -237,22 +284,22 @@ class Network:
         if drop is not None and drop.target in (0, target):
             self._on_drop(*copy, MANUAL_DROP_REASON, drop.cause)
             return
-        if link.cut or link.switch_failure_event >= 0:
+        if link.cut or link.switch_failure_event != NO_CAUSE:
             self._on_drop(*copy, "link is cut", link.changed_by if link.cut else link.switch_failure_event)
             return
-        if link.knet_down_event >= 0:
+        if link.knet_down_event != NO_CAUSE:
             self._on_drop(*copy, KNET_LINK_DOWN_REASON, link.knet_down_event)
             return
         delay_ns = link.delay_ns
         if link.jitter_ns or link.loss_percent or link.duplicate_percent:
             stream = self._streams[source, target]
             if link.loss_percent and stream.random() * 100 < link.loss_percent:
-                self._on_drop(*copy, RANDOM_LOSS_REASON, -1)
+                self._on_drop(*copy, RANDOM_LOSS_REASON, NO_CAUSE)
                 return
             if link.jitter_ns:
                 delay_ns += stream.randrange(link.jitter_ns)
             if link.duplicate_percent and stream.random() * 100 < link.duplicate_percent:
                 self._schedule(delay_ns + link.delay_ns, self._on_arrival, *copy)
         self._schedule(delay_ns, self._on_arrival, *copy)
-        for late in self.held.pop((source, target), ()):
-            self._schedule(delay_ns + 1, self._on_arrival, *late)
+        for overtaken in self._held.pop((source, target), ()):
+            self._schedule(delay_ns + 1, self._on_arrival, *overtaken.arrival.args)

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Callable
-from typing import Any, Protocol, TypeAlias
+from typing import Any, NamedTuple, Protocol, TypeAlias
 
 from totemviz.events import events as ev
 from totemviz.events.status import Part, State, Status
 from totemviz.sim.host.host import Host, HostEnvironment
-from totemviz.sim.scheduler import ScheduledAction
+from totemviz.sim.net.links import PacketInFlight
 
 Listener: TypeAlias = Callable[[int, Any], None]
 """Called with the node ID and the body of an event, as soon as it has been recorded."""
@@ -23,14 +23,19 @@ HOST_EVENTS = (ev.NodeAdded, ev.NodeBooted, ev.BootStalled, ev.NodeFenced, ev.No
 _PART_ORDER = {part: index for index, part in enumerate(Part)}
 
 
+class _Report(NamedTuple):
+    node: int
+    status: Status
+
+
 class ReportedWorld(HostEnvironment, Protocol):
     """The parts of the simulated world that reporters read. `World` implements this protocol."""
 
     hosts: dict[int, Host]
     has_ha: bool
 
-    def find_packets_in_flight(self, sent: ev.EventId, target: int, kind: str) -> list[ScheduledAction]:
-        """Return the pending deliveries of a packet."""
+    def find_packets_in_flight(self, sent: ev.EventId, target: int, kind: str) -> list[PacketInFlight]:
+        """Return the copies of one packet that are on their way to other nodes."""
 
 
 class StatusBoard:
@@ -38,19 +43,22 @@ class StatusBoard:
 
     Attributes:
         listeners: The functions to notify of each type of event.
-        has_news: Whether `publish` has anything to do.
+        has_updates: Whether `publish` has anything to do.
         event_cause: The cause of the event that the listeners are being notified of.
     """
 
     def __init__(self, world: ReportedWorld) -> None:
         self.world = world
         self.listeners: dict[type, list[Listener]] = defaultdict(list)
-        self.has_news = False
+        self.has_updates = False
         self.event_cause = ev.NO_CAUSE
         self._trigger = ev.NO_CAUSE
+        """The first event of this step that led to an update. It becomes the cause of all reports of the step."""
         self._due: dict[tuple[Reader, int], None] = {}
+        """The readers to run at the end of this step, each with its node ID, as an ordered set."""
         self._statuses: dict[tuple[int, Part, str], Status] = {}
-        self._reports: list[tuple[int, Status]] = []
+        """The latest status of each part, by node ID, part, and name."""
+        self._reports: list[_Report] = []
 
     def listen(self, listener: Listener, *kinds: type) -> None:
         """Call `listener` for each event of the given types."""
@@ -70,18 +78,18 @@ class StatusBoard:
 
     def notify(self, event: ev.EventId, node: int, cause: ev.EventId, body: ev.Body) -> None:
         """Pass a new event to its listeners."""
-        if not self.has_news:
+        if not self.has_updates:
             self._trigger = event
         self.event_cause = cause
         for listener in self.listeners[type(body)]:
             listener(node, body)
-        if not self.has_news:
+        if not self.has_updates:
             self._trigger = ev.NO_CAUSE
 
     def refresh(self, reader: Reader, node: int) -> None:
         """Run `reader` at the end of this step."""
         self._due[reader, node] = None
-        self.has_news = True
+        self.has_updates = True
 
     def refresh_after(self, delay_ns: int, reader: Reader, node: int) -> None:
         """Run `reader` after a delay, for a state that can change without an event."""
@@ -106,20 +114,20 @@ class StatusBoard:
 
     def report_moment(self, node: int, status: Status) -> None:
         """Report something that has no duration, such as a lost packet."""
-        self._reports.append((node, status))
-        self.has_news = True
+        self._reports.append(_Report(node, status))
+        self.has_updates = True
 
     def publish(self) -> None:
         """Run the readers that are due, and record the reports in the order of `Part`, which puts causes first."""
         for reader, node in self._due:
             reader(node)
-        self._reports.sort(key=lambda report: _PART_ORDER[report[1].part])
+        self._reports.sort(key=lambda report: _PART_ORDER[report.status.part])
         for node, status in self._reports:
             self.world.record(node, self._trigger, status)
         self._due.clear()
         self._reports.clear()
         self._trigger = ev.NO_CAUSE
-        self.has_news = False
+        self.has_updates = False
 
 
 class Reporter:

@@ -35,7 +35,7 @@ _NODE_STATES = {
 
 
 class WatchdogReporter(Reporter):
-    """Reports `LOCK` and `WATCHDOG`."""
+    """Reports the status of each node's HA lock and watchdog."""
 
     def __init__(self, board: StatusBoard) -> None:
         super().__init__(board)
@@ -95,13 +95,14 @@ class WatchdogReporter(Reporter):
 
 
 class MasterReporter(Reporter):
-    """Reports `HA`, which is what the HA master thinks of each node and guest."""
+    """Reports the state of each node and guest according to the HA master."""
 
     def __init__(self, board: StatusBoard) -> None:
         super().__init__(board)
         self._last_master = 0
-        self._views: dict[int, dict[str, State]] = {0: {}}
-        """What each master thinks of the nodes, by their names. A forced quorum can lead to a second master."""
+        """The ID of the node that most recently became the master, or 0 before the first election."""
+        self._node_states: dict[int, dict[str, State]] = {0: {}}
+        """The state of each node, by master ID and node name. A forced quorum can lead to a second master."""
         board.watch_cluster(self._report_master, ev.HaStateChanged, ev.ClockSet, ev.WatchdogFed, DfsmModeChanged)
         board.listen(self._on_state_changed, ev.HaStateChanged)
         board.listen(self._on_command_ignored, ev.HaCommandIgnored)
@@ -109,13 +110,14 @@ class MasterReporter(Reporter):
     def _on_state_changed(self, node: int, body: ev.HaStateChanged) -> None:
         match body.subject:
             case "crm" if body.new == "master":
-                if self._last_master not in (0, node) or self._is_vacant:
+                if self._last_master not in (0, node) or self._is_master_missing:
                     self._board.report_moment(node, Status(Part.HA, State.NEW_MASTER, peers=(self._last_master,)))
-                self._views[node] = self._views[self._last_master].copy()
+                self._node_states[node] = self._node_states[self._last_master].copy()
                 self._last_master = node
             case "node":
                 has_taken_lock = body.old == HaNodeState.FENCE and body.new == HaNodeState.UNKNOWN
-                self._views[node][body.name] = State.INACTIVE if has_taken_lock else _NODE_STATES[HaNodeState(body.new)]
+                state = State.INACTIVE if has_taken_lock else _NODE_STATES[HaNodeState(body.new)]
+                self._node_states[node][body.name] = state
             case "service" if _SERVICE_STATES.keys() & {body.old, body.new}:
                 state = _SERVICE_STATES.get(body.new, State.OK)
                 nodes = self._board.get_peers(ev.WORLD, Part.GUEST, body.name)
@@ -135,7 +137,7 @@ class MasterReporter(Reporter):
             if master.ha.is_master:
                 status = self._read_node(master, host)
             elif host is master:
-                status = self._read_vacancy(master)
+                status = self._read_former_master(master)
             else:
                 status = Status(Part.HA, State.INACTIVE)
             self._board.report(host.nodeid, status)
@@ -146,25 +148,25 @@ class MasterReporter(Reporter):
         return is_member, host.nodeid == self._last_master
 
     def _read_node(self, master: Host, host: Host) -> Status:
-        state = self._views[master.nodeid].get(host.info.name, State.INACTIVE)
+        state = self._node_states[master.nodeid].get(host.info.name, State.INACTIVE)
         # The master's information can be one HA round old, and a node that has rejoined renews its lock.
-        is_absent = state is State.HA_MISSING and host.nodeid not in _list_group(master)
+        is_absent = state is State.HA_MISSING and host.nodeid not in _list_pmxcfs_members(master)
         if not is_absent and state is not State.AWAITING_LOCK:
             return Status(Part.HA, state)
         deadline_ns = self._read_lock_deadline_ns(master, f"ha_agent_{host.info.name}_lock")
         return Status(Part.HA, state, deadline_ns=deadline_ns)
 
-    def _read_vacancy(self, old_master: Host) -> Status:
+    def _read_former_master(self, old_master: Host) -> Status:
         """Return `MASTER_MISSING` once a node has had to wait for the manager lock, and `INACTIVE` until then."""
         waiting = next(filter(_is_quorate, self._world.hosts.values()), None)
         deadline_ns = None if waiting is None else self._read_lock_deadline_ns(waiting, MANAGER_LOCK)
         has_to_wait = deadline_ns is not None and not self._can_resume(old_master)
-        if has_to_wait or self._is_vacant:
+        if has_to_wait or self._is_master_missing:
             return Status(Part.HA, State.MASTER_MISSING, deadline_ns=deadline_ns if has_to_wait else None)
         return Status(Part.HA, State.INACTIVE)
 
     @property
-    def _is_vacant(self) -> bool:
+    def _is_master_missing(self) -> bool:
         return self._board.get_state(self._last_master, Part.HA) is State.MASTER_MISSING
 
     def _can_resume(self, old_master: Host) -> bool:
@@ -178,7 +180,7 @@ class MasterReporter(Reporter):
 
         Only the timer of the node with the lowest ID counts, and a synchronization can restart that timer.
         """
-        group = (self._world.hosts[node] for node in _list_group(waiting))
+        group = (self._world.hosts[node] for node in _list_pmxcfs_members(waiting))
         lowest = next(filter(_is_quorate, group), None)
         if lowest is None or lowest.pmxcfs is None or lowest.pmxcfs.dcdb.mode is not DfsmMode.SYNCED:
             return None
@@ -190,7 +192,7 @@ def _is_quorate(host: Host) -> bool:
     return host.processes.is_quorate
 
 
-def _list_group(host: Host) -> list[int]:
+def _list_pmxcfs_members(host: Host) -> list[int]:
     """Return the sorted IDs of the nodes with which a host shares /etc/pve, or an empty list without quorum."""
     if host.pmxcfs is None or not host.pmxcfs.quorate:
         return []
@@ -198,11 +200,12 @@ def _list_group(host: Host) -> list[int]:
 
 
 class GuestReporter(Reporter):
-    """Reports `GUEST`."""
+    """Reports where each guest is running, and the results of starts and migrations."""
 
     def __init__(self, board: StatusBoard) -> None:
         super().__init__(board)
         self._last_nodes: dict[str, tuple[int, ...]] = {}
+        """The IDs of the nodes on which each guest last ran, by service ID."""
         board.watch_cluster(self._report_guests, ev.GuestStarted, ev.GuestStopped)
         board.listen(self._on_task_ended, ev.GuestStarted, ev.GuestStartFailed, ev.GuestMigrationFailed)
         board.listen(self._on_process_blocked, ev.ProcessBlocked)

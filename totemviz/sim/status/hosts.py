@@ -17,7 +17,7 @@ _DISK_EVENTS = (ev.DiskChanged, ev.DiskLoadStarted, ev.DiskFaulted, ev.DiskRepai
 
 
 class HostReporter(Reporter):
-    """Reports `HOST`, `CLOCK`, `DISK`, `FSYNC`, `PMXCFS`, `COROSYNC`, and `HA_DAEMON`."""
+    """Reports the parts `HOST`, `CLOCK`, `DISK`, `FSYNC`, `PMXCFS`, `COROSYNC`, and `HA_DAEMON` of each node."""
 
     def __init__(self, board: StatusBoard) -> None:
         super().__init__(board)

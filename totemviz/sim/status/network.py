@@ -1,4 +1,4 @@
-"""The status of each node's cables, of its knet links, and of the QDevice."""
+"""The status of each node's network connection, of its knet links, and of the QDevice."""
 
 from __future__ import annotations
 
@@ -22,34 +22,37 @@ LONG_TOKEN_TIMEOUT_MS = 5000
 
 
 class NetworkReporter(Reporter):
-    """Reports `NETWORK`, `KNET`, and `QDEVICE`."""
+    """Reports the parts `NETWORK`, `KNET`, and `QDEVICE`."""
 
     def __init__(self, board: StatusBoard) -> None:
         super().__init__(board)
-        board.watch_cluster(self._report_cables, ev.LinkChanged)
+        board.watch_cluster(self._report_networks, ev.LinkChanged)
         if self._world.knet is not None:
             board.watch_nodes(self._report_knet, ev.HostLinkChanged, *LIFECYCLE_EVENTS)
-            board.watch_cluster(self._report_all_knets, ev.LinkChanged)
+            board.watch_cluster(self._report_knet_of_all_nodes, ev.LinkChanged)
         if self._world.qnetd is not None:
             board.watch_cluster(self._report_qnetd, ev.LinkChanged, ev.QnetdConnectionsChanged)
             board.watch_nodes(self._report_stopped_qdevice, *LIFECYCLE_EVENTS)
             board.listen(self._on_vote, ev.QdeviceVoted)
 
-    def _report_cables(self, _: int) -> None:
-        cuts = classify_cuts(self._world.hosts, {pair for pair, link in self._world.network.links.items() if link.cut})
-        lossy = self._blame(lambda there, back: max(there.loss_percent, back.loss_percent) > 0)
-        slow = self._blame(lambda there, back: max(_get_delay_ns(there), _get_delay_ns(back)) >= SLOW_LINK_NS)
+    def _report_networks(self, _: int) -> None:
+        cut_pairs = {pair for pair, link in self._world.network.links.items() if link.cut}
+        cuts = classify_cuts(self._world.hosts, cut_pairs)
+        lossy = self._find_faulty_peers(lambda outbound, inbound: outbound.loss_percent > 0 or inbound.loss_percent > 0)
+        slow = self._find_faulty_peers(lambda *links: max(map(_get_delay_ns, links)) >= SLOW_LINK_NS)
         for node in self._world.hosts:
             if node in cuts:
                 self._board.report(node, self._add_action(node, cuts[node]))
             else:
                 self._board.report(node, self._read_quality(node, lossy[node], slow[node]))
 
-    def _blame(self, is_faulty: Callable[[Link, Link], bool]) -> dict[int, tuple[int, ...]]:
+    def _find_faulty_peers(self, is_faulty: Callable[[Link, Link], bool]) -> dict[int, tuple[int, ...]]:
+        """Return the peers to which each node has a faulty connection. `is_faulty` gets both directions."""
         links = self._world.network.links
         return blame_links(self._world.hosts, lambda node, peer: is_faulty(links[node, peer], links[peer, node]))
 
     def _add_action(self, node: int, cut: Status) -> Status:
+        """Return the status of a node with cut links, along with the latest intervention that caused a cut."""
         links = self._world.network.links
         return replace(cut, action=max(links[node, peer].cut_by[0].cause for peer in cut.peers))
 
@@ -66,7 +69,7 @@ class NetworkReporter(Reporter):
         links = self._world.network.links
         return [link for peer in peers for link in (links[node, peer], links[peer, node])]
 
-    def _report_all_knets(self, _: int) -> None:
+    def _report_knet_of_all_nodes(self, _: int) -> None:
         for node in self._world.hosts:
             self._report_knet(node)
 
@@ -78,8 +81,8 @@ class NetworkReporter(Reporter):
         is_starting = self._board.get_state(node, Part.KNET) is State.INACTIVE and not self._reaches_peer(node)
         if self._world.hosts[node].daemon is None or is_starting:
             status = Status(Part.KNET, State.INACTIVE)
-        elif late := self._list_late_peers(node, unreachable):
-            status = Status(Part.KNET, State.KNET_RECONNECTING, peers=late)
+        elif reconnecting := self._list_reconnecting_peers(node, unreachable):
+            status = Status(Part.KNET, State.KNET_RECONNECTING, peers=reconnecting)
         elif unreachable:
             status = Status(Part.KNET, State.KNET_DOWN, peers=unreachable)
         elif down_counts:
@@ -88,7 +91,7 @@ class NetworkReporter(Reporter):
             status = Status(Part.KNET, State.OK)
         self._board.report(node, status)
 
-    def _list_late_peers(self, node: int, unreachable: tuple[int, ...]) -> tuple[int, ...]:
+    def _list_reconnecting_peers(self, node: int, unreachable: tuple[int, ...]) -> tuple[int, ...]:
         """Return the peers to which knet is reconnecting, if the delay is long or any is still in the node's ring."""
         knet = self._world.knet
         daemon = self._world.hosts[node].daemon
@@ -101,7 +104,7 @@ class NetworkReporter(Reporter):
 
     def _reaches_peer(self, node: int) -> bool:
         links = self._world.network.links
-        return any(links[node, peer].knet_down_event < 0 for peer in self._world.hosts if peer != node)
+        return any(links[node, peer].knet_down_event == ev.NO_CAUSE for peer in self._world.hosts if peer != node)
 
     def _report_qnetd(self, _: int) -> None:
         assert self._world.qnetd is not None

@@ -22,7 +22,7 @@ DEADLINE_STEP_NS = 100 * MS
 
 
 @dataclass
-class _Corosync:
+class _Observations:
     """What one corosync process has observed.
 
     Attributes:
@@ -48,14 +48,14 @@ class _Corosync:
 
 
 class RingReporter(Reporter):
-    """Reports `TOKEN`, `MEMBERSHIP`, and `QUORUM`."""
+    """Reports the parts `TOKEN`, `MEMBERSHIP`, and `QUORUM`."""
 
     def __init__(self, board: StatusBoard) -> None:
         super().__init__(board)
         self._memberships = MembershipStatuses()
         self._new_nodes: set[int] = set()
         """The added nodes that haven't been in a membership with another node yet."""
-        self._observed = {node: _Corosync() for node in self._world.hosts}
+        self._observed = {node: _Observations() for node in self._world.hosts}
         self._resenders: dict[int, int] = {}
         """The ID of each node that is resending a lost token, by the ID of the receiver."""
         board.watch_nodes(self._report_token, totem.StateEntered, SyncCompleted, ev.DatagramQueued, *PROCESS_EVENTS)
@@ -75,7 +75,7 @@ class RingReporter(Reporter):
 
     def _on_start(self, node: int, body: ev.NodeAdded | ev.ProcessStarted) -> None:
         if isinstance(body, ev.NodeAdded) or body.process == COROSYNC:
-            self._observed[node] = _Corosync()
+            self._observed[node] = _Observations()
         if isinstance(body, ev.NodeAdded):
             self._new_nodes.add(node)
 
@@ -87,7 +87,9 @@ class RingReporter(Reporter):
     def _on_blocked(self, node: int, body: ev.ProcessBlocked) -> None:
         host = self._world.hosts[node]
         machine = host.totem
-        if COROSYNC not in body.processes or not _is_stalled(host) or machine is None or machine.state is OPERATIONAL:
+        if COROSYNC not in body.processes or not _is_stalled(host):
+            return
+        if machine is None or machine.state is OPERATIONAL:
             return
         for member in set(machine.proc) - {node, *machine.failed}:
             self._observed[member].awaited |= {node}
@@ -142,7 +144,7 @@ class RingReporter(Reporter):
             self._board.refresh(self._report_token, node)
 
     def _on_retransmit_check(self, node: int, body: totem.RetransmitChecked) -> None:
-        """Handle a token visit."""
+        """Report what a token visit shows: that the token has arrived, and that it or a message was resent."""
         observed = self._observed[node]
         if observed.is_token_late:
             observed.is_token_late = False
@@ -155,7 +157,8 @@ class RingReporter(Reporter):
     def _share_ring(self, *nodes: int) -> bool:
         """Return whether all `nodes` are in the same ring. A restarted corosync begins in a single-node ring."""
         machines = (self._world.hosts[node].totem for node in nodes)
-        return len({machine and machine.ring_id for machine in machines}) == 1
+        ring_ids = {None if machine is None else machine.ring_id for machine in machines}
+        return len(ring_ids) == 1
 
     def _on_drop(self, node: int, body: ev.DatagramDropped) -> None:
         action = self._board.event_cause if body.reason == ev.MANUAL_DROP_REASON else None
@@ -172,8 +175,8 @@ class RingReporter(Reporter):
     def _is_new_token_loss(self, node: int, drop: ev.DatagramDropped) -> bool:
         """Return whether a ring still needs a dropped token, and nothing has reported that the token is missing."""
         sender = self._world.hosts[drop.source]
-        is_obsolete = sender.totem is not None and node not in _list_ring_nodes(sender)
-        is_obsolete |= self._has_removed(self._world.hosts[node], drop.source)
+        is_removed_by_sender = sender.totem is not None and node not in _list_ring_nodes(sender)
+        is_obsolete = is_removed_by_sender or self._has_removed(self._world.hosts[node], drop.source)
         is_stuck = self._board.get_state(node, Part.TOKEN) is State.TOKEN_STUCK
         is_reported = is_stuck or self._resenders.get(node) == drop.source or self._observed[node].has_exited
         return not (drop.is_spare or is_obsolete or is_reported)
@@ -243,7 +246,8 @@ class RingReporter(Reporter):
     def _on_quorum(self, node: int, body: QuorumChanged) -> None:
         observed = self._observed[node]
         observed.quorum = body
-        observed.has_had_quorum |= body.quorate
+        if body.quorate:
+            observed.has_had_quorum = True
 
     def _report_quorum(self, node: int) -> None:
         host = self._world.hosts[node]
@@ -260,7 +264,8 @@ class RingReporter(Reporter):
             has_had_quorum = self._observed[host.nodeid].has_had_quorum
             return Status(Part.QUORUM, State.NO_QUORUM if has_had_quorum else State.AWAITING_QUORUM)
         node_votes = daemon.conf.node_votes
-        is_forced = daemon.votequorum.us.expected_votes < node_votes and daemon.votequorum.total_votes * 2 <= node_votes
+        has_majority = daemon.votequorum.total_votes * 2 > node_votes
+        is_forced = daemon.votequorum.us.expected_votes < node_votes and not has_majority
         return Status(Part.QUORUM, State.QUORUM_FORCED if is_forced else State.OK)
 
     def _report_split_brain(self, _: int) -> None:
@@ -286,7 +291,8 @@ def _list_ring_nodes(host: Host) -> tuple[int, ...]:
     return tuple(sorted({*host.totem.members, *host.totem.new_members}))
 
 
-def _read_consensus_deadline_ns(host: Host, observed: _Corosync) -> int | None:
+def _read_consensus_deadline_ns(host: Host, observed: _Observations) -> int | None:
+    """Return when the consensus timer expires, ignoring changes of less than `DEADLINE_STEP_NS`."""
     deadline_ns = host.processes.timers.get_deadline_ns(COROSYNC, totem.TotemTimer.CONSENSUS)
     if deadline_ns is None:
         return None

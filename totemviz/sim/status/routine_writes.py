@@ -18,21 +18,25 @@ from totemviz.sim.status.board import Reporter, StatusBoard
 class RoutineWriteReporter(Reporter):
     """Reports successful writes, writes resent during recovery, nodes that catch up, and restored writes.
 
-    Successful writes are reported only if `reports_successes` is true, because their tiles would crowd out those of an
-    incident.
+    Successful writes are reported only if `reports_successes` is true, because in the Timeline view, they would crowd
+    out the states of an incident.
     """
 
     def __init__(self, board: StatusBoard, *, reports_successes: bool) -> None:
         super().__init__(board)
         self._reports_successes = reports_successes
         self._paths: dict[int, str] = {}
+        """The path of each unfinished write of the user, by write ID."""
         self._last_writes: dict[int, tuple[str, TreeEntry]] = {}
         """The path and the result of each node's latest write."""
-        self._stranded: dict[int, TreeEntry] = {}
+        self._unreplicated: dict[int, TreeEntry] = {}
         """The write that only one node had when it crashed, by node ID."""
         self._restored: set[TreeEntry] = set()
+        """The unreplicated writes that other nodes have since adopted."""
         self._leader = 0
+        """The ID of the node that sent its files in the latest synchronization."""
         self._recovered: set[bytes] = set()
+        """The encoded messages that were already reported as resent during recovery."""
         board.listen(self._on_write_started, ev.WriteStarted)
         board.listen(self._on_write_finished, ev.WriteFinished)
         board.listen(self._on_crash, ev.NodePoweredOff, ev.ProcessKilled)
@@ -59,7 +63,7 @@ class RoutineWriteReporter(Reporter):
         path, entry = self._last_writes.pop(node)
         others = (host.pmxcfs for host in self._world.hosts.values() if host.nodeid != node)
         if all(pmxcfs is None or pmxcfs.memdb.lookup(path) != entry for pmxcfs in others):
-            self._stranded[node] = entry
+            self._unreplicated[node] = entry
 
     def _on_packet(self, node: int, body: ev.DatagramSent) -> None:
         if body.kind != "mcast":
@@ -81,14 +85,15 @@ class RoutineWriteReporter(Reporter):
 
     def _on_commit(self, node: int, body: ChangeCommitted) -> None:
         """Report that a node has adopted the leader's files. If this undoes a write, `WriteReporter` reports that."""
-        is_startup = not (self._last_writes or self._stranded)
+        is_startup = not (self._last_writes or self._unreplicated)
         if not body.rows or is_startup or node == self._leader:
             return
-        if self._stranded.pop(node, None) is not None:
+        if self._unreplicated.pop(node, None) is not None:
             return
-        is_restored = self._stranded.get(self._leader) in body.rows
+        leaders_write = self._unreplicated.get(self._leader)
+        is_restored = leaders_write in body.rows
         state = State.TREE_REPLACED if is_restored else State.CAUGHT_UP
         self._board.report_moment(node, Status(Part.REPLICATION, state, peers=(self._leader,)))
-        if is_restored and self._stranded[self._leader] not in self._restored:
-            self._restored.add(self._stranded[self._leader])
+        if leaders_write is not None and is_restored and leaders_write not in self._restored:
+            self._restored.add(leaders_write)
             self._board.report_moment(self._leader, Status(Part.CLIENT, State.WRITE_RESTORED))

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from itertools import filterfalse
 from typing import NamedTuple
 
 from totemviz.events import events as ev
@@ -40,19 +39,21 @@ _MODE_STATES = {
 
 
 class _Write(NamedTuple):
+    """A write that the user started on the node with the ID `node`."""
+
     node: int
     path: str
     started_ns: int
 
 
 class WriteReporter(Reporter):
-    """Reports `REPLICATION` and `CLIENT`."""
+    """Reports the parts `REPLICATION` and `CLIENT`."""
 
     def __init__(self, board: StatusBoard) -> None:
         super().__init__(board)
         self._pending: dict[int, _Write] = {}
         self._slow_returned_ns: dict[int, int] = {}
-        """When a slow write last returned on each node. This ends its span, even if younger writes still wait."""
+        """When a slow write last returned on each node. This ends `WRITE_SLOW`, even if newer writes still wait."""
         self._successful: dict[TreeEntry, _Write] = {}
         """The user's successful writes that haven't been overwritten, by the entry that each one produced."""
         self._trees: dict[int, dict[int, TreeEntry]] = {}
@@ -88,8 +89,8 @@ class WriteReporter(Reporter):
     def _list_awaited_nodes(self, node: int, dcdb: Dfsm) -> tuple[int, ...]:
         """Return the IDs of the nodes that block a synchronization. Healthy nodes answer quickly and are excluded."""
         awaited = {member.nodeid for member in dcdb.awaited_members} - {node}
-        stalled = tuple(sorted(filterfalse(self._can_answer, awaited)))
-        # Keep the previous peers for the last milliseconds of a long wait, so that the span ends with a recovery.
+        stalled = tuple(peer for peer in sorted(awaited) if not self._can_answer(peer))
+        # Keep the previous peers for the last milliseconds of a long wait, so that the wait is reported as one state.
         return stalled or self._board.get_peers(node, Part.REPLICATION)
 
     def _can_answer(self, node: int) -> bool:
@@ -160,10 +161,11 @@ class WriteReporter(Reporter):
 
     def _report_lost(self, dropped: list[TreeEntry]) -> None:
         """Report the writes that no node has. A write whose message is still in flight might yet be applied."""
-        if dropped and self._world.find_packets_in_flight(0, 0, "mcast"):
+        if dropped and self._world.find_packets_in_flight(sent=0, target=0, kind="mcast"):
             self._world.scheduler.after(_APPLY_NS, self._report_lost, dropped)
             return
-        for entry in filter(self._successful.__contains__, dropped):
-            if all(tree.get(entry.inode) != entry for tree in self._trees.values()):
+        for entry in dropped:
+            is_on_any_node = any(tree.get(entry.inode) == entry for tree in self._trees.values())
+            if entry in self._successful and not is_on_any_node:
                 write = self._successful.pop(entry)
                 self._board.report_moment(write.node, Status(Part.CLIENT, State.WRITE_LOST, detail=write.path))

@@ -29,23 +29,27 @@ class BlockDevice:
     Attributes:
         stuck: Whether the device has stopped responding until it is repaired.
         slowness: The factor by which service times are multiplied.
-        silent_since_ns: The time at which the device last became unresponsive.
+        unresponsive_since_ns: The time at which the device last became unresponsive.
+        stalled_until_ns: The end of the latest temporary stall.
+        backup_until_ns: The end of the background load from a backup, which makes large requests.
+        guests_until_ns: The end of the background load from guests, which make small writes.
     """
 
     def __init__(self, profile: DiskProfile, rng: Random) -> None:
         self.profile = profile
         self.stuck = False
         self.slowness = 1
-        self.stalled_until_ns = self.silent_since_ns = 0
-        self.backup_until_ns = self.guests_until_ns = 0
-        """The end times of the background load from a backup (large requests) and guests (small writes)."""
+        self.stalled_until_ns = 0
+        self.unresponsive_since_ns = 0
+        self.backup_until_ns = 0
+        self.guests_until_ns = 0
         self._busy_until_ns = 0
         self._rng = rng
 
     def hang(self, now_ns: int, until_ns: int | None = None) -> None:
         """Make the device unresponsive from `now_ns` until `until_ns`, or until it is repaired if that is None."""
         if not self.is_unresponsive(now_ns):
-            self.silent_since_ns = now_ns
+            self.unresponsive_since_ns = now_ns
         if until_ns is None:
             self.stuck = True
         else:
@@ -61,12 +65,13 @@ class BlockDevice:
             return None
         done_ns = max(now_ns, self._busy_until_ns, self.stalled_until_ns)
         if self.is_saturated(done_ns):
-            turns = SYNC_ROUND_TRIPS if sync else 1 + self._rng.randrange(MAX_CREATE_ROUND_TRIPS)
+            round_trips = SYNC_ROUND_TRIPS if sync else 1 + self._rng.randrange(MAX_CREATE_ROUND_TRIPS)
             request_ns = BACKUP_REQUEST_BYTES * 1000 // self.profile.transfer_mb_per_second
-            done_ns += REQUESTS_IN_FLIGHT * turns * request_ns * self.slowness
+            done_ns += REQUESTS_IN_FLIGHT * round_trips * request_ns * self.slowness
         elif sync and self.guests_until_ns > done_ns:
             done_ns += REQUESTS_IN_FLIGHT * SYNC_ROUND_TRIPS * self.profile.sync_median_ns * self.slowness
-        self._busy_until_ns = done_ns = done_ns + service_ns * self.slowness
+        done_ns += service_ns * self.slowness
+        self._busy_until_ns = done_ns
         return done_ns - now_ns
 
     def is_unresponsive(self, now_ns: int) -> bool:

@@ -12,6 +12,7 @@ An operation passes through three states:
 from __future__ import annotations
 
 import itertools
+import math
 from collections import deque
 from collections.abc import Mapping
 from random import Random
@@ -70,7 +71,7 @@ class Disk:
         self._unsynced: list[DiskOperation] = []  # Completed operations, oldest first.
         self._dirty_since_ns: dict[str, int] = {}  # When each file's oldest unsynced operation completed.
         self._issued: deque[DiskOperation] = deque()  # Operations that haven't completed, oldest first.
-        self._undrained: list[DiskIo] = []
+        self._undrained: list[DiskIo] = []  # SQLite's operations that `drain_io` hasn't returned yet.
         self._vfs = DiskVfs(_copy_files(self._durable), self._issue)
         self._closed = False
 
@@ -168,14 +169,14 @@ class Disk:
         if device.is_unresponsive(now_ns):
             waits = self.journal.must_wait(
                 creates=creates,
-                silent_since_ns=device.silent_since_ns,
+                unresponsive_since_ns=device.unresponsive_since_ns,
                 now_ns=now_ns,
             )
         else:
             waits = creates and device.is_saturated(now_ns)
         if waits:
             return device.enqueue(now_ns, PAGE_WRITE_NS, sync=False)
-        return max(1, -(-io.length // _PAGE_BYTES)) * PAGE_WRITE_NS
+        return max(1, math.ceil(io.length / _PAGE_BYTES)) * PAGE_WRITE_NS
 
     def complete(self, io: DiskIo, now_ns: int = 0) -> None:
         """Complete an issued operation. A write enters the page cache, and a sync makes earlier writes durable.
@@ -335,19 +336,25 @@ def _apply_random_subset(operations: list[DiskOperation], files: FileContents, r
     """Apply each operation randomly: 25% are applied in full, 25% are torn, and 50% are lost."""
     undeleted: set[str] = set()  # If a deletion is lost, so are the writes to the file that replaced it.
     for operation in operations:
-        outcome = rng.getrandbits(2)
+        outcome = ("kept", "torn", "lost", "lost")[rng.getrandbits(2)]
         io = operation.io
         if io.file in undeleted:
             continue
-        if outcome == 0:
+        if outcome == "kept":
             operation.apply(files)
         elif io.op == "delete":
             undeleted.add(io.file)
-        elif outcome == 1 and io.op == "write":
-            first = io.offset // _SECTOR_BYTES + 1
-            end = io.offset + io.length
-            boundaries = [io.offset, *range(first * _SECTOR_BYTES, end, _SECTOR_BYTES), end]
-            for start, stop in itertools.pairwise(boundaries):
-                if rng.getrandbits(1):
-                    piece = operation.data[start - io.offset : stop - io.offset]
-                    DiskOperation(DiskIo("write", io.file, start, stop - start), piece).apply(files)
+        elif outcome == "torn" and io.op == "write":
+            _apply_torn_write(operation, files, rng)
+
+
+def _apply_torn_write(write: DiskOperation, files: FileContents, rng: Random) -> None:
+    """Apply each sector of a write with a probability of 50%."""
+    io = write.io
+    next_sector = (io.offset // _SECTOR_BYTES + 1) * _SECTOR_BYTES
+    end = io.offset + io.length
+    boundaries = [io.offset, *range(next_sector, end, _SECTOR_BYTES), end]
+    for start, stop in itertools.pairwise(boundaries):
+        if rng.getrandbits(1):
+            piece = write.data[start - io.offset : stop - io.offset]
+            DiskOperation(DiskIo("write", io.file, start, stop - start), piece).apply(files)

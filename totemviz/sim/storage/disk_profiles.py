@@ -66,9 +66,8 @@ class DiskProfile(msgspec.Struct, frozen=True):
         fixed_point_score = sum(map(rng.getrandbits, (32,) * 12)) - 6 * (_FIXED_POINT_ONE - 1)
         latency_ns = _scale_median_ns(self.sync_median_ns, self.sync_p99_ns, fixed_point_score)
         if rng.getrandbits(32) * 1_000_000 < self.stalls_per_million_syncs * _FIXED_POINT_ONE:
-            latency_ns += (
-                self.stall_min_ns + rng.getrandbits(32) * (self.stall_max_ns - self.stall_min_ns) // _FIXED_POINT_ONE
-            )
+            stall_range_ns = self.stall_max_ns - self.stall_min_ns
+            latency_ns += self.stall_min_ns + rng.getrandbits(32) * stall_range_ns // _FIXED_POINT_ONE
         return max(1, latency_ns)
 
 
@@ -105,7 +104,11 @@ LOW_FSYNCS_PER_SECOND = 100
 HIGH_FSYNCS_PER_SECOND = 1_000
 """Higher rates require a fast NVMe SSD or a protected cache. On other disks, they suggest that flushes are skipped."""
 
-_FSYNC_RATE = re.compile(r"(?:(\S+) at )?([0-9]{1,9}(?:\.[0-9]{1,9})?)(?: fsyncs/s)?(?: and ([1-9][0-9]{0,4}) MB/s)?")
+_FSYNC_RATE = re.compile(
+    r"(?:(?P<disk_type>\S+) at )?"
+    r"(?P<rate>[0-9]{1,9}(?:\.[0-9]{1,9})?)(?: fsyncs/s)?"
+    r"(?: and (?P<mb_per_second>[1-9][0-9]{0,4}) MB/s)?"
+)
 
 
 def get_profile(name: str) -> DiskProfile:
@@ -119,10 +122,11 @@ def get_profile(name: str) -> DiskProfile:
     """
     if name in DISK_PROFILES:
         return DISK_PROFILES[name]
-    if (match := _FSYNC_RATE.fullmatch(name)) and 1 <= float(match[2]) <= MAX_FSYNCS_PER_SECOND:
-        disk_type = match[1] or ""
-        if not disk_type or disk_type in DISK_PROFILES:
-            return _create_profile(round(float(match[2])), disk_type, int(match[3] or 0))
+    if match := _FSYNC_RATE.fullmatch(name):
+        rate = float(match["rate"])
+        disk_type = match["disk_type"] or ""
+        if 1 <= rate <= MAX_FSYNCS_PER_SECOND and disk_type in ("", *DISK_PROFILES):
+            return _create_profile(round(rate), disk_type, int(match["mb_per_second"] or 0))
     raise ValueError(
         f"unknown disk type {name!r}. Use one of {', '.join(DISK_PROFILES)}, or the FSYNCS/SECOND figure from "
         f"pveperf (1 to {MAX_FSYNCS_PER_SECOND})"

@@ -10,6 +10,7 @@ were not measured.
 
 from __future__ import annotations
 
+import math
 from random import Random
 
 from totemviz.units import SECOND
@@ -66,13 +67,15 @@ class FileSystemJournal:
 
     Attributes:
         commit_ns: The commit interval, or None if no other process writes to the disk.
+        create_ns: How long after the disk hangs the recreation of a file starts to block.
     """
 
     def __init__(self, rng: Random | None = None) -> None:
         self.commit_ns: int | None = COMMIT_INTERVAL_NS
         self.create_ns = CREATE_BLOCKS_AFTER_NS
         self._phase_ns = rng.randrange(COMMIT_INTERVAL_NS) if rng is not None else 0
-        self._synced_ns = self._created_ns = -1
+        self._synced_ns = -math.inf
+        self._created_ns = -math.inf
 
     def note_sync(self, now_ns: int) -> None:
         """Remember that an fsync was requested at the virtual time `now_ns`.
@@ -81,22 +84,23 @@ class FileSystemJournal:
         """
         self._synced_ns = now_ns
 
-    def must_wait(self, *, creates: bool, silent_since_ns: int, now_ns: int) -> bool:
+    def must_wait(self, *, creates: bool, unresponsive_since_ns: int, now_ns: int) -> bool:
         """Return whether a change to a file blocks, because the journal is waiting for a disk that hangs.
 
         Args:
             creates: Whether the change creates, truncates, or deletes a file. Such a change is remembered, because it
                 makes the next one block.
-            silent_since_ns: The virtual time at which the disk stopped responding.
+            unresponsive_since_ns: The virtual time at which the disk stopped responding.
             now_ns: The virtual time of the change.
         """
         if creates:
-            created_since_hang = self._created_ns >= silent_since_ns
+            created_since_hang = self._created_ns >= unresponsive_since_ns
             self._created_ns = now_ns
-            if created_since_hang or now_ns - silent_since_ns >= self.create_ns:
+            if created_since_hang or now_ns - unresponsive_since_ns >= self.create_ns:
                 return True
         commit_ns = self.commit_ns
         if commit_ns is None:
             return False
-        commits = (now_ns - self._phase_ns) // commit_ns - (silent_since_ns - self._phase_ns) // commit_ns
-        return commits > 0 or self._synced_ns >= silent_since_ns
+        commits_before_hang = (unresponsive_since_ns - self._phase_ns) // commit_ns
+        commits_until_now = (now_ns - self._phase_ns) // commit_ns
+        return commits_until_now > commits_before_hang or self._synced_ns >= unresponsive_since_ns

@@ -129,10 +129,11 @@ class DiskVfs(apsw.VFS):
     def xOpen(self, name: str | apsw.URIFilename | None, flags: list[int]) -> apsw.VFSFile:
         assert name is not None
         file = name.filename() if isinstance(name, apsw.URIFilename) else name
-        flags[1] = flags[0]
+        input_flags, _ = flags
+        flags[1] = input_flags  # APSW expects the output flags in the second element.
         self.files.setdefault(file, FileContent())
         self.touched.add(file)
-        return cast(apsw.VFSFile, _DiskFile(self, file, bool(flags[0] & apsw.SQLITE_OPEN_MAIN_DB)))
+        return cast(apsw.VFSFile, _DiskFile(self, file, bool(input_flags & apsw.SQLITE_OPEN_MAIN_DB)))
 
     def xDelete(self, filename: str, syncdir: bool) -> None:
         self.perform("delete", filename)
