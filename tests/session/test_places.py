@@ -20,7 +20,7 @@ from totemviz.sim import interventions as do
 from totemviz.sim.host.threads import HostModel
 from totemviz.sim.scenario import HaSpec
 from totemviz.units import SECOND
-from totemviz.views.cluster.scene import PlaceLabels
+from totemviz.views.cluster.scene import StoredValueLabels
 from totemviz.views.cluster.scene_builder import build_scene
 from totemviz.views.drawing.context import RenderContext
 
@@ -74,7 +74,7 @@ def iter_moments(story: str, model: HostModel) -> Iterator[Simulation]:
         yield session
 
 
-def read_places(session: Simulation) -> PlaceLabels:
+def read_places(session: Simulation) -> StoredValueLabels:
     context = RenderContext(session, session.cursor_time_ns)
     return build_scene(context, PICTURE_LAYERS[Picture.RACK]).nodes[NODE].values
 

@@ -133,12 +133,17 @@ def _wrap(line: Line, width: int) -> Iterator[Line]:
     indent = " " * min(len(code) - len(code.lstrip()) + 2, width // 2)
     row: Line = []
     for word in _split_words(line):
-        is_too_long = measure_line(row + word) - word[-1][0].endswith(" ") > width
+        is_too_long = measure_line(_strip_last_space(row + word)) > width
         if is_too_long and any(text.strip() for text, _ in row):
-            yield row[:-1] if row[-1][0] == " " else row
+            yield _strip_last_space(row)
             row = [(indent, Tone.TEXT)]
         row += word
     yield row
+
+
+def _strip_last_space(line: Line) -> Line:
+    last_text, _ = line[-1]
+    return line[:-1] if last_text == " " else line
 
 
 def _split_words(line: Line) -> Iterator[Line]:

@@ -19,7 +19,7 @@ WIDE = 80
 NARROW = 62
 """The width of a figure on a phone, which still fits four boxes side by side."""
 
-_JOINING_DISTANCE = (2, 1, 2, 1)
+_JOINING_DISTANCE = {"columns": 1, "rows": 2}
 """Parts share an outline if they touch, or if only one line is between them."""
 
 Focus: TypeAlias = Panel | str | int | tuple[Panel | str, int]
@@ -43,7 +43,7 @@ def draw_moment(scene: ClusterScene, width: int, focus: Iterable[Focus]) -> Draw
     panels = ring.panels if ring else {}
     outlines: list[Region] = []
     for region in chain.from_iterable(_find_regions(canvas, panels, each) for each in focus):
-        is_near_previous = outlines and outlines[-1].grow(_JOINING_DISTANCE).overlaps(region)
+        is_near_previous = outlines and outlines[-1].pad(**_JOINING_DISTANCE).overlaps(region)
         outlines.append(outlines.pop().union(region) if is_near_previous else region)
     return Drawing(canvas, outlines)
 

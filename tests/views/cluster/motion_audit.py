@@ -90,9 +90,13 @@ def find_node(canvas: Canvas, cell: Offset) -> int:
 def list_visited_nodes(canvas: Canvas, move: Move) -> list[int]:
     """Return the nodes that a token enters. In the rack, the token must enter the node's corosync box."""
     boxes = [spot.region for spot in canvas.hotspots if spot.term == "corosync"]
-    insides = [box.shrink((box.height > 2, 0, 0, 0)) for box in boxes] or locate_nodes(canvas).values()
-    nodes = (find_node(canvas, cell) * any(box.contains(*cell) for box in insides) for cell in move.cells)
-    return list(filter(None, [nodeid for nodeid, _ in groupby(nodes)][1:]))
+    insides = [box.shrink(top=1) if box.height > 2 else box for box in boxes] or locate_nodes(canvas).values()
+
+    def find_entered_node(cell: tuple[int, int]) -> int:
+        return find_node(canvas, cell) if any(box.contains(*cell) for box in insides) else 0
+
+    _, *entered = (nodeid for nodeid, _ in groupby(map(find_entered_node, move.cells)))
+    return [nodeid for nodeid in entered if nodeid]
 
 
 def check_token(press: Press, move: Move) -> None:
@@ -114,7 +118,7 @@ def check_packet(press: Press, move: Move) -> None:
     if move.sprite.leg is Leg.SEND:
         sent = next(event for event in press.events if event.id == sent_id)
         assert isinstance(sent.body, ev.DatagramSent)
-        assert locate_nodes(canvas)[sent.node].grow((1, 1, 1, 1)).contains(*move.cells[0])
+        assert locate_nodes(canvas)[sent.node].pad(columns=1, rows=1).contains(*move.cells[0])
     else:
         earlier = press.after.run.iter_range(sent_id, press.before.event_id + 1)
         drops = [(each.body.sent, each.body.target) for each in earlier if isinstance(each.body, ev.DatagramDropped)]
@@ -142,7 +146,7 @@ def check_red_line(press: Press, move: Move) -> None:
     canvas = press.after.canvas
     problems = press.scene.state.spans.list_problems(press.scene.now_ns)
     assert find_node(canvas, move.cells[0]) in {span.node for span in problems}
-    assert not {canvas.get_cell(*cell)[0] for cell in move.cells[2:-1]} & set("◀▶▲▼")
+    assert not {canvas.get_character(*cell) for cell in move.cells[2:-1]} & set("◀▶▲▼")
 
 
 CHECKS = {Leg.TOKEN: check_token, Leg.SEND: check_packet, Leg.FLIGHT: check_packet, Leg.STALL: check_red_line}
@@ -190,7 +194,7 @@ def check_token_is_passed(press: Press, rack: DrawnRack) -> None:
     body = state.last_event.body
     is_passed = press.step and press.step.kind is StepKind.VISIT and isinstance(body, totem.TokenPassed)
     if is_passed and not body.held and state.last_event.node in rack.layout.servers:
-        assert not rack.find(state.last_event.node, "visitor"), "the token is still in its box"
+        assert not rack.find(state.last_event.node, "visiting_token"), "the token is still in its box"
     is_in_flight = all(ring.token and ring.token.motion is TokenMotion.IN_FLIGHT for ring in press.scene.rings)
     if is_in_flight and not any(isinstance(event.body, totem.TokenPassed) for event in press.events):
         moves = [move for move in press.list_moves(Leg.TOKEN) if move.is_background and move.sprite.tone is Tone.TOKEN]
@@ -210,7 +214,7 @@ def check_votes(press: Press, rack: DrawnRack) -> None:
         for ring in map(press.scene.find_ring, beside if label.kind != "ring_vote" else ()):
             own = (wording for each in (*ring.captions, *ring.vote_counts) for wording in each.wordings)
             assert label.wordings[-1] in own, f"{text!r} is beside another ring"
-        if rack.canvas.width >= 80 and rack.layout.shape.upper and len({move.key[0] for move in flights}) == 1:
+        if rack.canvas.width >= 80 and rack.layout.shape.title_rows and len({move.key[0] for move in flights}) == 1:
             wires = (cell for move in flights for cell in move.sprite.route)
             assert not any(region.contains(*cell) for cell in wires), f"{text!r} covers a wire"
 

@@ -13,8 +13,8 @@ from itertools import pairwise, product
 from tests.views.cluster.rack_reader import DrawnRack
 from totemviz.views.cluster.corosync_labels import STAGES
 from totemviz.views.cluster.rack.boxes import CACHE, COROSYNC, DISK, GUESTS, HA, PMXCFS, Box
+from totemviz.views.cluster.rack.label_placer import PlacedLabel
 from totemviz.views.cluster.rack.layout import Server
-from totemviz.views.cluster.rack.lettering import PlacedLabel
 from totemviz.views.cluster.scene import ClusterScene, Label, NodeScene, WritePart
 from totemviz.views.drawing.geometry import Region
 
@@ -24,7 +24,7 @@ PORTS = "▼┴┬┯┤"
 SIDES = "│┃║┆┤"
 CORNERS = "╭╮╰╯┏┓┗┛╔╗╚╝┬┴"
 FIXED_KINDS = {
-    COROSYNC: ("visitor", "own_members", "off", "bar", *(stage.term for stage in STAGES)),
+    COROSYNC: ("visiting_token", "own_members", "off", "bar", *(stage.term for stage in STAGES)),
     DISK: ("healthy",),
     HA: ("bar",),
 }
@@ -51,15 +51,17 @@ def list_places(node: NodeScene, server: Server, client: Region) -> dict[str, li
     news = {PMXCFS: [node.pmxcfs.state], DISK: [node.disk.state]} | {
         box: list_box_labels(node)[box] for box in (HA, GUESTS)
     }
-    corner = [label for box, labels in news.items() if box not in server.boxes for label in labels]
-    for label in corner:
+    overflow = [label for box, labels in news.items() if box not in server.boxes for label in labels]
+    for label in overflow:
         places[label.kind].append(server.status)
     status_right = client.x if client.overlaps(server.status) else server.status.right
     for label in node.status, node.link, node.qdevice, node.ha_role:
         places[label.kind].append(server.status._replace(width=status_right - server.status.x))
     wires = {PMXCFS: node.cpg, CACHE: node.sqlite, DISK: node.fsync}
     for (_, left), (box, right) in pairwise(server.boxes.items()):
-        for label in (wires[box].caption, wires[box].chip) if box in wires else ():
+        if box not in wires:
+            continue
+        for label in wires[box].caption, wires[box].chip:
             places[label.kind].append(Region.from_corners(left.right, right.y, right.x, right.bottom))
     for kind in "heading", *(label.kind for label in node.client):
         places[kind].append(server.client)
@@ -121,11 +123,11 @@ def find_crossed_borders(rack: DrawnRack) -> Iterator[str]:
 
 def find_crossings(rack: DrawnRack, frame: Region) -> Iterator[str]:
     def read(x: int, y: int) -> str:
-        return rack.canvas.get_cell(x, y)[0]
+        return rack.canvas.get_character(x, y)
 
     is_open = read(frame.right - 1, frame.bottom - 1) in SIDES  # A short box can lack its bottom border.
-    inside = frame.shrink((1, 1, 0 if is_open else 1, 1))
-    top_edge = frame._replace(height=1).shrink((0, 1, 0, 1))
+    inside = frame.shrink(top=1, bottom=0 if is_open else 1, left=1, right=1)
+    top_edge = frame._replace(height=1).shrink(left=1, right=1)
     for label, text, region in rack.placed:
         is_title = label.kind in ("name", "ha_master") and is_inside(region, top_edge)
         if frame.overlaps(region) and not (is_title or is_inside(region, inside)):

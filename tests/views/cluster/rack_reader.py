@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from totemviz.views.cluster.rack.boxes import BOXES
+from totemviz.views.cluster.rack.label_placer import PlacedLabel
 from totemviz.views.cluster.rack.layout import lay_out_rack
-from totemviz.views.cluster.rack.lettering import PlacedLabel
 from totemviz.views.cluster.rack.picture import draw_rack
 from totemviz.views.cluster.scene import ClusterScene
 from totemviz.views.drawing.canvas import Canvas

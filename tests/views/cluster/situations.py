@@ -57,7 +57,8 @@ def seek(session: Session, kind: type, matches: Callable[[Any], object] = bool, 
     while times:
         assert Stepper(session, size=StepSize.EVENT).forward() is MoveResult.STEP and session.cursor_time_ns < limit_ns
         body = session.cursor.event.body
-        times -= isinstance(body, kind) and bool(matches(body))
+        if isinstance(body, kind) and matches(body):
+            times -= 1
     return session
 
 

@@ -12,7 +12,7 @@ from totemviz.model.steps.layers import PICTURE_LAYERS, Picture
 from totemviz.session.stepper import Stepper
 from totemviz.sim import interventions as do
 from totemviz.views.cluster.highlight import MARKER
-from totemviz.views.cluster.rack.lettering import break_lines
+from totemviz.views.cluster.rack.label_placer import break_lines
 from totemviz.views.drawing.palette import Blend
 
 NARROW_BOX_WIDTH = 17
@@ -24,7 +24,7 @@ def check_trail(press: Press) -> None:
     y = max(row for row in range(canvas.height) if "→" in canvas.get_text(row))
     backgrounds = {x: canvas.get_cell(x, y)[1] for x in range(canvas.width)}
     start = min(x for x, background in backgrounds.items() if isinstance(background, Blend))
-    assert canvas.get_cell(start - 1, y)[0] == " "
+    assert canvas.get_character(start - 1, y) == " "
     assert {node.highlight.tone for node in press.scene.nodes.values() if node.highlight} == {backgrounds[start].tint}
 
 

@@ -87,7 +87,7 @@ def find_press(stepper: Stepper, leg: Leg) -> Press:
 
 
 def read_row(frame: Canvas, y: int, columns: range) -> str:
-    return "".join(frame.get_cell(x, y)[0] for x in columns)
+    return "".join(frame.get_character(x, y) for x in columns)
 
 
 @pytest.mark.parametrize("name", mark_all_but(["lost message", "lost write"], RUNS, pytest.mark.slow))
@@ -361,11 +361,14 @@ def test_recorded_copies_land_on_the_step_that_delivers_them() -> None:
     deliveries = 0
     for press in iter_presses(Stepper(session, PICTURE_LAYERS[Picture.RING]), [SIZE]):
         is_delivery = press.step is not None and press.step.kind is StepKind.ARRIVAL
-        assert sum(move.has_arrived for move in press.list_moves(Leg.FLIGHT)) == 2 * is_delivery
-        for move in press.list_moves(Leg.FLIGHT) * is_delivery:
+        flights = press.list_moves(Leg.FLIGHT)
+        assert sum(move.has_arrived for move in flights) == (2 if is_delivery else 0)
+        if not is_delivery:
+            continue
+        for move in flights:
             slot = move.cells[-1]
             assert press.before.canvas.get_cell(*slot)[1] != press.after.canvas.get_cell(*slot)[1]
-        deliveries += is_delivery
+        deliveries += 1
     assert deliveries
 
 
@@ -388,5 +391,6 @@ def test_recorded_token_jumps_if_its_visits_are_missing() -> None:
             if move.sprite.tone is Tone.TOKEN and move.event_id < 0:
                 visited = list_visited_nodes(press.after.canvas, move)
                 assert (hops - len(visited)) % len(ring.nodeids) == 0
-        jumps += bool(hops) and not press.list_moves(Leg.TOKEN)
+        if hops and not press.list_moves(Leg.TOKEN):
+            jumps += 1
     assert jumps

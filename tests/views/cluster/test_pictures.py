@@ -289,7 +289,9 @@ def test_token_of_an_idle_ring_keeps_turning_during_playback():
     canvases = [draw_scene(scene, *LARGE) for scene in scenes]
     positions = {spot.region for canvas in canvases for spot in canvas.hotspots if spot.token_node}
     assert len(positions) == 3
-    assert not any(node.stop for node in scenes[0].nodes.values()), "no node claims a token that is only symbolic"
+    assert not any(node.stage_number for node in scenes[0].nodes.values()), (
+        "no node claims a token that is only symbolic"
+    )
 
 
 @pytest.mark.slow

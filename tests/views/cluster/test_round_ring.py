@@ -53,7 +53,8 @@ def check_slots(line: str, machine, seen: Counter) -> None:
     buffered = get_buffered_seqs(machine)
     slots = [(mark, int(seq)) for mark, seq in re.findall(r"(\(|✕ |)(\d+)", line.rpartition("┃")[2])]
     for mark, seq in slots:
-        assert mark == ("" if seq <= delivered else "(" if seq in buffered else "✕ "), line
+        undelivered_mark = "(" if seq in buffered else "✕ "
+        assert mark == ("" if seq <= delivered else undelivered_mark), line
         seen[mark] += 1
     if machine.state is OPERATIONAL and not re.search("[·┃]", line):
         seqs = [seq for _, seq in slots]

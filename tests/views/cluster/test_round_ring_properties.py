@@ -82,7 +82,7 @@ def iter_node_labels(scene: ClusterScene, canvas: Canvas) -> Iterator[tuple[int,
         names = [name for name, each in wordings[owner].items() if text in each]
         assert names, f"{text!r} is next to the wrong node"
         assert not spot.region.overlaps(boxes[owner]), f"{text!r} covers its node"
-        assert not any(boxes[each].grow((1, 2, 1, 2)).overlaps(spot.region) for each in others), f"{text!r} touches"
+        assert not any(boxes[each].pad(columns=2, rows=1).overlaps(spot.region) for each in others), f"{text!r} touches"
         yield owner, names[0], spot.region
 
 
@@ -101,9 +101,10 @@ def check_slide(press: Press, seen: Counter) -> None:
     is_only_token = len(moves) == len(press.transition.moves)
     cells = [cell for move in moves for cell in (*move.sprite.path, *still.sprites[move.key].covered)]
     exists = any(move.key in press.before.canvas.sprites for move in moves)  # A commit token is created in the press.
-    for frame in press.list_frames(12) if moves else ():
+    frames = press.list_frames(12) if moves else []
+    for frame in frames:
         seen["frames"] += 1
-        is_visible = any(frame.get_cell(*cell)[0] in "◆✕" for cell in cells)
+        is_visible = any(frame.get_character(*cell) in "◆✕" for cell in cells)
         assert is_visible or not exists, "the token has vanished"
         exists = is_visible
         assert all(frame.has_same_row(still, y) for y in range(ring.bottom, still.height))

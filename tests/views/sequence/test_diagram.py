@@ -35,7 +35,7 @@ from totemviz.views.drawing.context import RenderContext
 from totemviz.views.drawing.palette import Tone
 from totemviz.views.sequence.folding import Detail, fold_rows
 from totemviz.views.sequence.painter import TIME_WIDTH, SequencePainter
-from totemviz.views.sequence.rows import Emphasis, Row, RowBuilder, RowKind
+from totemviz.views.sequence.rows import Emphasis, Note, Row, RowBuilder, RowKind
 
 RUNS = {
     "lost-message": (lambda: mechanism_runs.lose_a_message(ha=True), 6 * SECOND + 2 * MS),
@@ -110,7 +110,8 @@ def test_each_hop_shows_the_fields_with_which_the_node_passed_the_token():
             body = passed[event.node]
             numbers = [int(number) for number in re.findall(r"\d+", rows[event.id].text)]
             assert numbers == [body.seq, body.aru, *body.rtr]
-            checked += bool(body.rtr)
+            if body.rtr:
+                checked += 1
     assert checked
 
 
@@ -138,7 +139,7 @@ def test_a_token_that_is_sent_again_after_a_hold_cancel_does_not_look_like_a_new
     canceled = next(row for row in hops if row.event.node == 1 and row.event.time_ns > write.at)
     assert events[canceled.event.cause].body.reason == "hold canceled"
     copies = [row for row in hops if row.event.body.data == canceled.event.body.data]
-    assert [row.note and row.note[0] for row in copies] == snapshot
+    assert [row.note and row.note.text for row in copies] == snapshot
 
 
 @pytest.mark.slow
@@ -299,8 +300,10 @@ def test_a_node_is_not_said_to_change_the_aru_if_the_hops_before_it_are_hidden()
     for nodeid in (1, 2, 3):
         builder = RowBuilder(ClusterState())
         builder.add_events(get_session("lost-message").timeline, lambda event, nodeid=nodeid: event.node == nodeid)
-        shown = {row.event.id for row in builder.rows if row.note and row.note[0].endswith(changes)}
-        assert shown <= {row.event.id for row in get_rows("lost-message") if row.note and row.note[0].endswith(changes)}
+        shown = {row.event.id for row in builder.rows if row.note and row.note.text.endswith(changes)}
+        assert shown <= {
+            row.event.id for row in get_rows("lost-message") if row.note and row.note.text.endswith(changes)
+        }
 
 
 @pytest.mark.slow
@@ -338,7 +341,9 @@ def test_a_duplicate_token_is_shown_as_ignored(delay_ns, snapshot):
     fault = do.DuplicatePacket(at=Duration(hop.time_ns + US), kind="orf_token", duration=Duration(delay_ns))
     session = simulate(7, fault)
     rows = [row for row in fold_rows(list_rows(session), Detail.ESSENTIAL) if row.event.id >= hop.id]
-    assert [row.note[0] if row.note else row.text for row in rows if row.note or row.kind is RowKind.EVENT] == snapshot
+    assert [
+        row.note.text if row.note else row.text for row in rows if row.note or row.kind is RowKind.EVENT
+    ] == snapshot
     assert [line for line in narrate_timeline(session.timeline) if "duplicate" in line] == snapshot
     session.cursor.move_to(max(event.id for event in session.timeline if isinstance(event.body, totem.TokenIgnored)))
     assert read_headline(session) == snapshot
@@ -370,7 +375,7 @@ def test_hidden_messages_precede_the_laps_that_count_them_and_include_all_ha_loc
 @pytest.mark.slow
 @pytest.mark.parametrize("is_hung", [False, True])
 def test_an_fsync_is_red_only_if_it_stalls(is_hung: bool):
-    faults = [do.InjectDiskFault(at=at(2.9), node=2, fault="stuck")] * is_hung
+    faults = [do.InjectDiskFault(at=at(2.9), node=2, fault="stuck")] if is_hung else []
     session = simulate(3.5, *faults, do.WriteFile(at=at(3), node=1))
     canvas = draw(session, len(session.timeline) - 1, (120, 60))
     cells = (canvas.get_cell(x, y) for x in range(120) for y in range(60))
@@ -486,7 +491,7 @@ def test_a_recorded_pause_has_a_row():
 
 def test_a_note_does_not_separate_an_arrow_from_its_start():
     session = get_session("lost-message")
-    row = SimpleNamespace(note=("!", Tone.TEXT), event=session.timeline[0])
+    row = SimpleNamespace(note=Note("!", Tone.TEXT), event=session.timeline[0])
     arrow = range(TIME_WIDTH, 60)
     labels = range(arrow.start + 4, arrow.start + 10)
     canvas = Canvas(arrow.stop, 1)

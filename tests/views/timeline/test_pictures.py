@@ -99,7 +99,9 @@ def test_no_text_touches_or_covers_other_text(situation, monkeypatch):
     for size, share in product(sizes, (0.3, 0.8, 1)):
         pieces.clear()
         draw_timeline(replace(scene, cursor_ns=round(scene.cursor_ns * share)), *size)
-        for canvas, x, y, text in (piece for piece in pieces if piece[2] < size[1]):
+        for canvas, x, y, text in pieces:
+            if y >= canvas.height:
+                continue
             row = f" {canvas.get_text(y)} "
             assert row[x + 1 : x + 1 + len(text)] == text, f"{text!r} is covered in {row}"
             assert not re.search(r"[\w│┊◂≈]", row[x] + row[x + 1 + len(text)]), f"{text!r} touches something in {row}"
@@ -116,7 +118,7 @@ def test_a_run_that_has_not_started_has_an_axis():
 @pytest.mark.slow
 def test_columns_and_times_are_inverse_across_compressed_waits():
     axis = fit_axis_to_incident(get_scene("failover"), 60).scroll(7)
-    assert axis.waits
+    assert axis.compressed
     assert [axis.to_column(axis.to_time_ns(column + 0.5)) for column in range(-20, 120)] == list(range(-20, 120))
 
 

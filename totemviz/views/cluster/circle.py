@@ -20,7 +20,9 @@ _BRAILLE_BITS = ((0x01, 0x02, 0x04, 0x40), (0x08, 0x10, 0x20, 0x80))
 """The bit of each dot in a cell, by column and then by row."""
 _SAMPLES_PER_CURVE = 240
 _LONE_RING_SCALE = 0.3
+"""The size of a single node's loop, relative to the circle."""
 _BULGE = 0.8
+"""How far a loop bends toward a node that it skips, as a fraction of the radius."""
 _MAX_PLACES_WITH_STRAIGHT_ROUTES = 4
 
 
@@ -79,9 +81,8 @@ def trace_hop(circle: Circle, source: int, target: int) -> Curve:
     if distance == 1 or circle.place_count == 1:
         return tuple(circle.locate(source + share) for share in _SHARES)
     if distance == 0:
-        return tuple(
-            start.move_toward(circle.locate(source + circle.place_count * share), _LONE_RING_SCALE) for share in _SHARES
-        )
+        lap = (circle.locate(source + circle.place_count * share) for share in _SHARES)
+        return tuple(start.move_toward(point, _LONE_RING_SCALE) for point in lap)
     if 2 * distance <= circle.place_count:
         return trace_line(start, end)
     # If only one node is left out, the loop can bulge toward it without crossing another loop.

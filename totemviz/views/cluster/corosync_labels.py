@@ -21,7 +21,6 @@ from totemviz.views.cluster.stage_labels import TURN_IS_OVER, label_stages
 from totemviz.views.cluster.status_labels import StatusLabels
 from totemviz.views.drawing.palette import Tone
 
-STAGE_NAMES = ("receive", "retransmit", "multicast", "pass")
 STAGES = (
     create_label("stage", Tone.FAINT, "1 receive", term="receive stage"),
     create_label("stage", Tone.FAINT, "2 retransmit check", "2 retransmit", "2 check", term="retransmit stage"),
@@ -30,6 +29,8 @@ STAGES = (
 )
 NO_QUORUM = "no quorum"
 MAX_VOTE_DOTS = 7
+_MAX_QUEUE_SQUARES = 6
+_WINDOW_GAUGE_WIDTH = 8
 MAX_LATENESS_NS = 1 * MS
 """How long an empty bar remains visible. A timer can fire slightly after its deadline."""
 MIN_STOP_NS = 250 * MS
@@ -47,7 +48,7 @@ class CorosyncLabels:
         layers: The visible layers, which limit what the labels mention.
 
     Attributes:
-        stop: The current stage of the token visit or of the membership change, from 1, or 0.
+        stage_number: The current stage of the token visit or of the membership change, from 1, or 0 for none.
         gap: The messages that the node is missing, or `NO_LABEL`.
         timeout: The countdown to the node's timeout, or `NO_LABEL`. It is faint while the token is moving.
     """
@@ -62,13 +63,14 @@ class CorosyncLabels:
         self.gap = self._label_gap()
         self.timeout = self._label_timeout()
         token_status = position.status if position and position.node == self._nodeid else ""
-        self._visit = state.visit if token_status == "at" and state.visit and state.visit.node == self._nodeid else None
+        is_visited = token_status == "at" and state.visit and state.visit.node == self._nodeid
+        self._visit = state.visit if is_visited else None
         if node.state in FORMING_STATES:
-            self.stop = FORMING_STATES.index(node.state) + 1
+            self.stage_number = FORMING_STATES.index(node.state) + 1
         elif token_status == "held":
-            self.stop = len(STAGE_NAMES)
+            self.stage_number = len(STAGES)
         else:
-            self.stop = self._visit.stage if self._visit else 0
+            self.stage_number = self._visit.stage if self._visit else 0
 
     def label(self) -> LayerLabels:
         """Return the state of corosync, what it is doing, and its send queue."""
@@ -91,7 +93,7 @@ class CorosyncLabels:
         """Return the current stage of the node's token visit, or `NO_LABEL`."""
         if self._visit is None or Layer.STAGES not in self._layers or self._node.state in FORMING_STATES:
             return NO_LABEL
-        return STAGES[self.stop - 1]._replace(tone=Tone.TOKEN, solid=True)
+        return STAGES[self.stage_number - 1]._replace(tone=Tone.TOKEN, solid=True)
 
     def _label_timeout(self) -> Label:
         timer = find_timeout(self._node, self._state)
@@ -114,7 +116,9 @@ class CorosyncLabels:
     def _has_token_stopped(self) -> bool:
         node = self._node
         position = self._state.tokens.get(node.ring_id, TokenPosition()) if node.ring_id else TokenPosition()
-        if position.status == "lost" or position.resends or measure_token_delay_ns(self._state, position, self._now_ns):
+        if position.status == "lost" or position.resends:
+            return True
+        if measure_token_delay_ns(self._state, position, self._now_ns):
             return True
         is_unread = position.status == "waiting"
         if is_unread and self._state.spans.get_state(position.node, Part.TOKEN) is State.TOKEN_STUCK:
@@ -126,12 +130,12 @@ class CorosyncLabels:
     def _label_operational(self, queue: Label) -> LayerLabels:
         if self._layers and Layer.MESSAGES not in self._layers:
             return LayerLabels()
-        if not self.stop:
+        if not self.stage_number:
             return LayerLabels(NO_LABEL, self._label_between_visits(queue), queue)
         status = create_label("holds_token", Tone.TOKEN, "has the token", "has token", "token")
         if self._visit is None:
             return LayerLabels(status, self._label_hold(), queue)
-        results = label_stages(self._state, self._visit, self._layers)[self.stop - 1]
+        results = label_stages(self._state, self._visit, self._layers)[self.stage_number - 1]
         activity = join_labels([label for label in results if label.kind != "raises_seq"])  # The token shows its seq.
         if Layer.STAGES not in self._layers and activity.tone in (Tone.TEXT, Tone.DIM):
             activity = NO_LABEL if self._visit.multicast else create_label("can_send", Tone.TOKEN, "can send")
@@ -185,7 +189,7 @@ class CorosyncLabels:
         count = self._node.queue
         if count <= 0 or not self._node.corosync_alive or Layer.MESSAGES not in self._layers:
             return NO_LABEL
-        wordings = f"send queue {'■' * min(count, 6)} {count}", f"■ {count} queued", f"{count} queued"
+        wordings = f"send queue {'■' * min(count, _MAX_QUEUE_SQUARES)} {count}", f"■ {count} queued", f"{count} queued"
         return create_label("send_queue", Tone.DATA, *wordings, term="send queue")
 
 
@@ -212,7 +216,9 @@ def label_token_fields(state: ClusterState, ring: RingGroup, layers: Collection[
     if Layer.ARU in layers and token.aru != NO_ARU:
         fields.append(create_label("aru", Tone.TOKEN, f"aru {shorten_seq(token.aru)}", term="aru"))
     if token.rtr:
-        first = f"rtr {shorten_seq(token.rtr[0])}{'+' if token.rtr[1:] else ''}"
+        first = f"rtr {shorten_seq(token.rtr[0])}"
+        if len(token.rtr) > 1:
+            first += "+"
         full = f"rtr {format_seqs(token.rtr, shorten_seq)}"
         fields.append(create_label("rtr", Tone.PROBLEM, full, first, term="rtr"))
     return tuple(fields)
@@ -245,15 +251,17 @@ def label_ring(state: ClusterState, ring: RingGroup, layers: Collection[Layer], 
 def count_unreported_messages(state: ClusterState, nodeids: Collection[int]) -> int:
     """Return the number of messages that one of these nodes has sent but not yet recorded in the token."""
     visit = state.visit
-    return visit.sent_count if visit and visit.node in nodeids and visit.multicast and not visit.passed else 0
+    if visit is None or visit.node not in nodeids:
+        return 0
+    return visit.sent_count if visit.multicast and not visit.passed else 0
 
 
 def _label_window(state: ClusterState, sent_count: int) -> Label:
     size = get_window_size(state)
     used = min(size, sent_count)
-    filled = round(8 * used / size)
+    gauge = ("█" * round(_WINDOW_GAUGE_WIDTH * used / size)).ljust(_WINDOW_GAUGE_WIDTH, "░")
     count = f"{used} of {size}"
-    wordings = f"window {'█' * filled}{'░' * (8 - filled)} {count} messages per lap", f"window {count}"
+    wordings = f"window {gauge} {count} messages per lap", f"window {count}"
     return create_label("window", Tone.DATA, *wordings, term="window")
 
 

@@ -44,10 +44,16 @@ def label_guests(state: ClusterState, nodeid: int, problems: Sequence[Span]) -> 
     troubled = {span.status.name for span in _list_guest_problems(nodeid, problems)}
     hosted = (guest.name for guest in state.guests.values() if nodeid in _list_hosts(state, guest))
     running = [name for name in hosted if name not in troubled]
-    groups = [running] if len(running) > _MAX_LISTED_GUESTS else [[name] for name in running]
+    is_off = state.nodes[nodeid].is_powered_off
+    if len(running) > _MAX_LISTED_GUESTS:
+        return (_label_guest_group(running, is_off=is_off),)
+    return tuple(_label_guest_group([name], is_off=is_off) for name in running)
+
+
+def _label_guest_group(service_ids: Sequence[str], *, is_off: bool) -> Label:
+    label = create_label(" ".join(service_ids), Tone.TEXT, *_list_names(service_ids))
     # If the node is off, a separate step reports that its guests are down.
-    mark, tone = ("", Tone.FAINT) if state.nodes[nodeid].is_powered_off else ("● ", Tone.TEXT)
-    return tuple(create_label(" ".join(group), tone, *_list_names(group)).add_prefix(mark) for group in groups)
+    return label._replace(tone=Tone.FAINT) if is_off else label.add_prefix("● ")
 
 
 def _list_guest_problems(nodeid: int, problems: Sequence[Span]) -> list[Span]:
@@ -56,14 +62,16 @@ def _list_guest_problems(nodeid: int, problems: Sequence[Span]) -> list[Span]:
 
 def _list_hosts(state: ClusterState, guest: GuestSnapshot) -> Collection[int]:
     """Return the nodes on which to show a guest. A stopped guest stays visible until a step reports its outage."""
+    if guest.runs_on:
+        return guest.runs_on
     span = state.spans.get_current(WORLD, Part.GUEST, guest.name)
-    return guest.runs_on or (span.status.peers if span and span.state is State.OK else ())
+    return span.status.peers if span and span.state is State.OK else ()
 
 
 def _list_names(service_ids: Sequence[str]) -> list[str]:
     """Return the wordings for some guests, from the longest to the shortest."""
     names = ", ".join(map(format_guest, service_ids))
-    return [names, format_count(len(service_ids), "guest")][: len(service_ids)]
+    return [names] if len(service_ids) == 1 else [names, format_count(len(service_ids), "guest")]
 
 
 def label_ha(state: ClusterState, statuses: StatusLabels, problems: Sequence[Span], *, is_master: bool) -> Label:
@@ -121,9 +129,13 @@ def label_lock(state: ClusterState, node: NodeSnapshot, statuses: StatusLabels, 
     is_held = node.ha_lock_renewed_ns >= 0 and state.spans.get_state(node.info.nodeid, Part.LOCK) is State.OK
     if statuses.is_waiting([Part.WATCHDOG], WRITE_PATH):
         wordings = "can't renew its lock", "can't renew lock", "lock overdue"
-        return create_label("lock_waits", Tone.PROBLEM, *wordings, term="HA lock").add_prefix("≈ " * state.is_recorded)
+        label = create_label("lock_waits", Tone.PROBLEM, *wordings, term="HA lock")
+        return label.add_prefix("≈ ") if state.is_recorded else label
     if not is_held or node.is_powered_off or statuses.find(Part.HA):
         return NO_LABEL
+    if not has_age:
+        return create_label("lock_held", Tone.FAINT, "lock held", term="HA lock")
     age = format_seconds(now_ns - node.ha_lock_renewed_ns)
-    ages = (f"lock renewed {age} ago", f"lock {age} old") if has_age else ()
-    return create_label("lock_age" if has_age else "lock_held", Tone.FAINT, *ages, "lock held", term="HA lock")
+    return create_label(
+        "lock_age", Tone.FAINT, f"lock renewed {age} ago", f"lock {age} old", "lock held", term="HA lock"
+    )

@@ -51,13 +51,16 @@ def label_agreement(scene: ClusterScene, node: NodeScene) -> Iterator[Label]:
     """Yield a label that shows which candidates have sent matching sets to a node in the gather state."""
     snapshot = scene.state.nodes[node.nodeid]
     candidates = set(snapshot.proc) - set(snapshot.failed)
+    if snapshot.state != GATHER or not candidates:
+        return
     spans: Line = []
     for nodeid in sorted(candidates):
         mark, tone = ("✓", Tone.SUCCESS) if nodeid in snapshot.answered else ("?", Tone.HEAD)
-        spans += (" ", tone), (get_short_label(scene.state, nodeid) + mark, tone)
-    if snapshot.state == GATHER and spans:
-        agreed = _join_spans("agreed", spans[1:], format_node_set(scene.state, snapshot.answered & candidates))
-        yield agreed._replace(tone=Tone.MEMBERSHIP)
+        if spans:
+            spans.append((" ", tone))
+        spans.append((get_short_label(scene.state, nodeid) + mark, tone))
+    agreed = _join_spans("agreed", spans, format_node_set(scene.state, snapshot.answered & candidates))
+    yield agreed._replace(tone=Tone.MEMBERSHIP)
 
 
 def label_window_share(scene: ClusterScene, node: NodeScene) -> Iterator[Label]:
@@ -87,13 +90,17 @@ def label_second_line(scene: ClusterScene, node: NodeScene) -> Iterator[Label]:
 def label_arrivals(scene: ClusterScene, node: NodeScene) -> Iterator[Label]:
     """Yield a label with the latest values that a node has delivered for the watched line, colored by sender."""
     line = scene.watched
-    deliveries = scene.state.deliveries.list_deliveries(node.nodeid)
-    messages = (item for _, item in deliveries if isinstance(item, Message))
-    arrivals = [
-        (line.select(change.data).text.rpartition(" ")[2], scene.get_sender_tone(message.sender))
-        for message in messages
-        for change in message.file_changes
-        if line and line.matches(change.file)
-    ]
-    if spans := [span for arrival in arrivals[-_MAX_ARRIVALS:] for span in ((" → ", Tone.DIM), arrival)]:
-        yield _join_spans("arrivals", spans[1:])
+    if line is None:
+        return
+    arrivals: Line = []
+    for _, item in scene.state.deliveries.list_deliveries(node.nodeid):
+        if isinstance(item, Message):
+            texts = (line.select(change.data).text for change in item.file_changes if line.matches(change.file))
+            arrivals += ((text.split(" ")[-1], scene.get_sender_tone(item.sender)) for text in texts)
+    spans: Line = []
+    for arrival in arrivals[-_MAX_ARRIVALS:]:
+        if spans:
+            spans.append((" → ", Tone.DIM))
+        spans.append(arrival)
+    if spans:
+        yield _join_spans("arrivals", spans)

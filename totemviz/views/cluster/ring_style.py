@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from totemviz.model.state.rings import RingStatus
+from totemviz.views.cluster.label_row import PADDING, measure_label
 from totemviz.views.cluster.scene import Label, RingScene, TokenMotion, TokenScene
 from totemviz.views.drawing.canvas import Canvas
 from totemviz.views.drawing.geometry import Region
@@ -24,19 +25,20 @@ def choose_ring_color(ring: RingScene) -> Paint:
 
 def declare_token(canvas: Canvas, token: TokenScene, sprite: Sprite) -> None:
     """Add a token's sprite to a canvas, with the token's identity as its key."""
-    if token.tone is Tone.MEMBERSHIP:  # A commit token starts at the first member.
+    if token.is_commit_token:  # It starts at the first member.
         sprite = sprite._replace(origin=0)
     is_lost = token.motion is TokenMotion.LOST
     canvas.sprites[token.identity] = sprite._replace(tone=token.tone, departure=token.departure, is_lost=is_lost)
 
 
 def draw_token_labels(canvas: Canvas, tags: Sequence[Label], area: Region) -> None:
-    """Draw the labels of a token in the first line of `area`."""
+    """Draw the labels of a token in the first line of `area`. A label leaves room for the problems after it."""
     x = area.x
     for index, label in enumerate(tags):
-        reserved = sum(len(later.wordings[-1]) + 2 for later in tags[index + 1 :] if later.tone is Tone.PROBLEM)
-        if text := choose_label(label.wordings, area.right - x - reserved - 2):
-            canvas.explain(x, area.y, len(text) + 2, label.term or "token")
+        later_problems = (later for later in tags[index + 1 :] if later.tone is Tone.PROBLEM)
+        reserved = sum(map(measure_label, later_problems))
+        if text := choose_label(label.wordings, area.right - x - reserved - PADDING):
+            canvas.explain(x, area.y, len(text) + PADDING, label.term or "token")
             x = canvas.put_chip(x, area.y, text, label.tone)
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import math
 from collections.abc import Iterable, Mapping, Sequence
 from functools import lru_cache, partial
-from itertools import chain, pairwise
+from itertools import pairwise
 
 from totemviz.views.cluster.circle import (
     Circle,
@@ -26,7 +26,7 @@ from totemviz.views.drawing.sprite import Leg, Patch, Sprite
 
 
 @lru_cache(maxsize=256)
-def _trace_link(start: Offset, end: Offset) -> tuple[Offset, ...]:
+def _trace_straight(start: Offset, end: Offset) -> tuple[Offset, ...]:
     """Return the cells of a straight line, without its last cell."""
     return tuple(plot(trace_line(Point(start.x + 0.5, start.y + 0.5), Point(end.x + 0.5, end.y + 0.5))))[:-1]
 
@@ -34,13 +34,13 @@ def _trace_link(start: Offset, end: Offset) -> tuple[Offset, ...]:
 def _trace_path(start: Offset, curve: Curve, end: Offset) -> tuple[Offset, ...]:
     """Return the cells from `start`, along a curve, to `end`."""
     cells = tuple(plot(curve))
-    return *_trace_link(start, cells[0]), *cells[:-1], *_trace_link(cells[-1], end), end
+    return *_trace_straight(start, cells[0]), *cells[:-1], *_trace_straight(cells[-1], end), end
 
 
 @lru_cache(maxsize=256)
 def _list_cells_outside(curve: Curve, *boxes: Region) -> tuple[Offset, ...]:
-    """Return the curve's cells where the padded token overlaps no box."""
-    covered = [box.grow((0, 1, 0, 1)) for box in boxes]
+    """Return the cells of a curve at which the token, with a blank cell on each side, overlaps no box."""
+    covered = [box.pad(columns=1) for box in boxes]
     return tuple(cell for cell in plot(curve) if not any(box.contains(*cell) for box in covered))
 
 
@@ -64,18 +64,21 @@ class RingTracks:
         self._circle = circle
         self._boxes = boxes
         self._places = {nodeid: place for place, nodeid in enumerate(boxes)}
-        self._taken = list(boxes.values())
+        self._taken = list(boxes.values())  # The regions that are closed to labels.
         self._hops: dict[tuple[int, ...], dict[int, Curve]] = {}
         self._route_cells: dict[tuple[int, int], Patch] = {}
         canvas.layout += boxes.items()
 
     def trace_hops(self, nodeids: tuple[int, ...]) -> dict[int, Curve]:
         """Return the visible part of the token's path from each member of a ring to the next, keyed by sender ID."""
-        hops = self._hops.setdefault(nodeids, {})
-        for source, target in () if hops else pairwise((*nodeids, nodeids[0])):
-            hop = trace_hop(self._circle, self._places[source], self._places[target])
-            hops[source] = clip(hop, self._boxes[source], self._boxes[target])
-        return hops
+        if nodeids not in self._hops:
+            neighbors = pairwise((*nodeids, nodeids[0]))
+            self._hops[nodeids] = {source: self._trace_hop(source, target) for source, target in neighbors}
+        return self._hops[nodeids]
+
+    def _trace_hop(self, source: int, target: int) -> Curve:
+        hop = trace_hop(self._circle, self._places[source], self._places[target])
+        return clip(hop, self._boxes[source], self._boxes[target])
 
     def trace_route(self, source: int, target: int) -> Curve:
         """Return the visible part of a packet's path between two nodes."""
@@ -93,7 +96,7 @@ class RingTracks:
 
     def reserve(self, region: Region) -> None:
         """Keep later labels out of a region, and one cell away from its ends."""
-        self._taken.append(region.grow((0, 1, 0, 1)))
+        self._taken.append(region.pad(columns=1))
 
     def draw_curve(self, curve: Curve, color: Paint) -> None:
         """Draw a curve with Braille dots."""
@@ -117,22 +120,24 @@ class RingTracks:
             self._taken.append(Region(*tip.cell, 1, 1))
         self._route_cells[source, target] = self._canvas.read(covered)
 
-    def create_token_sprite(self, seats: Mapping[int, Offset], holder: int, cell: Offset, lap: int) -> Sprite:
+    def create_token_sprite(self, node_cells: Mapping[int, Offset], holder: int, cell: Offset, lap: int) -> Sprite:
         """Return the sprite of a token that is drawn at `cell`, and is at the node `holder` or has just left it.
 
-        `seats` maps each member of the ring to the token's cell at that member. `lap` is the number of completed laps.
+        `node_cells` has the token's cell at each member of the ring. `lap` is the number of completed laps.
         """
-        nodeids = tuple(seats)
-        cells = [*seats.values()]
-        legs = [*map(self._trace_token_leg, cells, self.trace_hops(nodeids).values(), cells[1:] + cells)]
-        index = nodeids.index(holder)
-        path = tuple(chain(*legs))
-        origin = lap * len(path) + sum(map(len, legs[:index]))
-        return Sprite("◆", Tone.TOKEN, path, origin + _find_nearest(legs[index], cell), Leg.TOKEN, origin=origin)
-
-    def _trace_token_leg(self, seat: Offset, hop: Curve, next_seat: Offset) -> tuple[Offset, ...]:
-        """Return the cells from one seat to the next. The token skips the rest of each node, so it covers no name."""
-        return seat, *_list_cells_outside(hop, *self._boxes.values()), next_seat
+        nodeids = tuple(node_cells)
+        hops = self.trace_hops(nodeids)
+        path: list[Offset] = []
+        for source, target in pairwise((*nodeids, nodeids[0])):
+            # The token skips the rest of each node's box, so that it covers no name.
+            between = _list_cells_outside(hops[source], *self._boxes.values())
+            hop_cells = node_cells[source], *between, node_cells[target]
+            if source == holder:
+                holder_index = len(path)
+                distance = _find_nearest(hop_cells, cell)
+            path += hop_cells
+        origin = lap * len(path) + holder_index
+        return Sprite("◆", Tone.TOKEN, tuple(path), origin + distance, Leg.TOKEN, origin=origin)
 
     def create_packet_sprite(self, source: int, target: int, cell: Offset, slot: Region) -> Sprite:
         """Return the sprite, without its text, of a packet that is at `cell` and will land in `slot`."""

@@ -67,7 +67,7 @@ def number_packets(canvas: Canvas, selected: Selection) -> None:
     """Draw a number in front of the first nine packets of a finished picture, and mark the selected packet."""
     regions = locate_selections(canvas)
     for index, packet in enumerate(list_visible_packets(canvas)):
-        key = NUMBER_KEYS[index : index + 1]
+        key = NUMBER_KEYS[index] if index < len(NUMBER_KEYS) else ""
         x, y = regions[packet].offset
         if key or packet == selected:
             draw_packet_number(canvas, max(0, x - NUMBER_WIDTH), y, key, is_selected=packet == selected)

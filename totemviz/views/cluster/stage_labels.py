@@ -35,13 +35,12 @@ TURN_IS_OVER = create_label(
 
 def label_stages(state: ClusterState, visit: TokenVisit, layers: Collection[Layer]) -> list[list[Label]]:
     """Return the labels of each of the four stages. A stage has none until the node has completed it."""
-    stages = (
-        _label_receive(visit.received),
-        visit.checked and _label_retransmit_check(state, visit.checked),
-        visit.multicast and _label_multicast(state, visit.node, visit.multicast),
-        visit.passed and _label_pass(state, visit, visit.passed, layers),
-    )
-    return [list(labels or ()) for labels in stages]
+    return [
+        [*_label_receive(visit.received)],
+        [*_label_retransmit_check(state, visit.checked)] if visit.checked else [],
+        [*_label_multicast(state, visit.node, visit.multicast)] if visit.multicast else [],
+        [*_label_pass(state, visit, visit.passed, layers)] if visit.passed else [],
+    ]
 
 
 def _label_messages(kind: str, tone: Tone, verb: str, seqs: Sequence[int]) -> Label:
@@ -112,8 +111,10 @@ def _label_pass(
 def label_phases(state: ClusterState, witness: NodeSnapshot) -> list[list[Label]]:
     """Return the labels of gather, commit, recovery, and operational for the membership that `witness` is forming."""
     # A node enters commit in the commit token's first lap, and recovery in its second.
-    nodes = sorted(state.nodes.items()) if witness.ring_members else ()
-    committed = [nodeid for nodeid, node in nodes if node.ring_members and node.ring_id == witness.ring_id]
+    committed = []
+    if witness.ring_members:
+        nodes = sorted(state.nodes.items())
+        committed = [nodeid for nodeid, node in nodes if node.ring_members and node.ring_id == witness.ring_id]
     recovering = [nodeid for nodeid in committed if state.nodes[nodeid].state != COMMIT]
     operational = [nodeid for nodeid in committed if state.nodes[nodeid].state == OPERATIONAL]
     return [

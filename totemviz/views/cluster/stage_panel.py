@@ -10,7 +10,6 @@ from totemviz.model.state.node import FORMING_STATES
 from totemviz.model.state.rings import RingStatus
 from totemviz.model.steps.layers import Layer
 from totemviz.protocols.totem.states import OPERATIONAL, GatherReason
-from totemviz.views.cluster.corosync_labels import STAGE_NAMES
 from totemviz.views.cluster.ring_style import draw_token_labels
 from totemviz.views.cluster.scene import ClusterScene, Label, RingScene, TokenMotion, create_label, join_labels
 from totemviz.views.cluster.stage_labels import label_phases, label_stages
@@ -22,8 +21,10 @@ _HEADER_HEIGHT = 2
 _INDENT = len(" ▸ 1 ")
 
 _STAGES = [
-    create_label("stage", Tone.TOKEN, title, name, term=f"{name} stage")
-    for title, name in zip(("receive", "retransmit check", "multicast", "update and pass"), STAGE_NAMES, strict=True)
+    create_label("stage", Tone.TOKEN, "receive", term="receive stage"),
+    create_label("stage", Tone.TOKEN, "retransmit check", "retransmit", term="retransmit stage"),
+    create_label("stage", Tone.TOKEN, "multicast", term="multicast stage"),
+    create_label("stage", Tone.TOKEN, "update and pass", "pass", term="pass stage"),
 ]
 _PHASE_STATES = (*FORMING_STATES, OPERATIONAL)
 _PHASES = [create_label("phase", Tone.MEMBERSHIP, state.lower(), term=state.lower()) for state in _PHASE_STATES]
@@ -95,7 +96,8 @@ def _describe(scene: ClusterScene, ring: RingScene) -> _Contents:
     if token.motion is TokenMotion.VISITING and visit.passed and not visit.passed.held:
         title = create_label("token", token.tone, f"◆ token leaves {format_node(state, token.node)}")
     results = label_stages(state, visit, scene.layers)
-    return _Contents(title, ring.token_fields, _STAGES, results, visit.stage * (token.motion is TokenMotion.VISITING))
+    current = visit.stage if token.motion is TokenMotion.VISITING else 0
+    return _Contents(title, ring.token_fields, _STAGES, results, current)
 
 
 def _describe_membership(scene: ClusterScene, ring: RingScene) -> _Contents:
@@ -125,10 +127,10 @@ def _draw_stage(canvas: Canvas, contents: _Contents, index: int, region: Region)
     results = contents.results[index]
     is_current = index + 1 == contents.current
     title_width = region.width
-    body = region.shrink((1, 0, 0, _INDENT))
+    body = region.shrink(top=1, left=_INDENT)
     if region.height == 1:
         title_width = max(len("operational"), region.width * 2 // 5)
-        body = region.shrink((0, 0, 0, _INDENT + title_width + 1))
+        body = region.shrink(left=_INDENT + title_width + 1)
     title = f"{index + 1} {stage.fit(title_width)}"
     if is_current:
         canvas.fill(region, Blend(Tone.PAGE, stage.tone, TINT))
@@ -137,6 +139,8 @@ def _draw_stage(canvas: Canvas, contents: _Contents, index: int, region: Region)
         canvas.put(region.x + 3, region.y, title, Tone.TEXT if results else Tone.FAINT)
     canvas.hotspots.append(stage.create_hotspot(region))
     plain_tone = Tone.HEAD if is_current else Tone.DIM
-    for y, result in zip(body.line_range, results if body.height > 1 else [join_labels(results)], strict=False):
+    if body.height <= 1:
+        results = [join_labels(results)]
+    for y, result in zip(body.line_range, results, strict=False):
         tone = result.tone if result.tone is Tone.PROBLEM else plain_tone
         canvas.put(body.x, y, result.fit(body.width), tone)

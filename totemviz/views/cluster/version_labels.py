@@ -27,9 +27,12 @@ def label_sync_role(state: ClusterState, node: NodeSnapshot, now_ns: int) -> Lab
     if not sync.is_decided(state.nodes):
         return _create_version_label(version, Tone.HEAD)
     role = sync.find_role(node, is_simulated=state.is_simulated)
-    current = sync.versions[sync.leader].version if role is SyncRole.UPDATED else version
-    suffix = f"→ {current}" if role is SyncRole.UPDATED else role
-    label = _create_version_label(f"{version} {suffix}" if suffix else version, _TONES.get(role, Tone.DIM))
+    current = version
+    text = f"{version} {role}" if role else str(version)
+    if role is SyncRole.UPDATED:
+        current = sync.versions[sync.leader].version
+        text = f"{version} → {current}"
+    label = _create_version_label(text, _TONES.get(role, Tone.DIM))
     return label._replace(wordings=(*label.wordings, f"v{current}"), solid=role is SyncRole.LEADER)
 
 
@@ -47,15 +50,16 @@ def label_transfer(state: ClusterState, node: NodeSnapshot, now_ns: int) -> Wire
     sync = state.find_file_sync(node.info.nodeid, now_ns)
     if sync is None or not sync.update_count:
         return IDLE_WIRE
-    if sync.leader == node.info.nodeid:
-        flow, verb = Flow.BACKWARD, "sent"
-    elif node.info.nodeid in sync.list_updated(state.nodes, is_simulated=state.is_simulated):
-        flow, verb = Flow.FORWARD, "got"
-    else:
-        return IDLE_WIRE
     entries = format_entries(sync.update_count)
-    caption = create_label("sync_updates", Tone.DATA, f"{verb} {entries}", term="state transfer")
-    return WireScene(flow, Tone.DATA, caption)
+    if sync.leader == node.info.nodeid:
+        return _create_transfer_wire(Flow.BACKWARD, f"sent {entries}")
+    if node.info.nodeid in sync.list_updated(state.nodes, is_simulated=state.is_simulated):
+        return _create_transfer_wire(Flow.FORWARD, f"got {entries}")
+    return IDLE_WIRE
+
+
+def _create_transfer_wire(flow: Flow, caption: str) -> WireScene:
+    return WireScene(flow, Tone.DATA, create_label("sync_updates", Tone.DATA, caption, term="state transfer"))
 
 
 def label_version(node: NodeSnapshot) -> Label:

@@ -1,4 +1,7 @@
-"""The panel of one host model, with its dominoes and a plot."""
+"""The panel of one host model, with a plot and a domino for each consequence of the fault.
+
+A domino has fallen if its consequence happened. The chain's limit is the next domino, which shows its margin.
+"""
 
 from __future__ import annotations
 
@@ -71,10 +74,10 @@ class ChainPanel:
     def draw_as_row(self, area: Region) -> None:
         """Draw the dominoes as boxes side by side. `area` has at least `min_row_width` × `MIN_ROW_HEIGHT` cells."""
         self._draw_title(area)
-        inner = area.shrink((1, 1, 0, 1))
+        inner = area.shrink(top=1, left=1, right=1)
         if area.height >= MIN_ROW_HEIGHT + 2:
             self._canvas.put(inner.x, inner.y, truncate(describe_result(self._chain), inner.width), Tone.HEAD)
-            inner = inner.shrink((1, 0, 0, 0))
+            inner = inner.shrink(top=1)
         spare = (area.width - self.min_row_width) // len(self._widths)
         gap = 3 if spare >= _MAX_PADDING else 1
         padding = min(_MAX_PADDING, spare - gap + 1)
@@ -86,12 +89,12 @@ class ChainPanel:
             self._draw_box(box, domino)
             self._draw_caption(box, domino, inner)
             x = box.right + gap
-        self._draw_plot(inner.shrink((_BOX_HEIGHT + 1, 0, 0, 0)))
+        self._draw_plot(inner.shrink(top=_BOX_HEIGHT + 1))
 
     def draw_as_list(self, area: Region) -> None:
         """Draw the dominoes as a vertical list, for a small screen."""
         self._draw_title(area)
-        inner = area.shrink((1, 1, 0, 1))
+        inner = area.shrink(top=1, left=1, right=1)
         for y, domino in enumerate(self._dominoes, inner.y):
             self._draw_list_item(Region(inner.x, y, inner.width, 1), domino)
         line_count = max(len(self._dominoes), *map(len, self._chain.dial.chains.values()))
@@ -99,8 +102,10 @@ class ChainPanel:
         if limit is not None and inner.width < _MIN_WIDTH_WITH_TIMES:
             margin = choose_fitting_wording(inner.width - len("▸ "), format_margin(limit), format_time_left(limit))
             self._canvas.put(inner.x, inner.y + line_count, f"▸ {margin}", self._limit_tone, bold=True)
-        rest = inner.shrink((line_count + 1, 0, 0, 0))
-        self._draw_plot(rest.shrink((1, 0, 0, 0)) if rest.height > _MIN_PLOT_HEIGHT + 2 else rest)
+        rest = inner.shrink(top=line_count + 1)
+        if rest.height > _MIN_PLOT_HEIGHT + 2:
+            rest = rest.shrink(top=1)
+        self._draw_plot(rest)
 
     def _name(self, domino: Domino) -> list[str]:
         return name_domino(domino, self._chain.position.target)
@@ -196,8 +201,8 @@ class ChainPanel:
                 self._canvas.put(area.x, y, line, Tone.DIM)
         elif area.height >= _MIN_PLOT_HEIGHT:
             has_axis = area.height > _MIN_PLOT_HEIGHT
-            height = min(_MAX_PLOT_HEIGHT, area.height - has_axis)
-            bars = Region(area.x, area.bottom - has_axis - height, area.width, height)
+            room = area.shrink(bottom=1) if has_axis else area
+            bars = room.shrink(top=max(0, room.height - _MAX_PLOT_HEIGHT))
             plot = TokenWaitPlot(self._canvas, bars, self._run, self._duration_ns)
             plot.draw()
             if has_axis:

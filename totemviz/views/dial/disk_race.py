@@ -1,4 +1,7 @@
-"""The table of disks, in which each disk's slowest write is a bar that races toward the watchdog's line."""
+"""The table of disks, in which each disk's slowest write is a bar that races toward the watchdog's line.
+
+A lane is the track of one such bar.
+"""
 
 from __future__ import annotations
 
@@ -53,6 +56,8 @@ def draw_disk_race(canvas: Canvas, area: Region, experiment: DialExperiment) -> 
     left = area.x + 2 if lane_offset else speed_x + 1
     right = area.right - (_NARROW_VERDICT_WIDTH if is_narrow else _VERDICT_WIDTH)
     length = max(1, right - left)
+
+    # The headings
     canvas.put(area.x + 2, area.y, "Disk", Tone.FAINT)
     canvas.put_right(rate_x, area.y, "fsyncs/s", Tone.FAINT)
     canvas.put_right(speed_x, area.y, "MB/s", Tone.FAINT)
@@ -63,6 +68,7 @@ def draw_disk_race(canvas: Canvas, area: Region, experiment: DialExperiment) -> 
         canvas.put(left + 1, area.y, choose_label(["Slowest write", "Write"], length - len(limit) - 1), Tone.FAINT)
         canvas.put_right(right + 1, area.y, limit, Tone.PROBLEM)
 
+    # The name and the figures of each disk
     row_count = len(experiment.dial.positions) + 1
     top = area.y + pitch - lane_offset
     rows = [Region(area.x, top + pitch * index, area.width, 1 + lane_offset) for index in range(row_count)]
@@ -75,6 +81,8 @@ def draw_disk_race(canvas: Canvas, area: Region, experiment: DialExperiment) -> 
         canvas.put(row.x + 2, row.y, chain.position.label, Tone.HEAD if is_selected else Tone.TEXT, bold=is_selected)
         canvas.put_right(rate_x, row.y, f"{get_disk(chain).fsync_per_second:,}", Tone.DIM)
         canvas.put_right(speed_x, row.y, format_write_speed(get_disk(chain)), Tone.DIM)
+
+    # The lanes, which are drawn over the watchdog's zone
     _draw_limit(canvas, Region.from_corners(left, area.y + 1, right, rows[len(experiment.results) - 1].bottom))
     for row, chains in zip(rows, experiment.results, strict=False):
         lane = Region(left, row.y + lane_offset, length, 1)

@@ -44,7 +44,7 @@ def draw_dial(
     """
     canvas = Canvas(width, height, flat=flat)
     side = max(0, width - MAX_WIDTH) // 2
-    space = int(height >= _MIN_SPACIOUS_HEIGHT)
+    space = 1 if height >= _MIN_SPACIOUS_HEIGHT else 0
     top = space + max(0, height - _MAX_HEIGHT) // 2
     area = Region(side, top, width - 2 * side, height - top)
     is_racing = experiment.race_ns is not None
@@ -53,14 +53,15 @@ def draw_dial(
     canvas.put_centered(width // 2, area.y, heading, Tone.HEAD, bold=True)
 
     draw_selector = draw_disk_race if experiment.dial.file.disk_verdicts else draw_slider
-    positions = draw_selector(canvas, area.shrink((1 + space, 1, 0, 1)), experiment)
+    positions = draw_selector(canvas, area.shrink(top=1 + space, left=1, right=1), experiment)
     if is_racing:  # The panel and the note would give away the result.
         return DialPicture(canvas, positions, [])
     note_lines = wrap_text(note, area.width - 2, _MAX_NOTE_HEIGHT) if note else []
     panels_y = positions[-1].bottom + space
-    panels = area.shrink((panels_y - area.y, 0, len(note_lines) + space, 0))
+    panels = area.shrink(top=panels_y - area.y, bottom=len(note_lines) + space)
     chains = _draw_panels(canvas, panels, experiment) if panels.height >= _MIN_PANEL_HEIGHT else []
-    for y, line in enumerate(note_lines, chains[-1].bottom + space if chains else panels_y + 1):
+    note_y = chains[-1].bottom + space if chains else panels_y + 1
+    for y, line in enumerate(note_lines, note_y):
         canvas.put(area.x + 1, y, line, Tone.DIM)
     return DialPicture(canvas, positions, chains)
 
@@ -88,11 +89,11 @@ def _draw_panels(canvas: Canvas, area: Region, experiment: DialExperiment) -> li
 
 
 def _split_into_rows(area: Region, count: int) -> list[Region]:
-    gap = int(area.height // count > MIN_ROW_HEIGHT + 2)
+    gap = 1 if area.height // count > MIN_ROW_HEIGHT + 2 else 0
     height = min(_MAX_PANEL_HEIGHT, (area.height + gap) // count - gap)
     rows = [Region(area.x, area.y + index * (height + gap), area.width, height) for index in range(count)]
     if height == MIN_ROW_HEIGHT:  # A line that is left over is enough for one time axis, which both plots share.
-        rows[-1] = rows[-1].grow((0, 0, area.bottom - rows[-1].bottom, 0))
+        rows[-1] = rows[-1].grow(bottom=area.bottom - rows[-1].bottom)
     return rows
 
 

@@ -27,7 +27,8 @@ def _describe_token_wait(run: DialRun) -> tuple[str, Tone]:
     """Return `normal` or the longest wait for the token, such as `max 5.0 s`, and its color."""
     longest_ns = round(run.outcome.longest_token_wait_s * SECOND)
     tone = _judge(run, longest_ns)
-    return "normal" if tone is Tone.SUCCESS else f"max {longest_ns / SECOND:.1f} s", tone
+    text = "normal" if tone is Tone.SUCCESS else f"max {longest_ns / SECOND:.1f} s"
+    return text, tone
 
 
 def _judge(run: DialRun, wait_ns: int) -> Tone:
@@ -50,7 +51,7 @@ class TokenWaitPlot:
         self._run = run
         self._duration_ns = duration_ns
         self._has_name_column = area.width >= _MIN_WIDTH_WITH_NAME
-        self._bars = area.shrink((0, 0, 0, _NAME_WIDTH) if self._has_name_column else (1, 0, 0, 0))
+        self._bars = area.shrink(left=_NAME_WIDTH) if self._has_name_column else area.shrink(top=1)
         self._fault_x = self._bars.x + round(self._bars.width * _LEAD_SHARE)
         self._column_ns = max(1, duration_ns // max(1, self._bars.right - self._fault_x))
 
@@ -72,14 +73,15 @@ class TokenWaitPlot:
         edges_ns = (self._run.start_ns + offset * self._column_ns for offset in offsets)
         return [(start_ns, end_ns) for start_ns, end_ns in pairwise(edges_ns) if end_ns <= self._run.end_ns]
 
-    def _label(self, name: str, term: str, figure: str, tone: Tone) -> None:
-        """Write the plot's name, which links to the glossary entry `term`, and its most important value."""
+    def _draw_name(self) -> None:
+        """Write the plot's name, and the longest wait below or beside it."""
         area = self._area
-        name_y = area.bottom - 2 if self._has_name_column else area.y
-        end = self._canvas.put(area.x, name_y, name, Tone.DIM)
-        self._canvas.explain(area.x, name_y, end - area.x, term)
-        place = (area.x, name_y + 1) if self._has_name_column else (end + 1, name_y)
-        self._canvas.put(*place, figure, tone, bold=True)
+        y = area.bottom - 2 if self._has_name_column else area.y
+        end = self._canvas.put(area.x, y, "token wait", Tone.DIM)
+        self._canvas.explain(area.x, y, end - area.x, "token timeout")
+        text, tone = _describe_token_wait(self._run)
+        place = (area.x, y + 1) if self._has_name_column else (end + 1, y)
+        self._canvas.put(*place, text, tone, bold=True)
 
     def draw(self) -> None:
         """Draw the bars, the timeout, and the longest wait."""
@@ -97,11 +99,11 @@ class TokenWaitPlot:
         colors = [tint(tone, TOKEN_SHARES[tone]) for tone in tones]
         draw_bars(self._canvas, bars.x, bars.line_range, heights, colors)
         self._label_timeout(timeout_y)
-        self._label("token wait", "token timeout", *_describe_token_wait(run))
+        self._draw_name()
 
     def _label_timeout(self, y: int) -> None:
         """Label the timeout line at the right end of its longest visible segment."""
-        line = "".join(self._canvas.get_cell(x, y)[0] for x in self._bars.column_range)
+        line = "".join(self._canvas.get_character(x, y) for x in self._bars.column_range)
         room = max(re.findall("╌+", line), key=len, default="")
         timeout = f"timeout {self._run.timeouts.token_ns / SECOND:g} s"
         label = choose_label([f" token {timeout} ", f" {timeout} ", " timeout "], len(room) - 2)

@@ -27,10 +27,11 @@ def draw_slider(canvas: Canvas, area: Region, experiment: DialExperiment) -> lis
     length = max(1, area.width - 2 * inset)
     step = length / (len(labels) - 1)
     is_staggered = any(cell_len(first + second) / 2 + 1 > step for first, second in pairwise(labels))
-    track_y = area.y + is_staggered
+    track_y = area.y + 1 if is_staggered else area.y
 
     canvas.put(left, track_y, "─" * length, Tone.FAINT)
     canvas.put(left, track_y, "━" * round(step * experiment.index), Tone.DATA)
+    # The selected position is drawn last, so that no other label covers its own.
     for index in sorted(range(len(labels)), key=lambda index: index == experiment.index):
         x = left + round(index * step)
         label_y = area.y if is_staggered and index % 2 else track_y + 1
@@ -41,4 +42,4 @@ def draw_slider(canvas: Canvas, area: Region, experiment: DialExperiment) -> lis
             canvas.put(x, track_y, "○", Tone.DATA if index < experiment.index else Tone.FAINT)
             canvas.put_centered(x, label_y, labels[index], Tone.DIM)
     edges = [left + ceil((index - 0.5) * step) for index in range(len(labels) + 1)]
-    return [Region(start, area.y, end - start, 2 + is_staggered) for start, end in pairwise(edges)]
+    return [Region.from_corners(start, area.y, end, track_y + 2) for start, end in pairwise(edges)]

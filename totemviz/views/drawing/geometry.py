@@ -2,10 +2,7 @@
 
 from __future__ import annotations
 
-from typing import NamedTuple, TypeAlias
-
-Margin: TypeAlias = tuple[int, int, int, int]
-"""The number of cells at the top, right, bottom, and left, as in CSS."""
+from typing import NamedTuple
 
 
 class Offset(NamedTuple):
@@ -92,14 +89,16 @@ class Region(NamedTuple):
         y = max(container.y, min(self.y, container.bottom - self.height))
         return Region(x, y, self.width, self.height)
 
-    def grow(self, margin: Margin) -> Region:
-        """Return the region with a margin added around it."""
-        top, right, bottom, left = margin
+    def grow(self, *, top: int = 0, bottom: int = 0, left: int = 0, right: int = 0) -> Region:
+        """Return the region with a number of cells added at each edge."""
         width = max(0, self.width + left + right)
         height = max(0, self.height + top + bottom)
         return Region(self.x - left, self.y - top, width, height)
 
-    def shrink(self, margin: Margin) -> Region:
-        """Return the region with a margin removed from its edges."""
-        top, right, bottom, left = margin
-        return self.grow((-top, -right, -bottom, -left))
+    def shrink(self, *, top: int = 0, bottom: int = 0, left: int = 0, right: int = 0) -> Region:
+        """Return the region with a number of cells removed from each edge."""
+        return self.grow(top=-top, bottom=-bottom, left=-left, right=-right)
+
+    def pad(self, *, columns: int = 0, rows: int = 0) -> Region:
+        """Return the region with `columns` added at the left and the right, and `rows` at the top and the bottom."""
+        return self.grow(top=rows, bottom=rows, left=columns, right=columns)

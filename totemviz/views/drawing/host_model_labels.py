@@ -12,4 +12,5 @@ MODEL_EXPLANATIONS = {
 def list_model_labels(host_model: str) -> list[str]:
     """Return the labels of the `measured` or `article` model: with a long explanation, a short one, and none."""
     name = f"{host_model} model"
-    return [*(f"{name} ({explanation})" for explanation in MODEL_EXPLANATIONS.get(host_model, ())), name]
+    explained = [f"{name} ({explanation})" for explanation in MODEL_EXPLANATIONS.get(host_model, ())]
+    return [*explained, name]

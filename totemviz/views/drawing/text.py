@@ -38,7 +38,9 @@ def choose_label(labels: Iterable[str], width: int) -> str:
 @lru_cache(maxsize=4096)
 def choose_fitting_wording(width: int, *wordings: str) -> str:
     """Return the first of the wordings that is at most `width` cells wide, or else the last one, truncated."""
-    return choose_label(wordings, width) or (truncate(wordings[-1], width) if width > 1 else "")
+    if wording := choose_label(wordings, width):
+        return wording
+    return truncate(wordings[-1], width) if width > 1 else ""
 
 
 def truncate(text: str, width: int) -> str:
@@ -58,7 +60,10 @@ def fit_text(text: str, width: int) -> str:
 def wrap_text(text: str, width: int, rows: int) -> list[str]:
     """Wrap `text` into at most `rows` lines of `width` cells. If text is left over, end with an ellipsis."""
     lines = [line.plain.rstrip() for line in Text(escape_controls(text)).wrap(_CONSOLE, max(1, width))]
-    return lines if len(lines) <= rows else [*lines[: rows - 1], truncate(" ".join(lines[rows - 1 :]), width)]
+    if len(lines) <= rows:
+        return lines
+    rest = " ".join(lines[rows - 1 :])
+    return [*lines[: rows - 1], truncate(rest, width)]
 
 
 def measure_line(line: Line) -> int:
@@ -70,8 +75,9 @@ def clip_line(line: Line, width: int) -> Line:
     """Truncate a line to at most `width` cells. A span that is cut short ends with an ellipsis."""
     clipped: Line = []
     for text, tone in line:
-        clipped.append((truncate(text, width), tone))
-        width -= cell_len(clipped[-1][0])
+        shown = truncate(text, width)
+        clipped.append((shown, tone))
+        width -= cell_len(shown)
     return clipped
 
 

@@ -43,9 +43,9 @@ def _build_theme(name: str, depth: ColorDepth) -> Theme:
     """Collect the colors of a theme. A name that ends in "light" selects the light shades."""
     table = _COLORS[depth]
     if depth is ColorDepth.ANSI:
-        return Theme(f"totemviz-{name}", False, table)
+        return Theme(f"totemviz-{name}", is_light=False, colors=table)
     is_light = name.endswith("light")
-    colors = {role: values[is_light] for role, values in table["shades"].items()}
+    colors = {role: light if is_light else dark for role, (dark, light) in table["shades"].items()}
     colors |= table["senders"].get(name, {}) | table["hues"][name]
     if depth is ColorDepth.EIGHT_BIT:
         colors = {role: Color.from_ansi(number).get_truecolor().hex for role, number in colors.items()}

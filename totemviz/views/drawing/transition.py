@@ -77,11 +77,18 @@ class Move(NamedTuple):
         return self.sprite.leg is Leg.TOKEN or self.end == len(self.sprite.path) - 1
 
 
+class _Chip(NamedTuple):
+    """A moving sprite, and the cell that it has reached."""
+
+    sprite: Sprite
+    cell: Offset
+
+
 def list_moves(before: Still, after: Still) -> list[Move]:
     """Return the moves between two pictures, in chronological order."""
     if not after.follows(before):
         return []
-    moves = [*_iter_advances(before, after), *_iter_landings(before, after)]
+    moves = [*_iter_advances(before, after), *_iter_arrivals(before, after)]
     if before.canvas.subject != after.canvas.subject:  # Until the arrival, a box would show the wrong file's value.
         moves = [move for move in moves if move.sprite.leg <= Leg.SEND]
     if any(move.sprite.leg is Leg.SEND for move in moves):
@@ -92,7 +99,7 @@ def list_moves(before: Still, after: Still) -> list[Move]:
 
 
 def _release_goal(move: Move, crossed: Sequence[Offset]) -> Move:
-    """Clear the goal of a token or a red line if a message crosses that goal, and return the move.
+    """Clear the goal of a token or a stall's red line if a message crosses it, and return the move.
 
     The message makes the goal's previous content obsolete, so that content must not stay on the screen.
     """
@@ -108,32 +115,44 @@ def _pause_at_sender(move: Move, since_id: int) -> list[Move]:
     return [move._replace(end=pause, event_id=since_id), move._replace(start=pause, event_id=sys.maxsize)]
 
 
-def _continue(sprite: Sprite) -> Sprite:
+def _mark_in_flight(sprite: Sprite) -> Sprite:
     return sprite._replace(leg=Leg.FLIGHT) if sprite.leg is Leg.SEND else sprite
 
 
 def _iter_advances(before: Still, after: Still) -> Iterator[Move]:
+    """Yield the moves of the sprites that have advanced along their paths, or that have just left their origins."""
     for key, new in after.canvas.sprites.items():
         old = before.canvas.sprites.get(key)
-        if old and old.position < new.position and old.path == new.path and not old.is_lost:
-            yield Move(key, _continue(old)._replace(goal=new.goal, origin=new.origin), old.position, new.position, -1)
-        elif new.departure > before.event_id and not (old and old.departure == new.departure):
+        if old and _has_advanced(old, new):
+            sprite = _mark_in_flight(old)._replace(goal=new.goal, origin=new.origin)
+            yield Move(key, sprite, old.position, new.position, event_id=-1)
+        elif new.departure > before.event_id and (old is None or old.departure != new.departure):
             yield Move(key, new, new.origin, new.position, new.departure)
 
 
-def _iter_landings(before: Still, after: Still) -> Iterator[Move]:
+def _has_advanced(old: Sprite, new: Sprite) -> bool:
+    return old.position < new.position and old.path == new.path and not old.is_lost
+
+
+def _iter_arrivals(before: Still, after: Still) -> Iterator[Move]:
+    """Yield the last moves of the packets that are missing from the later picture because they have arrived."""
     packets = {key: old for key, old in before.canvas.sprites.items() if old.leg is Leg.SEND and not old.is_lost}
-    vanished = [key for key in packets if key not in after.canvas.sprites]
-    arrivals = after.list_arrivals(before.event_id) if vanished else {}
-    for key in filter(arrivals.__contains__, vanished):
-        yield Move(key, _continue(packets[key]), packets[key].position, len(packets[key].path) - 1, arrivals[key])
+    vanished = {key: packet for key, packet in packets.items() if key not in after.canvas.sprites}
+    if not vanished:
+        return
+    arrivals = after.list_arrivals(before.event_id)
+    for key, packet in vanished.items():
+        if key in arrivals:
+            yield Move(key, _mark_in_flight(packet), packet.position, len(packet.path) - 1, arrivals[key])
 
 
-def _pace(cells: Sequence[Offset]) -> list[Offset]:
+def _list_timed_cells(cells: Sequence[Offset]) -> list[Offset]:
     """Return a sprite's positions at equal time intervals. Crossing a row takes as long as crossing two columns."""
     paced = [cells[0]]
     for previous, cell in pairwise(cells):
-        paced += [cell] if cell.y == previous.y else [previous, cell]
+        if cell.y != previous.y:
+            paced.append(previous)
+        paced.append(cell)
     return paced
 
 
@@ -152,6 +171,7 @@ def _iter_phases(moves: Sequence[Move]) -> Iterator[list[Move]]:
 
 
 def _identify_phase(move: Move) -> int:
+    """Return a key that simultaneous moves share. The red lines of a stall grow one after the other."""
     return move.event_id if move.sprite.leg is Leg.STALL else move.sprite.leg
 
 
@@ -159,12 +179,12 @@ def _schedule(moves: Sequence[Move]) -> Iterator[tuple[Move, float, float]]:
     """Yield each move with the fractions of the transition at which it begins and ends."""
     yield from ((move, 0, 1) for move in moves if move.is_background)
     phases = list(_iter_phases([move for move in moves if not move.is_background]))
-    lengths = (max(len(_pace(move.cells)) for move in phase) for phase in phases)
+    lengths = (max(len(_list_timed_cells(move.cells)) for move in phase) for phase in phases)
     times = list(accumulate(lengths, initial=0))
     for phase, (start, end) in zip(phases, pairwise(times), strict=True):
         for move in phase:
             # The copies of a packet have the same speed, so that they stay together until their paths separate.
-            arrival = start + len(_pace(move.cells)) if move.sprite.leg is Leg.SEND else end
+            arrival = start + len(_list_timed_cells(move.cells)) if move.sprite.leg is Leg.SEND else end
             yield move, start / times[-1], arrival / times[-1]
 
 
@@ -177,7 +197,9 @@ class Transition:
 
     def __init__(self, before: Still, after: Still) -> None:
         self.moves = list_moves(before, after)
-        self._timetable = [(move, _pace(move.cells), start, end) for move, start, end in _schedule(self.moves)]
+        self._timetable = [
+            (move, _list_timed_cells(move.cells), start, end) for move, start, end in _schedule(self.moves)
+        ]
         self._old = _erase_departed(before.canvas, after.canvas) if self.moves else before.canvas
 
     def __bool__(self) -> bool:
@@ -192,18 +214,19 @@ class Transition:
         eased = (share + smoothstep) / 2  # With full easing, the middle of a lap would be too fast to follow.
         frame = picture.copy()
         arriving = []
-        chips: dict[Hashable, tuple[Sprite, Offset]] = {}
+        chips: dict[Hashable, _Chip] = {}
         for move, track, start, end in self._timetable:
             is_replaced = move.sprite.leg is Leg.TOKEN and move.key not in frame.sprites
             if eased >= end or is_replaced:
                 continue
-            ahead = track[int(max(0, eased - start) / (end - start) * len(track)) :]
+            progress = max(0, eased - start) / (end - start)
+            ahead = track[int(progress * len(track)) :]
             _erase(frame, move, ahead)
             if move.has_arrived:
                 arriving.append(move.sprite)
             has_left = start <= eased or move.event_id != move.sprite.departure
             if move.sprite.text and has_left:
-                chips.setdefault(move.key, (move.sprite, ahead[0]))
+                chips.setdefault(move.key, _Chip(move.sprite, ahead[0]))
         self._hold_goals(frame, arriving)
         # Messages pass behind a token that is at rest, so that it doesn't seem to carry them.
         resting = (each.covered for key, each in frame.sprites.items() if each.leg is Leg.TOKEN and key not in chips)
@@ -238,15 +261,17 @@ def _erase(frame: Canvas, move: Move, ahead: Sequence[Offset]) -> None:
         frame.restore({place: route[place] for place in route if frame.get_cell(*place) == (" ", Tone.PAGE)})
         return
     covered = frame.sprites[move.key].covered
-    frame.restore(covered if move.sprite.text else {place: covered[place] for place in covered.keys() & ahead})
+    if not move.sprite.text:  # A growing line keeps the part that it has already crossed.
+        covered = {place: covered[place] for place in covered.keys() & ahead}
+    frame.restore(covered)
 
 
-def _draw_chips(frame: Canvas, chips: Iterable[tuple[Sprite, Offset]]) -> None:
+def _draw_chips(frame: Canvas, chips: Iterable[_Chip]) -> None:
     """Draw each sprite centered on its cell. The copies of a packet share one chip until their paths separate."""
     drawn: dict[Hashable, list[Region]] = defaultdict(list)
-    for sprite, (x, y) in sorted(chips, key=lambda chip: chip[0].leg is Leg.TOKEN):  # Nothing covers the token.
+    for sprite, (x, y) in sorted(chips, key=lambda chip: chip.sprite.leg is Leg.TOKEN):  # Nothing covers the token.
         width = cell_len(sprite.text) + 2
         region = Region(x - width // 2, y, width, 1).translate_inside(Region(0, 0, frame.width, frame.height))
         if not any(map(region.overlaps, drawn[sprite.leg])):
-            drawn[sprite.leg].append(region.grow((0, 1, 0, 1)))
+            drawn[sprite.leg].append(region.pad(columns=1))
             frame.put_chip(region.x, region.y, sprite.text, sprite.tone)

@@ -18,6 +18,7 @@ Wire: TypeAlias = tuple[Offset, ...]
 IDLE_COLOR = Blend(Tone.LINE, Tone.FAINT, 0.5)
 
 _SIDES = {(-1, 0): 1, (1, 0): 2, (0, -1): 4, (0, 1): 8}
+"""One bit for each (column, row) direction: left, right, up, and down."""
 _ARROWS = {(-1, 0): "◀", (1, 0): "▶", (0, -1): "▲", (0, 1): "▼"}
 
 
@@ -34,12 +35,12 @@ def trace_wire(*corners: tuple[int, int]) -> Wire:
     """Return a wire through the given (column, row) points. Each segment runs horizontally and then vertically."""
     cells: list[Offset] = []
     for (x, y), (next_x, next_y) in pairwise(corners):
-        cells += (Offset(column, y) for column in _count(x, next_x))
-        cells += (Offset(next_x, row) for row in _count(y, next_y))
+        cells += (Offset(column, y) for column in _range_toward(x, next_x))
+        cells += (Offset(next_x, row) for row in _range_toward(y, next_y))
     return *cells, Offset(*corners[-1])
 
 
-def _count(start: int, stop: int) -> range:
+def _range_toward(start: int, stop: int) -> range:
     return range(start, stop, 1 if start < stop else -1)
 
 
@@ -56,6 +57,7 @@ def _list_stretches(wires: tuple[Wire, ...], stroke: Stroke) -> list[tuple[int, 
     for wire in wires:
         for before, cell, after in zip(wire, wire[1:], wire[2:], strict=False):
             sides[cell] |= _SIDES[_find_direction(cell, before)] | _SIDES[_find_direction(cell, after)]
+    # From right to left, each cell absorbs the stretch that starts in the next column.
     texts: dict[tuple[int, int], str] = {}
     for (x, y), index in sorted(sides.items(), reverse=True):
         texts[x, y] = stroke.value[index] + texts.pop((x + 1, y), "")

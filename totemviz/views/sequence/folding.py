@@ -11,7 +11,7 @@ from totemviz.formatting import format_count
 from totemviz.model.narration.formatting import format_seqs
 from totemviz.protocols.totem.states import RECOVERY
 from totemviz.views.drawing.palette import Tone
-from totemviz.views.sequence.rows import Emphasis, Row, RowKind
+from totemviz.views.sequence.rows import Row, RowKind, RowLabel
 
 CONTEXT_ROWS = 2
 """The routine rows that stay visible on each side of a fold. With three nodes, they complete a lap."""
@@ -49,8 +49,13 @@ def fold_rows(rows: Sequence[Row], detail: Detail, current: Row | None = None) -
     def can_fold(row: Row) -> bool:
         return row.is_routine and row is not current and (detail is Detail.ESSENTIAL or not row.is_background)
 
-    shown = select_rows(rows, detail)
-    return [row for folds, run in groupby(shown, can_fold) for row in (_fold_run([*run]) if folds else run)]
+    folded: list[Row] = []
+    for is_foldable, run in groupby(select_rows(rows, detail), can_fold):
+        if is_foldable:
+            folded += _fold_run(list(run))
+        else:
+            folded += run
+    return folded
 
 
 def _fold_run(run: list[Row]) -> Iterator[Row]:
@@ -62,9 +67,12 @@ def _fold_run(run: list[Row]) -> Iterator[Row]:
     context = 0 if is_forming else CONTEXT_ROWS
     has_fold = len(run) >= 2 * context + MIN_FOLDED_ROWS
     middle = range(context, len(run) - context) if has_fold else range(0)
-    for is_hidden, group in groupby(enumerate(run), lambda item: item[0] in middle or item[1].is_background):
-        rows = [row for _, row in group]
-        yield from _summarize(rows) if is_hidden else rows
+    hidden = {row for index, row in enumerate(run) if index in middle or row.is_background}
+    for is_hidden, rows in groupby(run, lambda row: row in hidden):
+        if is_hidden:
+            yield from _summarize(list(rows))
+        else:
+            yield from rows
 
 
 def _is_in_recovery(row: Row) -> bool:
@@ -94,7 +102,7 @@ def _summarize(rows: list[Row]) -> Iterator[Row]:
         for nodeid, line in rows[0].lifelines.items()
     }
     for text in _describe_packets(rows):
-        yield Row(RowKind.FOLD, rows[0].event, Tone.FAINT, ((text, Emphasis.NONE),), lifelines)
+        yield Row(RowKind.FOLD, rows[0].event, Tone.FAINT, (RowLabel(text),), lifelines)
 
 
 def _describe_packets(rows: list[Row]) -> list[str]:
@@ -133,7 +141,7 @@ def _describe_tokens(tokens: list[Row]) -> str:
         text = format_count(len(tokens), "more attempt")
     if all(map(_is_in_recovery, tokens)):
         return f"{text} in recovery"
-    fields = {(row.labels[0][0], row.labels[1][0]) for row in tokens}
+    fields = {(seq.text, aru.text) for seq, aru, _ in (row.labels for row in tokens)}
     if len(fields) == 1:
         text += f" with {', '.join(fields.pop())}"
     return text

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable
 from enum import Enum, auto
+from posixpath import basename
 from typing import Any, NamedTuple
 
 import msgspec
@@ -76,6 +77,20 @@ class Emphasis(Enum):
     SUBJECT = auto()
 
 
+class RowLabel(NamedTuple):
+    """One part of the text of a row, such as a field of the token."""
+
+    text: str
+    emphasis: Emphasis = Emphasis.NONE
+
+
+class Note(NamedTuple):
+    """A sentence for the margin that says what is special about a row."""
+
+    text: str
+    tone: Tone
+
+
 class Lifeline(NamedTuple):
     """The state of a node in one row.
 
@@ -102,7 +117,7 @@ class Row(msgspec.Struct, eq=False):
         targets: The IDs of the nodes that the packet is for.
         outcomes: By node ID, the event in which the packet arrived or was dropped. In an `EVENT` row, the events.
         readers: The IDs of the nodes that have read the packet.
-        note: A sentence for the margin that says what is special about the row, or None.
+        note: The note in the margin, or None.
         is_routine: Whether the row tells nothing new, so that it can be folded.
         is_background: Whether the row is HA or status traffic.
         is_minor: Whether the row is left out by default, because it would distract from the packets between nodes.
@@ -113,12 +128,12 @@ class Row(msgspec.Struct, eq=False):
     kind: RowKind
     event: Event
     tone: Tone
-    labels: tuple[tuple[str, Emphasis], ...]
+    labels: tuple[RowLabel, ...]
     lifelines: dict[int, Lifeline]
     targets: tuple[int, ...] = ()
     outcomes: dict[int, Event] = {}
     readers: set[int] = set()
-    note: Span | None = None
+    note: Note | None = None
     is_routine: bool = False
     is_background: bool = False
     is_minor: bool = False
@@ -169,8 +184,8 @@ class RowBuilder:
         self._previous_tokens: dict[totem.RingId, wire.Token] = {}
         self._previous_joins: dict[int, tuple[tuple[int, ...], ...]] = {}
         self._latest_shown_seqs: dict[totem.RingId, int] = {}
-        self._visit_notes: dict[int, Span] = {}
-        self._join_notes: dict[int, Span] = {}
+        self._visit_notes: dict[int, Note] = {}
+        self._join_notes: dict[int, Note] = {}
         self._resend_event_id = -1
         self._latest_arrival: _Arrival | None = None
         self._latest_receipt: Event | None = None
@@ -239,7 +254,7 @@ class RowBuilder:
             if row.event.id <= report.cause:
                 break
 
-    def _add_row(self, kind: RowKind, event: Event, tone: Tone, *labels: tuple[str, Emphasis]) -> Row:
+    def _add_row(self, kind: RowKind, event: Event, tone: Tone, *labels: RowLabel) -> Row:
         self.rows.append(Row(kind, event, tone, labels, self._read_lifelines()))
         return self.rows[-1]
 
@@ -263,11 +278,12 @@ class RowBuilder:
     def _add_event(self, event: Event, label: Span | None) -> None:
         if label is None:
             return
-        mark = "≈ " if self._state.is_from_logs and event.inferred else ""
-        text = mark + label[0]
+        text, tone = label
+        if self._state.is_from_logs and event.inferred:
+            text = f"≈ {text}"
         row = self._find_shared_row(event, text)
         if row is None:
-            row = self._add_row(RowKind.EVENT, event, label[1], (text, Emphasis.NONE))
+            row = self._add_row(RowKind.EVENT, event, tone, RowLabel(text))
         row.outcomes[event.node] = event
 
     def _find_shared_row(self, event: Event, text: str) -> Row | None:
@@ -318,7 +334,7 @@ class RowBuilder:
             case wire.CommitToken():
                 row = self._add_commit_token(event, packet)
             case _:
-                row = self._add_row(RowKind.CONTROL, event, Tone.DIM, (PACKET_LABELS[body.kind], Emphasis.NONE))
+                row = self._add_row(RowKind.CONTROL, event, Tone.DIM, RowLabel(PACKET_LABELS[body.kind]))
         row.targets = (body.target,) if body.target else self._list_recipients(event.node, row.kind)
         is_solitary = {*row.targets} <= {event.node} and row.kind is not RowKind.JOIN and not row.has_subject
         row.is_minor = is_solitary and not is_filtered and self._has_larger_ring()
@@ -344,9 +360,11 @@ class RowBuilder:
         has_timed_out = event.cause == self._resend_event_id >= 0
         # A hold cancel message or the hold timer can also make a node send a token that it has already passed on.
         # The retransmit timer can expire while a token is held, and then sends it for the first time.
-        if token == self._sent_tokens.get(event.node, token if has_timed_out else None):
+        last_sent = self._sent_tokens.get(event.node)
+        is_resent = has_timed_out if last_sent is None else token == last_sent
+        if is_resent:
             row = self._add_row(RowKind.TOKEN, event, Tone.TOKEN, *_label_token(token, token))
-            row.note = (f"{name} resends the token.", Tone.DIM)
+            row.note = Note(f"{name} resends the token.", Tone.DIM)
             row.is_resent = True
             row.is_routine = not has_timed_out or self._resent_token_seqs.get(event.node) == token.token_seq
             if has_timed_out:
@@ -359,8 +377,10 @@ class RowBuilder:
         row = self._add_row(RowKind.TOKEN, event, Tone.TOKEN, *_label_token(token, previous_token))
         row.note = self._visit_notes.pop(event.node, None)
         is_next_hop = token.token_seq == previous_token.token_seq + 1  # A capture or a filter can omit some hops.
-        if is_next_hop and row.labels[1][1] is Emphasis.SUBJECT and (row.note is None or row.note[1] is Tone.DIM):
-            row.note = f"{name} {'raises' if token.aru > previous_token.aru else 'lowers'} aru.", Tone.HEAD
+        _, aru_label, _ = row.labels
+        has_important_note = row.note is not None and row.note.tone is not Tone.DIM
+        if is_next_hop and aru_label.emphasis is Emphasis.SUBJECT and not has_important_note:
+            row.note = Note(f"{name} {'raises' if token.aru > previous_token.aru else 'lowers'} aru.", Tone.HEAD)
         has_shown_message = previous_token.seq < self._latest_shown_seqs.get(token.ring_id, 0)
         row.is_routine = not (has_shown_message or row.has_subject or row.note)
         return row
@@ -372,15 +392,17 @@ class RowBuilder:
         if readings and message and readings.discarded_before < message.seq <= readings.discarded:
             first = readings.discarded_before + 1 if readings.discarded_before >= 0 else message.seq
             seqs = format_seqs(range(first, readings.discarded + 1))
-            self._visit_notes[nodeid] = f"{format_node(self._state, nodeid)} discards its copy of {seqs}.", Tone.TEXT
+            self._visit_notes[nodeid] = Note(
+                f"{format_node(self._state, nodeid)} discards its copy of {seqs}.", Tone.TEXT
+            )
 
     def _note_gap(self, nodeid: int, body: totem.RetransmitChecked) -> None:
         """Remember what a node did about missing messages, for the row of the token that it passes on."""
         name = format_node(self._state, nodeid)
         if body.requested:
-            self._visit_notes[nodeid] = f"{name} requests {format_seqs(body.requested)}.", Tone.HEAD
+            self._visit_notes[nodeid] = Note(f"{name} requests {format_seqs(body.requested)}.", Tone.HEAD)
         elif waiting := [seq for seq, visits in body.missing if visits == 2]:  # At the first visit, it lowers aru.
-            self._visit_notes[nodeid] = f"{name} waits for {format_seqs(waiting)}.", Tone.DIM
+            self._visit_notes[nodeid] = Note(f"{name} waits for {format_seqs(waiting)}.", Tone.DIM)
 
     def _add_message(self, event: Event, packet: wire.Mcast, data: bytes) -> Row:
         message = self._state.multicasts.find_by_event(event.id)
@@ -390,14 +412,14 @@ class RowBuilder:
         is_background = all(content.purpose in BACKGROUND_PURPOSES for content in contents)
         is_file_change = has_purpose(contents, Purpose.FILE_CHANGE)
         name = choose_fitting_wording(MAX_LABEL_WIDTH, *label_message(self._state, contents))
-        label = f"{seq}  {name}", Emphasis.SUBJECT if is_file_change else Emphasis.NONE
+        label = RowLabel(f"{seq}  {name}", Emphasis.SUBJECT if is_file_change else Emphasis.NONE)
         row = self._add_row(RowKind.MESSAGE, event, Tone.DATA, label)
         row.seq = seq
         name = format_node(self._state, event.node)
         if is_recovered:
-            row.note = f"{name} resends an old message.", Tone.HEAD
+            row.note = Note(f"{name} resends an old message.", Tone.HEAD)
         elif message is not None and message.was_resent:
-            row.note = f"{name} resends its copy.", Tone.HEAD
+            row.note = Note(f"{name} resends its copy.", Tone.HEAD)
         row.is_background = row.is_routine = is_background and row.note is None
         if not row.is_background:
             self._latest_shown_seqs[packet.ring_id] = packet.seq
@@ -407,10 +429,10 @@ class RowBuilder:
         sets = tuple(sorted(join.proc)), tuple(sorted(join.failed))
         previous = self._previous_joins.get(event.node, (None, None))
         self._previous_joins[event.node] = sets
-        labels = [("join", Emphasis.NONE)]
+        labels = [RowLabel("join")]
         for name, now, before in zip(("proc", "fail"), sets, previous, strict=True):
             emphasis = Emphasis.NONE if now == before else Emphasis.CHANGED
-            labels.append((f"{name} {format_node_set(self._state, now)}", emphasis))
+            labels.append(RowLabel(f"{name} {format_node_set(self._state, now)}", emphasis))
         row = self._add_row(RowKind.JOIN, event, Tone.MEMBERSHIP, *labels)
         row.is_routine = sets == previous
         row.note = self._join_notes.pop(event.cause, None)
@@ -429,7 +451,9 @@ class RowBuilder:
         _, previous = self._previous_joins.get(event.node, ((), ()))
         if failed != previous and failed == tuple(sorted(received.failed)):
             source = format_node(self._state, arrival.row.event.node)
-            self._join_notes[event.id] = f"{format_node(self._state, event.node)} adopts {source}'s set.", Tone.HEAD
+            self._join_notes[event.id] = Note(
+                f"{format_node(self._state, event.node)} adopts {source}'s set.", Tone.HEAD
+            )
 
     def _note_merge(self, event: Event) -> None:
         """If a packet from outside its membership has just made a node gather, point out that packet."""
@@ -444,18 +468,18 @@ class RowBuilder:
             row.targets += (event.node,)
             row.outcomes[event.node] = receipt
             row.readers.add(event.node)
-        row.note = row.note or (f"This makes {format_node(self._state, event.node)} gather.", Tone.HEAD)
+        row.note = row.note or Note(f"This makes {format_node(self._state, event.node)} gather.", Tone.HEAD)
         row.is_background = row.is_routine = False
 
     def _add_commit_token(self, event: Event, token: wire.CommitToken) -> Row:
         lap = "first lap" if token.token_seq <= len(token.addr) else "second lap"
-        labels = ("commit", Emphasis.CHANGED), (lap, Emphasis.NONE)
+        labels = RowLabel("commit", Emphasis.CHANGED), RowLabel(lap)
         row = self._add_row(RowKind.COMMIT_TOKEN, event, Tone.MEMBERSHIP, *labels)
         entries = (
             f"{format_node(self._state, nodeid)} {entry.aru if entry.ring_id.rep else '?'}"
             for nodeid, entry in zip(token.addr, token.entries, strict=True)
         )
-        row.note = f"aru: {', '.join(entries)}", Tone.TEXT
+        row.note = Note(f"aru: {', '.join(entries)}", Tone.TEXT)
         return row
 
     def _add_outcome(self, event: Event, body: ev.DatagramReceived | ev.DatagramDropped | ev.DatagramQueued) -> None:
@@ -488,7 +512,7 @@ class RowBuilder:
         lacking = [nodeid for nodeid in sorted(missed) if not has_arrived(row.outcomes[nodeid])]
         if lacking:
             verb = pluralize(lacking, "lacks", "lack")
-            row.note = f"{format_nodes(self._state, lacking)} {verb} {row.seq}.", Tone.PROBLEM
+            row.note = Note(f"{format_nodes(self._state, lacking)} {verb} {row.seq}.", Tone.PROBLEM)
             row.is_background = row.is_routine = False
 
     def _add_arrival(self, row: Row, event: Event, body: ev.DatagramReceived) -> None:
@@ -522,25 +546,27 @@ class RowBuilder:
             row.tone = Tone.DIM
             row.is_routine &= row.event.node not in self._nodes_with_lost_resend
             self._nodes_with_lost_resend.discard(row.event.node)
-            row.note = f"{name} ignores {format_node(self._state, row.event.node)}'s resend.", Tone.DIM
+            row.note = Note(f"{name} ignores {format_node(self._state, row.event.node)}'s resend.", Tone.DIM)
         elif row.note is None:
-            row.note = f"{name} ignores a duplicate.", Tone.DIM
+            row.note = Note(f"{name} ignores a duplicate.", Tone.DIM)
             row.is_routine &= self._has_shown_duplicate
             self._has_shown_duplicate = True
 
 
-def _label_token(token: wire.Token, previous: wire.Token) -> list[tuple[str, Emphasis]]:
+def _label_token(token: wire.Token, previous: wire.Token) -> list[RowLabel]:
     """Return the seq, aru, and rtr of a token, with emphasis on what differs from the previous hop."""
 
     def emphasize(is_changed: bool, reports_gap: bool) -> Emphasis:
-        return Emphasis.NONE if not is_changed else Emphasis.SUBJECT if reports_gap else Emphasis.CHANGED
+        if not is_changed:
+            return Emphasis.NONE
+        return Emphasis.SUBJECT if reports_gap else Emphasis.CHANGED
 
     has_gap = token.aru < token.seq or previous.aru < previous.seq
     requested = format_seqs([seq for _, seq in token.rtr]) if token.rtr else "–"
     return [
-        (f"seq {token.seq}", emphasize(token.seq != previous.seq, False)),
-        (f"aru {'–' if token.aru == NO_ARU else token.aru}", emphasize(token.aru != previous.aru, has_gap)),
-        (f"rtr {requested}", emphasize(token.rtr != previous.rtr, bool(token.rtr))),
+        RowLabel(f"seq {token.seq}", emphasize(token.seq != previous.seq, reports_gap=False)),
+        RowLabel(f"aru {'–' if token.aru == NO_ARU else token.aru}", emphasize(token.aru != previous.aru, has_gap)),
+        RowLabel(f"rtr {requested}", emphasize(token.rtr != previous.rtr, bool(token.rtr))),
     ]
 
 
@@ -608,7 +634,7 @@ def _label_with_state(state: ClusterState, event: ev.Event) -> Span | None:
         case totem.MembershipInstalled(ring_id=ring_id, members=members):
             text = f"new membership {ring_id}"
             tone = Tone.HEAD
-            if members[1:]:  # Only the packets of a shared ring show when it forms.
+            if len(members) > 1:  # Only the packets of a shared ring show when it forms.
                 return text, tone
         case corosync.QuorumChanged(quorate=quorate):
             text, tone = ("quorate", Tone.SUCCESS) if quorate else ("no quorum", Tone.PROBLEM)
@@ -659,9 +685,7 @@ _LABELS: dict[type, Callable[[Any], Span | None]] = {
         ("has the QDevice's vote", Tone.SUCCESS) if body.votes else (f"QDevice: {body.vote}", Tone.PROBLEM)
     ),
     ev.WriteStarted: lambda body: (
-        (f"client {'writes' if body.size else 'changes'} {body.path.rpartition('/')[2]}", Tone.DATA)
-        if body.write > 0
-        else None
+        (f"client {'writes' if body.size else 'changes'} {basename(body.path)}", Tone.DATA) if body.write > 0 else None
     ),
     ev.WriteFinished: _label_finished_write,
     corosync.DaemonExited: lambda body: ("corosync exits", Tone.PROBLEM),

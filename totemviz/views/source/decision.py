@@ -153,10 +153,12 @@ def _follows_packet(context: RenderContext, event: Event) -> bool:
     """Return whether an event is the reaction to a packet rather than to a timer."""
     packet = _find_origin(context, event, ev.DatagramReceived)
     timer = _find_origin(context, event, ev.TimerExpired)
-    return packet is not event and not packet.id < timer.id < event.id
+    is_timer_later = packet.id < timer.id < event.id
+    return packet is not event and not is_timer_later
 
 
 def _find_special_function(context: RenderContext, event: Event) -> Function | None:
+    """Return the function of the `Case` that matches an event, or None."""
     state = context.state
     match event.body:
         case totem.RetransmitChecked() as check if check.resent:

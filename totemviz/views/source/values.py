@@ -94,7 +94,7 @@ def _read_multicast(state: ClusterState, event: Event, sent: totem.MessagesMulti
 
 def _read_pass(state: ClusterState, event: Event, passed: totem.TokenPassed) -> _Fields:
     incoming = get_incoming_token(state, passed)
-    owners = (token.aru_addr and format_node(state, token.aru_addr) for token in (incoming, passed))
+    owners = (format_node(state, token.aru_addr) if token.aru_addr else 0 for token in (incoming, passed))
     return {
         "node.aru": UNKNOWN if state.is_recorded else passed.my_aru,
         "token.seq": passed.seq,

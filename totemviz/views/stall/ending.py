@@ -1,4 +1,4 @@
-"""The ending of one cluster: its dominoes in the order in which they fell, and a time axis."""
+"""The summary of one cluster after its run: a block, called a domino, for each consequence, and a time axis."""
 
 from __future__ import annotations
 
@@ -34,8 +34,10 @@ def draw_ending(canvas: Canvas, area: Region, cluster: StallCluster) -> None:
         y = _draw_blocks(canvas, area, cluster, spans, row_count)
     else:
         y = _draw_list(canvas, area, spans)
+    if y + 2 < area.bottom:  # There is room for a blank row on each side of the axis.
+        y += 1
     if y < area.bottom:
-        _draw_axis(canvas, Region(area.x, y + 1 if y + 2 < area.bottom else y, area.width, 1), cluster, spans)
+        _draw_axis(canvas, Region(area.x, y, area.width, 1), cluster, spans)
 
 
 def _draw_blocks(canvas: Canvas, area: Region, cluster: StallCluster, spans: list[Span], row_count: int) -> int:

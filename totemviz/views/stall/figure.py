@@ -14,7 +14,7 @@ from totemviz.views.drawing.palette import SENDER_TONES, TINT, Blend, Paint, Ton
 from totemviz.views.drawing.text import choose_label
 from totemviz.views.drawing.wires import IDLE_COLOR, Stroke, draw_border, draw_wires, trace_wire
 
-_MIN_ROOMY_WIDTH = 66
+_MIN_WIDE_WIDTH = 66
 _MIN_BOX_WIDTH = len("│blocked│")
 _TAIL_LENGTH = 7
 _WRITE_CELL_NS = 500 * MS
@@ -42,14 +42,14 @@ class Figure:
         self._token_laps = token_laps
         self._is_faded = is_faded
         self._red: Paint = _FADED_RED if is_faded else Tone.PROBLEM
-        self._is_roomy = area.width >= _MIN_ROOMY_WIDTH
-        self._name = "node C" if self._is_roomy else "C"
+        self._is_wide = area.width >= _MIN_WIDE_WIDTH
+        self._name_of_c = "node C" if self._is_wide else "C"
         self._y = area.y + area.height // 2
-        self._ring = area._replace(width=area.width // 4 if self._is_roomy else area.width // 4 - 1)
-        left = self._ring.right + (4 if self._is_roomy else 1)
-        right = area.right - 1 if self._is_roomy else area.right
+        self._ring = area._replace(width=area.width // 4 if self._is_wide else area.width // 4 - 1)
+        left = self._ring.right + (4 if self._is_wide else 1)
+        right = area.right - 1 if self._is_wide else area.right
         width = max(_MIN_BOX_WIDTH, area.width // 14 * 2 + 1)  # An odd width centers the words.
-        self._corosync = Region(left, self._y - 1, width + (2 if self._is_roomy else 1), 3)
+        self._corosync = Region(left, self._y - 1, width + (2 if self._is_wide else 1), 3)
         self._disk = Region(right - width, self._y - 1, width, 3)
         self._pmxcfs = Region((self._corosync.right + self._disk.x - width + 1) // 2, self._y - 1, width, 3)
 
@@ -65,7 +65,7 @@ class Figure:
     def _draw_node(self) -> None:
         chain = self._chain
         if not chain.is_fenced:
-            left = self._ring.right - 2 - len(self._name) // 2
+            left = self._ring.right - 2 - len(self._name_of_c) // 2
             self._canvas.shade(*Region.from_corners(left, self._y - 1, self._area.right, self._area.bottom), Tone.BOX)
         self._draw_wire(self._corosync, self._pmxcfs, "waits" if chain.waits_for_pmxcfs else "")
         call = "fsync" if chain.is_in_fsync else "write"
@@ -75,7 +75,7 @@ class Figure:
         self._draw_box(COROSYNC, self._corosync, "blocked" if chain.is_corosync_blocked else "")
         self._draw_box(PMXCFS, self._pmxcfs, "blocked" if chain.is_pmxcfs_blocked else "")
         self._draw_box(DISK, self._disk, "stalled" if chain.is_disk_stalled else "")
-        self._canvas.hotspots.append(Hotspot(self._disk.grow((1, 1, 1, 1)), command="fault"))
+        self._canvas.hotspots.append(Hotspot(self._disk.pad(columns=1, rows=1), command="fault"))
 
     def _draw_wire(self, left: Region, right: Region, wait: str) -> None:
         """Draw the wire between two boxes, as a red arrow with the caption `wait` if the left box is waiting."""
@@ -127,9 +127,10 @@ class Figure:
         top = self._ring.y
         right = self._ring.right - 1
         bottom = self._ring.bottom - 1
-        closed_right = right - 2 - len(self._name) // 2 if self._is_roomy else right - 2
+        # Once node C is removed, the ring closes to the left of its name.
+        closed_right = right - 2 - len(self._name_of_c) // 2 if self._is_wide else right - 2
         middle = (left + closed_right + 1) // 2
-        places = {Offset(middle, top): "A", Offset(middle, bottom): "B", Offset(right, self._y): self._name}
+        places = {Offset(middle, top): "A", Offset(middle, bottom): "B", Offset(right, self._y): self._name_of_c}
         if chain.is_removed:
             right = closed_right
         # The token passes A, B, and C counterclockwise.
@@ -142,11 +143,11 @@ class Figure:
         else:
             draw_wires(self._canvas, (closed_loop,), Tone.FAINT, Stroke.DASHED)
         for (place, name), tone in zip(places.items(), SENDER_TONES, strict=False):
-            is_off = chain.is_fenced and name == self._name
-            label = f" {name} " if self._is_roomy or name != self._name else name
+            is_off = chain.is_fenced and name == self._name_of_c
+            label = f" {name} " if self._is_wide or name != self._name_of_c else name
             self._canvas.put_centered(place.x, place.y, label, Tone.FAINT if is_off else tone, bold=True)
         if token is not None:
-            members = {place: name for place, name in places.items() if name != self._name or not chain.is_removed}
+            members = {place: name for place, name in places.items() if name != self._name_of_c or not chain.is_removed}
             self._draw_token(token, members)
         self._draw_legend(middle, closed_right - left - 1)
 
@@ -155,7 +156,9 @@ class Figure:
         # A cell is twice as high as it is wide, so the token stays twice as long in a cell of a vertical side.
         path: list[Offset] = []
         for cell in loop:
-            path += [cell] if cell.y in (self._ring.y, self._ring.bottom - 1) else [cell, cell]
+            path.append(cell)
+            if self._ring.y < cell.y < self._ring.bottom - 1:
+                path.append(cell)
         index = int(self._token_laps % 1 * len(path))
         tail = dict.fromkeys(path[index - back] for back in range(_TAIL_LENGTH))
         draw_wires(self._canvas, (tuple(tail),), Tone.TOKEN, Stroke.HEAVY)

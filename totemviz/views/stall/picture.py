@@ -11,7 +11,6 @@ from totemviz.lessons.stall.run import FAST_SPEED, StallRun
 from totemviz.lessons.stall.text import MAX_NOTE_LENGTH, TITLES, describe_cluster, format_wait
 from totemviz.views.drawing.canvas import Canvas
 from totemviz.views.drawing.geometry import Region
-from totemviz.views.drawing.host_model_labels import list_model_labels
 from totemviz.views.drawing.palette import TINT, Blend, Tone
 from totemviz.views.drawing.text import Line, choose_label, measure_line, wrap_text
 from totemviz.views.stall.bar import draw_countdown
@@ -65,8 +64,8 @@ def draw_stall(
 ) -> Canvas:
     """Draw a run in `width` × `height` cells, with `note` below the clusters.
 
-    The first of `statuses` that fits is beside the clock. The note is omitted if it doesn't fit, unless it is the
-    verdict. If only one cluster fits, it is the last one. `flat` is as for `Canvas`.
+    The first of `statuses` that fits is beside the clock. The note is omitted if it doesn't fit, unless the run
+    has ended. If only one cluster fits, it is the last one. `flat` is as for `Canvas`.
     """
     canvas = Canvas(width, height, flat=flat)
     has_room_for_all = len(run.clusters) * _SPACINGS[-1].height < height
@@ -92,9 +91,9 @@ def draw_stall(
     area = Region((width - own_width) // 2, max(0, room - count * rows) // 2, own_width, rows)
     for cluster in clusters:
         canvas.fill(area._replace(height=1), Tone.BLOCK)
-        inner = area.shrink((0, margin, 0, margin))
+        inner = area.shrink(left=margin, right=margin)
         _draw_heading(canvas, inner._replace(height=1 + spacing.top), run, cluster)
-        _draw_cluster(canvas, inner.shrink((1 + spacing.top, 0, 0, 0)), run, cluster, spacing)
+        _draw_cluster(canvas, inner.shrink(top=1 + spacing.top), run, cluster, spacing)
         area = area.translate((0, rows))
     if note_rows:
         for y, line in enumerate(wrap_text(note, text_width, note_rows), area.y):
@@ -107,7 +106,7 @@ def _draw_heading(canvas: Canvas, area: Region, run: StallRun, cluster: StallClu
     """Draw the title, the sentence, and the name of the model. If there is room, the sentence is beside the title."""
     title = TITLES[cluster.model]
     sentence = describe_cluster(run, cluster)
-    setup = list_model_labels(cluster.model.value)[-1]
+    setup = f"{cluster.model.value} model"
     if run.has_ha:
         setup += " with HA"
     if area.width >= _MIN_WIDTH_FOR_ONE_LINE:
@@ -115,7 +114,7 @@ def _draw_heading(canvas: Canvas, area: Region, run: StallRun, cluster: StallClu
         canvas.put(area.x, area.y + 1, setup, Tone.FAINT)
     elif len(sentence) <= area.width or area.height > 2:
         canvas.put_right(area.right, area.y, choose_label([setup], area.width - len(title) - 2), Tone.FAINT)
-        _draw_text(canvas, area.shrink((1, 0, 0, 0)), sentence)
+        _draw_text(canvas, area.shrink(top=1), sentence)
     else:
         _draw_text(canvas, area, f"{title}: {sentence}")
     canvas.put(area.x, area.y, title, Tone.HEAD, bold=True)

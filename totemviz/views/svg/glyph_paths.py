@@ -117,10 +117,12 @@ def _trace_lines(character: str, count: int) -> tuple[GlyphPath, ...] | None:
         _, paint = arms.values()
         curve = f"q0 {-vertical:g} {horizontal:g} {-vertical:g}"
         return _repeat([GlyphPath(paint, middle_x, middle_y + vertical, curve)], count)
+    overlap_px = 0.0
+    if len(arms) > 1:  # The arms overlap to fill the corner.
+        overlap_px = 1.5 if "HEAVY" in name else 0.5
     paths = []
     for direction, paint in arms.items():
         step_x, step_y = _DIRECTIONS[direction]
-        overlap_px = (1.5 if "HEAVY" in name else 0.5) if len(arms) > 1 else 0  # This fills the corner.
         length_px = lengths_px[direction] + (step_x + step_y) * overlap_px
         start = middle_x - step_x * overlap_px, middle_y - step_y * overlap_px
         paths.append(GlyphPath(paint, *start, f"{'h' if step_x else 'v'}{length_px:g}"))
@@ -135,6 +137,7 @@ def _parse_arms(name: str) -> dict[str, str]:
     for part in name.split(" AND "):
         weight = next((word for word in _STROKE_WIDTHS_PX if word in part), weight)
         paint = f'stroke="{{color}}" stroke-width="{_STROKE_WIDTHS_PX[weight]}"'
-        paint += ' stroke-dasharray="2.5 2"' if "DASH" in name else ""
+        if "DASH" in name:
+            paint += ' stroke-dasharray="2.5 2"'
         arms |= {word: paint for word in part.split() if word in _DIRECTIONS}
     return arms

@@ -76,6 +76,13 @@ class _Shape(NamedTuple):
     markup: str
 
 
+class _Group(NamedTuple):
+    """The layer and the consecutive frames that some shapes have in common."""
+
+    layer: _Layer
+    frames: range
+
+
 class _Run(NamedTuple):
     """Adjacent cells that have the same style."""
 
@@ -101,13 +108,13 @@ def render_svg(
     screens = [list(_split_into_runs(frame.rows, theme)) for frame in frames]
     width_px = CELL_WIDTH_PX * max(run.column + cell_len(run.text) for runs in screens for run in runs)
     height_px = CELL_HEIGHT_PX * max(len(frame.rows) for frame in frames)
-    page = Counter(run.background for run in screens[0] for _ in run.text).most_common(1)[0][0]
-    groups = _group_by_lifetime(
-        [
-            dict.fromkeys((*_draw_runs(runs, page), *map(_draw_outline, frame.outlines)))
-            for frame, runs in zip(frames, screens, strict=True)
-        ]
-    )
+    backgrounds = Counter(run.background for run in screens[0] for _ in run.text)
+    page = max(backgrounds, key=lambda color: backgrounds[color])
+    shapes_by_frame = [
+        dict.fromkeys((*_draw_runs(runs, page), *map(_draw_outline, frame.outlines)))
+        for frame, runs in zip(frames, screens, strict=True)
+    ]
+    groups = _group_by_lifetime(shapes_by_frame)
 
     still_index %= len(frames)
     names = {frame_range: f"f{frame_range.start}-{frame_range.stop}" for _, frame_range in groups}
@@ -115,7 +122,8 @@ def render_svg(
     body = []
     for (layer, frame_range), shapes in groups.items():
         attributes = f' class="{names[frame_range]}"' if frame_range in names else ""
-        attributes += "" if still_index in frame_range else ' visibility="hidden"'
+        if still_index not in frame_range:
+            attributes += ' visibility="hidden"'
         body.append(f"<g{attributes}>{_write_shapes(layer, shapes)}</g>\n")
     return (
         f'<svg xmlns="http://www.w3.org/2000/svg" role="img" width="{width_px}" height="{height_px}" '
@@ -148,11 +156,19 @@ def _split_into_runs(rows: Rows, theme: TerminalTheme) -> Iterator[_Run]:
                 color, background = background, color
             if style.dim:
                 color = blend_rgb(color, background, 0.35)
-            font = ' font-weight="700"' if style.bold else ""
-            font += ' font-style="italic"' if style.italic else ""
-            font += ' text-decoration="underline"' if style.underline else ""
-            yield _Run(column, row, text, color.hex, background.hex, font)
+            yield _Run(column, row, text, color.hex, background.hex, _write_font(style))
             column += cell_len(text)
+
+
+def _write_font(style: Style) -> str:
+    attributes = ""
+    if style.bold:
+        attributes += ' font-weight="700"'
+    if style.italic:
+        attributes += ' font-style="italic"'
+    if style.underline:
+        attributes += ' text-decoration="underline"'
+    return attributes
 
 
 def _draw_runs(runs: list[_Run], page: str) -> Iterator[_Shape]:
@@ -190,16 +206,16 @@ def _place_path(layer: _Layer, path: GlyphPath, column: int, row: int, color: st
     return _Shape(layer, path.paint.format(color=color), start + path.commands)
 
 
-def _group_by_lifetime(screens: list[dict[_Shape, None]]) -> dict[tuple[_Layer, range], list[_Shape]]:
+def _group_by_lifetime(screens: list[dict[_Shape, None]]) -> dict[_Group, list[_Shape]]:
     """Group the shapes by their layer and by the range of consecutive frames that show them, in drawing order."""
-    groups: dict[tuple[_Layer, range], list[_Shape]] = defaultdict(list)
+    groups: dict[_Group, list[_Shape]] = defaultdict(list)
     first_frames: dict[_Shape, int] = {}
     for index, shapes in enumerate([*screens, {}]):
         for shape in [shape for shape in first_frames if shape not in shapes]:
-            groups[shape.layer, range(first_frames.pop(shape), index)].append(shape)
+            groups[_Group(shape.layer, range(first_frames.pop(shape), index))].append(shape)
         for shape in shapes:
             first_frames.setdefault(shape, index)
-    return dict(sorted(groups.items(), key=lambda item: item[0][0]))
+    return {group: groups[group] for group in sorted(groups, key=lambda group: group.layer)}
 
 
 def _write_shapes(layer: _Layer, shapes: list[_Shape]) -> str:

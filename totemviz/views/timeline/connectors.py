@@ -42,7 +42,7 @@ def draw_connectors(surface: RunCanvas, top: int, height: int, connectors: list[
     wires = []
     tones: dict[tuple[int, int], Tone] = {}
     levels = _assign_levels(connectors, height)
-    destinations: dict[tuple[int, int], int] = {}
+    destinations: dict[tuple[int, int], int] = {}  # For each used cell, the column to which its line leads.
     for connector in connectors:
         end = connector.time_x
         paths = (_make_path(connector, top, height, level) for level in (levels[connector], *range(height)))
@@ -57,7 +57,7 @@ def draw_connectors(surface: RunCanvas, top: int, height: int, connectors: list[
                 canvas.put(end, row, "┊", tint(connector.tone, 0.3))
     draw_wires(canvas, tuple(wires), Tone.LINE)  # The lines are drawn together, so that they get junctions.
     for cell, tone in tones.items():
-        canvas.put(*cell, canvas.get_cell(*cell)[0], tint(tone, 0.55))
+        canvas.put(*cell, canvas.get_character(*cell), tint(tone, 0.55))
 
 
 def _make_path(connector: Connector, top: int, height: int, level: int) -> Wire:
@@ -69,10 +69,14 @@ def _assign_levels(connectors: list[Connector], height: int) -> dict[Connector, 
     """Choose the row in which each line runs sideways, so that lines don't cross if there are enough rows."""
     levels = dict.fromkeys(connectors, 0)
     for direction in (1, -1):
-        bent = [
-            connector for connector in connectors[::-direction] if (connector.time_x - connector.tile_x) * direction > 0
-        ]
+        # Of the lines that bend in this direction, the outermost one comes first and stays in the top row.
+        bent = [each for each in connectors if (each.time_x - each.tile_x) * direction > 0]
+        if direction > 0:
+            bent.reverse()
         for previous, connector in pairwise(bent):
-            if (connector.time_x - previous.tile_x) * direction >= 0:
-                levels[connector] = min(height - 1, levels[previous] + (connector.time_x != previous.time_x))
+            reaches_previous = (connector.time_x - previous.tile_x) * direction >= 0
+            if connector.time_x == previous.time_x and reaches_previous:
+                levels[connector] = levels[previous]
+            elif reaches_previous:
+                levels[connector] = min(height - 1, levels[previous] + 1)
     return levels

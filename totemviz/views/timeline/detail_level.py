@@ -10,7 +10,7 @@ class DetailLevel(NamedTuple):
     """How much of each run the Timeline view draws. The defaults give the smallest picture.
 
     Attributes:
-        tile_height: The height of a tile in rows, which is 2 or 3, or 5 for a domino with its edges.
+        tile_height: The height of a tile in rows, which is 2 or 3, or 5 in a `DominoRow`.
         arc_height: The number of rows for the arrows that pass over a tile, which is 0 or 1.
         connector_height: The number of rows for the lines from the tiles to the lanes.
         lane_count: The maximum number of lanes.
@@ -63,7 +63,7 @@ _FILLERS = (("connector_height", 3), ("token_height", 12), ("plot_height", 6), (
 """The size increases that fill the remaining rows of a tall terminal."""
 
 
-_STEPS_WITHOUT_LANES = (
+_LEVELS_WITHOUT_LANES = (
     DetailLevel(tile_height=3),
     DetailLevel(tile_height=3, token_height=1),
     DetailLevel(tile_height=3, arc_height=1, token_height=1),
@@ -73,7 +73,7 @@ _STEPS_WITHOUT_LANES = (
 
 def choose_detail_without_lanes(measure: Callable[[DetailLevel], int], height: int) -> DetailLevel:
     """Return the richest level of detail that fits and has only dominoes and the token plot. See `choose_detail`."""
-    return next((detail for detail in reversed(_STEPS_WITHOUT_LANES) if measure(detail) <= height), DetailLevel())
+    return next((detail for detail in reversed(_LEVELS_WITHOUT_LANES) if measure(detail) <= height), DetailLevel())
 
 
 def choose_detail(measure: Callable[[DetailLevel], int], height: int) -> DetailLevel:

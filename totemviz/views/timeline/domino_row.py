@@ -1,4 +1,7 @@
-"""The row of tiles in a comparison without lanes. The tiles look like a dial's fallen dominoes."""
+"""The row of tiles in a comparison without lanes.
+
+A domino is a tile that is drawn as a solid block, as in a dial. It has fallen if its step has happened.
+"""
 
 from __future__ import annotations
 
@@ -22,11 +25,12 @@ _SELECTED_SHARE = 0.6
 
 def draw_fallen_domino(canvas: Canvas, box: Region, lines: list[str], color: Blend) -> None:
     """Draw a block with one or two centered lines. A taller `box` adds half a row above and below the block."""
-    has_edges = box.height > _LABEL_HEIGHT
-    if has_edges:
+    top = box.y
+    if box.height > _LABEL_HEIGHT:
         canvas.put(box.x, box.y, "▄" * box.width, color)
         canvas.put(box.x, box.bottom - 1, "▀" * box.width, color)
-    for y, line in enumerate(lines, box.y + has_edges):
+        top += 1
+    for y, line in enumerate(lines, top):
         canvas.put(box.x, y, f"{line:^{box.width}}", Tone.INK if canvas.flat else Tone.HEAD, color, bold=True)
 
 
@@ -51,7 +55,7 @@ class DominoRow(TileRow):
         return self.margin
 
     def _get_arrow_row(self) -> int:
-        return int(self._height == TALL_HEIGHT)
+        return 1 if self._height == TALL_HEIGHT else 0
 
     def _draw_tile(self, box: TileBox, top: int) -> None:
         surface = self._surface

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from operator import attrgetter
-
 from msgspec.structs import replace
 
 from totemviz.events.state_table import Severity, load_table
@@ -60,7 +58,8 @@ def _draw_bar(surface: RunCanvas, y: int, segment: Segment) -> None:
     share, character = _BAR_STYLES.get(span.row.severity, _GRAY_STYLE)
     if not span.is_neutral:
         tone = choose_tone(span)
-        share -= 0.05 * (y % 2)  # This tells adjacent bars apart.
+        if y % 2 == 1:  # This tells adjacent bars apart.
+            share -= 0.05
     if not surface.canvas.flat:
         character = " "
     for part in _split_at_cursor(surface, columns):
@@ -96,12 +95,12 @@ def draw_lane_labels(surface: RunCanvas, y: int, lane: Lane) -> None:
             start = max((end for end in pointer_ends if end in segment.columns), default=segment.columns.start)
             rest = segment._replace(columns=range(start, segment.columns.stop))
             _label_inside(surface, y, rest, _list_labels(surface, lane, segment.span), healthy_color)
-    for segment in lane.problems[-1:]:
-        _draw_timer(surface, y, lane, segment.span)
+    if lane.problems:
+        _draw_timer(surface, y, lane, lane.problems[-1].span)
 
 
 def _list_labels(surface: RunCanvas, lane: Lane, span: Span) -> list[str]:
-    if len(lane.keys) > 1:  # The other owners of the row have other peers.
+    if len(lane.keys) > 1:  # The nodes that share the row have different peers.
         span = replace(span, status=replace(span.status, peers=()))
     mark = "≈ " if span.is_inferred and not span.is_neutral else ""
     labels = [mark + label for label in list_labels(span, surface.history.abbreviate_nodes, surface.cursor_ns)]
@@ -113,7 +112,7 @@ def _list_labels(surface: RunCanvas, lane: Lane, span: Span) -> list[str]:
 
 def _label_inside(surface: RunCanvas, y: int, segment: Segment, labels: list[str], color: Paint) -> bool:
     """Draw a label in the first part of a segment that has room for one, and return whether there was room."""
-    for room in surface.list_rooms(y, segment.columns[1:]):
+    for room in surface.list_free_ranges(y, segment.columns[1:]):
         if text := choose_label((f" {label} " for label in labels), len(room)):
             if surface.canvas.flat and not segment.span.is_neutral:  # Plain text would erase the start of the bar.
                 surface.put(room.start, y, text, Tone.INK, choose_tone(segment.span))
@@ -127,7 +126,7 @@ def _label_from_right(surface: RunCanvas, y: int, lane: Lane, segment: Segment) 
     """Draw a label that points to a short bar, and return its columns. The range is empty if there is no room."""
     start = segment.columns.stop
     following = (other.columns.start for other in lane.problems if other.columns.start >= start)
-    rooms = surface.list_rooms(y, range(start, min(following, default=surface.axis.width)))
+    rooms = surface.list_free_ranges(y, range(start, min(following, default=surface.axis.width)))
     if not rooms or rooms[0].start - start > _MAX_POINTER_GAP:
         return range(0)
     # If the span has ended, its label is drawn over the next state.
@@ -144,9 +143,10 @@ def _format_time_left(surface: RunCanvas, lane: Lane, span: Span) -> str:
     """
     if span.end_ns is not None or surface.cursor_ns < surface.history.end_ns or not span.row.timer:
         return ""
-    twins = sorted(map(attrgetter("span"), lane.latest), key=lambda twin: twin.status.deadline_ns or 0)
-    ends = format_time_left(twins, surface.cursor_ns), format_time_left(twins[-1:], surface.cursor_ns)
-    return " to ".join(dict.fromkeys(ends))
+    spans = sorted((segment.span for segment in lane.latest), key=lambda each: each.status.deadline_ns or 0)
+    earliest = format_time_left(spans, surface.cursor_ns)
+    latest = format_time_left(spans[-1:], surface.cursor_ns)
+    return earliest if earliest == latest else f"{earliest} to {latest}"
 
 
 def _find_timer_columns(surface: RunCanvas, span: Span) -> range:
@@ -159,7 +159,8 @@ def _draw_timer(surface: RunCanvas, y: int, lane: Lane, span: Span) -> None:
     if not time_left:
         return
     columns = _find_timer_columns(surface, span)
-    for room in surface.list_rooms(y, columns)[-1:]:
+    if rooms := surface.list_free_ranges(y, columns):
+        room = rooms[-1]
         surface.put(room.start + 1, y, "┄" * (len(room) - 1), tint(choose_tone(span), 0.6))
     if len(columns) >= _MIN_TIMER_COLUMNS:
         surface.annotate(y, columns, [f"{time_left} left"], choose_tone(span))

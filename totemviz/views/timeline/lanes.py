@@ -15,13 +15,13 @@ from totemviz.views.timeline.run_canvas import RunCanvas, group_columns
 MAX_COLUMN_SHIFT = 2
 """Lanes share a row if their problems begin and end within this many columns of each other."""
 
-_CONTEXT = {Part.PMXCFS: (Part.COROSYNC,), Part.DISK: (Part.COROSYNC, Part.PMXCFS)}
+_RELATED_PARTS = {Part.PMXCFS: (Part.COROSYNC,), Part.DISK: (Part.COROSYNC, Part.PMXCFS)}
 """The related lanes to include for each part. They show whether its problem has spread."""
 
-_CALM_PARTS = (Part.COROSYNC, Part.QUORUM)
+_DEFAULT_PARTS = (Part.COROSYNC, Part.QUORUM)
 """The lanes of a run without problems."""
 
-_ECHOES = (Part.TOKEN, Part.KNET, Part.HA)
+_REACTING_PARTS = (Part.TOKEN, Part.KNET, Part.HA)
 """The parts that react to a problem on any node. Their lanes are redundant unless a tile refers to them."""
 
 
@@ -91,17 +91,17 @@ def list_lanes(surface: RunCanvas, *, has_token_plot: bool) -> list[Lane]:
     if has_token_plot and not surface.scene.lists_all_steps:
         keys = [key for key in keys if not _is_shown_by_token_plot(key, spans[key])]
     if not keys:
-        keys = sorted(key for key in spans if key.part in _CALM_PARTS)
+        keys = sorted(key for key in spans if key.part in _DEFAULT_PARTS)
     lanes: list[Lane] = []
     for key in keys:
-        lane = Lane([key], _divide(surface, spans[key]))
+        lane = Lane([key], _list_segments(surface, spans[key]))
         lane.latest = lane.problems[-1:]
-        twin = next((other for other in lanes if _look_alike(surface.history.spans, lane, other)), None)
-        if twin is None:
+        shared = next((other for other in lanes if _look_alike(surface.history.spans, lane, other)), None)
+        if shared is None:
             lanes.append(lane)
         else:
-            twin.keys.append(key)
-            twin.latest += lane.latest
+            shared.keys.append(key)
+            shared.latest += lane.latest
     return lanes
 
 
@@ -132,14 +132,14 @@ def _rank_keys(surface: RunCanvas, spans: dict[LaneKey, list[Span]]) -> list[Lan
     for tile in scene.rank_tiles(surface.run):
         for key in dict.fromkeys(map(get_lane_key, list_marked_spans(tile))):
             keys.append(key)
-            keys += (LaneKey(key.node, part) for part in _CONTEXT.get(key.part, ()))
+            keys += (LaneKey(key.node, part) for part in _RELATED_PARTS.get(key.part, ()))
     if scene.explanation is None:
         troubled = [key for key in sorted(spans) if not all(span.is_neutral for span in spans[key])]
-        keys += [key for key in troubled if scene.lists_all_steps or key.part not in _ECHOES]
+        keys += [key for key in troubled if scene.lists_all_steps or key.part not in _REACTING_PARTS]
     return [key for key in dict.fromkeys(keys) if key in spans]
 
 
-def _divide(surface: RunCanvas, spans: list[Span]) -> list[Segment]:
+def _list_segments(surface: RunCanvas, spans: list[Span]) -> list[Segment]:
     """Return the segments of a lane. Each column shows its worst state, so that a brief problem stays visible."""
     width = len(surface.edges_ns) - 1
     shown: list[Span | None] = [None] * width

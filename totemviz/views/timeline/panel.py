@@ -72,7 +72,8 @@ class Panel:
 
     def _assign_rows(self, top: int, detail: DetailLevel) -> _Rows:
         tiles = self._get_tiles(detail.tile_height)
-        tiles_y = y = top + 1 + max(detail.section_gap, detail.arc_height if tiles.arcs else 0)
+        arc_height = detail.arc_height if tiles.arcs else 0
+        tiles_y = y = top + 1 + max(detail.section_gap, arc_height)
         if tiles.boxes:
             y += detail.tile_height + detail.connector_height
         body_y = y
@@ -164,17 +165,16 @@ class Panel:
             return
         x = surface.left + surface.cursor_column
         for y in range(rows.body, rows.end):
-            if surface.canvas.get_cell(x, y)[0] in " ─╌┊▏▁▂▒░" and surface.is_clear(x, y):
+            if surface.canvas.get_character(x, y) in " ─╌┊▏▁▂▒░" and surface.is_clear(x, y):
                 surface.canvas.put(x, y, "│", Tone.HEAD)
 
 
 def _find_row(tile: Tile, rows: _Rows, token_plot: TokenPlot | None) -> int | None:
     """Return the canvas row of the lane or the plot in which a tile is marked, or None if that isn't shown."""
-    for span in list_marked_spans(tile)[:1]:
-        key = get_lane_key(span)
-        if key.part is Part.TOKEN and token_plot is not None and span.state is not State.SERVICES_SYNCING:
-            return token_plot.find_y(tile.time_ns)
-        for lane, y in rows.lanes.items():
-            if key in lane.keys:
-                return y
-    return None
+    spans = list_marked_spans(tile)
+    if not spans:
+        return None
+    key = get_lane_key(spans[0])
+    if key.part is Part.TOKEN and token_plot is not None and spans[0].state is not State.SERVICES_SYNCING:
+        return token_plot.find_y(tile.time_ns)
+    return next((y for lane, y in rows.lanes.items() if key in lane.keys), None)

@@ -57,7 +57,7 @@ def choose_plots(surface: RunCanvas) -> list[Plot]:
     ]
     if is_calm:
         plots.append(Plot("messages", "multicast", series.messages_sent, format_rate, 1))
-    # Nodes resend the token during every stall. That is part of the story only if it replaces lost packets.
+    # Nodes resend the token during every stall. That is worth showing only if it replaces lost packets.
     if any(tile.span.state is State.TOKEN_RESENT and tile.count > 1 for tile in surface.incident.tiles):
         plots.append(Plot("token retry", "token", series.tokens_resent, format_rate, 1, Tone.TOKEN))
     return [plot for plot in plots if plot.series.get_peak(surface.edges_ns[0], surface.edges_ns[-1]) >= plot.threshold]
@@ -77,7 +77,7 @@ def draw_plot(surface: RunCanvas, top: int, height: int, plot: Plot) -> None:
     if height > 1:
         surface.put_name(name_y + 1, label, Tone.FAINT)
     else:
-        room = max(surface.list_rooms(top, range(surface.axis.width), " ▁"), key=len, default=range(0))
+        room = max(surface.list_free_ranges(top, range(surface.axis.width), " ▁"), key=len, default=range(0))
         surface.put(min(room.start, surface.axis.width - len(label) - 1), top, f" {label} ", Tone.DIM, Tone.BOX)
 
 
@@ -90,7 +90,7 @@ def draw_bars(canvas: Canvas, left: int, rows: range, heights: list[float], colo
 
     `heights` is in rows, and any value above 0 is visible.
     """
-    eighths = [max(round(rows * 8), rows > 0) for rows in heights]
+    eighths = [max(1, round(height * 8)) if height > 0 else 0 for height in heights]
     for level, y in enumerate(reversed(rows)):
         fills = [min(8, max(0, count - 8 * level)) for count in eighths]
         for (fill, color), columns in group_columns(zip(fills, colors, strict=True)):
@@ -123,6 +123,7 @@ class TokenPlot:
         self._timeouts = [series.get_timeouts(edge + surface.run.origin_ns) for edge in surface.axis.edges_ns[:-1]]
         longest_timeout_ns = max(timeouts.token_ns for timeouts in self._timeouts)
         scale_ns = longest_timeout_ns or max([4 * SECOND, *self._waits_ns]) / 2
+        # The timeout is a little below the middle, so that a longer wait has room above it.
         timeout_level = max(int(height * 0.45 - 0.5), min(1, height - 1))
         self._row_ns = scale_ns / (timeout_level + 0.5)
         self._tones = [self._judge(column) for column in range(len(self._waits_ns))]
@@ -141,8 +142,11 @@ class TokenPlot:
         return judge_token_wait(wait_ns, timeouts.token_ns, max(timeouts.hold_ns, self._timeouts[column].hold_ns))
 
     def _list_timeout_lines(self) -> list[tuple[int, range]]:
+        """Return each known token timeout with the columns in which it applies. A one-row plot has no such lines."""
+        if self._height <= 1:
+            return []
         periods = group_columns(timeouts.token_ns for timeouts in self._timeouts)
-        return [(token_ns, columns) for token_ns, columns in periods if token_ns and self._height > 1]
+        return [(token_ns, columns) for token_ns, columns in periods if token_ns]
 
     def draw(self) -> None:
         """Draw the bars, the line of the timeout, and the name of the plot."""
@@ -173,7 +177,7 @@ class TokenPlot:
             return
         y = self._to_y(peak_ns)
         duration = format_duration(round(peak_ns, -8))
-        for room in surface.list_rooms(y, range(column + 1, surface.axis.width), " ╌▁▂"):
+        for room in surface.list_free_ranges(y, range(column + 1, surface.axis.width), " ╌▁▂"):
             if room.start <= column + 3:  # A tile's number might be in between.
                 text = choose_label([f" no token for {duration} ", f" {duration} "], len(room))
                 surface.put(room.start, y, text, surface.shade(self._tones[column], 1, column))

@@ -26,17 +26,17 @@ def draw_ruler(surface: RunCanvas, y: int, height: int) -> None:
     """
     axis = surface.axis
     surface.put(0, y, "─" * axis.width, Tone.LINE)
-    waits = {
-        wait: range(max(0, axis.to_column(wait.start_ns)), min(axis.width, axis.to_column(wait.end_ns)))
-        for wait in axis.waits
+    periods = {
+        period: range(max(0, axis.to_column(period.start_ns)), min(axis.width, axis.to_column(period.end_ns)))
+        for period in axis.compressed
     }
-    for columns in waits.values():
+    for columns in periods.values():
         surface.put(columns.start, y, "┄" * len(columns), Tone.DIM)
         surface.put_name(y, "┄ compressed", Tone.FAINT)
     if 0 <= surface.cursor_column < axis.width:
         _draw_cursor(surface, y, height)
-    for wait, columns in waits.items():
-        surface.annotate(y, columns, [f"({format_round_duration(wait.end_ns - wait.start_ns)})"], Tone.DIM)
+    for period, columns in periods.items():
+        surface.annotate(y, columns, [f"({format_round_duration(period.end_ns - period.start_ns)})"], Tone.DIM)
     for column, label in _iter_ticks(surface):
         if height == 1:
             _put_if_free(surface, column, y, f"╵{label}")
@@ -58,7 +58,7 @@ def _draw_cursor(surface: RunCanvas, y: int, height: int) -> None:
 def _put_if_free(surface: RunCanvas, column: int, y: int, label: str) -> None:
     end = column + len(label)
     needed = range(column - 2, end + 2)
-    if end <= surface.axis.width and surface.list_rooms(y, needed) == [needed]:
+    if end <= surface.axis.width and surface.list_free_ranges(y, needed) == [needed]:
         surface.put(column, y, label, Tone.DIM)
 
 
@@ -66,14 +66,16 @@ def _iter_ticks(surface: RunCanvas) -> Iterator[tuple[int, str]]:
     """Yield the column and label of each tick mark outside the compressed periods."""
     axis = surface.axis
     scene = surface.scene
-    spacing_ns = axis.column_ns * (12 if scene.has_date else 8)
+    min_tick_columns = 12 if scene.has_date else 8
+    spacing_ns = axis.column_ns * min_tick_columns
     step_ns = next((step for step in _TICK_STEPS_NS if step >= spacing_ns), ceil(spacing_ns / _DAY_NS) * _DAY_NS)
     for column, (start_ns, end_ns) in enumerate(pairwise(axis.edges_ns)):
-        tick_ns = start_ns + -(start_ns + scene.clock_offset_ns) % step_ns
+        until_round_time_ns = -(start_ns + scene.clock_offset_ns) % step_ns
+        tick_ns = start_ns + until_round_time_ns
         clock_ns = tick_ns + scene.clock_offset_ns
         if tick_ns >= end_ns or clock_ns < 0 or axis.is_compressed(tick_ns):
             continue
         if scene.has_date and step_ns >= _DAY_NS:
             yield column, f"{datetime.fromtimestamp(clock_ns // SECOND, UTC):%b %d}"
         else:
-            yield column, scene.format_time(tick_ns, 1 if step_ns < SECOND else 0)
+            yield column, scene.format_time(tick_ns, decimals=1 if step_ns < SECOND else 0)

@@ -119,12 +119,12 @@ class RunCanvas:
 
     def is_clear(self, x: int, y: int) -> bool:
         """Return whether a canvas cell and its left and right neighbors are free of text. Bars don't count as text."""
-        get_cell = self.canvas.get_cell
-        return {get_cell(x - 1, y)[0], get_cell(x, y)[0], get_cell(x + 1, y)[0]} <= _NON_TEXT
+        get_character = self.canvas.get_character
+        return {get_character(x - 1, y), get_character(x, y), get_character(x + 1, y)} <= _NON_TEXT
 
-    def list_rooms(self, y: int, columns: range, characters: Iterable[str] = _NON_TEXT) -> list[range]:
+    def list_free_ranges(self, y: int, columns: range, characters: Iterable[str] = _NON_TEXT) -> list[range]:
         """Return the ranges of `columns` in row `y` that contain only `characters`, by default lines and bars."""
-        is_free = (self.canvas.get_cell(self.left + column, y)[0] in characters for column in columns)
+        is_free = (self.canvas.get_character(self.left + column, y) in characters for column in columns)
         return [room for free, room in group_columns(is_free, columns.start) if free]
 
     def annotate(self, y: int, columns: range, labels: Iterable[str], color: Paint, over: str = " ─╌┄") -> None:
@@ -132,11 +132,11 @@ class RunCanvas:
 
         A column is free if its character is in `over`.
         """
-        room = max(self.list_rooms(y, columns, over), key=len, default=range(0))
+        room = max(self.list_free_ranges(y, columns, over), key=len, default=range(0))
         text = choose_label((f" {label} " for label in labels), len(room))
         self.put(room.start + (len(room) - len(text)) // 2, y, text, color)
 
 
 def _join_range(first: str, last: str) -> str:
     """Join the ends of a range, or return one of them if they look the same."""
-    return "–".join(dict.fromkeys((first, last)))
+    return first if first == last else f"{first}–{last}"

@@ -164,4 +164,4 @@ class TimelineScene:
         """
         if not self.has_date:
             return f"{(axis_ns + self.clock_offset_ns) / SECOND:.{decimals}f} s"
-        return format_time_of_day(axis_ns + self.clock_offset_ns)[: 9 + decimals].removesuffix(".")
+        return format_time_of_day(axis_ns + self.clock_offset_ns)[: len("03:04:05.") + decimals].removesuffix(".")

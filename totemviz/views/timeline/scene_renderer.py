@@ -67,9 +67,9 @@ def draw_timeline(
     axis = axis or fit_axis_to_incident(scene, measure_axis_width(scene, width))
     panels = [Panel(RunCanvas(Canvas(width, 0), scene, run, axis, left)) for run in scene.runs]
     surface = panels[0].surface
-    # The claim comes first, and the measurement answers it.
+    # The article model's claim comes first, and the measured model answers it.
     panels.sort(key=lambda panel: panel.surface.history.start.host_model != "article")
-    gap = int(height is None or height >= TALL_ROWS)
+    gap = 1 if height is None or height >= TALL_ROWS else 0
     ruler_height = 1 + gap
 
     def measure(detail: DetailLevel) -> int:

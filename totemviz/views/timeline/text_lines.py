@@ -42,11 +42,11 @@ class TextLine(NamedTuple):
 def list_step_lines(surface: RunCanvas, max_rows: int | None) -> list[TextLine]:
     """Return the rows of the scene's explanation or of its list of all steps, if it has either.
 
-    If the explanation needs more than `max_rows`, it keeps the meaning of only the state at the cursor or at the end.
+    If the explanation needs more than `max_rows`, only the reason at the cursor keeps its `meaning`.
     """
     scene = surface.scene
     if scene.explanation is None:
-        return [_describe_tile(surface, tile) for tile in surface.incident.tiles if scene.lists_all_steps]
+        return [_describe_tile(surface, tile) for tile in surface.incident.tiles] if scene.lists_all_steps else []
     reasons = scene.explanation.reasons
     lines = [line for reason in reasons for line in _wrap(surface, reason)]
     if max_rows is None or len(lines) <= max_rows:
@@ -61,7 +61,8 @@ def _describe_tile(surface: RunCanvas, tile: Tile) -> TextLine:
     relation = "likely due to" if surface.incident.is_uncertain else "due to"
     remark = f" ({relation} {join_with_and(map(str, numbers))})" if numbers else ""
     event = surface.history.timeline[tile.event_id]
-    text = ("≈ " if event.inferred else "") + surface.history.describe(tile) + format_repeats(tile)
+    mark = "≈ " if event.inferred else ""
+    text = mark + surface.history.describe(tile) + format_repeats(tile)
     return TextLine(text, remark, event, surface.format_delay(tile.time_ns, tile.spread_ns), tile)
 
 
@@ -97,7 +98,8 @@ def _find_current(surface: RunCanvas, lines: list[TextLine]) -> int:
     """Return the index of the last row of the latest event that the cursor has reached, or 0."""
     cursor_id = surface.scene.cursor_event_id
     reached = ((line.event.id, index) for index, line in enumerate(lines) if line.event and line.event.id <= cursor_id)
-    return max(reached, default=(0, 0))[1]
+    _, index = max(reached, default=(0, 0))
+    return index
 
 
 def draw_text_lines(surface: RunCanvas, rows: range, lines: list[TextLine]) -> range:

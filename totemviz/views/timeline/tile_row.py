@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
+from typing import NamedTuple
 
 from rich.cells import cell_len
 
@@ -18,6 +19,7 @@ FULL_HEIGHT = 3
 
 MAX_TEXT_WIDTH = 28
 _ARROWS = {1: "▸", 2: "─▶", 3: " ▶"}
+"""The arrow between two tiles, by the width of the gap."""
 
 
 @dataclass(eq=False)
@@ -43,6 +45,11 @@ class TileBox:
     def right(self) -> int:
         """The canvas column after the tile."""
         return self.x + self.width
+
+
+class _Arrow(NamedTuple):
+    cause: TileBox
+    effect: TileBox
 
 
 def choose_tile_tone(tile: Tile) -> Tone:
@@ -91,7 +98,7 @@ class TileRow:
 
     Attributes:
         boxes: The tiles from left to right.
-        arcs: A (cause, effect) pair for each arrow that passes over another tile, in the row above the tiles.
+        arcs: The arrows that pass over another tile, in the row above the tiles.
     """
 
     box_type = TileBox
@@ -108,7 +115,7 @@ class TileRow:
         self._arrange()
         by_tile = {box.tile: box for box in self.boxes}
         arrows = surface.incident.list_arrows(by_tile) if by_tile else []
-        self._arrows = [(by_tile[cause], by_tile[effect]) for cause, effect in arrows]
+        self._arrows = [_Arrow(by_tile[cause], by_tile[effect]) for cause, effect in arrows]
         self.arcs = self._list_arcs()
 
     def _select(self) -> list[TileBox]:
@@ -128,7 +135,8 @@ class TileRow:
         lines = [truncate(subject, MAX_TEXT_WIDTH), truncate(verb, MAX_TEXT_WIDTH) + format_repeats(tile)]
         if self._height >= FULL_HEIGHT:
             lines.append(format_tile_time(self._surface, tile, "at "))
-        return self.box_type(tile, lines, padding=self.spacings[-1][0])
+        min_padding, _ = self.spacings[-1]
+        return self.box_type(tile, lines, padding=min_padding)
 
     def _arrange(self) -> None:
         """Place the tiles side by side with the widest spacing that fits."""
@@ -157,15 +165,15 @@ class TileRow:
     def _are_adjacent(self, cause: TileBox, effect: TileBox) -> bool:
         return self.boxes.index(effect) == self.boxes.index(cause) + 1
 
-    def _list_arcs(self) -> list[tuple[TileBox, TileBox]]:
+    def _list_arcs(self) -> list[_Arrow]:
         """Return the long arrows that fit in one row. Two arrows can share it if they have an end in common."""
         ranking = self._surface.incident.ranking
-        drawn: list[tuple[TileBox, TileBox]] = []
-        for cause, effect in sorted(self._arrows, key=lambda arrow: ranking.index(arrow[1].tile)):
+        drawn: list[_Arrow] = []
+        for cause, effect in sorted(self._arrows, key=lambda arrow: ranking.index(arrow.effect.tile)):
             overlapping = [(start, end) for start, end in drawn if start.x < effect.x and cause.x < end.x]
             is_readable = all(start is cause or end is effect for start, end in overlapping)
             if is_readable and not self._are_adjacent(cause, effect):
-                drawn.append((cause, effect))
+                drawn.append(_Arrow(cause, effect))
         return drawn
 
     def draw(self, top: int) -> None:
@@ -179,7 +187,7 @@ class TileRow:
 
     def draw_arcs(self, y: int) -> None:
         """Draw the arrows that pass over other tiles in the canvas row `y`."""
-        for cause, effect in sorted(self.arcs, key=lambda arc: arc[0].x - arc[1].x):
+        for cause, effect in sorted(self.arcs, key=lambda arc: arc.cause.x - arc.effect.x):
             start = cause.right - 2
             self._surface.canvas.put(start, y, f"╭{'─' * (effect.x - start)}▼", Tone.DIM)
 

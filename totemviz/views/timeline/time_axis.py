@@ -53,14 +53,14 @@ class TimeAxis:
         start_ns: The time at the left edge, before scrolling.
         column_ns: The duration of a column outside the compressed periods.
         width: The number of visible columns.
-        waits: The long periods without changes that are compressed, in time order.
+        compressed: The long periods without changes that are compressed, in time order.
         offset: The number of columns by which the axis is scrolled to the future.
     """
 
     start_ns: int
     column_ns: float
     width: int
-    waits: tuple[CompressedPeriod, ...] = ()
+    compressed: tuple[CompressedPeriod, ...] = ()
     offset: int = 0
 
     @cached_property
@@ -75,14 +75,16 @@ class TimeAxis:
         """
         time_ns = float(self.start_ns)
         remaining = column + self.offset
-        for wait in self.waits:
-            before = (wait.start_ns - time_ns) / self.column_ns
+        for period in self.compressed:
+            before = (period.start_ns - time_ns) / self.column_ns
             if remaining <= before:
                 break
-            if remaining <= before + wait.columns:
-                return round(wait.start_ns + (remaining - before) / wait.columns * (wait.end_ns - wait.start_ns))
-            time_ns = wait.end_ns
-            remaining -= before + wait.columns
+            if remaining <= before + period.columns:
+                return round(
+                    period.start_ns + (remaining - before) / period.columns * (period.end_ns - period.start_ns)
+                )
+            time_ns = period.end_ns
+            remaining -= before + period.columns
         return round(time_ns + remaining * self.column_ns)
 
     def to_column(self, time_ns: int) -> int:
@@ -93,9 +95,9 @@ class TimeAxis:
         if self.contains(time_ns):
             return bisect_right(self.edges_ns, time_ns) - 1
         position = (time_ns - self.start_ns) / self.column_ns
-        for wait in self.waits:
-            covered_ns = min(max(time_ns, wait.start_ns), wait.end_ns) - wait.start_ns
-            position += covered_ns * (wait.columns / (wait.end_ns - wait.start_ns) - 1 / self.column_ns)
+        for period in self.compressed:
+            covered_ns = min(max(time_ns, period.start_ns), period.end_ns) - period.start_ns
+            position += covered_ns * (period.columns / (period.end_ns - period.start_ns) - 1 / self.column_ns)
         return math.floor(position) - self.offset
 
     def contains(self, time_ns: int) -> bool:
@@ -104,7 +106,7 @@ class TimeAxis:
 
     def is_compressed(self, time_ns: int) -> bool:
         """Return whether `time_ns` lies in a compressed period."""
-        return any(wait.start_ns < time_ns < wait.end_ns for wait in self.waits)
+        return any(period.start_ns < time_ns < period.end_ns for period in self.compressed)
 
     def scroll(self, columns: int) -> TimeAxis:
         """Return a copy of the axis that is scrolled by `columns` to the future, or to the past if it is negative."""
@@ -118,7 +120,10 @@ class TimeAxis:
         """
         column = self.to_column(time_ns)
         margin = min(CURSOR_MARGIN, self.width // 4)
-        return self.scroll(column - margin if column < 0 else max(0, column - (self.width - 1 - margin)))
+        if column < 0:
+            return self.scroll(column - margin)
+        last_column = self.width - 1 - margin
+        return self.scroll(max(0, column - last_column))
 
     def zoom(self, factor: float, anchor_ns: int) -> TimeAxis:
         """Return a new axis that is magnified by `factor`, with the time `anchor_ns` staying in its column.
@@ -159,8 +164,8 @@ def fit_axis_to_incident(scene: TimelineScene, width: int) -> TimeAxis:
     ]
     saved_ns = sum(end - start - COMPRESSED_NS for start, end in periods)
     column_ns = (end_ns - start_ns - saved_ns) / width
-    waits = (CompressedPeriod(start, end, COMPRESSED_NS / column_ns) for start, end in periods)
-    return TimeAxis(start_ns, column_ns, width, tuple(waits))
+    compressed = (CompressedPeriod(start, end, COMPRESSED_NS / column_ns) for start, end in periods)
+    return TimeAxis(start_ns, column_ns, width, tuple(compressed))
 
 
 def list_tile_times(scene: TimelineScene) -> list[int]:
@@ -174,6 +179,7 @@ def list_tile_times(scene: TimelineScene) -> list[int]:
 
 
 def _choose_period(scene: TimelineScene, times_ns: list[int]) -> tuple[int, int]:
+    """Return the start and the end of the time that the axis covers. `times_ns` has the times of the tiles."""
     is_scripted = max(1, scene.end_ns) <= scene.planned_end_ns <= 2 * HA_OUTLOOK_NS
     if is_scripted and scene.explanation is None:
         return scene.start_ns, round(scene.planned_end_ns * 1.08)

@@ -91,7 +91,7 @@ class Viewport:
 
 
 def _shows_everything(axis: TimeAxis, scene: TimelineScene) -> bool:
-    """Return whether the cursor and all steps are on the axis, and no step lies in a compressed wait."""
+    """Return whether the cursor and all steps are on the axis, and no step lies in a compressed period."""
     times_ns = list_tile_times(scene)
     is_compressed = any(map(axis.is_compressed, times_ns))
     return not is_compressed and all(map(axis.contains, (scene.cursor_ns, *times_ns)))

@@ -18,13 +18,15 @@ from totemviz.views.drawing.text import truncate, wrap_text
 _NAMES = "commit token", "old ring", "aru"
 _NAME_WIDTH = 14
 _CELL_WIDTH = 7
+_MAX_NODE_NAME_WIDTH = 4
 _MIN_VERDICT_WIDTH = 14
 
 
 def _find_table(scene: ClusterScene) -> CommitTable | None:
     """Return the table of the largest ring that is forming. A node that forms a ring alone has nothing to compare."""
     tables = (read_commit_table(scene.state, ring.nodeids) for ring in scene.rings)
-    return max((table for table in tables if table and len(table.rows) > 1), key=lambda t: len(t.rows), default=None)
+    shared = (table for table in tables if table and len(table.rows) > 1)
+    return max(shared, key=lambda table: len(table.rows), default=None)
 
 
 def _conclude(scene: ClusterScene, table: CommitTable) -> tuple[str, Tone]:
@@ -56,10 +58,10 @@ def _draw(canvas: Canvas, scene: ClusterScene, region: Region) -> None:
     # If not all entries fit, those that lack messages and those near the sender come first.
     count = max(1, (region.width - _NAME_WIDTH - 2) // _CELL_WIDTH)
     sender = next((index for index, row in enumerate(table.rows) if row.nodeid == table.sender), 0)
-    ranked = sorted(enumerate(table.rows), key=lambda item: (not item[1].lacks, abs(item[0] - sender)))
+    ranked = sorted(range(len(table.rows)), key=lambda index: (not table.rows[index].lacks, abs(index - sender)))
     x = region.x + _NAME_WIDTH
-    for _, row in sorted(ranked[:count]):
-        _draw_entry(canvas, scene, table, row, x, region.y)
+    for index in sorted(ranked[:count]):
+        _draw_entry(canvas, scene, table, table.rows[index], x, region.y)
         x += _CELL_WIDTH
     if len(table.rows) > count:
         canvas.put(x - 1, region.y, "…", Tone.DIM)
@@ -73,8 +75,8 @@ def _draw(canvas: Canvas, scene: ClusterScene, region: Region) -> None:
 def _draw_entry(canvas: Canvas, scene: ClusterScene, table: CommitTable, row: CommitRow, x: int, top: int) -> None:
     """Draw the column with the name, the old ring, and the aru of one node."""
     name = format_node(scene.state, row.nodeid)
-    # Long names often differ only at their ends, so the ID is clearer than a shortened name.
-    name = name if cell_len(name) <= _CELL_WIDTH - 3 else truncate(str(row.nodeid), _CELL_WIDTH - 3)
+    if cell_len(name) > _MAX_NODE_NAME_WIDTH:  # Long names often differ only at their ends, so the ID is clearer.
+        name = truncate(str(row.nodeid), _MAX_NODE_NAME_WIDTH)
     if row.nodeid == table.sender:
         canvas.put_chip(x - 1, top, name, Tone.MEMBERSHIP)
     else:

@@ -26,10 +26,12 @@ _VIOLATIONS: dict[Guarantee, tuple[str, ...]] = {
 
 def label_broken_guarantees(scene: ClusterScene) -> list[Label]:
     """Return a label for each broken guarantee."""
+    if not scene.shows_ring:
+        return []
     return [
         create_label("guarantee", Tone.PROBLEM, *_VIOLATIONS[guarantee], solid=True, term=_NAMES[guarantee])
         for guarantee, verdict in scene.guarantees.items()
-        if verdict.status is GuaranteeStatus.BROKEN and scene.shows_ring
+        if verdict.status is GuaranteeStatus.BROKEN
     ]
 
 
@@ -42,7 +44,8 @@ def draw_guarantees(canvas: Canvas, scene: ClusterScene, region: Region) -> int:
     is_crowded = sum(len(f" {label.wordings[0]}  ") for label in labels) > region.width
     x = region.x
     for label in labels:
-        end = canvas.put_chip(x, region.y, label.wordings[-1 if is_crowded else 0], label.tone)
+        text = label.wordings[-1] if is_crowded else label.wordings[0]
+        end = canvas.put_chip(x, region.y, text, label.tone)
         canvas.explain(x, region.y, end - x, label.term)
         x = end + 1
     if Layer.GUARANTEES not in scene.layers:

@@ -21,6 +21,8 @@ from totemviz.views.drawing.text import choose_label
 
 _NAMES = ("read aru", "aru"), ("then aru", "then"), ("copies", "copy")
 _MIN_FRAME_WIDTH = 13
+_MIN_WIDTH_FOR_LONG_NAMES = 19
+_MAX_CELL_WIDTH = 11
 _HEIGHT = 1 + len(_NAMES)
 _GAP = 3
 _STUB_WIDTH = 5
@@ -37,9 +39,13 @@ _STATUS_LABELS = {
 def _find_subject(scene: ClusterScene) -> MulticastProgress | None:
     """Return the message whose copies to show. A lesson about the copies shows the latest one if none is at stake."""
     state = scene.state
-    is_forming = any(node.is_forming for node in scene.nodes.values())
-    running = [nodeid for nodeid, node in state.nodes.items() if node.state == OPERATIONAL]
-    message = find_missed_message(state, state.nodes if scene.is_lesson else () if is_forming else running)
+    if scene.is_lesson:
+        nodeids = list(state.nodes)
+    elif any(node.is_forming for node in scene.nodes.values()):
+        nodeids = []
+    else:
+        nodeids = [nodeid for nodeid, node in state.nodes.items() if node.state == OPERATIONAL]
+    message = find_missed_message(state, nodeids)
     is_taught = scene.is_lesson and Layer.STAGES not in scene.layers
     if message is None and (is_taught or ProtocolRule.SECOND_ARU_READING in state.missing_rules):
         return next(reversed(state.multicasts.messages.values()), None)
@@ -73,45 +79,47 @@ def _draw_beside(canvas: Canvas, scene: ClusterScene, region: Region, rows: Mapp
 def _draw_node(canvas: Canvas, scene: ClusterScene, node: NodeScene, message: MulticastProgress, frame: Region) -> None:
     canvas.fill(frame, Tone.BOX)
     canvas.hotspots.append(Hotspot(frame, nodeid=node.nodeid))
-    inside = frame.shrink((0, canvas.flat, 0, canvas.flat))
+    inside = frame.shrink(left=1, right=1) if canvas.flat else frame
     canvas.put_line(inside.x + 1, inside.y, [(node.short_name, Tone.HEAD)], inside.right)
     if status := _read_status(scene, node.nodeid, message, message.seq):
         word, tone = _STATUS_LABELS[status]
         heading = choose_label([f"{message.seq} {word}"], inside.width - len(node.short_name) - 3) or word
         canvas.put_right(inside.right - 1, inside.y, heading, tone, bold=True)
-        _draw_readings(canvas, scene, node, message, inside.shrink((1, 0, 0, 0)))
+        _draw_readings(canvas, scene, node, message, inside.shrink(top=1))
 
 
 def _draw_readings(
     canvas: Canvas, scene: ClusterScene, node: NodeScene, message: MulticastProgress, area: Region
 ) -> None:
+    """Draw the two readings as bars, and below them the copies of `message` and of the message before it."""
     nodeid = node.nodeid
     readings = scene.state.nodes[nodeid].aru_readings
     assert readings is not None
     digits = len(str(message.seq))
-    name_width = 8 if area.width >= 2 * digits + 19 else 4
+    has_long_names = area.width >= _MIN_WIDTH_FOR_LONG_NAMES + 2 * digits
+    name_width = len("read aru") if has_long_names else len("then")
     left = area.x + name_width + 2
-    cell_width = max(digits + 1, min(11, (area.right - left - _STUB_WIDTH) // 2))
+    cell_width = max(digits + 1, min(_MAX_CELL_WIDTH, (area.right - left - _STUB_WIDTH) // 2))
     left = min(left, area.right - 2 * cell_width - 1)
     first_x = area.right - 2 * cell_width
     for y, names in enumerate(_NAMES, area.y):
         canvas.put(area.x + 1, y, choose_label(names, min(name_width, left - area.x - 1)), Tone.DIM)
         canvas.explain(area.x, y, area.width, "kept copy")
     is_acting = node.corosync.state.kind == "has_token"
+    seqs = message.seq - 1, message.seq
     for y, aru in (area.y, readings.previous), (area.y + 1, readings.latest):
         if y == area.y and ProtocolRule.SECOND_ARU_READING in scene.state.missing_rules:
             canvas.put_line(left, y, [("ignored", Tone.PROBLEM)], area.right)
         elif aru >= 0:
-            covered = max(0, min(2, aru - message.seq + 2))
+            covered = sum(seq <= aru for seq in seqs)
             columns = range(left, first_x + covered * cell_width - 1)
             # This is the aru that the node read from the token. Its own aru and the aru that it passes on can be lower.
             label = choose_label([f" {aru}"], len(columns) - 1) or str(aru)
             _draw_bar(canvas, y, columns, label, is_acting=is_acting)
-    for x, seq in (first_x, message.seq - 1), (first_x + cell_width, message.seq):
-        is_subject = is_acting and seq == message.seq
-        _draw_copy(
-            canvas, Region(x, area.y + 2, cell_width - 1, 1), seq, _read_status(scene, nodeid, message, seq), is_subject
-        )
+    for index, seq in enumerate(seqs):
+        line = Region(first_x + index * cell_width, area.y + 2, cell_width - 1, 1)
+        status = _read_status(scene, nodeid, message, seq)
+        _draw_copy(canvas, line, seq, status, is_subject=is_acting and seq == message.seq)
 
 
 def _draw_bar(canvas: Canvas, y: int, columns: range, label: str, *, is_acting: bool) -> None:
@@ -126,7 +134,8 @@ def _draw_bar(canvas: Canvas, y: int, columns: range, label: str, *, is_acting: 
 def _draw_copy(canvas: Canvas, line: Region, seq: int, status: CopyStatus | None, is_subject: bool) -> None:
     x, y, width, _ = line
     if status is CopyStatus.KEPT and (is_subject or canvas.flat):
-        text = choose_label([f"[{seq}]"] if canvas.flat else [], width) or str(seq)
+        has_brackets = canvas.flat and len(f"[{seq}]") <= width
+        text = f"[{seq}]" if has_brackets else str(seq)
         canvas.put(x, y, text.center(width), Tone.INK, Tone.DATA, bold=True)
     elif status is CopyStatus.KEPT:
         canvas.put(x, y, str(seq).center(width), Tone.HEAD, Blend(Tone.PAGE, Tone.DATA, 0.35), bold=True)

@@ -44,9 +44,11 @@ def draw_node_names(canvas: Canvas, scene: ClusterScene, lines: Sequence[NodeLin
         if not are_alike:
             canvas.put(region.x, y, f"{len(nodeids)} more", Tone.FAINT)
             continue
-        counted = [format_count(len(nodeids), "node")] if len(nodeids) > 1 else []
-        name = choose_fitting_wording(region.width, format_nodes(scene.state, nodeids), *counted)
+        wordings = [format_nodes(scene.state, nodeids)]
+        if len(nodeids) > 1:
+            wordings.append(format_count(len(nodeids), "node"))
+        name = choose_fitting_wording(region.width, *wordings)
         if all(scene.nodes[nodeid].is_offline for nodeid in nodeids):
             canvas.put(region.x, y, choose_fitting_wording(region.width, f"{name} off", name), Tone.FAINT)
-            continue
-        canvas.put(region.x, y, name, Tone.HEAD, bold=True)
+        else:
+            canvas.put(region.x, y, name, Tone.HEAD, bold=True)

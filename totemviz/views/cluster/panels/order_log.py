@@ -38,6 +38,9 @@ from totemviz.views.drawing.text import choose_fitting_wording, fit_text
 _TITLE = "Order"
 _MAX_CONTENT_WIDTH = 15
 _MIN_CELL_WIDTH = 13
+_MAX_NAME_WIDTH = 12
+_MAX_SENDER_WIDTH = 8
+_MAX_MEMBERS_WIDTH = 16
 _MAX_CHANGES = 6
 _ORDINALS = {1: "1st", 2: "2nd", 3: "3rd"}
 _SKIP = "⋯ "
@@ -63,6 +66,8 @@ _recent_pictures: deque[tuple[object, Canvas]] = deque(maxlen=4)
 
 
 class _Column(NamedTuple):
+    """The column of a message or a configuration. `skip` marks what is omitted before it, or is ""."""
+
     item: Item
     x: int
     width: int
@@ -87,7 +92,7 @@ def _draw(canvas: Canvas, scene: ClusterScene, region: Region, rows: Mapping[int
         picture.shade(0, 0, *region.size, Tone.BOX)
         painter = _BlockPainter(picture, scene, block)
         if own_rows:
-            painter.continue_rows(own_rows)
+            painter.draw_beside_rack(own_rows)
         else:
             painter.draw_table()
         _recent_pictures.appendleft((inputs, picture))
@@ -99,13 +104,19 @@ def _has_wrong_heading(items: list[Item]) -> bool:
     heading = None
     for item in items:
         if isinstance(item, Configuration):
-            heading = heading if item.is_transitional else item.membership
+            if not item.is_transitional:
+                heading = item.membership
         elif heading is not None and item.membership != heading:
             return True
     return False
 
 
 class _BlockPainter:
+    """Draws the deliveries in `block` on a canvas of its own.
+
+    If the nodes can deliver in different orders, the headings are positions, such as "1st", and not sequence numbers.
+    """
+
     def __init__(self, canvas: Canvas, scene: ClusterScene, block: OrderBlock) -> None:
         self._canvas = canvas
         self._scene = scene
@@ -114,13 +125,14 @@ class _BlockPainter:
         self._line_count = canvas.height - 1
         self._max_content_width = _MAX_CONTENT_WIDTH
         self._table = OrderTable(scene.state, block)
-        self._shows_places = ProtocolRule.TOTAL_ORDER in scene.state.missing_rules or scene.state.deliveries.conflict
+        self._shows_positions = ProtocolRule.TOTAL_ORDER in scene.state.missing_rules or scene.state.deliveries.conflict
         self._wordings: dict[Message, tuple[str, ...]] = {}
         self._rejected_packets = find_rejected_packets(scene.state)
-        lost = find_displayed_loss(scene.state)
-        self._lost_place = lost and (lost.membership, scene.state.writes[lost.write].changes[lost.change].seq)
+        self._lost_message_key = None
+        if lost := find_displayed_loss(scene.state):
+            self._lost_message_key = lost.membership, scene.state.writes[lost.write].changes[lost.change].seq
 
-    def continue_rows(self, rows: Mapping[int, int]) -> None:
+    def draw_beside_rack(self, rows: Mapping[int, int]) -> None:
         canvas = self._canvas
         heading_y = min(rows.values()) - 1
         canvas.put(1, heading_y - 1, f"{_TITLE} of delivery", Tone.DIM)
@@ -134,7 +146,9 @@ class _BlockPainter:
         canvas.put(1, 0, _TITLE, Tone.DIM)
         canvas.explain(0, 0, canvas.width, "total order")
         longest_name = max(cell_len(self._scene.nodes[nodeid].short_name) for nodeid in nodeids)
-        name_width = min(12, max(len(_TITLE), longest_name + 3 if self._line_count >= len(nodeids) else 12))
+        name_width = _MAX_NAME_WIDTH
+        if self._line_count >= len(nodeids):  # No line has to list several nodes.
+            name_width = min(_MAX_NAME_WIDTH, max(len(_TITLE), longest_name + 3))
         columns = self._place_columns(name_width + 2)
         nodes = self._scene.nodes
         contents = {nodeid: (*self._list_cells(nodeid, columns), nodes[nodeid].is_offline) for nodeid in nodeids}
@@ -152,7 +166,7 @@ class _BlockPainter:
             self._draw_heading(column, heading_y, messages)
         for nodeid, y in rows.items():
             cells = self._list_cells(nodeid, columns)
-            if self._shows_places:  # Pending messages go last, because the delivered ones have overtaken them.
+            if self._shows_positions:  # Pending messages go last, because the delivered ones have overtaken them.
                 cells.sort(key=lambda cell: cell in (Absence.ON_ITS_WAY, Absence.MISSING))
             for column, cell in zip(columns, cells, strict=True):
                 self._draw_cell(cell, column, y, nodeid)
@@ -160,12 +174,12 @@ class _BlockPainter:
     # Choosing the columns
 
     def _rank_columns(self) -> Iterator[Item]:
-        """Yield the columns from the most telling to the least. A column can appear several times."""
+        """Yield the columns from the most informative to the least. A column can appear several times."""
         newest_first = self._table.columns[::-1]
         messages = [item for item in newest_first if isinstance(item, Message)]
         changes = [message for message in messages if message.file_changes]
         yield from list(filter(self._is_missed, messages))[-1:]
-        yield from (change for change in changes if (change.membership, change.seq) == self._lost_place)
+        yield from (change for change in changes if (change.membership, change.seq) == self._lost_message_key)
         if conflict := self._state.deliveries.conflict:
             yield from (item for item in (conflict.message, conflict.other) if item in messages)
         yield from changes[:1]
@@ -195,27 +209,34 @@ class _BlockPainter:
 
     def _measure(self, item: Item) -> int:
         if isinstance(item, Configuration):
-            return max(len(self._name_configuration(item)), len(self._label_configuration(item, 16)) + 1) + 2
+            members = self._label_configuration(item, _MAX_MEMBERS_WIDTH)
+            return max(len(self._name_configuration(item)), len(members) + 1) + 2
         content = choose_fitting_wording(self._max_content_width, *self._label_message(item))
         return max(_MIN_CELL_WIDTH, cell_len(content) + self._measure_sender(item) + 2)
 
     def _label_message(self, message: Message) -> tuple[str, ...]:
         if message not in self._wordings:
-            wordings = label_message(self._state, message.contents)
-            watched = self._scene.watched
-            # The rack already names the watched file.
-            unnamed = tuple(text for text in wordings if not (watched and text.endswith(f" {watched.file_name}")))
-            is_rejected = (message.membership.ring_id, message.seq) in self._rejected_packets
-            failed = *(f"failed {change.operation}" for change in message.file_changes[:1]), "failed"
-            *longer, shortest = failed if is_rejected else unnamed or wordings
+            *longer, shortest = self._list_contents(message)
             self._wordings[message] = *longer, *list_line_wordings(shortest)
         return self._wordings[message]
 
+    def _list_contents(self, message: Message) -> tuple[str, ...]:
+        """Return the wordings for what a message carries, or for its failure."""
+        if (message.membership.ring_id, message.seq) in self._rejected_packets:
+            changes = message.file_changes
+            return (f"failed {changes[0].operation}", "failed") if changes else ("failed",)
+        wordings = label_message(self._state, message.contents)
+        watched = self._scene.watched
+        if watched is None:
+            return wordings
+        # The rack already names the watched file.
+        return tuple(text for text in wordings if not text.endswith(f" {watched.file_name}")) or wordings
+
     def _measure_sender(self, message: Message) -> int:
-        return min(8, cell_len(format_node(self._state, message.sender))) + 2
+        return min(_MAX_SENDER_WIDTH, cell_len(format_node(self._state, message.sender))) + 2
 
     def _place_columns(self, left: int) -> list[_Column]:
-        """Return the most telling columns that fit between the column `left` and the right edge."""
+        """Return the most informative columns that fit between the column `left` and the right edge."""
         positions = {item: index for index, item in enumerate(self._table.columns)}
         widths: dict[Item, int] = {}
         placed: list[_Column] = []
@@ -255,16 +276,19 @@ class _BlockPainter:
 
     def _label_configuration(self, item: Configuration, width: int) -> str:
         names = " ".join(format_node(self._state, nodeid) for nodeid in item.members)
-        left = " ".join(format_node(self._state, nodeid) for nodeid in item.left)
-        wordings = [f"{names} ({left} left)"] if left else []
-        return choose_fitting_wording(width, *wordings, names, f"{len(item.members)} nodes") if names else "?"
+        if not names:
+            return "?"
+        wordings = [names, f"{len(item.members)} nodes"]
+        if left := " ".join(format_node(self._state, nodeid) for nodeid in item.left):
+            wordings.insert(0, f"{names} ({left} left)")
+        return choose_fitting_wording(width, *wordings)
 
     def _name_message(self, message: Message, shown: list[Message]) -> str:
         """Return the heading of a message's column. Without total order, the column can contain other messages too."""
-        if not self._shows_places:
+        if not self._shows_positions:
             return shorten_seq(message.seq)
-        place = shown.index(message) + 1
-        return _ORDINALS.get(place, f"{place}th")
+        position = shown.index(message) + 1
+        return _ORDINALS.get(position, f"{position}th")
 
     def _draw_heading(self, column: _Column, y: int, messages: list[Message]) -> None:
         canvas = self._canvas

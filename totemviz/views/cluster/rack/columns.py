@@ -11,15 +11,15 @@ from totemviz.model.steps.layers import HA_LAYERS, Layer
 from totemviz.views.cluster.rack.boxes import BOXES, COROSYNC, DISK, GUESTS, HA, PMXCFS, Box, Size, Widths
 
 
-class _Story(NamedTuple):
-    """The widths that suit one kind of story. A box that isn't in `sizes` has its usual size."""
+class _Preset(NamedTuple):
+    """The widths that suit one combination of layers. A box that isn't in `sizes` has its usual size."""
 
     network: Widths
     sizes: Mapping[Box, Size]
     margin: Widths = (0, 1, 1, 2, 4)
 
 
-_WRITE = _Story(
+_WRITE = _Preset(
     network=(4, 13, 15, 19, 26),
     margin=(0, 0, 1, 2, 4),
     sizes={
@@ -29,7 +29,7 @@ _WRITE = _Story(
         HA: Size((15, 19, 21, 28, 34), gaps=(1, 1, 1, 3, 5)),
     },
 )
-_WRITE_DURING_FAULT = _Story(
+_WRITE_DURING_FAULT = _Preset(
     network=(4, 12, 14, 18, 26),
     margin=(0, 0, 1, 2, 4),
     sizes={
@@ -39,7 +39,7 @@ _WRITE_DURING_FAULT = _Story(
         HA: Size((15, 17, 22, 24, 34), gaps=(1, 1, 1, 1, 5)),
     },
 )
-_STALL = _Story(
+_STALL = _Preset(
     network=(4, 10, 15, 18, 24),
     sizes={
         COROSYNC: Size((14, 15, 17, 21, 28)),
@@ -47,7 +47,7 @@ _STALL = _Story(
         HA: Size((15, 19, 22, 28, 34), gaps=(1, 1, 1, 3, 5)),
     },
 )
-_OTHER_FAULT = _Story(network=(4, 14, 16, 19, 26), sizes={})
+_OTHER_FAULT = _Preset(network=(4, 14, 16, 19, 26), sizes={})
 _VALUE_WITHOUT_DISK = _OTHER_FAULT._replace(sizes={PMXCFS: Size((16, 16, 17, 24, 34), gaps=(1, 1, 3, 12, 18))})
 
 _NETWORK_OF_PUZZLE = (20, 22, 24, 26, 28)
@@ -99,10 +99,11 @@ def lay_out_columns(needs: RowNeeds, columns: range) -> Columns:
         omitted.insert(0, least)
         boxes.remove(least)
     margin, network, *row, end, _ = _distribute(_list_widths(needs, boxes), columns)
-    return Columns(network, dict(zip(boxes, row[::2], strict=True)), end, len(margin), omitted)
+    box_ranges = row[::2]  # The other ranges are the gaps.
+    return Columns(network, dict(zip(boxes, box_ranges, strict=True)), end, len(margin), omitted)
 
 
-def _choose_story(layers: frozenset[Layer]) -> _Story:
+def _choose_preset(layers: frozenset[Layer]) -> _Preset:
     if Layer.DISK not in layers:
         return _VALUE_WITHOUT_DISK if Layer.FILE in layers else _OTHER_FAULT
     if Layer.CACHE in layers or layers.isdisjoint(HA_LAYERS):
@@ -118,8 +119,8 @@ def _measure_row(needs: RowNeeds, boxes: Sequence[Box]) -> int:
 
 def _list_widths(needs: RowNeeds, boxes: Sequence[Box]) -> list[Sequence[int]]:
     """Return the widths of a margin, the network, the boxes with the gaps between them, the end, and a margin."""
-    story = _choose_story(needs.layers)
-    first, *others = (story.sizes.get(box, box.size) for box in boxes)
+    preset = _choose_preset(needs.layers)
+    first, *others = (preset.sizes.get(box, box.size) for box in boxes)
     row: list[Sequence[int]] = [[width + needs.name_width for width in first.widths]]
     for widths, gaps in others:
         if needs.has_borders:
@@ -127,17 +128,22 @@ def _list_widths(needs: RowNeeds, boxes: Sequence[Box]) -> list[Sequence[int]]:
         else:  # A block is narrower than a box, and needs a gap in place of a shared border.
             row.append([abs(gap) for gap in gaps])
             row.append([width - 1 for width in widths])
-    network = story.network
+    network = preset.network
     if needs.is_puzzle:
         network = _NETWORK_OF_PUZZLE if needs.has_side_panel else _NARROW_NETWORK_OF_PUZZLE
-    end = _SIDE_PANEL if needs.has_side_panel else _NOTHING
-    return [story.margin, network, *row, _STATUS if needs.name_width else end, story.margin]
+    if needs.name_width:
+        end = _STATUS
+    elif needs.has_side_panel:
+        end = _SIDE_PANEL
+    else:
+        end = _NOTHING
+    return [preset.margin, network, *row, end, preset.margin]
 
 
 def _distribute(parts: Sequence[Sequence[int]], columns: range) -> list[range]:
     """Divide `columns` among `parts` by interpolating between the two nearest of their `Widths`."""
     pairs = list(pairwise(zip(*parts, strict=True)))
-    narrow, wide = next((pair for pair in pairs if sum(pair[1]) >= len(columns)), pairs[-1])
+    narrow, wide = next(((narrow, wide) for narrow, wide in pairs if sum(wide) >= len(columns)), pairs[-1])
     total = max(sum(narrow), min(len(columns), sum(wide)))
     share = (total - sum(narrow)) / (sum(wide) - sum(narrow))
     sizes = (small + (large - small) * share for small, large in zip(narrow, wide, strict=True))

@@ -17,6 +17,7 @@ from totemviz.events.status import State
 from totemviz.formatting import wrap_around
 from totemviz.sanitize import escape_controls
 from totemviz.views.cluster.highlight import MARKER
+from totemviz.views.cluster.label_row import PADDING, fit_by_priority, measure_label, measure_marker
 from totemviz.views.cluster.scene import Label
 from totemviz.views.drawing.canvas import Canvas
 from totemviz.views.drawing.geometry import Region
@@ -28,12 +29,10 @@ LEFT = 0.0
 CENTER = 0.5
 RIGHT = 1.0
 
-PADDING = 2
-"""The blank cells around a text, one on each side."""
-
 _UNBREAKABLE_SPACE = re.compile(
     r"(?<=\d) (?=(?:[mµ]?s|min)\b)| (?=left|[A-Z]\b)|(?<=VM|CT) |(?<=version) |(?<=[✕✓●■≈]) "
 )
+"""The spaces at which no line breaks, as in `5 s`, `5 s left`, `for A`, `VM 100`, `version 7`, and after a symbol."""
 
 
 class Urgency(IntEnum):
@@ -103,37 +102,21 @@ def break_lines(wordings: tuple[str, ...], width: int, line_counts: range) -> li
 
 def wrap_label(label: Label, width: int, line_counts: range) -> list[str]:
     """Wrap a label to `width` cells, with padding if possible. The result is empty if the label doesn't fit."""
-    width -= _measure_marker(label)
-    rooms = width - PADDING, width - 1, width
-    attempts = (break_lines(label.wordings, room, range(count, count + 1)) for count in line_counts for room in rooms)
-    return next(filter(None, attempts), [])
-
-
-def measure_label(label: Label) -> int:
-    """Return the number of cells that a label needs in a row."""
-    return cell_len(escape_controls(label.wordings[-1])) + PADDING + _measure_marker(label)
-
-
-def _measure_marker(label: Label) -> int:
-    return len(MARKER) if label.is_highlight else 0
+    width -= measure_marker(label)
+    for line_count in line_counts:
+        for room in width - PADDING, width - 1, width:
+            if lines := break_lines(label.wordings, room, range(line_count, line_count + 1)):
+                return lines
+    return []
 
 
 def fit_row(labels: Sequence[Label], width: int) -> list[Label]:
     """Return the most urgent labels that fit side by side, in their order, each with only the wording that fits."""
-    spare = width
-    chosen = []
-    for label in sorted(dict.fromkeys(labels), key=rank_label):
-        if label and measure_label(label) <= spare:
-            chosen.append(label)
-            spare -= measure_label(label)
-    fitted = {}
-    for label in chosen:
-        fitted[label] = label.narrow_to(cell_len(escape_controls(label.wordings[-1])) + spare)
-        spare -= measure_label(fitted[label]) - measure_label(label)
-    return [fitted[label] for label in sorted(chosen, key=labels.index)]
+    fitted = fit_by_priority(sorted(labels, key=rank_label), width)
+    return [fitted[label] for label in sorted(fitted, key=labels.index)]
 
 
-class Lettering:
+class LabelPlacer:
     """Draws labels on a canvas.
 
     Attributes:
@@ -145,7 +128,7 @@ class Lettering:
         self.canvas = canvas
         self.placed: list[PlacedLabel] = []
         self.open_boxes: list[tuple[Region, Paint]] = []
-        self._taken: dict[int, list[tuple[int, int]]] = defaultdict(list)
+        self._taken: dict[int, list[tuple[int, int]]] = defaultdict(list)  # The (start, stop) columns, by row.
 
     def reserve(self, region: Region) -> None:
         """Exclude a region from the results of `iter_gaps`."""
@@ -172,7 +155,7 @@ class Lettering:
 
     def find_last_gap(self, line: Region) -> Region:
         """Return the rightmost unused part of a one-line region, or an empty region."""
-        return [Region(), *self.iter_gaps(line)][-1]
+        return max(self.iter_gaps(line), key=lambda gap: gap.x, default=Region())
 
     def is_free(self, line: Region) -> bool:
         """Return whether no cell of a one-line region is in use."""
@@ -203,7 +186,7 @@ class Lettering:
         """Draw the lines of a wrapped label from `line` downward, and return the cells that each covers."""
         regions = []
         for text in texts:
-            if label.solid and texts[1:]:  # The lines form one chip.
+            if label.solid and len(texts) > 1:  # The lines form one chip.
                 self.canvas.fill(line, label.tone)
             regions.append(self.put(label, text, line, alignment))
             label = label._replace(is_highlight=False)  # Only the first line has the marker.

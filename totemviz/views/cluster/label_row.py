@@ -1,0 +1,46 @@
+"""Fits labels side by side into one row, for both the round ring and the rack."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+from rich.cells import cell_len
+
+from totemviz.sanitize import escape_controls
+from totemviz.views.cluster.highlight import MARKER
+from totemviz.views.cluster.scene import Label
+
+PADDING = 2
+"""The blank cells around a text, one on each side."""
+
+
+def measure_marker(label: Label) -> int:
+    """Return the number of cells for the marker before a label. Only the label of the current step has a marker."""
+    return len(MARKER) if label.is_highlight else 0
+
+
+def measure_label(label: Label) -> int:
+    """Return the number of cells that the shortest wording of a label needs in a row."""
+    return _measure_shortest(label) + PADDING + measure_marker(label)
+
+
+def _measure_shortest(label: Label) -> int:
+    return cell_len(escape_controls(label.wordings[-1]))
+
+
+def fit_by_priority(labels: Iterable[Label], width: int) -> dict[Label, Label]:
+    """Map each label that fits in `width` cells to a copy with only its chosen wording. Earlier labels have priority.
+
+    A label gets a longer wording only if that displaces no other label.
+    """
+    spare = width
+    chosen = []
+    for label in dict.fromkeys(labels):
+        if label and measure_label(label) <= spare:
+            chosen.append(label)
+            spare -= measure_label(label)
+    fitted = {}
+    for label in chosen:
+        fitted[label] = label.narrow_to(_measure_shortest(label) + spare)
+        spare -= measure_label(fitted[label]) - measure_label(label)
+    return fitted
