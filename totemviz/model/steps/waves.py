@@ -72,37 +72,42 @@ class Wave:
             return set()
         current = log.list_current()
         if first.row.is_moment:  # An instantaneous state can't be predicted, so every node is a candidate.
-            return set(map(_get_home, current))
+            return set(map(_get_node, current))
         if self.kind is StepKind.ENDS:
             # Expect a node to recover only if its ongoing causes also apply to the first node or are ending.
-            passable = _list_open_causes(first, log) | {wave.spans[0].state for wave in waves if wave.kind is self.kind}
+            ending = {wave.spans[0].state for wave in waves if wave.kind is StepKind.ENDS}
+            harmless = _collect_ongoing_causes(first, log) | ending
             alike = (other for other in current if _is_alike(other, first, first.row.spread))
-            return {_get_home(other) for other in alike if _list_open_causes(other, log) <= passable}
+            return {_get_node(other) for other in alike if _collect_ongoing_causes(other, log) <= harmless}
         nodeids = self._find_nodes_on_the_way(log, current)
         for wave in self._list_causes(waves):
             if wave.kind is StepKind.BEGINS:
                 nodeids |= wave._find_candidates(log, waves)
-        nodeids &= {_get_home(other) for other in current if _can_become(other, first)}
-        return nodeids - {WORLD, *map(_get_home, self.spans)}
+        nodeids &= {_get_node(other) for other in current if _can_become(other, first)}
+        return nodeids - {WORLD, *map(_get_node, self.spans)}
 
     def _find_nodes_on_the_way(self, log: SpanLog, current: Sequence[Span]) -> set[int]:
         """Return the nodes that are in a state that caused or preceded the change on the wave's first node."""
         first = self.spans[0]
         causes = [cause for cause in log.list_causes(first) if cause.state is not State.ACTION]
-        if any(_get_home(cause) == WORLD for cause in causes):  # A cause such as QNetd affects all nodes.
-            return set(map(_get_home, current))
-        signs = [cause for cause in causes if _get_home(cause) == _get_home(first)]
+        if any(_get_node(cause) == WORLD for cause in causes):  # A cause such as QNetd affects all nodes.
+            return set(map(_get_node, current))
+        precursors = [cause for cause in causes if _get_node(cause) == _get_node(first)]
         if self.previous is not None and not self.previous.is_neutral:
-            signs.append(self.previous)
-        return {_get_home(other) for other in current for sign in signs if _is_alike(other, sign, first.row.spread)}
+            precursors.append(self.previous)
+        nodeids = set()
+        for other in current:
+            if any(_is_alike(other, precursor, first.row.spread) for precursor in precursors):
+                nodeids.add(_get_node(other))
+        return nodeids
 
 
-def _get_home(span: Span) -> int:
+def _get_node(span: Span) -> int:
     """Return the node that a span is about. For a guest, that is the node on which it runs or last ran."""
     return span.status.peers[0] if span.status.part is Part.GUEST and span.status.peers else span.node
 
 
-def _list_open_causes(span: Span, log: SpanLog) -> set[State]:
+def _collect_ongoing_causes(span: Span, log: SpanLog) -> set[State]:
     return {cause.state for cause in log.list_causes(span) if cause.end_ns is None}
 
 
