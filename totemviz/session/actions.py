@@ -46,7 +46,8 @@ def apply_actions_job(session: Simulation, interventions: Sequence[AnyInterventi
     first, *others = interventions
     seen = session.moment
     held_stage = _find_held_stage(session, first)
-    yield from session.intervene_job(first, lead_ns=first.settle_ns + 1 if held_stage else 0)
+    lead_ns = first.settle_ns + 1 if held_stage else 0  # The message must be in the queue before the token arrives.
+    yield from session.intervene_job(first, lead_ns=lead_ns)
     applied = [first]
     done = session.world.applied[-1]
     for other in others:
@@ -69,7 +70,7 @@ def _find_held_stage(session: Simulation, intervention: AnyIntervention) -> int:
     action = intervention.to_event_body()
     if visit is None or (action.action, action.arguments.get("node")) != ("send", visit.node):
         return 0
-    if visit.stage > 2 or visit.started_ns != session.cursor_time_ns:
+    if visit.stage > 2 or visit.started_ns != session.cursor_time_ns:  # Messages are sent in stage 3.
         return 0
     queued_ns = visit.started_ns - intervention.settle_ns - 1
     earliest_id = session.undo_limit()
@@ -91,7 +92,9 @@ def show_actions(stepper: Stepper, actions: AppliedActions) -> None:
     if not actions.held_stage:
         stepper.forward(limit_ns)
         return
-    while stepper.forward(limit_ns + 1) is MoveResult.STEP:
+    # Return to the stage of the token visit at which the user sent the message.
+    visit_ns = limit_ns + 1
+    while stepper.forward(visit_ns) is MoveResult.STEP:
         visit = session.cursor.state.visit
-        if visit is not None and (visit.started_ns, visit.stage) == (limit_ns + 1, actions.held_stage):
+        if visit is not None and (visit.started_ns, visit.stage) == (visit_ns, actions.held_stage):
             return

@@ -144,9 +144,8 @@ class BranchTree:
         "branch".
         """
         requested = " ".join(requested.split()) or "branch"
-        requested = (
-            requested if len(requested) <= MAX_BRANCH_NAME_LENGTH else f"{requested[: MAX_BRANCH_NAME_LENGTH - 1]}…"
-        )
+        if len(requested) > MAX_BRANCH_NAME_LENGTH:
+            requested = f"{requested[: MAX_BRANCH_NAME_LENGTH - 1]}…"
         taken = {branch.name for branch in self.branches}
         name = requested
         number = 1

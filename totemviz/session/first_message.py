@@ -4,10 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from itertools import islice
+from typing import NamedTuple
 
 from totemviz.events.compact_token_runs import CompactTokenRun
 from totemviz.events.events import DatagramDropped, DatagramSent, Event, is_sending_of
-from totemviz.events.message_contents import BACKGROUND_PURPOSES, FOREGROUND_PURPOSES, ContentReader, Purpose
+from totemviz.events.message_contents import BACKGROUND_PURPOSES, FOREGROUND_PURPOSES, ContentReader
 from totemviz.events.status import Part, State, Status
 from totemviz.events.timeline import CompressedTimeline, Timeline
 from totemviz.model.steps.recorded_stages import MAX_VISIT_EVENTS
@@ -16,6 +17,17 @@ from totemviz.protocols.totem.effects import TokenPassed, TokenReceived
 
 MAX_SEARCHED_MESSAGES = 2000
 """The maximum number of messages to search for foreground traffic. The limit lets a large capture open quickly."""
+
+
+class _Multicast(NamedTuple):
+    """The bytes of a multicast, and the event or the compact series of token visits in which it is stored."""
+
+    item: Event | CompactTokenRun
+    data: bytes
+
+    def find_send_event(self) -> Event:
+        events = self.item.expand() if isinstance(self.item, CompactTokenRun) else [self.item]
+        return next(event for event in events if isinstance(event.body, DatagramSent) and event.body.data == self.data)
 
 
 def find_start_of_traffic(timeline: CompressedTimeline) -> int:
@@ -28,11 +40,15 @@ def find_start_of_traffic(timeline: CompressedTimeline) -> int:
     if first_pass is None:
         return 0
     background = None
-    for item, data, purposes in _iter_purposes(timeline, first_pass):
+    reader = ContentReader()
+    for multicast in islice(_iter_multicasts(timeline, first_pass), MAX_SEARCHED_MESSAGES):
+        message = wire.decode(multicast.data)
+        assert isinstance(message, wire.Mcast)
+        purposes = {content.purpose for content in reader.read(message)}
         if purposes & FOREGROUND_PURPOSES:
-            return _find_start_of_visit(timeline, _find_send(item, data))
+            return _find_start_of_visit(timeline, multicast.find_send_event())
         if background is None and purposes & BACKGROUND_PURPOSES:
-            background = _find_send(item, data)
+            background = multicast.find_send_event()
     sent = _find_first_write(timeline) or background
     return first_pass if sent is None else _find_start_of_visit(timeline, sent)
 
@@ -61,27 +77,13 @@ def _find_first_write(timeline: Timeline) -> Event | None:
     return None
 
 
-def _iter_purposes(timeline: Timeline, first_id: int) -> Iterator[tuple[Event | CompactTokenRun, bytes, set[Purpose]]]:
-    """Yield (stored item, bytes, purposes) for each of the first `MAX_SEARCHED_MESSAGES` multicasts."""
-    reader = ContentReader()
-    for item, data in islice(_iter_multicasts(timeline, first_id), MAX_SEARCHED_MESSAGES):
-        message = wire.decode(data)
-        assert isinstance(message, wire.Mcast)
-        yield item, data, {content.purpose for content in reader.read(message)}
-
-
-def _iter_multicasts(timeline: Timeline, first_id: int) -> Iterator[tuple[Event | CompactTokenRun, bytes]]:
-    """Yield (stored item, bytes) for each multicast that follows the event `first_id` or is in a `CompactTokenRun`."""
+def _iter_multicasts(timeline: Timeline, first_id: int) -> Iterator[_Multicast]:
+    """Yield each multicast that follows the event `first_id` or is in a `CompactTokenRun`."""
     for item in timeline.iter_stored():
         if isinstance(item, CompactTokenRun):
-            yield from ((item, data) for data in item.datagrams if data[3] == wire.MCAST)
+            yield from (_Multicast(item, data) for data in item.datagrams if wire.peek_type(data) == wire.MCAST)
         elif item.id > first_id and is_sending_of(item.body, "mcast"):
-            yield item, item.body.data
-
-
-def _find_send(item: Event | CompactTokenRun, data: bytes) -> Event:
-    events = item.expand() if isinstance(item, CompactTokenRun) else [item]
-    return next(event for event in events if isinstance(event.body, DatagramSent) and event.body.data == data)
+            yield _Multicast(item, item.body.data)
 
 
 def _find_start_of_visit(timeline: Timeline, sent: Event) -> int:
@@ -92,4 +94,5 @@ def _find_start_of_visit(timeline: Timeline, sent: Event) -> int:
     earlier = timeline.iter_range(max(0, sent.id - MAX_VISIT_EVENTS), sent.id)
     stages = [event for event in earlier if isinstance(event.body, TokenReceived | TokenPassed)]
     is_in_visit = stages and stages[-1].node == sent.node and isinstance(stages[-1].body, TokenReceived)
-    return (stages[-1] if is_in_visit else sent).id - 1
+    start = stages[-1] if is_in_visit else sent
+    return start.id - 1

@@ -44,8 +44,11 @@ def find_action_effects_job(session: Simulation, topic: Topic) -> Job[dict[ev.Ev
     effects = {}
     for index, action in enumerate(actions):
         effect = yield from _scale_progress(_rerun_job(scenario, session.conf, problem, action), index, len(actions))
-        # Any action changes which packets are lost later, so a different outcome can be luck.
-        if effect is not None and (not effect.matters or random_ids <= {action}):
+        if effect is None:
+            continue
+        # Any action changes which packets another fault loses at random, so a different outcome can be luck.
+        might_be_luck = effect.matters and bool(random_ids - {action})
+        if not might_be_luck:
             effects[action] = effect
     return effects
 

@@ -138,7 +138,8 @@ def restore_session_job(session: Simulation, saved_session: SavedSession, source
     for number, saved in enumerate(saved_session.branches):
         for progress in _restore_branch_job(session, saved, base_scenario, by_name, source):
             yield (number + progress) / len(saved_session.branches)
-            if sum(len(branch.timeline) - max(0, branch.forked_at) for branch in by_name.values()) > MAX_EVENTS:
+            event_count = sum(len(branch.timeline) - max(0, branch.forked_at) for branch in by_name.values())
+            if event_count > MAX_EVENTS:
                 session.seek_to_simulated_end()
                 session.pause_reason = PauseReason(
                     f"the saved run reached the limit of {MAX_EVENTS} events", session.world.now_ns
@@ -216,10 +217,11 @@ def extract_current_branch(scenario: Scenario) -> Scenario:
     """
     base_scenario = msgspec.structs.replace(scenario, session=None)
     saved_session = scenario.saved_session
-    current = next(
-        (branch for branch in saved_session.branches if branch.name == saved_session.current != "main"), None
-    )
-    return _make_branch_scenario(base_scenario, current) if current is not None else base_scenario
+    if saved_session.current != "main":  # The interventions of the main branch are those of the scenario itself.
+        for branch in saved_session.branches:
+            if branch.name == saved_session.current:
+                return _make_branch_scenario(base_scenario, branch)
+    return base_scenario
 
 
 def _make_branch_scenario(base_scenario: Scenario, saved: SavedBranch) -> Scenario:
@@ -271,12 +273,13 @@ def load_scenario_from_share_string(text: str) -> tuple[Scenario, CorosyncConf]:
     Raises:
         ScenarioError: The string is damaged, or the scenario is invalid.
     """
-    body = "".join(text.split()).rpartition(SHARE_STRING_PREFIX)[2]
+    _, _, body = "".join(text.split()).rpartition(SHARE_STRING_PREFIX)
     damaged = ScenarioError(
         f"{SHARE_STRING_LABEL}: The text is damaged or incomplete. Copy all of it, from {SHARE_STRING_PREFIX} onward."
     )
     try:
-        payload = base64.b64decode(body + "=" * (-len(body) % 4), altchars=b"-_", validate=True)
+        padding = "=" * (-len(body) % 4)
+        payload = base64.b64decode(body + padding, altchars=b"-_", validate=True)
         decompressor = zlib.decompressobj()
         content = decompressor.decompress(payload[CHECKSUM_BYTES:], MAX_SCENARIO_BYTES)
     except (binascii.Error, ValueError, zlib.error):

@@ -1,4 +1,4 @@
-"""Decides when an unattended run has lasted long enough to show the outcome of its faults."""
+"""Decides when a simulation that runs without a user can end, because the outcome of its faults is known."""
 
 from __future__ import annotations
 
@@ -15,9 +15,14 @@ if TYPE_CHECKING:
 
 
 def iter_durations_until_settled(session: Simulation) -> Iterator[int]:
-    """Yield durations until a run is finished. The caller simulates each one before it asks for the next."""
+    """Yield how many nanoseconds to simulate next, until the cluster has settled or `MAX_RUN_NS` is reached.
+
+    The caller must simulate each duration, and move the cursor to the end, before it asks for the next one. A scenario
+    that has a stop time or has no interventions runs until `stop_after` instead.
+    """
     world = session.world
-    if session.scenario.has_stop_time or not (world.script or world.applied):
+    has_interventions = bool(world.script or world.applied)
+    if session.scenario.has_stop_time or not has_interventions:
         yield max(0, session.scenario.stop_after - world.now_ns)
         return
     while world.now_ns < MAX_RUN_NS and not is_settled(session):
@@ -25,12 +30,12 @@ def iter_durations_until_settled(session: Simulation) -> Iterator[int]:
 
 
 def find_faults_end_ns(interventions: Iterable[Intervention]) -> int:
-    """Return the time by which all interventions have been applied and the temporary ones are over, or else 0."""
+    """Return the time by which all interventions are applied and the temporary ones are over (0 if there are none)."""
     return max((each.at + measure_action_ns(each.to_event_body()) for each in interventions), default=0)
 
 
 def is_settled(session: Simulation) -> bool:
-    """Return whether a run can stop. The cursor must be at the end of the timeline."""
+    """Return whether the faults are over and no more effects are expected. The cursor must be at the timeline's end."""
     world = session.world
     interventions = (*world.script, *world.applied)
     return has_settled(session.cursor.state, find_faults_end_ns(interventions), world.now_ns)

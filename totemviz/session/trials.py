@@ -20,7 +20,7 @@ from totemviz.session.settling import find_faults_end_ns, iter_durations_until_s
 from totemviz.session.simulation import Simulation
 from totemviz.sim.scenario import DEFAULT_STOP_AFTER, Scenario, parse_scenario, resolve_scenario
 from totemviz.sim.scenario_limits import MAX_EVENTS, MIB
-from totemviz.units import MS, Duration
+from totemviz.units import MS, SECOND, Duration
 
 CHUNK_EVENTS = 250
 """The number of events per chunk of a trial.
@@ -29,7 +29,7 @@ The number is small to keep the interface responsive, because a trial also has t
 """
 
 SHIFT_STEP_MS = 6181
-"""The golden section of an HA round. Its multiples cover the round evenly, however many runs there are."""
+"""An HA round divided by the golden ratio. Its multiples cover the round evenly, however many runs there are."""
 
 
 @dataclass(frozen=True)
@@ -53,7 +53,7 @@ class Trial(Generic[T]):
 
 def get_shift_ns(repetition: int) -> int:
     """Return the time by which a repetition postpones the faults, which is less than an HA round."""
-    return repetition * SHIFT_STEP_MS % (ROUND_S * 1000) * MS
+    return (repetition * SHIFT_STEP_MS * MS) % (ROUND_S * SECOND)
 
 
 def vary_scenario(scenario: Scenario, repetition: int) -> Scenario:

@@ -81,7 +81,8 @@ def _count_lists(series: Sequence[LogLine]) -> int:
 
 
 def _parse_list(line: LogLine) -> set[str]:
-    return set(line.text.partition("List:")[2].split())
+    _, _, seqs = line.text.partition("List:")
+    return set(seqs.split())
 
 
 def _keeps_changing(all_series: Sequence[list[LogLine]]) -> bool:
@@ -137,7 +138,9 @@ def describe_same_members(timeouts: Sequence[LogLine], logs: Logs) -> str:
         wait_ns = formed.time_ns - timeout.time_ns
         waits_ns.append(wait_ns)
         # The consensus timeout starts over with each attempt, so a long wait can also end with the same members.
-        is_in_time &= wait_ns < int(timeout.values.get("consensus_ms", 0)) * MS + SECOND
+        consensus_ns = int(timeout.values.get("consensus_ms", 0)) * MS
+        if wait_ns >= consensus_ns + SECOND:
+            is_in_time = False
     if not waits_ns:
         return ""
     reason = "Every member answered before the consensus timeout, so none" if is_in_time else "No node"
@@ -163,7 +166,7 @@ def _describe_waits(waits_ns: Sequence[int]) -> str:
 
 def _conclude_token_timeout(line: LogLine, logs: Logs) -> str:
     ending = describe_same_members([line], logs)
-    return ending and f"No token arrived within the token timeout. {ending}"
+    return f"No token arrived within the token timeout. {ending}" if ending else ""
 
 
 # Links and clients

@@ -99,25 +99,34 @@ class RecordedIncidents:
     def summarize(self, incident: Incident) -> str:
         """Return the worst thing that happened, its cause, and any problem that the same host had just logged."""
         worst = _find_worst_tile(incident)
-        periods = self._drop_brief_periods(self._list_periods(incident), worst)
+        sentences = self._summarize_periods(self._list_periods(incident), worst)
+        addition = ""
+        if problems := _list_earlier_host_problems(incident):
+            addition = f"Before that, {self._describe(problems[0])}."
+        elif len(sentences) == 1 and (others := _list_unrelated_problems(incident)):
+            addition = f"In addition, {self._phraser.describe_fully(others[0].spans)}."
+
+        roots = [root.span for root in _list_roots(incident)]
+        needs_cause = all(root.row.is_symptom or root.row.always_has_cause for root in roots or [worst.span])
+        if {root.status.part for root in roots} == {Part.WATCHDOG}:
+            # This replaces the second sentence, which names the cause.
+            sentences[1:2] = ["The watchdog was no longer being updated, but totemviz can't tell why."]
+        elif needs_cause and not addition:
+            sentences.append("The root cause is unknown.")
+        if addition:
+            sentences.append(addition)
+        return " ".join(sentences)
+
+    def _summarize_periods(self, periods: list[Span], worst: Tile) -> list[str]:
+        """Return the sentences that a simulation would have, or else a sentence about the worst step alone."""
+        periods = self._drop_brief_periods(periods, worst)
         if worst.span.state is State.PMXCFS_BLOCKED:  # It matters more that the other nodes have to wait.
             stalls = [period for period in select_spans(periods, State.PMXCFS_SYNCING) if period.status.peers]
             periods = stalls or periods
         sentences = summarize(self.state.spans, periods, self._phraser)
         if not sentences or worst.span.state is State.HOST_PROBLEM:
-            sentences = [self._phraser.to_sentence(self._describe(worst))]
-        if problems := _list_earlier_host_problems(incident):
-            addition = [f"Before that, {self._describe(problems[0])}."]
-        elif len(sentences) == 1 and (others := _list_unrelated_problems(incident)):
-            addition = [f"In addition, {self._phraser.describe_fully(others[0].spans)}."]
-        else:
-            addition = []
-        roots = [root.span for root in _list_roots(incident)]
-        if {root.status.part for root in roots} == {Part.WATCHDOG}:
-            sentences[1:2] = ["The watchdog was no longer being updated, but totemviz can't tell why."]
-        elif not addition and all(root.row.is_symptom or root.row.always_has_cause for root in roots or [worst.span]):
-            sentences.append("The root cause is unknown.")
-        return " ".join([*sentences, *addition])
+            return [self._phraser.to_sentence(self._describe(worst))]
+        return sentences
 
     def build_steps_section(self, incident: Incident) -> ReportSection:
         """List the steps of an incident with their times, their likely causes, and their log lines."""
@@ -146,18 +155,19 @@ class RecordedIncidents:
     def build_hints_section(self, incident: Incident) -> ReportSection:
         """Return the "What to check next" section, with hints about the worst step's root causes and any stall."""
         worst = _find_worst_tile(incident)
-        firsts = [*_list_earlier_host_problems(incident), *(_list_roots(incident) or [worst])]
-        if firsts[-1].span.state is State.TOKEN_TIMEOUT:  # The next step might show which node was missing.
-            firsts.append(worst)
-        isolated = {tile.span.node for tile in firsts if tile.span.state is State.ISOLATED}
+        roots = _list_roots(incident) or [worst]
+        origins = [*_list_earlier_host_problems(incident), *roots]
+        if roots[-1].span.state is State.TOKEN_TIMEOUT:  # The next step might show which node was missing.
+            origins.append(worst)
+        isolated = {tile.span.node for tile in origins if tile.span.state is State.ISOLATED}
         # The log of an isolated node has already shown why it was silent.
-        firsts = [tile for tile in firsts if not (tile.span.state is State.SILENT and tile.span.node in isolated)]
+        origins = [tile for tile in origins if not (tile.span.state is State.SILENT and tile.span.node in isolated)]
         hints: dict[str, str] = {}
         for tile in _select_steps(incident):
             hint = self._choose_hint(tile)
             # Include a stall even if its cause is known, because that cause might be a harmless restart.
             is_stall = tile.span.state is State.PMXCFS_SYNCING
-            if hint and (tile in firsts or is_stall):
+            if hint and (tile in origins or is_stall):
                 hints.setdefault(hint, f"Step {tile.number}: {self._phraser.fill(hint, tile.spans)}")
         return make_bullet_section("What to check next", list(hints.values())[:_MAX_HINTS], "hints")
 
@@ -208,9 +218,11 @@ class RecordedIncidents:
         lasting_states = set(lasting.values())
 
         def matters(period: Span) -> bool:
-            has_longer_twin = period.has_recovered and period.state in lasting_states
+            if period.row.is_moment or period.id in lasting:
+                return True
+            is_duplicate = period.has_recovered and period.state in lasting_states
             is_aftermath = period.start_ns > worst.time_ns and period.state is not worst.span.state
-            return period.row.is_moment or period.id in lasting or not (has_longer_twin or is_aftermath)
+            return not is_duplicate and not is_aftermath
 
         return list(filter(matters, periods))
 
@@ -262,9 +274,8 @@ def _rank_incident(incident: Incident) -> tuple[int, int]:
     If a node left the membership on request, the incident ranks the same as a stopped corosync.
     """
     worst = _find_worst_tile(incident)
-    is_requested = worst.span.state in _RESULTS_OF_STOPPING and any(
-        root.span.state in _REQUESTS for root in worst.roots
-    )
+    has_request = any(root.span.state in _REQUESTS for root in worst.roots)
+    is_requested = has_request and worst.span.state in _RESULTS_OF_STOPPING
     rank = get_rank(State.COROSYNC_DOWN) if is_requested else worst.span.rank
     return rank, -incident.start_ns
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from collections import defaultdict
 from collections.abc import Iterable, Sequence
+from typing import NamedTuple
 
 from totemviz.events.logcatalog.rows import LogEvent, Message
 from totemviz.events.state_table import get_rank
@@ -38,6 +39,18 @@ _EVENT_STATES: dict[LogEvent | None, State] = {
     LogEvent.NEW_MEMBERSHIP: State.OK,
 }
 """Maps each event to a state of equal severity. Other messages without a status rank just below all warnings."""
+
+
+class _Example(NamedTuple):
+    """The line that represents a group of similar lines, and the size of that group."""
+
+    line: LogLine
+    line_count: int
+
+    def quote(self) -> str:
+        time = "" if self.line.time_ns == NO_TIME else f"{format_time(self.line.time_ns)} "
+        repeats = f" (and {self.line_count - 1:,} more)" if self.line_count > 1 else ""
+        return f"{time}{quote_line(self.line)}{repeats}"
 
 
 def quote_line(line: LogLine) -> str:
@@ -93,9 +106,8 @@ def build_meanings_section(
     groups: Sequence[list[LogLine]], logs: Logs, focus_ns: int, limit: int = MAX_MESSAGES
 ) -> ReportSection:
     """Explain the messages that are closest to the time `focus_ns`. Each group has the lines of one message."""
-    items = []
-    for line, count in _select_examples(groups, focus_ns, limit):
-        items.append(ReportItem(explain_line(line, logs), "-", (_quote_with_time(line, count),)))
+    examples = _select_examples(groups, focus_ns, limit)
+    items = [ReportItem(explain_line(example.line, logs), "-", (example.quote(),)) for example in examples]
     title = _add_count("What the messages mean", len(items), len(groups))
     return ReportSection(title, tuple(items), key="log_messages")
 
@@ -108,12 +120,12 @@ def build_errors_section(lines: Iterable[LogLine], focus_ns: int) -> ReportSecti
             groups[re.sub(r"\d+", "", line.text)].append(line)
     examples = _select_examples(groups.values(), focus_ns, MAX_ERRORS)
     title = _add_count("Errors that totemviz doesn't recognize", len(examples), len(groups))
-    quotes = tuple(_quote_with_time(line, count) for line, count in examples)
+    quotes = tuple(example.quote() for example in examples)
     return ReportSection(title, table=quotes, key="unrecognized_errors", is_evidence=True)
 
 
-def _select_examples(groups: Iterable[list[LogLine]], focus_ns: int, limit: int) -> list[tuple[LogLine, int]]:
-    """Return (nearest line, number of lines) for the groups that are closest to a time, in time order.
+def _select_examples(groups: Iterable[list[LogLine]], focus_ns: int, limit: int) -> list[_Example]:
+    """Return the nearest line of each of the groups that are closest to a time, in time order.
 
     Routine messages are included only if there is room left.
     """
@@ -121,15 +133,9 @@ def _select_examples(groups: Iterable[list[LogLine]], focus_ns: int, limit: int)
     def measure_distance_ns(line: LogLine) -> int:
         return abs(line.time_ns - focus_ns)
 
-    examples = [(min(lines, key=measure_distance_ns), sum(line.count for line in lines)) for lines in groups]
-    examples.sort(key=lambda example: (example[0].is_routine, measure_distance_ns(example[0])))
-    return sorted(examples[:limit], key=lambda example: (example[0].time_ns, example[0].number))
-
-
-def _quote_with_time(line: LogLine, count: int) -> str:
-    time = "" if line.time_ns == NO_TIME else f"{format_time(line.time_ns)} "
-    repeats = f" (and {count - 1:,} more)" if count > 1 else ""
-    return f"{time}{quote_line(line)}{repeats}"
+    examples = [_Example(min(lines, key=measure_distance_ns), sum(line.count for line in lines)) for lines in groups]
+    examples.sort(key=lambda example: (example.line.is_routine, measure_distance_ns(example.line)))
+    return sorted(examples[:limit], key=lambda example: (example.line.time_ns, example.line.number))
 
 
 def _add_count(title: str, shown: int, total: int) -> str:

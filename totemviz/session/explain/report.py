@@ -116,12 +116,13 @@ def _list_unexplained(inputs: Inputs, incidents: RecordedIncidents) -> list[list
     explained = group_by_message(incidents.list_explained_lines(worst))
     events = _PROGRESS_EVENTS if _is_excerpt(inputs) else ()
     groups = group_by_message(line for line in inputs.logs.iter_lines() if not line.is_routine or line.event in events)
-    return [
-        lines
-        for message, lines in groups.items()
-        if not any(_is_alike(message, other) for other in explained)
-        or not all(incidents.covers(worst, line.time_ns) for line in lines)
-    ]
+    unexplained = []
+    for message, lines in groups.items():
+        has_step = any(_is_alike(message, other) for other in explained)
+        is_covered = has_step and all(incidents.covers(worst, line.time_ns) for line in lines)
+        if not is_covered:
+            unexplained.append(lines)
+    return unexplained
 
 
 def _find_most_serious(groups: list[list[LogLine]]) -> list[LogLine]:
@@ -141,14 +142,15 @@ def _is_alike(message: Message, other: Message) -> bool:
 def _describe_lines(inputs: Inputs) -> tuple[str, list[ReportSection]]:
     """Return the headline and the sections for an input that shows no incident."""
     lines = list(inputs.logs.iter_lines())
-    end_ns = max((line.time_ns for line in lines), default=0)
-    notable = group_by_message(line for line in lines if not line.is_routine)
-    by_message = group_by_message(lines) | notable if _is_excerpt(inputs) or not notable else notable
-    groups = list(by_message.values())
-    hints = []
-
     if len(lines) == 1 and lines[0].message is not None:
         return explain_line(lines[0], inputs.logs), []
+
+    end_ns = max((line.time_ns for line in lines), default=0)
+    notable = group_by_message(line for line in lines if not line.is_routine)
+    includes_routine = _is_excerpt(inputs) or not notable
+    by_message = (group_by_message(lines) | notable) if includes_routine else notable
+    groups = list(by_message.values())
+    hints = []
     if notable:
         quoted = _find_most_serious([*notable.values()])
         opening = describe_message(quoted, inputs.logs)
@@ -187,7 +189,9 @@ def _name_some(names: list[str]) -> str:
 
 def _describe_coverage(inputs: Inputs) -> str:
     parts = []
-    bounds_ns = [lines[index].time_ns for lines in inputs.logs.by_host.values() for index in (0, -1)]
+    bounds_ns = []
+    for lines in inputs.logs.by_host.values():
+        bounds_ns += [lines[0].time_ns, lines[-1].time_ns]
     if inputs.capture is not None:
         parts.append(format_count(len(inputs.sources[FileType.CAPTURE]), "packet capture"))
         start_ns = inputs.capture.timeline.start.epoch_ns + inputs.merged.capture_shift_ns
@@ -205,7 +209,8 @@ def _describe_coverage(inputs: Inputs) -> str:
 def _build_json_outcome(incidents: RecordedIncidents) -> dict[str, Any]:
     """Return the outcome for JSON output. Simulation-only fields and unknown quorum fields are None."""
     outcome = build_outcome(incidents.state, incidents.end_ns)
-    unobserved = Outcome.__struct_fields__[Outcome.__struct_fields__.index("has_ha") :]
+    fields = Outcome.__struct_fields__
+    unobserved = fields[fields.index("has_ha") :]  # `Outcome` lists the fields that only a simulation has last.
     if not (outcome.quorate or outcome.inquorate):
         unobserved += ("quorate", "inquorate")
     return {**msgspec.to_builtins(outcome), **dict.fromkeys(unobserved)}

@@ -99,9 +99,8 @@ def format_log_line(line: LogLine, epoch_s: int) -> str:
     month = MONTHS[timestamp.month - 1]
     clock = f"{timestamp:%H:%M:%S}"
     if line.process == COROSYNC:
-        header = (
-            f"{month} {timestamp.day:02} {clock}.{timestamp.microsecond // 1000:03} [{line.pid}] {line.node} corosync"
-        )
+        milliseconds = timestamp.microsecond // 1000
+        header = f"{month} {timestamp.day:02} {clock}.{milliseconds:03} [{line.pid}] {line.node} corosync"
         return f"{header} {log.level:<{LEVEL_WIDTH}} [{log.subsystem:<{TAG_WIDTH}}] {log.text}"
     if line.process != PMXCFS:
         pid = f"[{line.pid}]" if line.pid else ""
@@ -132,9 +131,8 @@ def write_logs(timeline: Timeline, directory: Path, epoch_s: int, since_ns: int 
         if line.time_ns < since_ns:
             continue
         node = re.sub(r"[^A-Za-z0-9_.-]", "_", line.node)[:MAX_NODE_NAME_LENGTH]
-        texts.setdefault(f"{line.process}-{node}.log", []).append(
-            escape_controls(format_log_line(line, epoch_s)) + "\n"
-        )
+        text = escape_controls(format_log_line(line, epoch_s))
+        texts.setdefault(f"{line.process}-{node}.log", []).append(f"{text}\n")
     directory.mkdir(parents=True, exist_ok=True)
     paths = [directory / name for name in sorted(texts)]
     for path in paths:

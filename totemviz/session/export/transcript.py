@@ -1,6 +1,7 @@
-"""Text transcripts of a run, with one line for each event: time, node, kind, and details.
+"""Text transcripts of a run, with one line for each event.
 
-The golden files of the test suite use this format.
+`format_transcript` lists the time, the node, the kind, and the fields of each event, as the golden files of the test
+suite do. `narrate_timeline` describes each event in a sentence.
 """
 
 from __future__ import annotations
@@ -12,6 +13,7 @@ import msgspec
 
 from totemviz.events.actions import describe_action
 from totemviz.events.events import (
+    WORLD,
     DatagramSent,
     Event,
     Intervened,
@@ -31,17 +33,20 @@ from totemviz.protocols.corosync.effects import DaemonExited
 from totemviz.protocols.pmxcfs.effects import ChangeApplied, ChangeCommitted, TreeLoaded
 from totemviz.protocols.totem.effects import Log, MembershipInstalled, RingId, TokenReceived
 from totemviz.protocols.totem.wire import Mcast, WireError, decode
+from totemviz.units import SECOND
 
 MAX_DISPLAYED_BYTES = 16
-OMITTED_FIELDS = {
-    *((ChangeApplied, "entry"), (ChangeApplied, "gone"), (ChangeCommitted, "rows"), (TreeLoaded, "rows")),
-    *((WriteStarted, "content"), (ProcessBlocked, "disk"), (DaemonExited, "old_conf")),
-    (MembershipInstalled, "is_preexisting"),
-}
-"""The (body type, field) pairs that transcripts omit.
 
-They hold file contents, or details that the line's text repeats.
-"""
+_OMITTED_FIELDS: dict[type, tuple[str, ...]] = {
+    ChangeApplied: ("entry", "gone"),
+    ChangeCommitted: ("rows",),
+    DaemonExited: ("old_conf",),
+    MembershipInstalled: ("is_preexisting",),
+    ProcessBlocked: ("disk",),
+    TreeLoaded: ("rows",),
+    WriteStarted: ("content",),
+}
+"""The fields that transcripts omit, because they hold file contents or details that the line's text repeats."""
 
 
 class TranscriptFilter(NamedTuple):
@@ -74,14 +79,14 @@ def format_transcript(timeline: Timeline, event_filter: TranscriptFilter = ALL_E
 
     Each line has the time in seconds, the node's name, the kind of event, and its fields, without a newline.
     """
-    names = {0: "·"}
+    names = {WORLD: "·"}
     for event in timeline:
         if isinstance(event.body, RunStarted):
             names.update({info.nodeid: info.name for info in event.body.nodes})
         elif isinstance(event.body, NodeAdded):
             names[event.body.info.nodeid] = event.body.info.name
         if event_filter.matches(event):
-            yield format_event_line(event, names.get(event.node, str(event.node)))
+            yield _format_line(event, names.get(event.node, str(event.node)))
 
 
 def narrate_timeline(timeline: Timeline, event_filter: TranscriptFilter = ALL_EVENTS) -> Iterator[str]:
@@ -91,20 +96,28 @@ def narrate_timeline(timeline: Timeline, event_filter: TranscriptFilter = ALL_EV
     with their number, and status reports are omitted, because they restate other events.
     """
     state = ClusterState()
+    is_condensed = event_filter.kinds is None
     idle_visits = 0
     for visit in _group_by_token_visit(timeline):
-        is_narrated = event_filter.kinds is not None or not all(map(is_idle_rotation_event, visit))
-        idle_visits += not is_narrated and (event_filter.events is None or visit[0].id in event_filter.events)
+        is_idle = is_condensed and all(map(is_idle_rotation_event, visit))
+        if is_idle and (event_filter.events is None or visit[0].id in event_filter.events):
+            idle_visits += 1
         for event in visit:
             state.apply(event)
-            if event_filter.kinds is None and isinstance(event.body, Status):
+            is_omitted = is_idle or (is_condensed and isinstance(event.body, Status))
+            if is_omitted or not event_filter.matches(event):
                 continue
-            if is_narrated and event_filter.matches(event):
-                if idle_visits:
-                    yield f"{'':14}  ⋮ {format_count(idle_visits, 'idle token visit')}"
-                    idle_visits = 0
-                is_token = getattr(event.body, "kind", "") == "orf_token"  # The next event shows if it is a duplicate.
-                yield f"{event.time_ns / 1e9:12.6f} s  {describe_event(event, state, timeline if is_token else None)}"
+            if idle_visits:
+                yield f"{'':14}  ⋮ {format_count(idle_visits, 'idle token visit')}"
+                idle_visits = 0
+            yield _narrate_event(event, state, timeline)
+
+
+def _narrate_event(event: Event, state: ClusterState, timeline: Timeline) -> str:
+    # For a token, the next event in the timeline shows whether it is a duplicate.
+    is_token = getattr(event.body, "kind", "") == "orf_token"
+    sentence = describe_event(event, state, timeline if is_token else None)
+    return f"{event.time_ns / SECOND:12.6f} s  {sentence}"
 
 
 def _group_by_token_visit(timeline: Timeline) -> Iterator[list[Event]]:
@@ -118,12 +131,12 @@ def _group_by_token_visit(timeline: Timeline) -> Iterator[list[Event]]:
     yield visit
 
 
-def format_event_line(event: Event, name: str) -> str:
+def _format_line(event: Event, name: str) -> str:
     """Format an event as a transcript line: the time in seconds, the node's `name`, the kind, and the fields.
 
     A `~` before the kind marks an inferred event.
     """
-    seconds, nanoseconds = divmod(event.time_ns, 10**9)
+    seconds, nanoseconds = divmod(event.time_ns, SECOND)
     time = f"{seconds:4d}.{nanoseconds:09d}"
     mark = "~" if event.inferred else " "
     return f"{time} {name:<6}{mark}{get_event_kind(event.body):<20} {_format_details(event)}".rstrip()
@@ -136,15 +149,16 @@ def _format_details(event: Event) -> str:
     if isinstance(body, Intervened):
         return f"action {body.action}  text {describe_action(body)}"
     if isinstance(body, DatagramSent):
-        return f"to {body.target or 'all'}: {format_datagram(body.data)}"
+        return f"to {body.target or 'all'}: {_format_datagram(body.data)}"
+    omitted = _OMITTED_FIELDS.get(type(body), ())
     return "  ".join(
         f"{label} {_format_value(getattr(body, field))}"
         for field, label in zip(body.__struct_fields__, body.__struct_encode_fields__, strict=True)
-        if (type(body), field) not in OMITTED_FIELDS
+        if field not in omitted
     )
 
 
-def format_datagram(data: bytes) -> str:
+def _format_datagram(data: bytes) -> str:
     """Format the type and fields of the totemsrp message in a datagram on one line.
 
     If `data` isn't a valid message, the result is `undecodable:` followed by the reason.
