@@ -11,5 +11,6 @@ user sees is derived by applying the events in order (`totemviz.model.state`), a
 - `timeline` stores events, reads and writes JSONL files, and computes the digest of a run.
 - `compact_token_runs` stores uneventful token visits compactly.
 - `incremental_index` has the base class of indexes over a growing timeline.
-- `multicast_dissector` decodes a multicast layer by layer.
+- `multicast_dissector` decodes a multicast layer by layer, and `message_contents` says what the multicast is for.
+- `actions` describes each intervention.
 """

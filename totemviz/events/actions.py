@@ -1,4 +1,4 @@
-"""Descriptions of interventions, rendered from the Jinja2 templates in `actions.toml`."""
+"""What each kind of intervention is about, and how to describe it. `actions.toml` has the facts and the templates."""
 
 from __future__ import annotations
 

@@ -13,6 +13,7 @@ import msgspec
 from totemviz.events.events import NO_CAUSE, UNKNOWN, DatagramReceived, DatagramSent, Event
 from totemviz.protocols.totem import wire
 from totemviz.protocols.totem.effects import MessagesMulticast, RetransmitChecked, TokenPassed, TokenReceived
+from totemviz.protocols.totem.seq import U32_MASK
 from totemviz.protocols.totem.token import get_token_event_fields
 
 MAX_MESSAGES_PER_VISIT = 16_384
@@ -43,16 +44,21 @@ def infer_token_stages(
     """
     already_requested = set(incoming.rtr)
     requested = tuple(seq for ring, seq in outgoing.rtr if (ring, seq) not in already_requested)
-    is_own_aru = incoming.aru_addr in (0, node) or outgoing.aru_addr == node or outgoing.aru != incoming.aru
-    count = outgoing.seq - incoming.seq & 0xFFFFFFFF
     # A node puts its own ID on the token only if it lacks the message after aru.
-    first_missing = outgoing.aru + 1 & 0xFFFFFFFF
+    first_missing = (outgoing.aru + 1) & U32_MASK
     is_missing = outgoing.aru_addr == node and outgoing.aru != outgoing.seq and first_missing not in requested
-    return (
-        RetransmitChecked(resent, requested, ((first_missing, UNKNOWN),) if is_missing else (), UNKNOWN),
-        MessagesMulticast(incoming.seq + 1 & 0xFFFFFFFF, count if count <= MAX_MESSAGES_PER_VISIT else 0, UNKNOWN),
-        TokenPassed(*get_token_event_fields(outgoing), outgoing.aru if is_own_aru else UNKNOWN, target, held),
-    )
+    missing = ((first_missing, UNKNOWN),) if is_missing else ()
+    checked = RetransmitChecked(resent, requested, missing, UNKNOWN)
+
+    count = (outgoing.seq - incoming.seq) & U32_MASK
+    if count > MAX_MESSAGES_PER_VISIT:
+        count = 0
+    multicast = MessagesMulticast((incoming.seq + 1) & U32_MASK, count, UNKNOWN)
+
+    is_own_aru = incoming.aru_addr in (0, node) or outgoing.aru_addr == node or outgoing.aru != incoming.aru
+    own_aru = outgoing.aru if is_own_aru else UNKNOWN
+    passed = TokenPassed(*get_token_event_fields(outgoing), own_aru, target, held)
+    return checked, multicast, passed
 
 
 class CompactTokenRun(msgspec.Struct, gc=False):
@@ -85,10 +91,11 @@ class CompactTokenRun(msgspec.Struct, gc=False):
     @property
     def event_count(self) -> int:
         """The number of events that `expand` yields, which is computed without expanding the run."""
-        # Each multicast increments seq.
-        first, last = (wire.decode_token(self.datagrams[index]).seq for index in (0, -1))
-        visits = (len(self.datagrams) - (last - first)) // 2
-        return 2 * len(self.sources) - self.sources.count(self.node) + 4 * visits
+        multicast_count = wire.decode_token(self.datagrams[-1]).seq - wire.decode_token(self.datagrams[0]).seq
+        visit_count = (len(self.datagrams) - multicast_count) // 2
+        received_count = len(self.sources) - self.sources.count(self.node)
+        # Each datagram is sent, some are also received, and each visit has four stages.
+        return len(self.datagrams) + received_count + 4 * visit_count
 
     def expand(self) -> Iterator[Event]:
         """Yield the events that this run stands for, in order, with consecutive IDs that start at `id`."""
@@ -96,16 +103,19 @@ class CompactTokenRun(msgspec.Struct, gc=False):
         event_id = self.id
         checked_id = NO_CAUSE
         previous_ns = self.time_ns
-        tokens = (wire.decode_token(data) for data in self.datagrams if data[3] == wire.ORF_TOKEN)
-        for time_ns, source, data in zip(self.times_ns, self.sources, self.datagrams, strict=True):
-            is_token = data[3] == wire.ORF_TOKEN
-            kind = wire.TYPE_NAMES[data[3]]
-            if source != node:
+        kinds = list(map(wire.peek_type_name, self.datagrams))
+        tokens = (
+            wire.decode_token(data) for data, kind in zip(self.datagrams, kinds, strict=True) if kind == "orf_token"
+        )
+        for time_ns, source, data, kind in zip(self.times_ns, self.sources, self.datagrams, kinds, strict=True):
+            is_token = kind == "orf_token"
+            is_incoming = source != node
+            if is_incoming:
                 sent = DatagramSent(source, node if is_token else 0, kind, data)
                 yield Event(event_id, time_ns, source, NO_CAUSE, sent, inferred=True)
                 yield Event(event_id + 1, time_ns, node, event_id, DatagramReceived(source, event_id, kind))
                 event_id += 2
-            if source != node and is_token:
+            if is_token and is_incoming:  # Stages 1 and 2
                 incoming = next(tokens)
                 received = TokenReceived(incoming.ring_id, *get_token_event_fields(incoming), UNKNOWN, UNKNOWN)
                 checked, multicast, passed = infer_token_stages(incoming, next(tokens), node, self.target)
@@ -113,12 +123,12 @@ class CompactTokenRun(msgspec.Struct, gc=False):
                 yield Event(event_id + 1, time_ns, node, event_id, checked, inferred=True)
                 checked_id = event_id + 1
                 event_id += 2
-            elif is_token:  # As in a simulation, stage 3 ends after the packets that it sends.
+            elif is_token:  # Stages 3 and 4. As in a simulation, stage 3 ends after the packets that it sends.
                 yield Event(event_id, previous_ns, node, checked_id, multicast, inferred=True)
                 yield Event(event_id + 1, time_ns, node, event_id, passed, inferred=True)
                 yield Event(event_id + 2, time_ns, node, event_id + 1, DatagramSent(node, self.target, kind, data))
                 event_id += 3
-            elif source == node:
+            elif not is_incoming:  # The node's own multicast
                 yield Event(event_id, time_ns, node, checked_id, DatagramSent(node, 0, kind, data))
                 event_id += 1
             previous_ns = time_ns

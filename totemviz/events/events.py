@@ -7,6 +7,9 @@ this registry.
 
 Simulations and recordings produce the same events. An event that a recording implies but doesn't show is marked
 `inferred`, and a number that a recording can't determine is `UNKNOWN`.
+
+Saved runs and lessons contain each body's `tag` and field names, so these never change. If a class or an attribute has
+been renamed, its `tag` or its `name` argument keeps the older name.
 """
 
 from __future__ import annotations

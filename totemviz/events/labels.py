@@ -2,12 +2,21 @@
 
 import tomllib
 from pathlib import Path
+from typing import NamedTuple
 
 from totemviz.protocols.totem.states import GatherReason
 
-_LABELS: dict[str, dict[str, str]] = tomllib.loads(Path(__file__).with_suffix(".toml").read_text(encoding="utf-8"))
 
-GATHER_REASONS = {GatherReason[name].value: label for name, label in _LABELS["gather_reasons"].items()}
-PACKET_LABELS = _LABELS["packets"]
-DISK_FAULT_LABELS = _LABELS["disk_faults"]
-PURPOSE_LABELS = _LABELS["purposes"]
+class PurposeLabels(NamedTuple):
+    """What a multicast is for, as a `label` for drawings and as a `phrase` for sentences."""
+
+    label: str
+    phrase: str
+
+
+_LABELS = tomllib.loads(Path(__file__).with_suffix(".toml").read_text(encoding="utf-8"))
+
+GATHER_REASONS: dict[int, str] = {GatherReason[name].value: label for name, label in _LABELS["gather_reasons"].items()}
+PACKET_LABELS: dict[str, str] = _LABELS["packets"]
+DISK_FAULT_LABELS: dict[str, str] = _LABELS["disk_faults"]
+PURPOSE_LABELS = {purpose: PurposeLabels(*texts) for purpose, texts in _LABELS["purposes"].items()}

@@ -14,7 +14,10 @@ def blame_links(nodeids: Iterable[int], is_faulty: Callable[[int, int], bool]) -
     """
     nodeids = list(nodeids)
     faulty = {node: [peer for peer in nodeids if peer != node and is_faulty(node, peer)] for node in nodeids}
-    return {node: tuple(peer for peer in peers if len(faulty[peer]) <= len(peers)) for node, peers in faulty.items()}
+    blamed = {}
+    for node, peers in faulty.items():
+        blamed[node] = tuple(peer for peer in peers if len(faulty[peer]) <= len(peers))
+    return blamed
 
 
 def classify_cuts(nodeids: Collection[int], cuts: Collection[tuple[int, int]]) -> dict[int, Status]:
@@ -25,9 +28,10 @@ def classify_cuts(nodeids: Collection[int], cuts: Collection[tuple[int, int]]) -
     statuses = {}
     blamed = blame_links(nodeids, lambda node, peer: (node, peer) in cuts and (peer, node) in cuts)
     for node, peers in blamed.items():
+        one_way_peers = tuple(peer for peer in nodeids if (node, peer) in cuts and (peer, node) not in cuts)
         if peers:
             state = State.ISOLATED if len(peers) == len(nodeids) - 1 else State.CUT
             statuses[node] = Status(Part.NETWORK, state, peers=peers)
-        elif peers := tuple(peer for peer in nodeids if (node, peer) in cuts and (peer, node) not in cuts):
-            statuses[node] = Status(Part.NETWORK, State.CUT_ONE_WAY, peers=peers)
+        elif one_way_peers:
+            statuses[node] = Status(Part.NETWORK, State.CUT_ONE_WAY, peers=one_way_peers)
     return statuses

@@ -1,7 +1,7 @@
 """Which nodes count as removed, given the memberships that the nodes install.
 
-Each side of a partition removes the other from its own membership. To tell one story, the smaller side is reported as
-removed. If there is no larger side, the nodes are reported as separated.
+Each side of a partition removes the other from its own membership. So that the reports agree, only the smaller side is
+reported as removed. If there is no larger side, the nodes are reported as separated.
 """
 
 from __future__ import annotations
@@ -46,7 +46,8 @@ class MembershipStatuses:
             is_late = nodeid not in left and self._states[nodeid] is State.INACTIVE
             # When partitions merge, the last node to rejoin doesn't count as newly removed.
             is_apart = nodeid not in left and self._states[nodeid] is State.SEPARATED
-            if not is_late and ((is_larger_side and not is_apart) or nodeid in stopped):
+            is_outnumbered = is_larger_side and not is_apart
+            if (is_outnumbered or nodeid in stopped) and not is_late:
                 statuses[nodeid] = Status(Part.MEMBERSHIP, State.REMOVED, peers=tuple(members))
         for nodeid in members:
             if is_larger_side:
@@ -84,6 +85,7 @@ class MembershipStatuses:
         return self._keep_changes({nodeid: Status(Part.MEMBERSHIP, State.INACTIVE)})
 
     def _keep_changes(self, statuses: dict[int, Status]) -> dict[int, Status]:
+        """Record the statuses, and return those that differ from the previous ones."""
         changes = {}
         for nodeid, status in statuses.items():
             if self._states.get(nodeid) is not status.state:

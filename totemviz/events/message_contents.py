@@ -172,6 +172,7 @@ class ContentReader:
             return (_UNREADABLE,)
         if packet.continuation:
             start = self._starts.pop((message.system_from, packet.continuation), b"")
+            # Without its start, a fragment can't be decoded. Of a long message, only the start is needed.
             pieces[0] = start + pieces[0] if 0 < len(start) < MAX_KEPT_BYTES else start
         contents = [read_content(piece) if piece else MessageContent(Purpose.FRAGMENT) for piece in pieces]
         if packet.fragmented:
@@ -190,7 +191,8 @@ def read_content(start: bytes) -> MessageContent:
     """Return the content of the totempg message that begins with the bytes `start`, which can be all of it."""
     try:
         missing = services.read_message_size(start) - len(start)
-        _, body = services.decode_message(start + bytes(max(0, min(missing, _MAX_MESSAGE_BYTES))))
+        padding = bytes(max(0, min(missing, _MAX_MESSAGE_BYTES)))  # The decoder needs a message of the full size.
+        _, body = services.decode_message(start + padding)
     except ValueError:
         return _UNREADABLE
     if isinstance(body, services.CpgMcast):

@@ -69,8 +69,9 @@ def dissect_multicast(message: wire.Mcast) -> Iterator[ProtocolLayer]:
     fragments = f"fragmented {packet.fragmented}, continuation {packet.continuation}"
     yield ProtocolLayer(0, "totempg packet", len(message.payload), f"{len(packet.pieces)} messages, {fragments}")
     for index, piece in enumerate(packet.pieces):
-        is_fragment = (index == 0 and packet.continuation) or (index == len(packet.pieces) - 1 and packet.fragmented)
-        if is_fragment:
+        began_earlier = index == 0 and packet.continuation
+        ends_later = index == len(packet.pieces) - 1 and packet.fragmented
+        if began_earlier or ends_later:
             yield ProtocolLayer(1, "message fragment", len(piece), "the rest is in another packet")
         else:
             yield from _dissect_service_message(piece)
@@ -85,9 +86,15 @@ def iter_service_messages(message: wire.Mcast) -> Iterator[object]:
         packet = decode_packet(message.system_from, message.payload)
     except PacketError:
         return
-    for piece in packet.pieces[bool(packet.continuation) : len(packet.pieces) - bool(packet.fragmented)]:
+    pieces = packet.pieces
+    if packet.continuation:
+        pieces = pieces[1:]
+    if packet.fragmented:
+        pieces = pieces[:-1]
+    for piece in pieces:
         with suppress(ValueError):
-            yield services.decode_message(piece)[1]
+            _, body = services.decode_message(piece)
+            yield body
 
 
 def iter_dcdb_messages(message: wire.Mcast) -> Iterator[pmxcfs.DfsmMessage]:
@@ -95,7 +102,9 @@ def iter_dcdb_messages(message: wire.Mcast) -> Iterator[pmxcfs.DfsmMessage]:
 
     Messages that are malformed, are split across several multicasts, or are retransmitted during recovery are skipped.
     """
-    for body in iter_service_messages(message) if message.encapsulated != wire.ENCAPSULATED else ():
+    if message.encapsulated == wire.ENCAPSULATED:
+        return
+    for body in iter_service_messages(message):
         if isinstance(body, services.CpgMcast) and body.group.rstrip(b"\0") == pmxcfs.DCDB_GROUP.encode():
             with suppress(ValueError):
                 yield pmxcfs.decode_message(body.payload)
@@ -147,7 +156,9 @@ def extract_file_path(datagram: bytes) -> str:
     For a rename, this is the new path. The result is "" if the message changes no file or is invalid.
     """
     change = extract_file_change(datagram)
-    return "" if change is None else change.target or change.path
+    if change is None:
+        return ""
+    return change.target or change.path
 
 
 def _dissect_service_message(piece: bytes) -> Iterator[ProtocolLayer]:
@@ -169,12 +180,10 @@ def _dissect_pmxcfs_message(payload: bytes, group: str) -> Iterator[ProtocolLaye
     except pmxcfs.MalformedMessageError:
         return
     if isinstance(message, pmxcfs.StateMessage):
-        types = pmxcfs.DfsmMessageType.__members__.values()
-        kind = pmxcfs.DfsmMessageType(message.type).name if message.type in types else f"state message {message.type}"
+        kind = _get_name(pmxcfs.DfsmMessageType, message.type) or f"state message {message.type}"
     else:
-        subtypes = SUBTYPES_BY_GROUP[group]
-        kind = subtypes(message.subtype).name if message.subtype in list(subtypes) else f"message {message.subtype}"
-    yield ProtocolLayer(2, f"pmxcfs {kind.lower()}", len(payload), format_fields(message))
+        kind = _get_name(SUBTYPES_BY_GROUP[group], message.subtype) or f"message {message.subtype}"
+    yield ProtocolLayer(2, f"pmxcfs {kind}", len(payload), format_fields(message))
     if isinstance(message, pmxcfs.NormalMessage) and group == pmxcfs.DCDB_GROUP:
         try:
             fuse = pmxcfs.decode_fuse(message.payload)
@@ -182,6 +191,11 @@ def _dissect_pmxcfs_message(payload: bytes, group: str) -> Iterator[ProtocolLaye
             return
         data = f"  {len(fuse.data)} bytes: {fuse.data[:MAX_DISPLAYED_BYTES]!r}" if fuse.data else ""
         yield ProtocolLayer(3, f"{PVE_PATH_PREFIX}{fuse.path}", len(message.payload), format_fields(fuse) + data)
+
+
+def _get_name(types: type[IntEnum], number: int) -> str:
+    """Return the lowercase name of a message type, or "" if the number is unknown."""
+    return types(number).name.lower() if number in list(types) else ""
 
 
 def format_fields(struct: msgspec.Struct) -> str:
@@ -192,6 +206,7 @@ def format_fields(struct: msgspec.Struct) -> str:
         if name in OMITTED_FIELDS or value in (None, "", b"", ()):
             continue
         if isinstance(value, bytes):
-            value = value.rstrip(b"\0").decode("latin-1") if value.rstrip(b"\0").isascii() else f"{len(value)} bytes"
+            text = value.rstrip(b"\0")
+            value = text.decode() if text.isascii() else f"{len(value)} bytes"
         fields.append(f"{name} {value}")
     return "  ".join(fields)

@@ -88,9 +88,12 @@ def iter_source_messages() -> Iterator[tuple[str, str, str]]:
     for package in SOURCE_PACKAGES:
         parent = ROOT if package == "sim" else ROOT / "protocols"
         for path in sorted((parent / package).rglob("*.py")):
-            table = (
-                "pmxcfs" if package == "pmxcfs" else "ha" if package == "ha" or path.name in HA_MODULES else "corosync"
-            )
+            if package == "pmxcfs":
+                table = "pmxcfs"
+            elif package == "ha" or path.name in HA_MODULES:
+                table = "ha"
+            else:
+                table = "corosync"
             for text, line in iter_logged_messages(path):
                 if text.strip(WILDCARD):
                     yield f"{package}/{path.name}:{line}", text.rstrip(), table

@@ -48,7 +48,7 @@ def _list_patterns(program: str | None) -> list[_Pattern]:
     for message in MESSAGES:
         if program is None or program in message.programs or ANY_PROGRAM in message.programs:
             for text in message.patterns:
-                literals = PLACEHOLDER.split(text)[::2]
+                literals = PLACEHOLDER.split(text)[::2]  # Literals alternate with the names of placeholders.
                 patterns.append(_Pattern(max(literals, key=len), sum(map(len, literals)), text, message))
     return sorted(patterns, key=lambda pattern: -pattern.literal_length)
 

@@ -68,7 +68,8 @@ class Phraser:
         row = group[0].row
         if any(span.status.has_unknown_start or not self.has_known_end(span) for span in group):
             return self._fill_clause(row.past, group, *notes, duration="")
-        return self._fill_clause(row.near_miss if all(span.is_near_miss for span in group) else row.past, group, *notes)
+        wording = row.near_miss if all(span.is_near_miss for span in group) else row.past
+        return self._fill_clause(wording, group, *notes)
 
     def describe_end(self, group: Sequence[Span]) -> str:
         """Return a clause for the recovery from a state that has an `end_text`, such as `pmxcfs on C resumes`."""
@@ -101,7 +102,8 @@ class Phraser:
         if notes and not self.is_retrospective:
             wording = remove_note(wording)
             notes = notes[-1:]
-        return add_notes(self.fill(wording, group, **overrides) or group[0].state.replace("_", " "), notes)
+        clause = self.fill(wording, group, **overrides) or group[0].state.replace("_", " ")
+        return add_notes(clause, notes)
 
     def has_known_end(self, span: Span) -> bool:
         """Return whether the condition that a span describes is known to have ended with the span."""

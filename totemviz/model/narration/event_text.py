@@ -113,7 +113,11 @@ def _name_packet(body: ev.Body, state: ClusterState, timeline: Timeline | None) 
     sent = timeline[body.sent].body if timeline is not None and 0 <= body.sent < len(timeline) else None
     if body.kind == "mcast" and isinstance(sent, ev.DatagramSent):
         return describe_message(state.deliveries.read_packet(sent.data))
-    return PACKET_LABELS.get(body.kind, f"a packet of type {body.kind}")
+    return _name_packet_type(body.kind)
+
+
+def _name_packet_type(kind: str) -> str:
+    return PACKET_LABELS.get(kind, f"a packet of type {kind}")
 
 
 def describe_intervention(event: ev.Event, state: ClusterState) -> str:
@@ -164,7 +168,9 @@ def _describe_timeouts_changed(body: ev.TimeoutsChanged, node: str, state: Clust
 
 def _describe_intervened(body: ev.Intervened, _node: str, state: ClusterState) -> str:
     text = describe_action(body, partial(formatting.format_nodes, state))
-    return f"{'scenario' if body.is_scripted else 'you'}: {text}" if state.is_simulated else text
+    if not state.is_simulated:
+        return text
+    return f"scenario: {text}" if body.is_scripted else f"you: {text}"
 
 
 def _describe_datagram_sent(body: ev.DatagramSent, node: str, state: ClusterState) -> str:
@@ -173,7 +179,7 @@ def _describe_datagram_sent(body: ev.DatagramSent, node: str, state: ClusterStat
     if isinstance(packet, wire.Join) and packet.is_leave:
         return f"{node} sends a leave message to {target}"
     if body.kind != "mcast":
-        return f"{node} sends {PACKET_LABELS.get(body.kind, f'a packet of type {body.kind}')} to {target}"
+        return f"{node} sends {_name_packet_type(body.kind)} to {target}"
     return _describe_multicast_sent(body.data, node, target, state)
 
 
@@ -200,10 +206,11 @@ def _describe_file_change(change: FileChange) -> str:
         case DcdbMessageType.WRITE:
             return f"truncate {path}"
         case DcdbMessageType.RENAME:
-            directory = f"{change.path.rpartition('/')[0]}/"
-            is_same_directory = change.target.rpartition("/")[0] == directory[:-1]
-            target = change.target.removeprefix(directory) if is_same_directory else f"{PVE_PATH_PREFIX}{change.target}"
-            return f"rename {path} to {target}"
+            directory, _, _ = change.path.rpartition("/")
+            target_directory, _, _ = change.target.rpartition("/")
+            if target_directory == directory:
+                return f"rename {path} to {change.target.removeprefix(f'{directory}/')}"
+            return f"rename {path} to {PVE_PATH_PREFIX}{change.target}"
         case DcdbMessageType.MTIME:
             return f"update the modification time of {path}"
         case DcdbMessageType.MKDIR:
@@ -302,9 +309,12 @@ def _describe_change_applied(body: pmxcfs.ChangeApplied, node: str, state: Clust
 
 
 def _describe_lock_expired(body: pmxcfs.LockExpired, node: str, state: ClusterState) -> str:
-    owner = body.agent_host
-    other = "the HA master's lock" if body.lock_name == "ha_manager_lock" else f"the lock {body.path}"
-    lock = f"{formatting.format_host(state, owner)}'s HA lock" if owner else other
+    if body.agent_host:
+        lock = f"{formatting.format_host(state, body.agent_host)}'s HA lock"
+    elif body.lock_name == "ha_manager_lock":
+        lock = "the HA master's lock"
+    else:
+        lock = f"the lock {body.path}"
     return f"{node} finds that {lock} has expired"
 
 
@@ -327,7 +337,7 @@ _DESCRIBERS: dict[type, Callable[[Any, str, ClusterState], str]] = {
 _MILESTONE_TESTS: dict[type, Callable[[Any], bool]] = {
     ev.DatagramQueued: lambda body: body.kind == "orf_token",
     ev.TimerExpired: lambda body: body.timer in MILESTONE_TIMERS,
-    ev.WriteStarted: lambda body: body.write > 0,
+    ev.WriteStarted: lambda body: body.write > 0,  # Background writes have negative IDs.
     totem.RetransmitChecked: lambda body: bool(body.resent or body.requested),
 }
 

@@ -1,4 +1,4 @@
-"""Formatters for node names, sequence numbers, votes, and errors.
+"""Formatters for the values that appear in text, such as times, nodes, guests, sequence numbers, votes, and errors.
 
 Node names and protocol limits come from the cluster state, so simulations and recordings are formatted the same way.
 For complete descriptions of events, see `totemviz.model.narration.event_text`.
@@ -9,11 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Iterable, Sequence
 
 from totemviz.events.events import UNKNOWN
-from totemviz.formatting import (
-    format_count,
-    format_time_of_day,
-    join_with_and,
-)
+from totemviz.formatting import format_count, format_time_of_day, join_with_and
 from totemviz.grouping import split_series
 from totemviz.model.state.cluster import ClusterState
 from totemviz.model.state.multicasts import NO_ARU
@@ -31,6 +27,8 @@ MAX_UNSHORTENED_SEQ = 999
 MAX_NAMED_GUESTS = 2
 """The maximum number of guests that are listed by name. Larger groups are counted."""
 
+_DAEMONS = ("corosync", "knet", "pmxcfs", "pve-ha-crm", "pve-ha-lrm", "sbd", "systemd", "watchdog-mux")
+_LOWERCASE_PREFIXES = ("corosync.conf", "ha-manager", "pvecm", "totem.")
 
 RULE_NAMES: dict[str, str] = {
     ProtocolRule.TOTAL_ORDER: "total order",
@@ -103,8 +101,13 @@ def list_node_labels(state: ClusterState, nodeids: Collection[int]) -> list[str]
     if len(nodeids) <= MAX_LISTED_NODES:
         return [format_node(state, nodeid) for nodeid in nodeids]
     labels = (format_node(state, nodeid) for nodeid in sorted(nodeids))
-    runs = split_series(labels, lambda run, label: label == _find_next_label(run[-1]))
-    return [label for run in runs for label in (run if len(run) < 3 else [f"{run[0]}–{run[-1]}"])]
+    merged = []
+    for run in split_series(labels, lambda run, label: label == _find_next_label(run[-1])):
+        if len(run) < 3:
+            merged += run
+        else:
+            merged.append(f"{run[0]}–{run[-1]}")
+    return merged
 
 
 def _find_next_label(label: str) -> str:
@@ -143,7 +146,7 @@ def shorten_seq(seq: int) -> str:
 def format_seqs(seqs: Iterable[int], format_seq: Callable[[int], str] = str) -> str:
     """Format ascending sequence numbers, as in `39`, `39 and 41`, or `39–44`. Return `none` if there are none."""
     runs = split_series(seqs, lambda run, seq: seq == run[-1] + 1)
-    ranges = ("–".join(map(format_seq, sorted({run[0], run[-1]}))) for run in runs)
+    ranges = (f"{format_seq(run[0])}–{format_seq(run[-1])}" if len(run) > 1 else format_seq(run[0]) for run in runs)
     return join_with_and(ranges, if_empty="none")
 
 
@@ -161,9 +164,13 @@ def format_votes(status: NodeSnapshot | QuorumChanged) -> str:
     """
     if status.votes == UNKNOWN:
         return ""
-    # Otherwise, `wait_for_all` or a tie breaker decided.
-    is_decided_by_count = status.quorate == (status.votes >= status.quorum)
-    needed = str(status.quorum) if is_decided_by_count else "half" if status.quorate else "all"
+    has_enough_votes = status.votes >= status.quorum
+    if status.quorate == has_enough_votes:
+        needed = str(status.quorum)
+    elif status.quorate:  # A tie breaker has decided.
+        needed = "half"
+    else:  # `wait_for_all` has decided.
+        needed = "all"
     return f"{format_count(status.votes, 'vote')}, {needed} needed"
 
 
@@ -209,7 +216,7 @@ def add_notes(clause: str, notes: Sequence[str]) -> str:
 def format_sentence(text: str, names: Collection[str] = ()) -> str:
     """Capitalize text and end it with one period. Daemons, commands, and words in `names` keep their case."""
     text = text.removesuffix(".")
-    daemons = "corosync", "knet", "pmxcfs", "pve-ha-crm", "pve-ha-lrm", "sbd", "systemd", "watchdog-mux"
-    word = text.split(" ", 1)[0].rstrip(":,").removesuffix("'s")
-    is_name = word in (*names, *daemons) or word.startswith(("corosync.conf", "ha-manager", "pvecm", "totem."))
-    return f"{text if is_name else text[:1].upper() + text[1:]}."
+    first_word = text.split(" ", 1)[0].rstrip(":,").removesuffix("'s")
+    if first_word in names or first_word in _DAEMONS or first_word.startswith(_LOWERCASE_PREFIXES):
+        return f"{text}."
+    return f"{text[:1].upper()}{text[1:]}."

@@ -33,7 +33,7 @@ def describe_membership_step(state: ClusterState, nodeid: int) -> list[str]:
     node = state.nodes[nodeid]
     offline = [each for each in node.ring_members if state.is_simulated and state.nodes[each].is_powered_off]
     if offline and node.state != MembershipState.GATHER:
-        return _describe_doomed_phase(state, node, sorted(offline))
+        return _describe_phase_with_offline_members(state, node, sorted(offline))
     match node.state:
         case MembershipState.GATHER:
             clause = _explain_gather(state, node)
@@ -50,7 +50,7 @@ def describe_membership_step(state: ClusterState, nodeid: int) -> list[str]:
     return _describe_new_membership(state, nodeid)
 
 
-def _describe_doomed_phase(state: ClusterState, node: NodeSnapshot, offline: list[int]) -> list[str]:
+def _describe_phase_with_offline_members(state: ClusterState, node: NodeSnapshot, offline: list[int]) -> list[str]:
     """Describe the phase of a node whose new ring has members that have since gone offline."""
     name = format_node(state, node.info.nodeid)
     if node.state in FORMING_STATES:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from posixpath import basename
 
 from totemviz.events.labels import PURPOSE_LABELS
 from totemviz.events.message_contents import MessageContent, Purpose
@@ -28,19 +29,20 @@ def label_message(state: ClusterState, contents: Sequence[MessageContent]) -> tu
     if content.version >= 0:
         return f"file index: version {content.version}", f"version {content.version}"
     if names := [each.path for each in contents if each.purpose is Purpose.SYNC_UPDATE and each.path]:
-        return f"update: {', '.join(names)}", PURPOSE_LABELS[Purpose.SYNC_UPDATE][0]
+        return f"update: {', '.join(names)}", PURPOSE_LABELS[Purpose.SYNC_UPDATE].label
     if content.purpose is not Purpose.FILE_CHANGE:
-        return (PURPOSE_LABELS[content.purpose][0],)
+        return (PURPOSE_LABELS[content.purpose].label,)
     return _label_file_change(content, state.files.watched)
 
 
 def _label_file_change(content: MessageContent, watched: WatchedLine | None) -> tuple[str, ...]:
-    name = content.file.rpartition("/")[2]
+    name = basename(content.file)
     verb = _OPERATION_VERBS.get(content.operation, content.operation)
     line = ""
     is_watched = watched is not None and watched.matches(content.file)
     if content.shows_start_of_file:
-        line = format_value((watched if watched and is_watched else WatchedLine(content.file)).select(content.data))
+        shown_line = watched if watched and is_watched else WatchedLine(content.file)
+        line = format_value(shown_line.select(content.data))
     if content.is_temporary:  # The content reaches the file itself only with a later rename.
         longest = f"temp file: {line}" if line and is_watched else f"{verb} temp file for {name}"
         return longest, f"{verb} temp file", f"{verb} temp"
@@ -56,8 +58,8 @@ def describe_message(contents: Sequence[MessageContent]) -> str:
     """Return a noun phrase for a multicast with these contents, such as `an HA status update`."""
     content = select_main_content(contents)
     if content.purpose is Purpose.FILE_CHANGE:
-        name = escape_controls(content.file.rpartition("/")[2])
+        name = escape_controls(basename(content.file))
         phrase = f"a change to the temporary file for {name}" if content.is_temporary else f"a change to {name}"
     else:
-        phrase = PURPOSE_LABELS[content.purpose][1]
+        phrase = PURPOSE_LABELS[content.purpose].phrase
     return phrase if content.is_complete and content.purpose is not Purpose.FRAGMENT else f"part of {phrase}"

@@ -30,11 +30,13 @@ def _list_details(worst: list[Span], others: list[list[Span]], phraser: Phraser)
     waits = [group for group in others if group[0].status.part is Part.CLIENT or group[0].state is State.GUEST_FROZEN]
     unrelated = [group for group in others if collect_roots(group) - roots]
     faults = [group for group in others if group[0].row.severity is Severity.FAULT]
-    second = [phraser.to_sentence(phraser.describe_fully(group)) for group in [*waits, *unrelated, *faults][:1]]
+    candidates = waits or unrelated or faults
+    second = [phraser.to_sentence(phraser.describe_fully(candidates[0]))] if candidates else []
     if timer := phraser.describe_timer(worst):
         return [timer, *second]
     if waits:
-        return [*second, waits[0][0].row.meaning]
+        worst_wait = waits[0]
+        return [*second, worst_wait[0].row.meaning]
     for group in others:
         if timer := phraser.describe_timer(group):
             return [phraser.to_sentence(phraser.describe_fully(group)), timer]

@@ -73,13 +73,12 @@ def render_pvecm_status(node: NodeSnapshot, quorum: QuorumChanged | None, tree: 
         blocked="" if quorum.quorate else "Activity blocked",
         flags=" ".join(name for name, is_set in flags.items() if is_set),
     )
-    members = [
-        f"0x{member.nodeid:08x} {member.votes:>10} {member.addresses[0]}"
-        + (" (local)" if member.nodeid == node.info.nodeid else "")
-        for member in conf.nodes
-        if member.nodeid in quorum.members
-    ]
-    return "\n".join((cluster_section, "", quorum_section, *members))
+    lines = [cluster_section, "", quorum_section]
+    for member in conf.nodes:
+        if member.nodeid in quorum.members:
+            mark = " (local)" if member.nodeid == node.info.nodeid else ""
+            lines.append(f"0x{member.nodeid:08x} {member.votes:>10} {member.addresses[0]}{mark}")
+    return "\n".join(lines)
 
 
 def render_ha_manager_status(node: NodeSnapshot, tree: FileTree | None, now_s: int) -> Iterator[str]:
@@ -144,9 +143,8 @@ def _get_verbose_service_state(service: file_formats.ServiceStatus, resource: fi
     request = resource.state if resource is not None else "ignored"
     if request == "ignored" or (state is ServiceState.STOPPED and request == "disabled"):
         return request
-    if request == "started" and (
-        state is ServiceState.STOPPED or (state is ServiceState.STARTED and not service.running)
-    ):
+    is_starting_up = state is ServiceState.STARTED and not service.running
+    if request == "started" and (state is ServiceState.STOPPED or is_starting_up):
         return "starting"
     if state is ServiceState.STARTED and request in ("stopped", "disabled"):
         return "stopping" if service.running else "starting"

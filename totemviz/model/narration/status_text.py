@@ -50,7 +50,7 @@ def fill_wording(
         "minimum": lambda: _format_range([min(durations_ns)]),
         "margin": lambda: _format_range([span.margin_ns for span in spans]),
     }
-    used = {name: read() for name, read in values.items() if name in wording}
+    used = {name: read() for name, read in values.items() if name in wording}  # Formatting is slow, so skip the others.
     return fill(wording, used | overrides, is_plural=len(nodes or names) > 1)
 
 

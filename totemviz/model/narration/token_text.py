@@ -28,8 +28,10 @@ def describe_visit(state: ClusterState, *, names_stage: bool, explains_aru: bool
         explains_copies: Whether to explain why the node keeps or discards its copy of a lost message.
     """
     visit = state.visit
-    if explains_copies and visit and visit.checked is None and (decision := describe_copy_decision(state, visit.node)):
-        return decision
+    if explains_copies and visit and visit.checked is None:  # The node decides in stage 1.
+        decision = describe_copy_decision(state, visit.node)
+        if decision:
+            return decision
     if names_stage and (stage := _describe_stage(state, explains_aru=explains_aru)):
         return stage
     return describe_token_position(state, explains_holding=names_stage)
@@ -58,8 +60,12 @@ def _describe_stage(state: ClusterState, *, explains_aru: bool) -> list[str]:
 
 def _describe_arrival(state: ClusterState, nodeid: int, token: totem.TokenReceived) -> list[str]:
     node = format_node(state, nodeid)
-    aru = state.multicasts.get_aru(nodeid, token.ring_id) if state.is_recorded else token.my_aru
-    has_captured_gap = state.is_recorded and aru < token.seq and aru + 1 in state.multicasts.find_gaps(nodeid)[0]
+    aru = token.my_aru
+    has_captured_gap = False
+    if state.is_recorded:
+        aru = state.multicasts.get_aru(nodeid, token.ring_id)
+        missing_seqs, _ = state.multicasts.find_gaps(nodeid)
+        has_captured_gap = aru < token.seq and aru + 1 in missing_seqs
     if token.is_behind or has_captured_gap:
         return [
             f"{node} receives the token and sees that it is missing a message.",
@@ -95,7 +101,8 @@ def _describe_multicast(state: ClusterState, visit: TokenVisit, multicast: totem
     waiting = describe_full_window(state, state.nodes[visit.node].queue if multicast.queued > 0 else 0)
     if multicast.count:
         sent = f"{node} multicasts {name_messages(multicast.seqs)} to all {name_peer(state, visit.node)}s."
-        return [sent, *(waiting or describe_contents(state, visit.node, multicast.seqs))]
+        details = waiting or describe_contents(state, visit.node, multicast.seqs)
+        return [sent, *details]
     if multicast.queued > 0:
         blocked = f"{node} can't send, because the flow control window is full."
         return [blocked, *waiting]

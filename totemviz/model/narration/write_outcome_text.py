@@ -38,9 +38,9 @@ def describe_competing_writes(state: ClusterState, experiment: Experiment, phras
     if ActionTopic.WRITE not in experiment.topics or state.missing_rules:  # Without a rule, the order might differ.
         return []
     writes = (write for write in state.writes.values() if write.started_ns >= experiment.start_ns)
-    saves = (write for write in writes if write.succeeded and write.operation == "write")
-    for rivals in group_by(saves, lambda write: write.path).values():
-        if clauses := _describe_winner(state, rivals, phraser):
+    successful = (write for write in writes if write.succeeded and write.operation == "write")
+    for writes_to_file in group_by(successful, lambda write: write.path).values():
+        if clauses := _describe_winner(state, writes_to_file, phraser):
             return clauses
     return []
 
@@ -52,9 +52,8 @@ def _describe_winner(state: ClusterState, writes: Sequence[WriteProgress], phras
     if change is None or change.operation != "rename":  # A write in place can leave parts of the earlier content.
         return []
     with_file = {nodeid for nodeid, replica in state.files.replicas.items() if last.path in replica.entries}
-    holders = [
-        nodeid for nodeid in sorted(with_file & change.applied.keys()) if not is_overwritten(state, last, nodeid)
-    ]
+    updated = sorted(with_file & change.applied.keys())
+    holders = [nodeid for nodeid in updated if not is_overwritten(state, last, nodeid)]
     # Writes in different partitions have no agreed order.
     writers = sorted({write.node for write in writes if _was_delivered(write, last.node)})
     if len(writers) < 2 or not holders:

@@ -50,7 +50,7 @@ class _Step(NamedTuple):
     node: NodeSnapshot
 
     @property
-    def place(self) -> str:
+    def node_label(self) -> str:
         return format_node(self.state, self.node.info.nodeid)
 
     @property
@@ -76,34 +76,35 @@ def describe_write_step(state: ClusterState) -> list[str]:
 
 
 def _describe_call(step: _Step) -> list[str]:
-    call = f"The client on {step.place} {_describe_operation(step.write, step.change)}."
+    call = f"The client on {step.node_label} {_describe_operation(step.write, step.change)}."
     return [call, "FUSE passes the call to pmxcfs. Each call needs its own message."]
 
 
 def _describe_queueing(step: _Step) -> list[str]:
-    queued = f"pmxcfs on {step.place} hands the change to corosync through CPG."
+    queued = f"pmxcfs on {step.node_label} hands the change to corosync through CPG."
     # No earlier step has described the client's call.
     if step.change.operation != step.write.operation and step.change is step.write.changes[0]:
         queued = _describe_call(step)[0]
     if step.node.state != OPERATIONAL:
         return [queued, "The change waits in the send queue for a new membership."]
     if step.state.token.node == step.write.node and step.state.token.status in ("at", "held"):
-        return [queued, f"{step.place}'s turn is over, so the change waits in the send queue for the next lap."]
+        return [queued, f"{step.node_label}'s turn is over, so the change waits in the send queue for the next lap."]
     return [queued, "The change waits in the send queue for the token."]
 
 
 def _describe_sending(step: _Step) -> list[str]:
     peer = name_peer(step.state, step.write.node)
-    sent = f"{step.place} has the token and multicasts message {step.change.seq} to all {peer}s."
+    sent = f"{step.node_label} has the token and multicasts message {step.change.seq} to all {peer}s."
     changes = step.state.write_tracker.find_changes_in_packet(step.node.ring_id, step.change.seq)
     effect = f"carries {len(changes)} changes" if len(changes) > 1 else _describe_operation(step.write, step.change)
-    return [sent, *(describe_full_window(step.state, step.node.queue) or [f"The message {effect}."])]
+    details = describe_full_window(step.state, step.node.queue) or [f"The message {effect}."]
+    return [sent, *details]
 
 
 def _describe_delivery(step: _Step) -> list[str]:
-    delivered = f"corosync on {step.place} delivers message {step.change.seq} to pmxcfs."
+    delivered = f"corosync on {step.node_label} delivers message {step.change.seq} to pmxcfs."
     if find_stall(step.state.spans, step.node.info.nodeid, Part.PMXCFS):
-        queued = f"Message {step.change.seq} reaches {step.place}, but pmxcfs there isn't responding."
+        queued = f"Message {step.change.seq} reaches {step.node_label}, but pmxcfs there isn't responding."
         return [queued, "The message waits in a queue until pmxcfs reads it."]
     if ProtocolRule.TOTAL_ORDER in step.state.missing_rules:
         return [delivered, "The rule of total order is off, so each node delivers messages as they arrive."]
@@ -115,15 +116,15 @@ def _describe_delivery(step: _Step) -> list[str]:
 def _describe_applying(step: _Step) -> list[str]:
     result = step.change.result or 0
     if result < 0:
-        return [f"pmxcfs on {step.place} rejects message {step.change.seq}: {format_errno(result)}."]
-    return [f"pmxcfs on {step.place} applies message {step.change.seq} to memdb, its database in RAM."]
+        return [f"pmxcfs on {step.node_label} rejects message {step.change.seq}: {format_errno(result)}."]
+    return [f"pmxcfs on {step.node_label} applies message {step.change.seq} to memdb, its database in RAM."]
 
 
 def _describe_caching(step: _Step) -> list[str]:
     others = sorted(step.change.applied.keys() - {step.write.node})
     if step.is_at_origin:
         return [
-            f"SQLite on {step.place} writes the change to config.db, but only to the page cache.",
+            f"SQLite on {step.node_label} writes the change to config.db, but only to the page cache.",
             "The page cache is in RAM, so a power failure would still lose this copy.",
         ]
     subject = f"{format_nodes(step.state, others)} {pluralize(others, 'has', 'have')}"
@@ -131,7 +132,7 @@ def _describe_caching(step: _Step) -> list[str]:
 
 
 def _describe_fsync(step: _Step) -> list[str]:
-    call = f"SQLite on {step.place} calls fsync, and pmxcfs waits for the disk."
+    call = f"SQLite on {step.node_label} calls fsync, and pmxcfs waits for the disk."
     if step.node.only_wal_header_written:
         return [call, "This fsync only starts a new write-ahead log. It doesn't make the change durable."]
     if step.node.ignores_fsync:
@@ -152,7 +153,7 @@ def _describe_flush(step: _Step) -> list[str]:
 
 
 def _describe_success(step: _Step) -> list[str]:
-    sentences = [f"The client on {step.place} gets its OK after {step.age}."]
+    sentences = [f"The client on {step.node_label} gets its OK after {step.age}."]
     behind = [nodeid for nodeid in step.node.members if nodeid not in step.change.applied]
     if behind:
         sentences.append(f"pmxcfs doesn't wait for {format_nodes(step.state, behind)}.")
