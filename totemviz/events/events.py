@@ -525,6 +525,11 @@ class WriteStarted(Observation, frozen=True, gc=False, tag="write_started", omit
     size: int
     content: bytes = b""
 
+    @property
+    def is_requested(self) -> bool:
+        """Whether the user or the scenario started the write, rather than a background service."""
+        return self.write > 0
+
 
 class SystemCallMade(Observation, frozen=True, gc=False, tag="system_called"):
     """The program that performs the write `write` made the system call `call_id`.
@@ -537,6 +542,11 @@ class SystemCallMade(Observation, frozen=True, gc=False, tag="system_called"):
     call_id: int
     operation: str
     path: str
+
+    @property
+    def is_requested(self) -> bool:
+        """Whether the user or the scenario started the write, rather than a background service."""
+        return self.write > 0
 
 
 class WriteFinished(Observation, frozen=True, gc=False, tag="write_finished"):
@@ -551,6 +561,11 @@ class WriteFinished(Observation, frozen=True, gc=False, tag="write_finished"):
     write: int
     result: int | None
     took_ns: int
+
+    @property
+    def is_requested(self) -> bool:
+        """Whether the user or the scenario started the write, rather than a background service."""
+        return self.write > 0
 
     @property
     def failed(self) -> bool:

@@ -99,10 +99,10 @@ def test_power_failure_of_all_nodes_loses_a_write_until_it_is_durable(cut_s, sta
     cuts = [do.CutPower(at=at(cut_s), node=nodeid) for nodeid in (1, 2, 3)]
     boots = [do.StartNode(at=at(cut_s + 1), node=nodeid) for nodeid in (1, 2, 3)]
     run = Run(cut_s + 12, edit(3, 2, 4096), *cuts, *boots)
-    assert run.history[WRITES] == [
-        GuaranteeStatus.HOLDING,
-        *([GuaranteeStatus.PENDING, status] if status is GuaranteeStatus.BROKEN else []),
-    ]
+    expected = [GuaranteeStatus.HOLDING]
+    if status is GuaranteeStatus.BROKEN:
+        expected += [GuaranteeStatus.PENDING, status]
+    assert run.history[WRITES] == expected
     assert (run.read_real_files()[1].get(PATH) == b"memory: 4096\n") == (status is GuaranteeStatus.HOLDING)
 
 

@@ -37,7 +37,8 @@ def test_a_copy_is_kept_until_two_readings_cover_it():
             readings = state.nodes[B].aru_readings
             statuses = get_copy_status(state, B, message.seq), get_copy_status(state, C, message.seq)
             visit = (readings.previous >= message.seq, readings.latest >= message.seq, *statuses)
-            visits += [visit] if visit not in visits[-1:] else []
+            if not visits or visit != visits[-1]:
+                visits.append(visit)
     assert visits[0] == (False, True, CopyStatus.KEPT, CopyStatus.MISSING), "one reading proves nothing"
     assert visits[-1] == (True, True, CopyStatus.DISCARDED, CopyStatus.KEPT)
     assert all(own is CopyStatus.KEPT for _, _, own, _ in visits[:-1])
@@ -60,7 +61,8 @@ def test_the_commit_table_fills_row_by_row_and_shows_what_recovery_resends():
     resent = set()
     for event, state in replay(mechanism_runs.recover_a_message()):
         if event.time_ns > 3e9 and (table := read_commit_table(state, (A, B, C))):
-            tables += [table.rows] if table.rows not in tables else []
+            if table.rows not in tables:
+                tables.append(table.rows)
             resent |= {*state.multicasts.list_recovery_resends(A, table.ring_id)}
     assert [sum(row.old_ring_id is not None for row in rows) for rows in tables] == [1, 2, 3]
     assert [set(row.lacks) for row in tables[-1]] == [set(), set(), resent] and len(resent) == 1
@@ -77,7 +79,8 @@ def test_the_commit_table_of_a_real_recovery_names_the_node_that_lacked_a_messag
 def test_the_sync_has_the_leader_and_the_updates_that_pmxcfs_logs():
     logged = []
     for event, state in replay(mechanism_runs.catch_up()):  # noqa: B007 - the final state is used below
-        logged += [event.body.text] if isinstance(event.body, totem.Log) and event.body.subsystem == "dcdb" else []
+        if isinstance(event.body, totem.Log) and event.body.subsystem == "dcdb":
+            logged.append(event.body.text)
     sync = state.file_syncs[state.nodes[C].ring_id]
     leader = [int(match[1]) for text in logged if (match := re.match(r"leader is (\d+)/", text))][-1]
     sent = [int(match[1]) for text in logged if (match := re.match(r"sent all \((\d+)\)", text))][-1]

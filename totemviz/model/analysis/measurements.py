@@ -70,7 +70,7 @@ def measure_writes(events: Sequence[ev.Event], since_ns: int, now_ns: int, *, ha
     for event in events:
         if not isinstance(event.body, ev.WriteStarted):
             continue
-        if event.body.write > 0:
+        if event.body.is_requested:
             requested[event.body.write] = event.time_ns
         elif has_ha and dirname(event.body.path) != "nodes":  # A new node creates its own directory there.
             started_ns = before if event.time_ns < since_ns else after

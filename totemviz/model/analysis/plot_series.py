@@ -145,7 +145,7 @@ class PlotSeries:
         self._highest_seqs.clear()
 
     def _on_write_started(self, event: ev.Event, body: ev.WriteStarted) -> None:
-        if body.write > 0:
+        if body.is_requested:
             self.write_waits.restart(body.write, event.time_ns)
 
     def _on_process_changed(self, event: ev.Event, body: ev.ProcessKilled | ev.ProcessStarted) -> None:

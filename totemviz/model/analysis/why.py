@@ -206,7 +206,7 @@ def _find_reply(timeline: Timeline, action: Span, current: ev.Event) -> Topic:
     """Return the end of the write that an action began, or else the action."""
     following = timeline.iter_range(action.id, current.id + 1)
     for event in takewhile(lambda event: event.time_ns - action.start_ns <= DIRECT_EFFECT_NS, following):
-        if isinstance(event.body, ev.WriteFinished) and event.body.write > 0 and event.node == action.node:
+        if isinstance(event.body, ev.WriteFinished) and event.body.is_requested and event.node == action.node:
             return event
     return Change(action)
 

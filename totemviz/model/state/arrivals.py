@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from itertools import chain, product
+from collections.abc import Iterator
 
 from totemviz.events import events as ev
 from totemviz.events.timeline import Timeline
@@ -12,6 +12,8 @@ from totemviz.units import MS
 
 MAX_SEARCHED_EVENTS = 1000
 _ARRIVALS = ev.DatagramReceived, ev.DatagramQueued
+_ASSUMED_LATENCY_NS = MS
+"""How long a captured message counts as in flight. A capture doesn't show the arrivals at other nodes."""
 
 
 def list_arrivals(state: ClusterState, timeline: Timeline, since_id: int) -> dict[tuple[int, int], int]:
@@ -22,16 +24,23 @@ def list_arrivals(state: ClusterState, timeline: Timeline, since_id: int) -> dic
     as its event ID.
     """
     if not state.is_simulated:
-        messages = state.multicasts.messages.values()
-        copies = (product(each.send_event_ids[-1:], _find_holders(state, each)) for each in messages)
-        return dict.fromkeys(chain(*copies), since_id)
-    events = timeline.iter_range(since_id + 1, min(state.event_id, since_id + MAX_SEARCHED_EVENTS) + 1)
+        return dict.fromkeys(_iter_recorded_arrivals(state), since_id)
+    last_id = min(state.event_id, since_id + MAX_SEARCHED_EVENTS)
+    events = timeline.iter_range(since_id + 1, last_id + 1)
     running = {nodeid for nodeid, node in state.nodes.items() if node.corosync_alive}
     return {
         (event.body.sent, event.node): event.id
         for event in events
         if isinstance(event.body, _ARRIVALS) and event.node in running
     }
+
+
+def _iter_recorded_arrivals(state: ClusterState) -> Iterator[tuple[int, int]]:
+    """Yield (ID of the latest send event, node ID) for each node that is known to have a recorded message."""
+    for message in state.multicasts.messages.values():
+        if message.send_event_ids:
+            for nodeid in _find_holders(state, message):
+                yield message.send_event_ids[-1], nodeid
 
 
 def find_awaiting_nodes(state: ClusterState, message: MulticastProgress, now_ns: int) -> NodeSet:
@@ -43,14 +52,17 @@ def find_awaiting_nodes(state: ClusterState, message: MulticastProgress, now_ns:
     if state.is_simulated or state.multicasts.count_hops_since_sent(message):
         return message.in_flight
     recipients = message.recipients - message.lost
-    has_token = state.token.node == message.source and state.token.status in ("at", "held")
-    if (has_token and not message.recovery_seq) or state.event_id in message.send_event_ids:
+    sender_has_token = state.token.node == message.source and state.token.status in ("at", "held")
+    is_just_sent = state.event_id in message.send_event_ids
+    if is_just_sent or (sender_has_token and not message.recovery_seq):
         return recipients
-    # A capture doesn't show the arrivals at other nodes.
-    return recipients - _find_holders(state, message) if now_ns - message.sent_ns < MS else frozenset()
+    if now_ns - message.sent_ns >= _ASSUMED_LATENCY_NS:
+        return frozenset()
+    return recipients - _find_holders(state, message)
 
 
 def _find_holders(state: ClusterState, message: MulticastProgress) -> NodeSet:
     """Return the nodes that are known to have a recorded message."""
     get_aru = state.multicasts.get_aru
-    return message.received | {each for each in message.recipients if get_aru(each, message.ring_id) >= message.seq}
+    confirmed = {nodeid for nodeid in message.recipients if get_aru(nodeid, message.ring_id) >= message.seq}
+    return message.received | confirmed

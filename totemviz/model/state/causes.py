@@ -1,7 +1,7 @@
-"""The graph of causes between spans, and the chain of things that a part is waiting for.
+"""Follows the causes of a span: back to its root causes, or through the spans that currently keep it open.
 
-States and timers are reported, so they are facts. The edges come from a table of possible causes, so they are only
-likely if there are several faults.
+The states themselves are reported, so they are facts. The causes come from a table of possible causes, so with several
+faults, they are only likely.
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ def trace_wait(spans: SpanLog, span: Span, now_ns: int) -> list[Span]:
     """
     chain = [span]
     while True:
-        causes = spans.find_causes(chain[-1], now_ns + 1)
+        causes = spans.find_causes(chain[-1], since_ns=now_ns + 1)  # This excludes the spans that end at `now_ns`.
         unseen = [cause for cause in causes if cause not in chain]
         if not unseen:
             return chain[1:]

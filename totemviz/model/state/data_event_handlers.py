@@ -10,8 +10,10 @@ from totemviz.events.message_contents import has_purpose
 from totemviz.model.state.cluster_data import ClusterData
 from totemviz.model.state.deliveries import Message
 from totemviz.model.state.file_sync import SYNC_PURPOSES, advance_sync
+from totemviz.model.state.files import StoredWrite
 from totemviz.model.state.guarantees import check_replicas, check_writes_without_replicas
 from totemviz.model.state.watched_line import WatchedLine
+from totemviz.model.state.writes import FileOperationProgress
 from totemviz.protocols.corosync import effects as corosync
 from totemviz.protocols.pmxcfs import effects as pmxcfs
 from totemviz.protocols.pmxcfs import wire
@@ -42,7 +44,9 @@ def on_datagram_sent(state: ClusterData, event: ev.Event, body: ev.DatagramSent)
 
 def on_datagram_received(state: ClusterData, event: ev.Event, body: ev.DatagramReceived) -> None:
     """In a capture, infer the delivery of a multicast that the event's node received in order."""
-    progress = state.multicasts.find_by_event(body.sent) if state.has_uninferred_deliveries else None
+    if not state.has_uninferred_deliveries:
+        return
+    progress = state.multicasts.find_by_event(body.sent)
     if progress is not None and event.node in progress.recipients:
         _infer_deliveries(state)
 
@@ -76,22 +80,27 @@ def on_state_entered(state: ClusterData, event: ev.Event, body: totem.StateEnter
 def on_membership_installed(state: ClusterData, event: ev.Event, body: totem.MembershipInstalled) -> None:
     """In a capture, append the implied configurations to the logs of the nodes that installed the membership."""
     state.latest_membership = body
-    is_captured = event.inferred or state.deliveries.latest_sent is not None  # The logs can begin before the capture.
-    is_captured |= state.deliveries.get_latest(event.node) is not None
-    if is_captured and not state.is_simulated and not state.is_from_logs:
+    if state.is_simulated or state.is_from_logs:
+        return
+    has_traffic = state.deliveries.latest_sent is not None or state.deliveries.get_latest(event.node) is not None
+    if event.inferred or has_traffic:  # Otherwise, the event is from a log that begins before the capture.
         state.multicasts.install_ring(event.node, body.ring_id, ev.UNKNOWN)  # Only a log might show the new ring.
         _infer_deliveries(state)
 
 
 def on_token_passed(state: ClusterData, event: ev.Event, body: totem.TokenPassed) -> None:
     """Compare the replicas once per lap if they have changed."""
-    if state.files.unchecked:
-        membership = state.deliveries.get_membership(event.node)
-        if membership and membership.ring_id.rep == event.node and state.nodes[event.node].state == OPERATIONAL:
-            check_replicas(state, membership)
+    if not state.files.unchecked:
+        return
+    membership = state.deliveries.get_membership(event.node)
+    if membership is None or membership.ring_id.rep != event.node:
+        return  # Each lap begins at the representative.
+    if state.nodes[event.node].state == OPERATIONAL:
+        check_replicas(state, membership)
 
 
 def _infer_deliveries(state: ClusterData) -> None:
+    """Add to each node's log what a capture shows it to have, and update `has_uninferred_deliveries`."""
     latest = state.deliveries.latest_sent
     state.has_uninferred_deliveries = False
     for nodeid in state.nodes:
@@ -130,7 +139,8 @@ def _infer_node_deliveries(state: ClusterData, nodeid: int, ring_id: totem.RingI
     aru = state.multicasts.get_aru(nodeid, ring_id, state.deliveries.get_highest_seq(nodeid))
     for message in state.deliveries.infer_deliveries(nodeid, ring_id, aru):
         state.files.record_captured_delivery(nodeid, message)
-        state.last_inference = state.event_id, (*state.inferred_deliveries, (nodeid, message))
+        state.last_inferred_deliveries = (*state.inferred_deliveries, (nodeid, message))
+        state.last_inference_id = state.event_id
     return aru
 
 
@@ -162,7 +172,7 @@ def on_line_watched(state: ClusterData, event: ev.Event, body: ev.LineWatched) -
 
 def on_write_started(state: ClusterData, event: ev.Event, body: ev.WriteStarted) -> None:
     """Watch the line that a user's write changes, if it writes any data."""
-    if body.write > 0 and body.size:
+    if body.is_requested and body.size:
         state.files.watch_write(event.node, body.path, body.content)
 
 
@@ -226,23 +236,31 @@ def on_intervened(state: ClusterData, event: ev.Event, body: ev.Intervened) -> N
 
 def on_pmxcfs_exited(state: ClusterData, event: ev.Event, body: object) -> None:
     """Discard the replica of the event's node. If the node has lost power, its page cache is gone too."""
-    unsaved = [
-        number
-        for number, stored in state.files.stored.items()
-        if state.nodes[event.node].is_powered_off
-        and event.node not in state.writes[number].changes[stored.change].durable
-    ]
-    for number in unsaved:
-        stored = state.files.stored[number]
-        # Linux can flush a change while pmxcfs writes a later one, which doesn't mark the change as durable.
-        version = state.writes[stored.write].changes[stored.change].get_version(event.node)
-        if event.node in stored.holders and version <= state.nodes[event.node].durable_version:
-            state.files.unknown_disks.add(event.node)
+    unsaved = _list_unsaved_writes(state, event.node)
+    if any(_might_be_on_disk(state, stored, event.node) for stored in unsaved):
+        state.files.unknown_disks.add(event.node)
     if backlog_start := state.files.find_backlog_start(event.node):
         state.deliveries.record_discarded(event.node, backlog_start)
     state.files.remove_replica(event.node, unsaved)
     check_writes_without_replicas(state)
     state.files.forget_captured(event.node)
+
+
+def _list_unsaved_writes(state: ClusterData, nodeid: int) -> list[StoredWrite]:
+    """Return the writes that aren't known to be on a node's disk, or [] if the node still has power."""
+    if not state.files.stored or not state.nodes[nodeid].is_powered_off:
+        return []
+    return [stored for stored in state.files.stored.values() if nodeid not in _get_change(state, stored).durable]
+
+
+def _might_be_on_disk(state: ClusterData, stored: StoredWrite, nodeid: int) -> bool:
+    # Linux can flush a change while pmxcfs writes a later one, which doesn't mark the change as durable.
+    version = _get_change(state, stored).get_version(nodeid)
+    return nodeid in stored.holders and version <= state.nodes[nodeid].durable_version
+
+
+def _get_change(state: ClusterData, stored: StoredWrite) -> FileOperationProgress:
+    return state.writes[stored.write].changes[stored.change]
 
 
 def on_node_powered_off(state: ClusterData, event: ev.Event, body: ev.NodePoweredOff) -> None:

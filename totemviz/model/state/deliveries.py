@@ -4,8 +4,8 @@ The order comes from the `PacketDelivered` events, never from sequence numbers, 
 ordering rule off. A capture has no such events. Real corosync delivers every message up to its aru, so the deliveries
 in a capture are inferred from that.
 
-Memory is bounded. Each node keeps its latest deliveries, and also its latest file changes and configurations, which a
-burst of internal messages would otherwise push out.
+Memory is bounded. Each node keeps its latest deliveries. File changes and configurations are called *notable*, and are
+also kept in a second list, because a burst of internal messages would otherwise push them out.
 """
 
 from __future__ import annotations
@@ -143,6 +143,7 @@ class DeliveryLog:
         """The messages by ring and sequence number. If a ring has two tokens, two messages can share a number."""
         self._reader = ContentReader()
         self._is_order_irregular = False
+        """Whether a sequence number has been delivered out of order or used twice, so that conflicts are possible."""
 
     def copy(self) -> DeliveryLog:
         """Return an independent copy of the log."""
@@ -153,7 +154,8 @@ class DeliveryLog:
     def list_deliveries(self, nodeid: int) -> list[Delivery]:
         """Return the deliveries of a node that are still remembered, from the oldest to the latest."""
         log = self._logs.get(nodeid, _EMPTY_LOG)
-        return [*(delivery for delivery in log.notable if delivery.number < log.recent[0].number), *log.recent]
+        older = (delivery for delivery in log.notable if delivery.number < log.recent[0].number)
+        return [*older, *log.recent]
 
     def find_oldest_notable(self, nodeid: int) -> Delivery | None:
         """Return a node's oldest remembered file change or configuration, or None if it has forgotten none."""
@@ -176,7 +178,10 @@ class DeliveryLog:
         return self._logs.get(nodeid, _EMPTY_LOG).highest_seq
 
     def find_message(self, ring_id: RingId | None, seq: int, sender: int = 0) -> Message | None:
-        """Return the message with a sequence number in a ring, or None if it wasn't seen or has been forgotten."""
+        """Return the message with a sequence number in a ring, or None if it wasn't seen or has been forgotten.
+
+        If `sender` is 0, a message from any node matches.
+        """
         for message in self._sent.get((ring_id, seq), ()):
             if sender in (0, message.sender):
                 return message
@@ -195,9 +200,7 @@ class DeliveryLog:
         packet = _decode_original(datagram)
         if packet is None or self.find_message(packet.ring_id, packet.seq, packet.system_from) is not None:
             return None
-        ring_id = packet.ring_id
-        seq = packet.seq
-        self.latest_sent = self._add_message(ring_id, seq, packet.system_from, self._reader.read(packet))
+        self.latest_sent = self._add_message(packet.ring_id, packet.seq, packet.system_from, self._reader.read(packet))
         self.sent_count += 1
         return self.latest_sent
 
@@ -205,7 +208,8 @@ class DeliveryLog:
         membership = self._memberships.get(ring_id) or Membership(-1, ring_id, ())
         message = Message(membership, seq, sender, contents)
         if len(self._sent) >= MAX_SENT_MESSAGES:
-            self._sent = dict([*self._sent.items()][MAX_SENT_MESSAGES // 2 :])
+            newer_half = list(self._sent.items())[MAX_SENT_MESSAGES // 2 :]
+            self._sent = dict(newer_half)
         self._sent[ring_id, seq] = (*self._sent.get((ring_id, seq), ()), message)
         return message
 
@@ -214,9 +218,9 @@ class DeliveryLog:
 
         `has_receiver` says whether the node's pmxcfs is in its group.
         """
-        message = self.find_message(body.ring_id, body.seq, body.source) or self._add_message(
-            body.ring_id, body.seq, body.source, (MessageContent(Purpose.UNREADABLE),)
-        )
+        message = self.find_message(body.ring_id, body.seq, body.source)
+        if message is None:
+            message = self._add_message(body.ring_id, body.seq, body.source, (MessageContent(Purpose.UNREADABLE),))
         log = self._logs[nodeid]
         # As long as all nodes deliver unique numbers in ascending order, they can't disagree.
         if body.seq <= log.highest_seq or len(self._sent[body.ring_id, body.seq]) > 1:
@@ -224,7 +228,7 @@ class DeliveryLog:
         if self._is_order_irregular and self.conflict is None:
             self.conflict = self._find_conflict(nodeid, message)
         log.highest_seq = max(log.highest_seq, body.seq)
-        log.append(message, bool(message.file_changes))
+        log.append(message, is_notable=bool(message.file_changes))
         if has_receiver:
             log.last_received = log.count
 
@@ -247,14 +251,18 @@ class DeliveryLog:
         return [item for item in items if isinstance(item, Message) and any(each.operation for each in item.contents)]
 
     def _find_conflict(self, nodeid: int, message: Message) -> OrderConflict | None:
+        """Return the first disagreement with another node that results if a node delivers `message` next, or None."""
         earlier = set(self._list_messages(nodeid))
         for other_node in self._logs.keys() - {nodeid}:
-            has_delivered = False
+            is_after_message = False
             for other in self._list_messages(other_node):
-                is_rival = other is not message and (other.membership, other.seq) == (message.membership, message.seq)
-                if is_rival or (has_delivered and other in earlier):
+                has_same_number = (other.membership, other.seq) == (message.membership, message.seq)
+                is_number_reused = has_same_number and other is not message
+                is_order_reversed = is_after_message and other in earlier
+                if is_number_reused or is_order_reversed:
                     return OrderConflict(nodeid, message, other_node, other)
-                has_delivered |= other is message
+                if other is message:
+                    is_after_message = True
         return None
 
     def _list_messages(self, nodeid: int) -> Iterable[Message]:
@@ -283,7 +291,7 @@ class DeliveryLog:
         in_use = {log.membership.ring_id for log in self._logs.values() if log.membership is not None}
         if self._memberships.keys() - in_use:  # After a power failure, a ring ID can be used again.
             self._memberships = {ring_id: each for ring_id, each in self._memberships.items() if ring_id in in_use}
-            self._sent = {key: messages for key, messages in self._sent.items() if key[0] in in_use}
+            self._sent = {(ring_id, seq): sent for (ring_id, seq), sent in self._sent.items() if ring_id in in_use}
 
     def infer_deliveries(self, nodeid: int, ring_id: RingId, aru: int) -> list[Message]:
         """Append to a node's log the captured messages of its ring up to the sequence number `aru`, and return them."""
@@ -293,7 +301,7 @@ class DeliveryLog:
         seqs = range(max(log.highest_seq, aru - MAX_SENT_MESSAGES) + 1, aru + 1)
         messages = [message for seq in seqs if (message := self.find_message(ring_id, seq))]
         for message in messages:
-            log.append(message, bool(message.file_changes))
+            log.append(message, is_notable=bool(message.file_changes))
             log.highest_seq = message.seq
         return messages
 

@@ -19,6 +19,7 @@ from totemviz.units import SECOND
 
 MAX_NAMED_UPDATES = 16
 RECENT_SYNC_NS = SECOND
+"""How long a synchronization is still shown after it has ended."""
 SYNC_PURPOSES = frozenset({Purpose.SYNC_START, Purpose.SYNC_STATE, Purpose.SYNC_UPDATE, Purpose.SYNC_COMPLETE})
 
 
@@ -65,7 +66,14 @@ class FileSync(NamedTuple):
     def outdated_versions(self) -> frozenset[tuple[int, TreeVersion]]:
         """The (node ID, version) pairs of the nodes whose announced version differs from the leader's."""
         best = self.versions.get(self.leader)
-        return frozenset(pair for pair in self.versions.items() if best not in (None, pair[1]))
+        if best is None:
+            return frozenset()
+        return frozenset((nodeid, version) for nodeid, version in self.versions.items() if version != best)
+
+    @property
+    def is_finished(self) -> bool:
+        """Whether the leader has sent its last update."""
+        return self.finished_ns >= 0
 
     @property
     def is_retry(self) -> bool:
@@ -75,15 +83,19 @@ class FileSync(NamedTuple):
     @property
     def has_differences(self) -> bool:
         """Whether the messages so far show that the trees of the participants weren't equal."""
-        return self.update_count > 0 or len({each for each in self.versions.values() if each.version >= 0}) > 1
+        known_versions = {tree for tree in self.versions.values() if tree.version >= 0}
+        return self.update_count > 0 or len(known_versions) > 1
 
     def is_decided(self, nodes: Mapping[int, NodeSnapshot]) -> bool:
         """Return whether any node has chosen the leader yet.
 
         The `leader` attribute is set earlier, as soon as the last node has sent its version.
         """
-        is_comparing = all(nodes[nodeid].dcdb_mode == "START_SYNC" for nodeid in self.participants if nodeid in nodes)
-        return bool(self.leader) and (self.finished_ns >= 0 or self.update_count > 0 or not is_comparing)
+        if not self.leader:
+            return False
+        if self.is_finished or self.update_count > 0:
+            return True
+        return any(nodes[nodeid].dcdb_mode != "START_SYNC" for nodeid in self.participants if nodeid in nodes)
 
     def list_outdated(self) -> list[int]:
         """Return the IDs of the nodes in `outdated_versions`, in order."""
@@ -100,7 +112,8 @@ class FileSync(NamedTuple):
         """Return whether a node was sent a newer tree, but nothing shows whether it has adopted that tree."""
         own = self.versions.get(node.info.nodeid)
         best = self.versions.get(self.leader)
-        return self.finished_ns >= 0 and not node.dcdb_mode and own not in (None, best)
+        was_outdated = own is not None and own != best
+        return self.is_finished and was_outdated and not node.dcdb_mode
 
     def find_role(self, node: NodeSnapshot, *, is_simulated: bool) -> SyncRole | None:
         """Return the role of a node that has announced its version, or None if the leader's version isn't known."""
@@ -112,7 +125,7 @@ class FileSync(NamedTuple):
         if self.versions[node.info.nodeid] == best:
             return SyncRole.EQUAL
         has_adopted = node.version >= best.version if is_simulated else node.dcdb_mode == "SYNCED"
-        return SyncRole.UPDATED if self.finished_ns >= 0 and has_adopted else SyncRole.OLDER
+        return SyncRole.UPDATED if self.is_finished and has_adopted else SyncRole.OLDER
 
 
 def advance_sync(sync: FileSync | None, message: Message, group: Collection[int], time_ns: int) -> FileSync | None:
@@ -131,13 +144,20 @@ def advance_sync(sync: FileSync | None, message: Message, group: Collection[int]
     return sync
 
 
+def _select_leader(participants: Collection[int], versions: Mapping[int, TreeVersion]) -> int:
+    """Return the ID of the node with the newest tree, or 0 unless the versions of all participants are known."""
+    if not participants or any(nodeid not in versions for nodeid in participants):
+        return 0
+    if any(tree.version == UNKNOWN for tree in versions.values()):
+        return 0
+    # In a tie, `max` returns the lowest node ID (`dcdb.c: dcdb_select_leader`).
+    return max(sorted(versions), key=lambda nodeid: versions[nodeid])
+
+
 def _add_content(sync: FileSync, sender: int, content: MessageContent, time_ns: int) -> FileSync:
     if content.purpose is Purpose.SYNC_STATE:
         versions = {**sync.versions, sender: TreeVersion(content.version, content.mtime)}
-        is_decided = versions.keys() >= set(sync.participants) and min(versions.values()).version != UNKNOWN
-        # In a tie, `max` returns the lowest node ID (`dcdb.c: dcdb_select_leader`).
-        leader = max(sorted(versions), key=versions.__getitem__) if is_decided and sync.participants else 0
-        return sync._replace(versions=versions, leader=leader)
+        return sync._replace(versions=versions, leader=_select_leader(sync.participants, versions))
     if content.purpose is Purpose.SYNC_UPDATE and content.path:
         updates = (*sync.updates, content.path)[:MAX_NAMED_UPDATES]
         return sync._replace(leader=sender, updates=updates, update_count=sync.update_count + 1)

@@ -27,7 +27,8 @@ class Replica:
 
     def __init__(self, rows: Iterable[TreeEntry] = ()) -> None:
         self.entries: dict[str, TreeEntry] = {}
-        self.fingerprint = self.exact_fingerprint = 0
+        self.fingerprint = 0
+        self.exact_fingerprint = 0
         self._paths = {ROOT_INODE: ""}
         self._is_shared = False
         children: dict[int, list[TreeEntry]] = {}
@@ -75,5 +76,6 @@ class Replica:
             self._toggle_in_fingerprints(path, self.entries.pop(path))
 
     def _toggle_in_fingerprints(self, path: str, entry: TreeEntry) -> None:
+        """Add an entry to the fingerprints, or remove it if they include it. XOR does both, in any order."""
         self.fingerprint ^= hash((path, entry.data))
         self.exact_fingerprint ^= hash((path, entry))

@@ -30,6 +30,13 @@ _MAX_LATER_ENTRIES = 16
 _MAX_CAPTURED_FILES = 256
 
 
+class CapturedFile(msgspec.Struct, frozen=True, gc=False):
+    """The start of a file's `content` according to a capture, and the ID of the node that last changed the file."""
+
+    content: bytes
+    writer: int
+
+
 class StoredWrite(msgspec.Struct, frozen=True, gc=False):
     """The result of a user's write, and the nodes that have it. A node that has overwritten it still counts.
 
@@ -39,7 +46,8 @@ class StoredWrite(msgspec.Struct, frozen=True, gc=False):
         node: The ID of the client's node.
         path: The changed file, relative to /etc/pve.
         membership: The membership in which the operation was first applied.
-        entries: The file after the write, followed by its latest later states. None stands for a deleted file.
+        entry: The file after the write, or None if the write deleted it.
+        later_entries: The most recent states that the file has had since then.
         holders: The IDs of the nodes that have the write in memory or, if pmxcfs isn't running, in `config.db`.
         is_acknowledged: Whether the client received an OK.
         is_lost: Whether the write was acknowledged, but no node has it or can still receive it.
@@ -51,7 +59,8 @@ class StoredWrite(msgspec.Struct, frozen=True, gc=False):
     node: int
     path: str
     membership: Membership | None
-    entries: tuple[TreeEntry | None, ...]
+    entry: TreeEntry | None
+    later_entries: tuple[TreeEntry | None, ...] = ()
     holders: frozenset[int] = frozenset()
     is_acknowledged: bool = False
     is_lost: bool = False
@@ -60,7 +69,11 @@ class StoredWrite(msgspec.Struct, frozen=True, gc=False):
     @property
     def content(self) -> bytes:
         """The content of the file after the write, which is empty if the write deleted it."""
-        return self.entries[0].data if self.entries[0] else b""
+        return self.entry.data if self.entry else b""
+
+    def has_led_to(self, entry: TreeEntry | None) -> bool:
+        """Return whether `entry` is the result of the write, or a later state of the same file."""
+        return entry == self.entry or entry in self.later_entries
 
 
 class FileTracker:
@@ -70,7 +83,8 @@ class FileTracker:
         replicas: The replica of each node on which pmxcfs is running, by node ID. A recording has none.
         watched: The line that the latest write changed or that the scenario named, or None.
         second_watched: Another line of that file that the scenario named, or None.
-        captured: In a capture, the (content, writer's node ID) of recently written files, by (node ID, path).
+        recently_watched: The lines that the latest writes have changed, from the newest to the oldest.
+        captured: In a capture, the recently written files, by (node ID, path).
         stored: The user's recent writes that no later acknowledged write has replaced, by number.
         groups: The IDs of the nodes in the pmxcfs group, as corosync last reported them to each node.
         joined_groups: The members of each CPG group that a node's pmxcfs is currently in, by (node ID, group name).
@@ -84,8 +98,7 @@ class FileTracker:
         self.watched: WatchedLine | None = None
         self.second_watched: WatchedLine | None = None
         self.recently_watched: tuple[WatchedLine, ...] = ()
-        """The lines that the latest writes have changed, from the newest to the oldest."""
-        self.captured: dict[tuple[int, str], tuple[bytes, int]] = {}
+        self.captured: dict[tuple[int, str], CapturedFile] = {}
         self.stored: dict[int, StoredWrite] = {}
         self.groups: dict[int, tuple[int, ...]] = {}
         self.joined_groups: dict[tuple[int, str], tuple[CpgMember, ...]] = {}
@@ -93,6 +106,7 @@ class FileTracker:
         self.diverged: set[int] = set()
         self.unknown_disks: set[int] = set()
         self._regrouping: set[int] = set()
+        """The nodes whose pmxcfs has yet to react to a change of its group."""
         self._backlogs: dict[int, dict[tuple[int, int, int], int]] = {}
         """The changes that each node has yet to apply. Each (node ID, PID, count) maps to its `Delivery.number`."""
 
@@ -137,12 +151,21 @@ class FileTracker:
 
     def watch_write(self, nodeid: int, path: str, content: bytes) -> None:
         """Watch the line that a write of `content` on a node changes, unless the scenario has named a line."""
-        if (self.watched is not None and self.watched.is_pinned) or classify_path(path) is not Purpose.FILE_CHANGE:
+        if self.watched is not None and self.watched.is_pinned:
             return
-        entry = self.replicas[nodeid].entries.get(path) if nodeid in self.replicas else None
-        old = entry.data if entry else self.captured.get((nodeid, path), (b"", 0))[0]
-        self.watched = choose_line(path, old, content, self.watched.key if self.watched else DEFAULT_KEY)
+        if classify_path(path) is not Purpose.FILE_CHANGE:
+            return
+        current_key = self.watched.key if self.watched else DEFAULT_KEY
+        self.watched = choose_line(path, self._get_content(nodeid, path), content, current_key)
         self.recently_watched = (self.watched, *self.recently_watched[:MAX_TRACKED_WRITES])
+
+    def _get_content(self, nodeid: int, path: str) -> bytes:
+        """Return the content of a file on a node, which is empty if the node isn't known to have the file."""
+        replica = self.replicas.get(nodeid)
+        if replica is not None and path in replica.entries:
+            return replica.entries[path].data
+        captured = self.captured.get((nodeid, path))
+        return captured.content if captured else b""
 
     def record_captured_send(self, message: Message) -> None:
         """Watch the file that a captured message writes, unless the file is secret."""
@@ -163,15 +186,15 @@ class FileTracker:
             if change.operation == "rename":
                 self.captured.pop((nodeid, change.target), None)
                 if previous is not None:
-                    self.captured[nodeid, change.target] = previous[0], message.sender
+                    self.captured[nodeid, change.target] = CapturedFile(previous.content, message.sender)
             elif change.operation != "delete":
-                self.captured[nodeid, change.path] = change.data[:MAX_KEPT_BYTES], message.sender
+                self.captured[nodeid, change.path] = CapturedFile(change.data[:MAX_KEPT_BYTES], message.sender)
         while len(self.captured) > _MAX_CAPTURED_FILES:
             del self.captured[next(iter(self.captured))]
 
     def forget_captured(self, nodeid: int) -> None:
         """Forget which files a node of a capture has, because it might have lost or replaced them."""
-        self.captured = {key: file for key, file in self.captured.items() if key[0] != nodeid}
+        self.captured = {(owner, path): file for (owner, path), file in self.captured.items() if owner != nodeid}
 
     # What pmxcfs still has to do
 
@@ -219,9 +242,9 @@ class FileTracker:
         for write in self.stored.values():
             if write.path in (path, body.path) and nodeid in write.holders:
                 entry = replica.entries.get(write.path)
-                if entry not in write.entries:
-                    later = (*write.entries[1:], entry)[-_MAX_LATER_ENTRIES:]
-                    self.stored[write.write] = replace(write, entries=(write.entries[0], *later))
+                if not write.has_led_to(entry):
+                    later_entries = (*write.later_entries, entry)[-_MAX_LATER_ENTRIES:]
+                    self.stored[write.write] = replace(write, later_entries=later_entries)
         return path
 
     def record_write_applied(
@@ -232,12 +255,16 @@ class FileTracker:
         if stored is None or stored.change < change:
             entry = self.replicas[nodeid].entries.get(path)
             # In a burst of writes, this write might have been evicted after other nodes applied it.
-            holders = (other for other, each in self.replicas.items() if entry and each.entries.get(path) == entry)
-            stored = StoredWrite(write.write, change, write.node, path, membership, (entry,), frozenset(holders))
+            holders = self._find_holders(path, entry) if entry else frozenset()
+            stored = StoredWrite(write.write, change, write.node, path, membership, entry, holders=holders)
         if stored.change == change:
             self.stored[write.write] = replace(stored, holders=stored.holders | {nodeid}, is_lost=False)
         if len(self.stored) > MAX_TRACKED_WRITES:
-            del self.stored[next(number for number, each in self.stored.items() if not each.is_lost)]
+            oldest = next(each for each in self.stored.values() if not each.is_lost)
+            del self.stored[oldest.write]
+
+    def _find_holders(self, path: str, entry: TreeEntry) -> frozenset[int]:
+        return frozenset(nodeid for nodeid, replica in self.replicas.items() if replica.entries.get(path) == entry)
 
     def record_write_finished(self, body: ev.WriteFinished) -> None:
         """Record the result of a write. If it succeeded, the earlier writes that it has replaced no longer matter."""
@@ -249,7 +276,7 @@ class FileTracker:
             return
         self.stored[body.write] = replace(stored, is_acknowledged=True)
         for other in [*self.stored.values()]:
-            is_replaced = other.path == stored.path and stored.entries[0] in other.entries[1:]
+            is_replaced = other.path == stored.path and stored.entry in other.later_entries
             if is_replaced and other.is_acknowledged and not other.is_lost:
                 del self.stored[other.write]
 
@@ -260,21 +287,21 @@ class FileTracker:
         self.unknown_disks.discard(nodeid)
         self.unchecked.update(self.replicas)
         for write in self.stored.values():
-            if replica.entries.get(write.path) in write.entries:
+            if write.has_led_to(replica.entries.get(write.path)):
                 self.stored[write.write] = replace(write, holders=write.holders | {nodeid}, is_lost=False)
             else:
                 self.stored[write.write] = replace(write, holders=write.holders - {nodeid})
 
-    def remove_replica(self, nodeid: int, unsaved: Iterable[int]) -> None:
-        """Record that a node's pmxcfs has stopped. `unsaved` has the numbers of the writes that went with it."""
+    def remove_replica(self, nodeid: int, unsaved: Iterable[StoredWrite]) -> None:
+        """Record that a node's pmxcfs has stopped, and that the node no longer has the `unsaved` writes."""
         for by_node in (self.replicas, self.groups, self._backlogs):
             by_node.pop(nodeid, None)
         self.forget_groups(nodeid, *wire.GROUPS.values())
         self._regrouping.discard(nodeid)
         self.diverged.discard(nodeid)
         self.unchecked = set(self.replicas)
-        for number in unsaved:
-            self.stored[number] = replace(self.stored[number], holders=self.stored[number].holders - {nodeid})
+        for write in unsaved:
+            self.stored[write.write] = replace(write, holders=write.holders - {nodeid})
 
     def mark_lost(self, write: StoredWrite, now_ns: int) -> None:
         """Record that an acknowledged write is lost."""

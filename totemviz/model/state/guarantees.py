@@ -80,11 +80,9 @@ def check_guarantees(state: ClusterData) -> dict[Guarantee, Verdict]:
 
 def _check_order(state: ClusterData) -> Verdict:
     conflict = state.deliveries.conflict
-    return (
-        _HOLDING
-        if conflict is None
-        else Verdict(GuaranteeStatus.BROKEN, tuple(sorted((conflict.node, conflict.other_node))))
-    )
+    if conflict is None:
+        return _HOLDING
+    return Verdict(GuaranteeStatus.BROKEN, tuple(sorted((conflict.node, conflict.other_node))))
 
 
 def _check_files(state: ClusterData) -> Verdict:
@@ -106,6 +104,7 @@ def _find_differing_databases(state: ClusterData) -> tuple[int, ...]:
 
     An offline node that is merely behind doesn't count, unless all nodes are offline.
     """
+    # Each of these maps a node ID to the version of its files.
     running = {nodeid: state.nodes[nodeid].version for nodeid in state.files.replicas}
     stopped = {}
     offline = {}
@@ -126,8 +125,10 @@ def _find_differing_databases(state: ClusterData) -> tuple[int, ...]:
 
 def _list_quorate_pairs(state: ClusterData) -> list[tuple[int, int]]:
     """Return one node ID from each side, for every pair of separate partitions that both have quorum."""
-    writable = {state.nodes[each].members: each for each in state.files.replicas if _has_current_quorum(state, each)}
-    return [(writable[one], writable[other]) for one, other in combinations(writable, 2) if {*one}.isdisjoint(other)]
+    quorate = (nodeid for nodeid in state.files.replicas if _has_current_quorum(state, nodeid))
+    by_members = {state.nodes[nodeid].members: nodeid for nodeid in quorate}
+    pairs = combinations(by_members, 2)
+    return [(by_members[one], by_members[other]) for one, other in pairs if set(one).isdisjoint(other)]
 
 
 def _find_outliers(state: ClusterData, nodeids: list[int], *, is_exact: bool = False) -> tuple[int, ...]:
@@ -157,14 +158,17 @@ def _check_writes(state: ClusterData) -> Verdict:
     if lost := files.lost_writes:
         return Verdict(GuaranteeStatus.BROKEN, tuple(sorted({write.node for write in lost})))
     quorate = {nodeid for nodeid in files.replicas if state.nodes[nodeid].quorate}
-    # A node that is still synchronizing might adopt a tree without the write, unless all the others have it too.
     synced = {nodeid for nodeid in quorate if state.nodes[nodeid].dcdb_mode == "SYNCED"}
-    at_risk = {
-        write.node
-        for write in files.stored.values()
-        if write.is_acknowledged and not write.holders & synced
-        if not (quorate <= write.holders if quorate else _outlasts_any_merge(state, write))
-    }
+
+    def is_safe(write: StoredWrite) -> bool:
+        if write.holders & synced:
+            return True
+        if quorate:
+            # A node that is still synchronizing might adopt a tree without the write, unless the others have it too.
+            return quorate <= write.holders
+        return _outlasts_any_merge(state, write)
+
+    at_risk = {write.node for write in files.stored.values() if write.is_acknowledged and not is_safe(write)}
     return Verdict(GuaranteeStatus.PENDING, tuple(sorted(at_risk))) if at_risk else _HOLDING
 
 
@@ -194,8 +198,8 @@ def _check_guests(state: ClusterData) -> Verdict:
         return Verdict(GuaranteeStatus.BROKEN, tuple(sorted(owners)))
     if not state.is_simulated:
         return _UNKNOWN
-    if guests and (rivals := _list_quorate_pairs(state)):
-        return Verdict(GuaranteeStatus.PENDING, tuple(sorted(rivals[0])))
+    if guests and (quorate_pairs := _list_quorate_pairs(state)):
+        return Verdict(GuaranteeStatus.PENDING, tuple(sorted(quorate_pairs[0])))
     failed = {guest.home for guest in guests if guest.state in ("fence", "recovery")}
     return Verdict(GuaranteeStatus.PENDING, tuple(sorted(failed))) if failed else _HOLDING
 
@@ -235,10 +239,11 @@ def _compare_groups(state: ClusterData, membership: Membership, idle: list[int])
 def check_writes_without_replicas(state: ClusterData) -> None:
     """If pmxcfs runs nowhere, mark the acknowledged writes that no page cache and no disk can have as lost."""
     files = state.files
-    if not (files.replicas or files.unknown_disks):
-        for write in [*files.stored.values()]:
-            if write.is_acknowledged and not (write.holders or write.is_lost):
-                files.mark_lost(write, state.time_ns)
+    if files.replicas or files.unknown_disks:
+        return
+    for write in list(files.stored.values()):
+        if write.is_acknowledged and not write.holders and not write.is_lost:
+            files.mark_lost(write, state.time_ns)
 
 
 def _is_idle(state: ClusterData, nodeid: int) -> bool:
@@ -247,7 +252,7 @@ def _is_idle(state: ClusterData, nodeid: int) -> bool:
     A pmxcfs that is in an fsync doesn't count as idle, because it might be exiting.
     """
     node = state.nodes[nodeid]
-    return node.dcdb_mode == "SYNCED" and node.fsync_since_ns < 0 and not state.files.has_backlog(nodeid)
+    return node.dcdb_mode == "SYNCED" and not node.is_in_fsync and not state.files.has_backlog(nodeid)
 
 
 def _can_still_deliver(state: ClusterData, membership: Membership) -> bool:

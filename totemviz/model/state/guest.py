@@ -25,4 +25,5 @@ class GuestSnapshot(msgspec.Struct, frozen=True):
     @property
     def vmid(self) -> str:
         """The guest's numeric ID, such as `130` for `vm:130`."""
-        return self.name.partition(":")[2]
+        _, _, vmid = self.name.partition(":")
+        return vmid

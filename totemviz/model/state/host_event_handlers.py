@@ -125,8 +125,10 @@ def _forget_part(state: ClusterData, event: ev.Event, part: Part) -> None:
 
 
 def _forget_links(state: ClusterData, nodeid: int) -> None:
-    state.host_links = {key: change for key, change in state.host_links.items() if key[0] != nodeid}
-    state.best_links = {key: link for key, link in state.best_links.items() if key[0] != nodeid}
+    state.host_links = {
+        (owner, peer, link): change for (owner, peer, link), change in state.host_links.items() if owner != nodeid
+    }
+    state.best_links = {(owner, peer): link for (owner, peer), link in state.best_links.items() if owner != nodeid}
 
 
 # Hosts
@@ -216,7 +218,9 @@ def _stop_corosync(state: ClusterData, event: ev.Event, reason: str) -> None:
     if node.dcdb_mode in JOINED_MODES:  # The connection breaks now, but pmxcfs changes its mode only when it retries.
         node.dcdb_mode = "DISCONNECTED" if state.is_simulated else ""
     state.multicasts.remove_node(event.node)
-    state.queued_joins = {key: join for key, join in state.queued_joins.items() if key[1] != event.node}
+    state.queued_joins = {
+        (sent, target): join for (sent, target), join in state.queued_joins.items() if target != event.node
+    }
 
 
 # Links

@@ -32,22 +32,24 @@ def record_reading(state: ClusterData, node: NodeSnapshot, token: TokenReceived)
     """Record the aru that a node has read from the token, and the copies that it discarded as a result."""
     old = node.aru_readings
     if old is None or old.ring_id != token.ring_id:
-        old = AruReadings(token.ring_id, UNKNOWN, UNKNOWN, UNKNOWN, UNKNOWN)
+        old = AruReadings(token.ring_id)
     aru = 0 if token.aru == NO_ARU else token.aru
+    covered_twice = min(aru, old.latest)
     discarded = old.discarded
-    if token.freed > 0:
-        limit = aru if ProtocolRule.SECOND_ARU_READING in state.missing_rules else min(aru, old.latest)
-        # The first value is an estimate, which is too high if safe delivery holds messages back. The limit corrects it.
-        limit = min(limit, token.my_aru)
+    if token.freed == UNKNOWN:
+        discarded = max(discarded, covered_twice)
+    elif token.freed > 0:
+        covered = aru if ProtocolRule.SECOND_ARU_READING in state.missing_rules else covered_twice
+        limit = min(covered, token.my_aru)
+        # The sum is an estimate, which is too high if safe delivery holds messages back. The limit corrects it.
         discarded = min(discarded + token.freed, limit) if discarded >= 0 else limit
-    elif token.freed == UNKNOWN:
-        discarded = max(discarded, min(aru, old.latest))
     node.aru_readings = AruReadings(token.ring_id, old.latest, aru, old.discarded, discarded)
 
 
 def record_ignored_token(node: NodeSnapshot, token: TokenIgnored) -> None:
     """Record the copies that a node discarded before it noticed that the token was a duplicate or a foreign one."""
-    if (old := node.aru_readings) is not None and old.discarded >= 0 and token.freed > 0:
+    old = node.aru_readings
+    if old is not None and old.discarded >= 0 and token.freed > 0:
         discarded = old.discarded + token.freed
         # The ignored token was the other reading that covered these messages.
         node.aru_readings = old._replace(previous=max(old.previous, discarded), discarded=discarded)
@@ -61,7 +63,8 @@ def get_copy_status(state: ClusterData, nodeid: int, seq: int) -> CopyStatus | N
     if seq <= readings.discarded:
         return CopyStatus.DISCARDED
     message = state.multicasts.messages.get((readings.ring_id, seq))
-    if seq <= state.multicasts.get_aru(nodeid, readings.ring_id) or (message and nodeid in message.received):
+    is_received = message is not None and nodeid in message.received
+    if is_received or seq <= state.multicasts.get_aru(nodeid, readings.ring_id):
         return CopyStatus.KEPT
     is_missing = message is not None and nodeid in message.lacking
     return CopyStatus.MISSING if is_missing else CopyStatus.NOT_YET
@@ -82,4 +85,6 @@ def _is_kept(state: ClusterData, nodeid: int, message: MulticastProgress) -> boo
     readings = state.nodes[nodeid].aru_readings
     if readings is None or readings.ring_id != message.ring_id:
         return False
-    return 0 <= (readings.discarded_before if state.token.node == nodeid else readings.discarded) < message.seq
+    has_token = state.token.node == nodeid
+    discarded = readings.discarded_before if has_token else readings.discarded
+    return 0 <= discarded < message.seq

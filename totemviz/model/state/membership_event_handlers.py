@@ -29,7 +29,7 @@ def on_state_entered(state: ClusterData, event: ev.Event, body: totem.StateEnter
         node.arm_token_timer(event.time_ns)
     if body.state == OPERATIONAL:
         _enter_operational(state, node, body)
-    elif state.token.node in (0, event.node):
+    elif not state.token.node or state.token.node == event.node:
         state.clear_token()
     if node.ring_id != body.ring_id:
         node.last_token = None
@@ -51,22 +51,25 @@ def _enter_gather(state: ClusterData, node: NodeSnapshot, body: totem.StateEnter
     if node.state not in FORMING_STATES:
         node.proc = node.members
         node.failed = ()
-    node.added_to_sets = frozenset(body.proc).difference(node.proc) | frozenset(body.failed).difference(node.failed)
+    newly_known = frozenset(body.proc).difference(node.proc)
+    newly_failed = frozenset(body.failed).difference(node.failed)
+    node.added_to_sets = newly_known | newly_failed
     node.proc = body.proc
     node.failed = body.failed
     node.answered = frozenset({nodeid})
     node.commit_token = None
     node.token_deadline_ns = -1
-    node.consensus_deadline_ns = state.time_ns + state.get_timeout_ms(nodeid, "consensus") * MS
     if body.reason == ev.UNKNOWN:  # A capture might have missed the first join messages.
         node.consensus_deadline_ns = -1
+    else:
+        node.consensus_deadline_ns = state.time_ns + state.get_timeout_ms(nodeid, "consensus") * MS
     state.multicasts.discard_provisional(nodeid)
 
 
 def _enter_operational(state: ClusterData, node: NodeSnapshot, body: totem.StateEntered) -> None:
     node.commit_token = None
     node.added_to_sets = frozenset()
-    node.aru_readings = AruReadings(body.ring_id, ev.UNKNOWN, 0, ev.UNKNOWN, ev.UNKNOWN)
+    node.aru_readings = AruReadings(body.ring_id, latest=0)
     state.multicasts.install_ring(node.info.nodeid, body.ring_id, node.aru)
     if body.proc or node.members_ring_id != body.ring_id:  # `proc` is empty if a recording doesn't show the members.
         node.members = body.proc
@@ -83,17 +86,23 @@ def on_membership_installed(state: ClusterData, event: ev.Event, body: totem.Mem
         state.new_memberships.setdefault(body.ring_id, body)
     if len(body.members) == 1:  # The token of a single-node ring never appears in a capture.
         node.token_deadline_ns = -1
-    if state.token.node in body.left or state.token.target in body.left or body.members == (state.token.node,):
+    has_token_left = state.token.node in body.left or state.token.target in body.left
+    if has_token_left or body.members == (state.token.node,):
         state.clear_token()
     for peer in state.nodes.values():
         if peer is not node and peer.info.nodeid in body.members and not _shows_membership(peer, body.ring_id):
-            peer.enter(OPERATIONAL, "", event.time_ns)
-            peer.is_inferred = True
-            peer.commit_token = None
-            peer.forget_token()
-            _install(peer, body)
-            state.multicasts.install_ring(peer.info.nodeid, body.ring_id, ev.UNKNOWN)
+            _infer_membership(state, peer, body)
     _note_formed_ring(state, node, body.ring_id)
+
+
+def _infer_membership(state: ClusterData, node: NodeSnapshot, membership: totem.MembershipInstalled) -> None:
+    """Assume that a node has installed a membership that another member has reported."""
+    node.enter(OPERATIONAL, "", state.time_ns)
+    node.is_inferred = True
+    node.commit_token = None
+    node.forget_token()
+    _install(node, membership)
+    state.multicasts.install_ring(node.info.nodeid, membership.ring_id, ev.UNKNOWN)
 
 
 def _install(node: NodeSnapshot, membership: totem.MembershipInstalled) -> None:
@@ -140,12 +149,13 @@ def record_membership_packet(state: ClusterData, event: ev.Event, body: ev.Datag
 
 def record_join_read(state: ClusterData, event: ev.Event, body: ev.DatagramReceived) -> None:
     """Record that the sender of a join message agrees with its reader, if both have the same sets."""
-    join = state.queued_joins.pop((body.sent, event.node), state.joins.get(body.sent))
+    join = state.queued_joins.pop((body.sent, event.node), None) or state.joins.get(body.sent)
     if join is None or join.is_leave:
         return
     node = state.get_or_add_node(event)
     if set(join.proc) == set(node.proc) and set(join.failed) == set(node.failed):
-        node.answered_before_join = (event.id, node.answered)
+        node.last_answer_id = event.id
+        node.previously_answered = node.answered
         node.answered |= {body.source}
 
 
@@ -154,11 +164,8 @@ def record_socket_flush(node: NodeSnapshot, drop: ev.Event) -> None:
 
     Corosync ignores that message (`totemsrp.c: pause_flush`).
     """
-    if node.answered_before_join is None:
-        return
-    join_id, answered = node.answered_before_join
-    if drop.cause == join_id:
-        node.answered = answered
+    if drop.cause == node.last_answer_id:
+        node.answered = node.previously_answered
 
 
 # Quorum

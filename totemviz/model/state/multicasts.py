@@ -103,13 +103,15 @@ class ReceiveState(msgspec.Struct):
     Attributes:
         ring_id: The node's ring. While a new ring is forming, this is still the old ring.
         aru: The node is known to have every message up to this sequence number.
-        previous: The ring ID and final aru of the node's previous ring. The ring ID is None if there was none.
+        previous_ring_id: The node's previous ring, or None if there was none.
+        previous_aru: The node's final aru in that ring.
         token_aru: The aru that was on the token when the node last received it.
     """
 
     ring_id: RingId
     aru: int
-    previous: MessageKey
+    previous_ring_id: RingId | None = None
+    previous_aru: int = ev.UNKNOWN
     token_aru: int = 0
 
 
@@ -159,7 +161,9 @@ class MulticastTracker:
         if message is None:
             return False
         is_sent_now = self.count_hops_since_sent(message) == 0
-        return len(message.send_event_ids) > (2 if is_sent_now else 1)
+        resends = len(message.send_event_ids) - 1
+        earlier_resends = resends - 1 if is_sent_now else resends
+        return earlier_resends > 0
 
     def find_by_event(self, send_event_id: int) -> MulticastProgress | None:
         """Return the message that a `DatagramSent` event sent, or None if it isn't tracked."""
@@ -172,14 +176,12 @@ class MulticastTracker:
 
     def list_lacking_nodes(self) -> list[int]:
         """Return the IDs of the nodes that lost or requested a message of their ring, and haven't received it since."""
-        return sorted(
-            {
-                nodeid
-                for message in self.messages.values()
-                for nodeid in message.lacking
-                if nodeid in self.receive_states and self.receive_states[nodeid].ring_id == message.ring_id
-            }
-        )
+        lacking = set()
+        for message in self.messages.values():
+            for nodeid in message.lacking:
+                if nodeid in self.receive_states and self.receive_states[nodeid].ring_id == message.ring_id:
+                    lacking.add(nodeid)
+        return sorted(lacking)
 
     def list_recovery_resends(self, nodeid: int, new_ring_id: RingId | None) -> tuple[int, ...]:
         """Return the sorted sequence numbers of the old ring's messages that a node has resent in recovery.
@@ -200,10 +202,10 @@ class MulticastTracker:
             return ev.UNKNOWN
         if receive_state.ring_id == ring_id:
             aru = receive_state.aru
+        elif receive_state.previous_ring_id == ring_id:
+            aru = receive_state.previous_aru
         else:
-            previous_ring_id, aru = receive_state.previous
-            if previous_ring_id != ring_id:
-                return ev.UNKNOWN
+            return ev.UNKNOWN
         aru = max(aru, at_least, self.safe.get(ring_id, ev.UNKNOWN))
         while (next_message := self.messages.get((ring_id, aru + 1))) is not None and nodeid in next_message.received:
             aru += 1
@@ -221,10 +223,10 @@ class MulticastTracker:
         for (ring_id, seq), message in self.messages.items():
             if ring_id != own_ring_id or seq <= aru or nodeid in message.delivered:
                 continue
-            is_resent = len(message.send_event_ids) > 1 and nodeid in message.in_flight
+            awaits_resent_copy = message.was_resent and nodeid in message.in_flight
             if nodeid in message.received:
                 waiting.append(seq)
-            elif is_resent or nodeid in message.lacking:
+            elif awaits_resent_copy or nodeid in message.lacking:
                 missing.append(seq)
         return tuple(sorted(missing)), tuple(sorted(waiting))
 
@@ -239,10 +241,12 @@ class MulticastTracker:
             return
         if self.simulated:  # A ring ID can be reused after a power failure, and the new ring must start empty.
             self._forget_old_rings()
-        previous = (old.ring_id, old.aru) if old is not None else (None, ev.UNKNOWN)
         for message in self.messages.values():
             message.provisional -= {nodeid}
-        self.receive_states[nodeid] = ReceiveState(ring_id, aru, previous)
+        if old is None:
+            self.receive_states[nodeid] = ReceiveState(ring_id, aru)
+        else:
+            self.receive_states[nodeid] = ReceiveState(ring_id, aru, old.ring_id, old.aru)
         self._forget_old_rings()
 
     def remove_node(self, nodeid: int) -> None:
@@ -256,11 +260,15 @@ class MulticastTracker:
         (`totemsrp.c: messages_free`).
         """
         self.hops[ring_id] = self.hops.get(ring_id, 0) + 1
-        if (receive_state := self.receive_states.get(nodeid)) is not None:
-            aru = 0 if aru == NO_ARU else aru
-            if (safe := min(aru, receive_state.token_aru)) > self.safe.get(ring_id, 0):
-                self.safe[ring_id] = safe
-            receive_state.token_aru = aru
+        receive_state = self.receive_states.get(nodeid)
+        if receive_state is None:
+            return
+        if aru == NO_ARU:
+            aru = 0
+        safe = min(aru, receive_state.token_aru)
+        if safe > self.safe.get(ring_id, 0):
+            self.safe[ring_id] = safe
+        receive_state.token_aru = aru
 
     def advance_aru(self, nodeid: int, ring_id: RingId | None, aru: int) -> None:
         """Record that a node has every message of a ring up to the sequence number `aru`.
@@ -275,19 +283,15 @@ class MulticastTracker:
         """Forget messages that every node has, except each ring's latest user write and latest other message."""
         latest = {(message.ring_id, message.is_user_write): message for message in self.messages.values()}
         lowest_aru: dict[RingId, int] = {}
-        for receive_state in self.receive_states.values():
-            if receive_state.aru >= 0:
-                lowest_aru[receive_state.ring_id] = min(
-                    receive_state.aru, lowest_aru.get(receive_state.ring_id, receive_state.aru)
-                )
-        for message in [*self.messages.values()]:
-            is_pending = bool(message.in_flight or message.lacking)
-            is_pending |= message.seq > lowest_aru.get(message.ring_id, message.seq)
-            if (
-                not is_pending
-                and message is not latest[message.ring_id, message.is_user_write]
-                and self.count_hops_since_sent(message) > 1
-            ):
+        for member in self.receive_states.values():
+            if member.aru >= 0:
+                lowest_aru[member.ring_id] = min(member.aru, lowest_aru.get(member.ring_id, member.aru))
+        for message in list(self.messages.values()):
+            is_unconfirmed = message.seq > lowest_aru.get(message.ring_id, message.seq)
+            if is_unconfirmed or message.in_flight or message.lacking:
+                continue
+            is_latest = message is latest[message.ring_id, message.is_user_write]
+            if not is_latest and self.count_hops_since_sent(message) > 1:
                 self._forget(message)
         self._prune_threshold = 2 * len(self.messages) + PRUNE_MARGIN
 
@@ -301,9 +305,10 @@ class MulticastTracker:
         """Forget the messages of rings that no longer exist, except those that recovery resent."""
         receive_states = self.receive_states.values()
         rings = {receive_state.ring_id for receive_state in receive_states}
-        previous_rings = {receive_state.previous[0] for receive_state in receive_states}
-        for message in [*self.messages.values()]:
-            if message.ring_id not in rings and not (message.recovery_seq and message.ring_id in previous_rings):
+        previous_rings = {receive_state.previous_ring_id for receive_state in receive_states}
+        for message in list(self.messages.values()):
+            is_recovered = message.recovery_seq and message.ring_id in previous_rings
+            if message.ring_id not in rings and not is_recovered:
                 self._forget(message)
         self.hops = {ring_id: hops for ring_id, hops in self.hops.items() if ring_id in rings}
         self.safe = {ring_id: safe for ring_id, safe in self.safe.items() if ring_id in rings}
@@ -326,12 +331,20 @@ class MulticastTracker:
         if len(self.messages) >= self._prune_threshold:
             self._prune()
         others = frozenset(members) - {event.node}
-        message = MulticastProgress(
-            *key, event.node, event.node, (), event.time_ns, self.hops.get(key[0], 0), others, is_user_write
+        ring_id, seq = key
+        self.messages[key] = MulticastProgress(
+            ring_id,
+            seq,
+            origin=event.node,
+            source=event.node,
+            send_event_ids=(),
+            sent_ns=event.time_ns,
+            hop=self.hops.get(ring_id, 0),
+            recipients=others,
+            is_user_write=is_user_write,
+            in_flight=others if self.simulated else NO_NODES,
+            received=frozenset((event.node,)),
         )
-        message.received = frozenset((event.node,))
-        message.in_flight = others if self.simulated else NO_NODES
-        self.messages[key] = message
 
     def record_sent(self, event: ev.Event, body: ev.DatagramSent, members: Collection[int]) -> None:
         """Record that a node multicast a message: for the first time, as a retransmission, or in recovery.
@@ -353,25 +366,29 @@ class MulticastTracker:
             self.add_message(event, key, members, is_user_write=False)
         message = self.messages[key]
         if message.send_event_ids:
-            message.source = event.node
-            message.sent_ns = event.time_ns
-            message.hop = self.hops.get(key[0], 0)
-            lacking = (message.recipients | {message.origin}) - message.received
-            message.in_flight = lacking if self.simulated else NO_NODES
-            message.lost = message.requested_by = NO_NODES
-            # In recovery, every node that has the message resends it. Only the first transmission shows who lacked it.
-            if not message.recovery_seq:
-                message.recipients = lacking
-                message.recovery_seq = recovery_seq
+            self._record_resent(event, message, recovery_seq)
+        message.send_event_ids = (*message.send_event_ids, event.id)
+        self._by_event[event.id] = message
+        if recovery_ring is not None:
+            self._recovery_resends[event.id] = recovery_ring, event.node
+
+    def _record_resent(self, event: ev.Event, message: MulticastProgress, recovery_seq: int) -> None:
+        message.source = event.node
+        message.sent_ns = event.time_ns
+        message.hop = self.hops.get(message.ring_id, 0)
+        lacking = (message.recipients | {message.origin}) - message.received
+        message.in_flight = lacking if self.simulated else NO_NODES
+        message.lost = NO_NODES
+        message.requested_by = NO_NODES
+        # In recovery, every node that has the message resends it. Only the first transmission shows who lacked it.
+        if not message.recovery_seq:
+            message.recipients = lacking
+            message.recovery_seq = recovery_seq
         if len(message.send_event_ids) == MAX_RECORDED_SENDS and not self.simulated:
             first_id, forgotten_id, *later_ids = message.send_event_ids
             message.send_event_ids = (first_id, *later_ids)
             del self._by_event[forgotten_id]
             self._recovery_resends.pop(forgotten_id, None)
-        message.send_event_ids = (*message.send_event_ids, event.id)
-        self._by_event[event.id] = message
-        if recovery_ring is not None:
-            self._recovery_resends[event.id] = recovery_ring, event.node
 
     def record_received(self, event: ev.Event, send_event_id: int, ring_id: RingId | None, state: str) -> None:
         """Record that a node read its copy of a message. A message that isn't tracked is ignored.
@@ -390,8 +407,11 @@ class MulticastTracker:
         if message is None:
             return
         recovery_ring, _ = self._recovery_resends.get(send_event_id, (None, 0))
-        accepting_states = (RECOVERY,) if recovery_ring is not None else (OPERATIONAL, GATHER)
-        if self.simulated and (ring_id != (recovery_ring or message.ring_id) or state not in accepting_states):
+        if recovery_ring is not None:
+            is_accepted = ring_id == recovery_ring and state == RECOVERY
+        else:
+            is_accepted = ring_id == message.ring_id and state in (OPERATIONAL, GATHER)
+        if self.simulated and not is_accepted:
             self.record_lost(event.node, send_event_id)
             return
         if recovery_ring is not None and event.node not in message.received:

@@ -57,8 +57,9 @@ class NodeSnapshot(msgspec.Struct):
 
     state: MembershipState | DaemonState = DaemonState.UNKNOWN
     state_text: str = ""
+    """Why the node entered its state, in words."""
     gather_reason: int = UNKNOWN
-    """The reason why the node entered its state."""
+    """The `GatherReason` for which the node entered the gather state."""
     state_since_ns: int = 0
     is_inferred: bool = False
     """Whether a recording shows the node's state only through another node's membership."""
@@ -75,8 +76,10 @@ class NodeSnapshot(msgspec.Struct):
     """The nodes that this node added to `proc` or `failed` when it last entered gather."""
     answered: frozenset[int] = frozenset()
     """The nodes that have sent a join message with exactly this node's `proc` and `failed` lists."""
-    answered_before_join: tuple[int, frozenset[int]] | None = None
-    """The ID of the event in which the node last read such a join, and the value that `answered` had before it."""
+    last_answer_id: int | None = None
+    """The ID of the event in which the node last read such a join message."""
+    previously_answered: frozenset[int] = frozenset()
+    """The value of `answered` before that event."""
     consensus_deadline_ns: int = -1
     commit_token: wire.CommitToken | None = None
     """The commit token that this node last sent, until the new ring has formed or failed."""

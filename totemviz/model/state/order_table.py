@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from enum import Enum, auto
-from itertools import pairwise
+from itertools import pairwise, zip_longest
 from math import inf
 from typing import NamedTuple, TypeAlias
 
@@ -22,7 +22,17 @@ from totemviz.protocols.pmxcfs.linux_errno import Errno
 from totemviz.protocols.totem.effects import RingId
 
 Item: TypeAlias = Message | Configuration
-_Place: TypeAlias = tuple[int, float, int]
+
+
+class _SortKey(NamedTuple):
+    """The position of an item among the columns. A configuration gets a `seq` between those of the messages."""
+
+    membership_event_id: int
+    seq: float
+    nodeid: int
+
+
+_BEFORE_ALL = _SortKey(-1, -inf, 0)
 
 
 class Absence(Enum):
@@ -68,13 +78,26 @@ def list_order_blocks(state: ClusterData) -> list[OrderBlock]:
     """
     blocks = _group_members(state)
     blocks.sort(key=lambda block: (-len(block.nodeids), min(block.nodeids)))
-    blocks.append(OrderBlock(None, ()))
-    for nodeid in sorted(set(state.nodes).difference(*(block.nodeids for block in blocks))):
-        latest = state.deliveries.get_latest(nodeid)
-        peers = set(latest.item.membership.members) if latest and latest.item.membership else set()
-        index = next((i for i, block in enumerate(blocks) if not peers or peers.intersection(block.nodeids)), -1)
-        blocks[index] = blocks[index]._replace(nodeids=tuple(sorted((*blocks[index].nodeids, nodeid))))
-    return sorted((block for block in blocks if block.nodeids), key=lambda block: block.nodeids) or blocks
+    blocks.append(OrderBlock(None, ()))  # This block takes the nodes that fit nowhere else.
+    members = {nodeid for block in blocks for nodeid in block.nodeids}
+    for nodeid in sorted(state.nodes.keys() - members):
+        index = _choose_block(state, nodeid, blocks)
+        nodeids = tuple(sorted((*blocks[index].nodeids, nodeid)))
+        blocks[index] = blocks[index]._replace(nodeids=nodeids)
+    occupied = [block for block in blocks if block.nodeids]
+    return sorted(occupied, key=lambda block: block.nodeids) if occupied else blocks
+
+
+def _choose_block(state: ClusterData, nodeid: int, blocks: Sequence[OrderBlock]) -> int:
+    """Return the index of the first block with a former peer of a node, or else the index of the last block."""
+    latest = state.deliveries.get_latest(nodeid)
+    membership = latest.item.membership if latest else None
+    if membership is None or not membership.members:
+        return 0  # The former peers are unknown.
+    for index, block in enumerate(blocks):
+        if not set(membership.members).isdisjoint(block.nodeids):
+            return index
+    return len(blocks) - 1
 
 
 def _group_members(state: ClusterData) -> list[OrderBlock]:
@@ -96,7 +119,9 @@ def _has_skipped(state: ClusterData, nodeid: int, ring_id: RingId) -> bool:
     """Return whether a simulated node has moved on to a later ring without installing the membership of this one."""
     own = state.nodes[nodeid].ring_id
     installed = state.nodes[nodeid].members_ring_id
-    return state.is_simulated and own is not None and installed is not None and installed.seq < ring_id.seq < own.seq
+    if not state.is_simulated or own is None or installed is None:
+        return False
+    return installed.seq < ring_id.seq < own.seq
 
 
 def summarize_order_inputs(state: ClusterData) -> object:
@@ -135,17 +160,24 @@ def find_unapplied_packets(state: ClusterData) -> dict[tuple[RingId | None, int,
     """
     outcomes = {}
     failed = {nodeid for nodeid, node in state.nodes.items() if node.dcdb_mode == "ERROR"}
-    newer: dict[str, set[int]] = {}
+    overwritten_by_path: dict[str, set[int]] = {}
     for write in reversed(state.writes.values()):
-        holders = newer.setdefault(write.path, set())
+        overwritten_on = overwritten_by_path.setdefault(write.path, set())  # These nodes have applied a later write.
         for change in write.changes:
-            is_discarded = write.failed and change.version < 0  # pmxcfs does that if it has lost quorum.
-            dropped = change.delivered.keys() if is_discarded else failed & (change.delivered.keys() - change.applied)
-            for nodeid in sorted({*change.skipped, *dropped}):
-                outcome = Absence.OVERWRITTEN if nodeid in holders and not write.failed else Absence.NOT_APPLIED
-                outcomes[change.ring_id, change.seq, nodeid] = Absence.COPIED if nodeid in change.copied else outcome
+            if write.failed and change.version < 0:  # pmxcfs discards a delivered change if it has lost quorum.
+                dropped_on = set(change.delivered)
+            else:
+                dropped_on = failed & (change.delivered.keys() - change.applied)
+            for nodeid in sorted(dropped_on.union(change.skipped)):
+                if nodeid in change.copied:
+                    outcome = Absence.COPIED
+                elif nodeid in overwritten_on and not write.failed:
+                    outcome = Absence.OVERWRITTEN
+                else:
+                    outcome = Absence.NOT_APPLIED
+                outcomes[change.ring_id, change.seq, nodeid] = outcome
         if write.changes and write.succeeded:
-            holders.update(write.changes[-1].applied)
+            overwritten_on.update(write.changes[-1].applied)
     return outcomes
 
 
@@ -171,50 +203,61 @@ class OrderTable:
     def __init__(self, state: ClusterData, block: OrderBlock) -> None:
         self._state = state
         self._unapplied_packets = find_unapplied_packets(state)
-        simulated = block.nodeids if state.is_simulated else ()
-        self._unreceived = {
-            nodeid: state.deliveries.list_unreceived(nodeid, _find_stalled_backlog(state, nodeid))
-            for nodeid in simulated
-        }
-        self._places: dict[Item, _Place] = {}
+        self._unreceived: dict[int, list[Message]] = {}
+        """The changes that Totem has delivered on each node, but that haven't reached its pmxcfs."""
+        if state.is_simulated:
+            for nodeid in block.nodeids:
+                backlog_start = _find_stalled_backlog(state, nodeid)
+                self._unreceived[nodeid] = state.deliveries.list_unreceived(nodeid, backlog_start)
+
         logs = {nodeid: state.deliveries.list_deliveries(nodeid) for nodeid in block.nodeids}
+        self._sort_keys: dict[Item, _SortKey] = {}
         for log in logs.values():
-            for index, (_, item) in enumerate(log):
-                if item not in self._places:
-                    self._places[item] = _find_place(item, log[index + 1 : index + 2])
+            items = [delivery.item for delivery in log]
+            for item, following in zip_longest(items, items[1:]):
+                if item not in self._sort_keys:
+                    self._sort_keys[item] = _create_sort_key(item, following)
         self._cells = {nodeid: self._fill_cells(log) for nodeid, log in logs.items()}
+        """What each node has delivered in each column, by node ID and column."""
+
         columns = self._select_remembered(logs)
         for message in self._list_unfinished(block):
-            self._places.setdefault(message, _find_place(message, ()))
+            self._sort_keys.setdefault(message, _create_sort_key(message))
             columns.add(message)
         columns -= self._align_transitional_columns(logs, columns)
-        self.columns = sorted((item for item in self._places if item in columns), key=self._places.__getitem__)
+        self.columns = sorted((item for item in self._sort_keys if item in columns), key=self._sort_keys.__getitem__)
 
     def _select_remembered(self, logs: Mapping[int, Sequence[Delivery]]) -> set[Item]:
         """Return the items that are recent enough to be covered by every node's delivery log."""
-        # Before these places, a node might have delivered an item that it no longer remembers.
-        full = [log for log in logs.values() if log and log[-1].number > MAX_RECENT_DELIVERIES]
-        recent = max((self._places[log[-MAX_RECENT_DELIVERIES].item] for log in full), default=())
-        oldest = filter(None, map(self._state.deliveries.find_oldest_notable, logs))
-        notable = max((self._places[delivery.item] for delivery in oldest), default=())
-        return {
-            item
-            for item, place in self._places.items()
-            if item.membership is not None and place >= notable and (place >= recent or _is_notable(item))
-        }
+        # Before these limits, a node might have delivered an item that it no longer remembers.
+        recent_limit = _BEFORE_ALL
+        notable_limit = _BEFORE_ALL
+        for nodeid, log in logs.items():
+            if log and log[-1].number > MAX_RECENT_DELIVERIES:
+                recent_limit = max(recent_limit, self._sort_keys[log[-MAX_RECENT_DELIVERIES].item])
+            if oldest := self._state.deliveries.find_oldest_notable(nodeid):
+                notable_limit = max(notable_limit, self._sort_keys[oldest.item])
+        remembered = set()
+        for item, key in self._sort_keys.items():
+            if item.membership is None or key < notable_limit:
+                continue
+            if key >= recent_limit or _is_notable(item):
+                remembered.add(item)
+        return remembered
 
     def _align_transitional_columns(self, logs: Mapping[int, Sequence[Delivery]], columns: set[Item]) -> set[Item]:
         """Put the transitional configurations with which partitions merge in one column. Return the unused columns."""
         merges: dict[Item, dict[int, Configuration]] = {}
         for nodeid, log in logs.items():
             for (_, item), (_, following) in pairwise(log):
-                is_pair = isinstance(following, Configuration) and item in columns
-                if is_pair and isinstance(item, Configuration) and item.is_transitional:
+                if not isinstance(item, Configuration) or not isinstance(following, Configuration):
+                    continue
+                if item.is_transitional and item in columns:
                     merges.setdefault(following, {})[nodeid] = item
         unused: set[Item] = set()
         for items in merges.values():
             largest = max(items.values(), key=lambda item: len(item.members))
-            self._places[largest] = max(self._places[item] for item in items.values())
+            self._sort_keys[largest] = max(self._sort_keys[item] for item in items.values())
             for nodeid, item in items.items():
                 self._cells[nodeid][largest] = self._cells[nodeid].pop(item)
             unused |= set(items.values()) - {largest}
@@ -222,7 +265,7 @@ class OrderTable:
 
     def _fill_cells(self, log: Sequence[Delivery]) -> dict[Item, Delivery]:
         deliveries = [delivery for delivery in log if delivery.item.membership is not None]
-        columns = sorted((delivery.item for delivery in deliveries), key=self._places.__getitem__)
+        columns = sorted((delivery.item for delivery in deliveries), key=self._sort_keys.__getitem__)
         return dict(zip(columns, deliveries, strict=True))
 
     def _list_unfinished(self, block: OrderBlock) -> list[Message]:
@@ -232,23 +275,26 @@ class OrderTable:
             latest = state.deliveries.latest_sent
             return [latest] if latest is not None and latest.membership == block.membership else []
         ring_id = block.membership.ring_id if block.membership else None
-        unfinished = (
-            state.deliveries.find_message(ring_id, progress.seq)
-            for progress in state.multicasts.messages.values()
-            if progress.ring_id == ring_id and not progress.recipients | {progress.origin} <= progress.delivered
-        )
-        return [message for message in unfinished if message is not None]
+        unfinished = []
+        for progress in state.multicasts.messages.values():
+            if progress.ring_id != ring_id:
+                continue
+            undelivered_on = (progress.recipients | {progress.origin}) - progress.delivered
+            if undelivered_on and (message := state.deliveries.find_message(ring_id, progress.seq)):
+                unfinished.append(message)
+        return unfinished
 
     def is_consecutive(self, column: Item, following: Item) -> bool:
         """Return whether the nodes delivered nothing between two columns, as far as that is known."""
         if isinstance(column, Message) and isinstance(following, Message) and column.membership == following.membership:
             return following.seq - column.seq <= 1
-        return any(
-            column in cells and following in cells and cells[following].number == cells[column].number + 1
-            for cells in self._cells.values()
-        ) or (isinstance(column, Message) and self._ends_membership(column, following))
+        for cells in self._cells.values():
+            if column in cells and following in cells and cells[following].number == cells[column].number + 1:
+                return True
+        return isinstance(column, Message) and self._ends_membership(column, following)
 
     def _ends_membership(self, message: Message, following: Item) -> bool:
+        """Return whether `message` is the last one of its membership, and a node went on to `following` without it."""
         is_next = self.columns.index(following) == self.columns.index(message) + 1
         is_last = self._state.deliveries.find_message(message.membership.ring_id, message.seq + 1) is None
         has_missed = any(following in cells and message not in cells for cells in self._cells.values())
@@ -266,14 +312,18 @@ class OrderTable:
         """Return what a node delivered in the place of one of the `columns`, or why it has nothing there."""
         if column in self._cells[nodeid]:
             return self._cells[nodeid][column].item
-        state = self._state
-        if isinstance(column, Configuration) or nodeid not in (column.membership.members or state.nodes):
+        if isinstance(column, Configuration) or not self._might_be_member(nodeid, column.membership):
             return Absence.NOT_A_MEMBER
-        if not state.is_simulated:
-            last = max((self._places[item][0] for item in self._cells[nodeid]), default=column.membership.event_id)
-            had_stopped = state.deliveries.get_membership(nodeid) is None and last < column.membership.event_id
-            return Absence.NOT_A_MEMBER if had_stopped and not column.membership.members else Absence.UNKNOWN
-        return self._locate_message(nodeid, column)
+        return self._locate_message(nodeid, column) if self._state.is_simulated else Absence.UNKNOWN
+
+    def _might_be_member(self, nodeid: int, membership: Membership) -> bool:
+        if membership.members:
+            return nodeid in membership.members
+        if self._state.is_simulated or self._state.deliveries.get_membership(nodeid) is not None:
+            return True
+        # The capture doesn't list the members, and the node's corosync has stopped at some point.
+        seen_ids = [self._sort_keys[item].membership_event_id for item in self._cells[nodeid]]
+        return not seen_ids or max(seen_ids) >= membership.event_id
 
     def _locate_message(self, nodeid: int, column: Message) -> Item | Absence:
         """Return the delivery status of a message on a member of a simulated ring."""
@@ -293,13 +343,13 @@ class OrderTable:
         return Absence.MISSING if is_missing else Absence.ON_ITS_WAY
 
 
-def _find_place(item: Item, following: Sequence[Delivery]) -> _Place:
-    """Return the sort key of an item. `following` has the node's next delivery, if there is one."""
-    epoch = item.membership.event_id if item.membership else -1
+def _create_sort_key(item: Item, following: Item | None = None) -> _SortKey:
+    """Return the position of an item. `following` is the node's next delivery, if there is one."""
+    event_id = item.membership.event_id if item.membership else -1
     if isinstance(item, Message):
-        return epoch, item.seq, item.sender
+        return _SortKey(event_id, item.seq, item.sender)
     if not item.is_transitional:
-        return epoch, -inf, 0
+        return _SortKey(event_id, -inf, 0)
     # Old messages that follow a gap are delivered after the transitional configuration.
-    later = next((each.item.seq for each in following if isinstance(each.item, Message)), inf)
-    return epoch, later - 0.5, min(item.members, default=0)
+    next_seq = following.seq if isinstance(following, Message) else inf
+    return _SortKey(event_id, next_seq - 0.5, min(item.members, default=0))

@@ -30,9 +30,11 @@ class RetransmissionSeries(NamedTuple):
 
     def add(self, message: MessageKey, now_ns: int) -> RetransmissionSeries:
         """Return the series with one more retransmission added."""
-        return self if message == self.first else self._replace(repeats=self.repeats + 1, latest_ns=now_ns)
+        if message == self.first:
+            return self
+        return self._replace(repeats=self.repeats + 1, latest_ns=now_ns)
 
-    def offer_step(self, event: Event) -> RetransmissionSeries:
+    def summarize_if_due(self, event: Event) -> RetransmissionSeries:
         """Return the series with `event` as its summary step if that step is due. Otherwise, return it unchanged."""
         is_due = self.step_id is None and self.repeats > 0 and event.time_ns >= self.latest_ns + PAUSE_NS
         return self._replace(step_id=event.id) if is_due else self

@@ -37,6 +37,7 @@ def on_token_received(state: ClusterData, event: ev.Event, body: totem.TokenRece
 
 
 def _measure_hop_ns(previous: TokenVisit | None, event: ev.Event, body: totem.TokenReceived) -> int:
+    """Return the time since the previous node received the token, or 0 if that is unknown or the node held it."""
     if previous is None or previous.passed is None or previous.passed.held:
         return 0
     is_same_token = (previous.received.ring_id, previous.passed.token_seq) == (body.ring_id, body.token_seq)
@@ -44,6 +45,7 @@ def _measure_hop_ns(previous: TokenVisit | None, event: ev.Event, body: totem.To
 
 
 def _count_stuck_hops(previous: TokenVisit | None, token: totem.TokenReceived) -> int:
+    """Return for how many hops the token's aru has stayed at the same value below its seq."""
     if previous is None:
         return 0
     if (previous.received.ring_id, previous.received.aru) != (token.ring_id, token.aru):
@@ -56,10 +58,10 @@ def _count_stuck_hops(previous: TokenVisit | None, token: totem.TokenReceived) -
 def _find_unseen_gap(state: ClusterData, token: totem.TokenReceived) -> int:
     """Return the ID of the node that lowered the aru for a lost message since the last captured visit, or 0."""
     passed = state.visit.passed if state.visit else None
-    message = state.multicasts.messages.get((token.ring_id, token.aru + 1))
-    if passed is None or message is None or (passed.aru_addr, passed.aru) == (token.aru_addr, token.aru):
+    if passed is None or (passed.aru_addr, passed.aru) == (token.aru_addr, token.aru):
         return 0
-    return token.aru_addr if token.aru_addr in message.lost else 0
+    message = state.multicasts.messages.get((token.ring_id, token.aru + 1))
+    return token.aru_addr if message is not None and token.aru_addr in message.lost else 0
 
 
 def on_token_ignored(state: ClusterData, event: ev.Event, body: totem.TokenIgnored) -> None:
@@ -77,7 +79,8 @@ def on_retransmit_checked(state: ClusterData, event: ev.Event, body: totem.Retra
     if body.requested:
         state.multicasts.record_retransmit_request(event.node, state.get_or_add_node(event).ring_id, body.requested)
     if body.missing and not state.is_simulated:
-        state.multicasts.record_gap(event.node, state.get_or_add_node(event).ring_id, body.missing[0][0])
+        first_missing_seq, _ = body.missing[0]
+        state.multicasts.record_gap(event.node, state.get_or_add_node(event).ring_id, first_missing_seq)
     if visit := _get_current_visit(state, event):
         visit.checked = body
         visit.stage = 2
@@ -110,7 +113,6 @@ def on_message_ordered(state: ClusterData, event: ev.Event, body: totem.MessageO
     node = state.get_or_add_node(event)
     node.queue = max(node.queue - len(body.numbers), 0)
     state.write_tracker.record_ordered(event, body, node.ring_id)
-    # In recovery, a new message only wraps a message of the old ring.
     if node.ring_id is not None and node.state != RECOVERY:
         is_user_write = bool(state.write_tracker.find_changes_in_packet(node.ring_id, body.seq))
         state.multicasts.add_message(event, (node.ring_id, body.seq), node.members, is_user_write)
@@ -123,13 +125,14 @@ def on_packet_delivered(state: ClusterData, event: ev.Event, body: totem.PacketD
     sequence number.
     """
     node = state.get_or_add_node(event)
+    is_aru_known = body.ring_id == node.ring_id and node.aru >= 0
     # A node that left recovery too early delivers new messages although it still lacks older ones.
-    has_gap = node.aru + 1 < body.seq and state.is_simulated and node.aru >= 0 and body.ring_id == node.ring_id
+    has_gap = state.is_simulated and is_aru_known and body.seq > node.aru + 1
     is_ordered = not has_gap and ProtocolRule.TOTAL_ORDER not in state.missing_rules
     state.multicasts.record_delivered(event.node, body.ring_id, body.seq, is_ordered=is_ordered)
     if state.writes:
         state.write_tracker.record_delivered(event, body, has_receiver=node.replicates_files)
-    if body.ring_id != node.ring_id or node.aru < 0:
+    if not is_aru_known:
         return
     if is_ordered and seq_lt(node.aru, body.seq):
         node.aru = body.seq
@@ -143,7 +146,8 @@ def on_messages_multicast(state: ClusterData, event: ev.Event, body: totem.Messa
     # The event counts only the active queue, but regular messages also wait during recovery and synchronization.
     node.queue = max(node.queue, 0) if state.is_simulated else body.queued
     if body.count:
-        node.has_test_message &= body.queued > 0
+        if body.queued <= 0:
+            node.has_test_message = False
         state.write_tracker.record_multicast(event, body, node.ring_id)
     if visit := _get_current_visit(state, event):
         visit.multicast = body
@@ -175,23 +179,31 @@ def on_token_passed(state: ClusterData, event: ev.Event, body: totem.TokenPassed
 def on_datagram_sent(state: ClusterData, event: ev.Event, body: ev.DatagramSent) -> None:
     """Record that the node sent a packet, and update the token or the message that the packet carries."""
     if state.is_simulated:  # A recording doesn't show which packets are still in flight.
-        for target in (body.target,) if body.target else state.nodes:
+        targets = (body.target,) if body.target else state.nodes  # A multicast has no target.
+        for target in targets:
             if target != event.node:
                 packet = InFlightPacket(event.node, target, event.id, body.kind, event.time_ns)
                 state.packets_in_flight[event.id, target] = packet
     match body.kind:
         case "orf_token":
-            position = _find_token(state, event.node)
-            # If a node hasn't finished processing the current token, any token that it sends is an old one.
-            visit = _get_current_visit(state, event)
-            is_busy = state.is_recorded and position.status == "at" and visit is not None and visit.passed is None
-            if position.node == event.node and position.status != "waiting" and not is_busy:
-                resends = position.resends + 1 if position.status == "lost" else 0
-                state.move_token(TokenPosition("flying", event.node, body.target, event.time_ns, resends=resends))
+            _record_token_sent(state, event, body.target)
         case "mcast":
             state.multicasts.record_sent(event, body, state.get_or_add_node(event).members)
         case "memb_join" | "memb_commit_token":
             membership_event_handlers.record_membership_packet(state, event, body)
+
+
+def _record_token_sent(state: ClusterData, event: ev.Event, target: int) -> None:
+    """Record that the token is in flight, unless the event's node has only resent an old token."""
+    position = _find_token(state, event.node)
+    if position.node != event.node or position.status == "waiting":
+        return
+    if state.is_recorded and position.status == "at":
+        visit = _get_current_visit(state, event)
+        if visit is not None and visit.passed is None:
+            return  # The node hasn't finished processing the current token, so this is an old one.
+    resends = position.resends + 1 if position.status == "lost" else 0
+    state.move_token(TokenPosition("flying", event.node, target, event.time_ns, resends=resends))
 
 
 def on_datagram_received(state: ClusterData, event: ev.Event, body: ev.DatagramReceived) -> None:

@@ -62,8 +62,10 @@ def group_rings(state: ClusterState) -> list[RingGroup]:
             continue
         members = _find_members(state, witness)
         # When corosync resumes, its view of the membership changes just before it is reported as running.
-        if nodeid in stalled and not (members | set(witness.members)).isdisjoint(state.nodes.keys() - unassigned):
-            continue
+        if nodeid in stalled:
+            assigned = state.nodes.keys() - unassigned
+            if assigned & members.union(witness.members):
+                continue
         groups.append(_create_group(state, witness, members & unassigned))
         unassigned -= members
     if unassigned:
@@ -82,7 +84,7 @@ def _find_members(state: ClusterState, node: NodeSnapshot) -> set[int]:
     if is_forming:  # A proposal also names nodes that don't hear it, or that reject it.
         members = {peer for peer in members if not _excludes(state.nodes[peer], nodeid)}
     if node.state == GATHER:
-        members |= _find_companions(state, members).difference(node.failed)
+        members |= _find_late_members(state, members).difference(node.failed)
     return members | {nodeid}
 
 
@@ -93,7 +95,7 @@ def _excludes(peer: NodeSnapshot, nodeid: int) -> bool:
     return bool(peer.members) and nodeid not in peer.members
 
 
-def _find_companions(state: ClusterState, nodeids: set[int]) -> set[int]:
+def _find_late_members(state: ClusterState, nodeids: set[int]) -> set[int]:
     """Return the nodes that share a ring with one of `nodeids` but haven't entered the gather state yet."""
     forming = (state.nodes[nodeid] for nodeid in nodeids)
     ring_ids = {node.ring_id for node in forming if node.state in (GATHER, COMMIT)}

@@ -1,4 +1,4 @@
-"""The list of a node's latest messages, with delivered messages first and pending messages last."""
+"""Lists a node's latest messages as *slots*, one for each sequence number, whether or not the message has arrived."""
 
 from __future__ import annotations
 
@@ -77,8 +77,10 @@ def _iter_pending(state: ClusterData, nodeid: int, ring_id: RingId) -> Iterator[
             continue
         if nodeid in progress.received:
             status = SlotStatus.HELD
+        elif nodeid in progress.missed_by:
+            status = SlotStatus.MISSING
         else:
-            status = SlotStatus.MISSING if nodeid in progress.missed_by else SlotStatus.AWAITED
+            status = SlotStatus.AWAITED
         yield Slot(status, seq, state.deliveries.find_message(ring_id, seq))
 
 
@@ -109,11 +111,12 @@ def _infer_pending(state: ClusterData, nodeid: int, ring_id: RingId) -> Iterator
         missing.add(token.aru + 1)  # The node has lowered the aru, and hasn't received the message since.
     for seq in sorted(seqs | missing):
         progress = messages.get((ring_id, seq))
+        follows_gap = bool(missing) and seq > min(missing)
         if seq <= aru:
             status = SlotStatus.DELIVERED
         elif seq in missing:
             status = SlotStatus.MISSING
-        elif progress and nodeid in progress.received and seq > min(missing, default=seq):
+        elif follows_gap and progress is not None and nodeid in progress.received:
             status = SlotStatus.HELD
         else:
             status = SlotStatus.UNKNOWN

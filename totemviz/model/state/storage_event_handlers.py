@@ -66,11 +66,17 @@ def on_change_committed(state: ClusterData, event: ev.Event, body: pmxcfs.Change
 # The page cache
 
 
+def _is_wal(file_name: str) -> bool:
+    """Return whether a file is SQLite's write-ahead log (WAL)."""
+    return file_name.endswith("-wal")
+
+
 def on_disk_io(state: ClusterData, event: ev.Event, body: pmxcfs.DiskIo) -> None:
     """Record how far SQLite has filled its write-ahead log."""
     node = state.get_or_add_node(event)
     node.last_disk_io_ns = event.time_ns
-    is_wal = node.last_wrote_wal = body.file.endswith("-wal")
+    is_wal = _is_wal(body.file)
+    node.last_wrote_wal = is_wal
     node.only_wal_header_written = is_wal and body.offset == 0
     if is_wal and body.op != "sync":
         node.wal_bytes = body.offset + body.length
@@ -81,7 +87,7 @@ def on_fsync_started(state: ClusterData, event: ev.Event, body: ev.FsyncStarted)
     state.get_or_add_node(event).fsync_since_ns = event.time_ns
     if body.process == "pmxcfs":
         state.write_tracker.record_sync_started(event)
-    if body.file.endswith("-wal") and not state.nodes[event.node].only_wal_header_written:
+    if _is_wal(body.file) and not state.nodes[event.node].only_wal_header_written:
         state.databases.record_committed(event.node)  # SQLite writes the transaction before it calls fsync.
 
 
@@ -94,13 +100,13 @@ def on_fsync_finished(state: ClusterData, event: ev.Event, body: ev.FsyncFinishe
         return
     if body.process == "pmxcfs":
         _mark_durable(state, event, node)
-    if body.file.endswith("-wal"):
+    if _is_wal(body.file):
         state.databases.record_flushed(event.node)
 
 
 def on_disk_written_back(state: ClusterData, event: ev.Event, body: ev.DiskWrittenBack) -> None:
     """Mark the node's changes as durable if Linux has flushed the write-ahead log."""
-    if not any(name.endswith("-wal") for name in body.files):
+    if not any(_is_wal(name) for name in body.files):
         return
     node = state.get_or_add_node(event)
     node.durable_version = node.committed_version  # SQLite might still be writing a later change.

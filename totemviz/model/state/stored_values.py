@@ -31,7 +31,8 @@ class StoredValues(NamedTuple):
     def is_unflushed(self) -> bool:
         """Whether the value in the page cache is known to differ from the value on the disk."""
         is_known = Presence.UNKNOWN not in (self.cache.presence, self.disk.presence)
-        return is_known and (self.cache.presence, self.cache.text) != (self.disk.presence, self.disk.text)
+        differs = (self.cache.presence, self.cache.text) != (self.disk.presence, self.disk.text)
+        return is_known and differs
 
 
 def read_stored_values(state: ClusterData, nodeid: int, line: WatchedLine) -> StoredValues:

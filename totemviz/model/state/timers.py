@@ -69,44 +69,46 @@ def list_running_timers(node: NodeSnapshot, state: ClusterState, timeline: Timel
         return (startup_timer,) if state.is_simulated else ()
     timers: list[RunningTimer] = []
 
-    def add(name: str, key: str, since_ns: int) -> None:
-        length_ns = state.get_timeout_ms(node.info.nodeid, key) * MS
-        if since_ns >= 0 and length_ns:
-            timers.append(RunningTimer(name, length_ns, since_ns + length_ns))
+    def add(timer: totem.TotemTimer, conf_key: str, since_ns: int | None) -> None:
+        length_ns = state.get_timeout_ms(node.info.nodeid, conf_key) * MS
+        if since_ns is not None and length_ns:
+            timers.append(RunningTimer(timer.value, length_ns, since_ns + length_ns))
 
     first_token_ns = _find_first_token_ns(node, state, timeline)
     if node.token_deadline_ns >= 0:
         length_ns = node.token_deadline_ns - node.token_armed_ns
         if length_ns != node.token_ms * MS:  # The timeouts have changed, but running timers keep their old lengths.
             return (RunningTimer(totem.TotemTimer.TOKEN_LOSS.value, length_ns, node.token_deadline_ns),)
-        since_ns = max(node.token_armed_ns, first_token_ns)
-        add(totem.TotemTimer.TOKEN_LOSS.value, "token", since_ns)
-        add(
-            totem.TotemTimer.TOKEN_WARNING.value,
-            "token_warning",
-            _find_warning_timer_start(node, state, timeline, since_ns),
-        )
+        token_ns = node.token_armed_ns if first_token_ns is None else first_token_ns
+        add(totem.TotemTimer.TOKEN_LOSS, "token", token_ns)
+        add(totem.TotemTimer.TOKEN_WARNING, "token_warning", _find_warning_timer_start(node, state, timeline, token_ns))
     if node.state == GATHER:
         join_ns, gather_ns = _find_gather_timer_starts(node, state, timeline)
-        add(totem.TotemTimer.JOIN.value, "join", join_ns)
-        if gather_ns >= 0 and (length_ns := node.consensus_deadline_ns - gather_ns) > 0:  # A reload doesn't change it.
+        add(totem.TotemTimer.JOIN, "join", join_ns)
+        if gather_ns is not None and node.consensus_deadline_ns > gather_ns:
+            length_ns = node.consensus_deadline_ns - gather_ns  # A reload doesn't change a running timer.
             timers.append(RunningTimer(totem.TotemTimer.CONSENSUS.value, length_ns, node.consensus_deadline_ns))
     elif node.state in (OPERATIONAL, RECOVERY):
         sent_ns, held_ns = _find_token_timer_starts(node, state, timeline)
-        sent_ns = max(sent_ns, first_token_ns)
-        add(totem.TotemTimer.TOKEN_RETRANSMIT.value, "token_retransmit", sent_ns)
-        add(totem.TotemTimer.HOLD_RETRANSMIT.value, "hold", held_ns)
+        add(totem.TotemTimer.TOKEN_RETRANSMIT, "token_retransmit", _get_latest(sent_ns, first_token_ns))
+        add(totem.TotemTimer.HOLD_RETRANSMIT, "hold", held_ns)
     return tuple(timers)
 
 
-def _find_first_token_ns(node: NodeSnapshot, state: ClusterState, timeline: Timeline) -> int:
-    """Return when a node in recovery last created a ring's first token, which restarts the token timers, or -1."""
-    for event in _iter_events_backward(node, state, timeline, node.token_armed_ns) if node.state == RECOVERY else ():
+def _get_latest(*times_ns: int | None) -> int | None:
+    return max((time_ns for time_ns in times_ns if time_ns is not None), default=None)
+
+
+def _find_first_token_ns(node: NodeSnapshot, state: ClusterState, timeline: Timeline) -> int | None:
+    """Return when a node in recovery created the ring's first token, if that last restarted its token timers."""
+    if node.state != RECOVERY:
+        return None
+    for event in _iter_events_backward(node, state, timeline, node.token_armed_ns):
         if ev.is_sending_of(event.body, "orf_token") and event.cause >= 0:
             cause = timeline[event.cause].body
             if isinstance(cause, ev.DatagramReceived) and cause.kind == "memb_commit_token":
                 return event.time_ns
-    return -1
+    return None
 
 
 def _find_warning_timer_start(node: NodeSnapshot, state: ClusterState, timeline: Timeline, token_since_ns: int) -> int:
@@ -117,40 +119,45 @@ def _find_warning_timer_start(node: NodeSnapshot, state: ClusterState, timeline:
     return token_since_ns
 
 
-def _find_gather_timer_starts(node: NodeSnapshot, state: ClusterState, timeline: Timeline) -> tuple[int, int]:
-    """Return the start times of the join timer and the consensus timer, with -1 for unknown."""
-    join_ns = -1
+def _find_gather_timer_starts(
+    node: NodeSnapshot, state: ClusterState, timeline: Timeline
+) -> tuple[int | None, int | None]:
+    """Return the start times of the join timer and the consensus timer, with None for unknown."""
+    join_ns = None
     for event in _iter_events_backward(node, state, timeline):
-        body = event.body
-        if join_ns < 0 and ev.is_sending_of(body, "memb_join"):
+        if join_ns is None and ev.is_sending_of(event.body, "memb_join"):
             join_ns = event.time_ns
-        if isinstance(body, totem.StateEntered):
-            return (join_ns if join_ns >= 0 else event.time_ns), event.time_ns
-    return join_ns, -1
+        if isinstance(event.body, totem.StateEntered):
+            return _get_latest(join_ns, event.time_ns), event.time_ns
+    return join_ns, None
 
 
-def _find_token_timer_starts(node: NodeSnapshot, state: ClusterState, timeline: Timeline) -> tuple[int, int]:
-    """Return the start times of the token retransmit timer and the hold timer, with -1 for stopped.
+def _find_token_timer_starts(
+    node: NodeSnapshot, state: ClusterState, timeline: Timeline
+) -> tuple[int | None, int | None]:
+    """Return the start times of the token retransmit timer and the hold timer, with None for stopped.
 
     As in real corosync, a message from another node doesn't stop the retransmit timer. Timelines don't record whether
     that quirk (`only_token_ends_resending`) was turned off.
     """
-    released = False
-    canceled_ns = -1
+    has_hold_ended = False
+    canceled_ns = None
     for event in _iter_events_backward(node, state, timeline):
         body = event.body
         if isinstance(body, totem.TokenPassed):
-            return max(event.time_ns, canceled_ns), event.time_ns if body.held and not released else -1
+            held_ns = event.time_ns if body.held and not has_hold_ended else None
+            return _get_latest(event.time_ns, canceled_ns), held_ns
         if isinstance(body, totem.TokenReleased):
             if body.reason == totem.RETRANSMIT_TIMEOUT:
-                return max(event.time_ns, canceled_ns), -1
-            # The end of a hold doesn't affect the retransmit timer. Canceling a hold restarts that timer, and leaves
-            # the hold timer running (a corosync quirk).
-            released |= body.reason != HOLD_CANCELED
-            canceled_ns = max(canceled_ns, event.time_ns if body.reason == HOLD_CANCELED else -1)
+                return _get_latest(event.time_ns, canceled_ns), None
+            if body.reason == HOLD_CANCELED:
+                # This restarts the retransmit timer, and leaves the hold timer running (a corosync quirk).
+                canceled_ns = _get_latest(event.time_ns, canceled_ns)
+            else:
+                has_hold_ended = True  # This doesn't affect the retransmit timer.
         if isinstance(body, totem.TokenReceived | totem.StateEntered):
-            return canceled_ns, -1
-    return -1, -1
+            return canceled_ns, None
+    return None, None
 
 
 def _iter_events_backward(

@@ -6,6 +6,7 @@ from typing import NamedTuple
 
 import msgspec
 
+from totemviz.events.events import UNKNOWN
 from totemviz.protocols.totem import effects as totem
 
 
@@ -16,15 +17,17 @@ class AruReadings(NamedTuple):
 
     Attributes:
         ring_id: The ring of the token.
+        previous: The aru at the visit before the latest one.
+        latest: The aru at the latest visit.
         discarded: The sequence number up to which the node has discarded its copies.
         discarded_before: The value of `discarded` before the latest visit.
     """
 
     ring_id: totem.RingId
-    previous: int
-    latest: int
-    discarded_before: int
-    discarded: int
+    previous: int = UNKNOWN
+    latest: int = UNKNOWN
+    discarded_before: int = UNKNOWN
+    discarded: int = UNKNOWN
 
 
 class TokenVisit(msgspec.Struct):
@@ -59,7 +62,9 @@ class TokenVisit(msgspec.Struct):
     @property
     def sent_count(self) -> int:
         """The number of messages that the node has sent or resent so far. Flow control counts both."""
-        return (len(self.checked.resent) if self.checked else 0) + (self.multicast.count if self.multicast else 0)
+        resent = len(self.checked.resent) if self.checked else 0
+        new = self.multicast.count if self.multicast else 0
+        return resent + new
 
     def apply_stages(self, token: totem.TokenReceived) -> totem.TokenReceived:
         """Return the received token, with its rtr and seq updated by stages 2 and 3 if they have run."""

@@ -10,6 +10,7 @@ import re
 from collections import Counter
 from enum import StrEnum, auto
 from functools import lru_cache
+from posixpath import basename
 from typing import NamedTuple
 
 from totemviz.events.message_contents import MAX_KEPT_BYTES
@@ -45,26 +46,31 @@ class WatchedLine(NamedTuple):
             return WatchedValue(Presence.BINARY_FILE if _is_binary(content) else Presence.EMPTY_FILE)
         if self.removed:  # Another line would seem to be the subject of the write.
             return WatchedValue(Presence.PRESENT if self.removed in lines else Presence.REMOVED, self.removed)
-        matching = [index for index, line in enumerate(lines) if self.key in (_read_key(line), line.partition(":")[0])]
-        index = (matching[self.occurrence :] or [0])[0]
-        heading = next(filter(_GUEST_HEADING.fullmatch, lines[index::-1]), "")
-        section = "" if heading == lines[index] else heading.replace(" ", "")
-        return WatchedValue(Presence.PRESENT, lines[index], section=section)
+        matching = [index for index, line in enumerate(lines) if self._has_key(line)]
+        index = matching[self.occurrence] if self.occurrence < len(matching) else 0
+        return WatchedValue(Presence.PRESENT, lines[index], section=_find_section(lines, index))
+
+    def _has_key(self, line: str) -> bool:
+        before_colon, _, _ = line.partition(":")
+        return self.key in (_read_key(line), before_colon)
 
     @property
     def file_name(self) -> str:
         """The name of the file, without its directory."""
-        return self.path.rpartition("/")[2]
+        return basename(self.path)
 
     @lru_cache(maxsize=256)  # noqa: B019 - The cached instances are small.
     def matches(self, path: str) -> bool:
         """Return whether `path` is the watched file. A guest's configuration is the same file on any node."""
-        is_guest = parse_guest_path(path) is not None and self.file_name.partition(".")[0].isdecimal()
-        return path == self.path or (is_guest and path.rpartition("/")[2] == self.file_name)
+        if path == self.path:
+            return True
+        vmid, _, _ = self.file_name.partition(".")
+        is_guest = vmid.isdecimal() and parse_guest_path(path) is not None
+        return is_guest and basename(path) == self.file_name
 
 
 class Presence(StrEnum):
-    """Whether a node has the watched line. `UNKNOWN` means that pmxcfs isn't running, or that a recording is silent."""
+    """Whether a node has the watched line. It is `UNKNOWN` if pmxcfs isn't running or a recording doesn't show it."""
 
     PRESENT = auto()
     REMOVED = auto()
@@ -109,6 +115,14 @@ def _read_key(line: str) -> str:
     return re.split(r"[\s:=]", line, maxsplit=1)[0]
 
 
+def _find_section(lines: list[str], index: int) -> str:
+    """Return the guest whose section has the line at `index`, or "" if there is none or the line is its heading."""
+    for line in reversed(lines[: index + 1]):
+        if _GUEST_HEADING.fullmatch(line):
+            return "" if line == lines[index] else line.replace(" ", "")
+    return ""
+
+
 def has_line(content: bytes, line: str) -> bool:
     """Return whether a file contains a line that `WatchedLine.select` has returned."""
     return line in _split_lines(content)
@@ -134,16 +148,15 @@ def choose_line(path: str, old: bytes, new: bytes, current: str) -> WatchedLine:
     after = _index_lines(new)
     added = Counter(after.values()) - Counter(before.values())
     removed = Counter(before.values()) - Counter(after.values())
-    changed = [place for place in after | before if before.get(place) != after.get(place)]
-    key, occurrence = min(
-        changed,
-        key=lambda place: (
-            after.get(place) not in added,
-            before.get(place) not in removed and after.get(place) not in added,
-            place[0] != current,
-            place[0] != DEFAULT_KEY,
-        ),
-        default=(current, 0),
-    )
-    line = before.get((key, occurrence), "")
-    return WatchedLine(path, key, occurrence=occurrence, removed="" if added or line in after.values() else line)
+
+    def rank(line_id: tuple[str, int]) -> tuple[bool, ...]:
+        key, _ = line_id
+        is_added = after.get(line_id) in added
+        is_removed = before.get(line_id) in removed
+        return is_added, is_added or is_removed, key == current, key == DEFAULT_KEY
+
+    changed = [line_id for line_id in after | before if before.get(line_id) != after.get(line_id)]
+    key, occurrence = max(changed, key=rank, default=(current, 0))
+    old_line = before.get((key, occurrence), "")
+    is_only_removed = not added and old_line not in after.values()
+    return WatchedLine(path, key, occurrence=occurrence, removed=old_line if is_only_removed else "")

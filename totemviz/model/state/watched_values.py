@@ -21,8 +21,9 @@ FIRST_KEY = "cores"
 
 def choose_lost_line(state: ClusterData, write: StoredWrite, current: str) -> WatchedLine:
     """Return a line in which a lost write differs from the file that remains, preferring the key `current`."""
-    contents = (read_content(state, nodeid, WatchedLine(write.path)) for nodeid in sorted(state.files.replicas))
-    return choose_line(write.path, next(contents, b""), write.content, current)._replace(removed="")
+    replicas = state.files.replicas
+    remaining = read_content(state, min(replicas), WatchedLine(write.path)) if replicas else b""
+    return choose_line(write.path, remaining, write.content, current)._replace(removed="")
 
 
 def read_content(state: ClusterData, nodeid: int, line: WatchedLine) -> bytes:
@@ -50,11 +51,15 @@ def find_watched_path(state: ClusterData, nodeid: int, line: WatchedLine | None 
 
 
 def _find_path(state: ClusterData, tree: Replica, line: WatchedLine) -> str:
+    """Return the path of the file with `line` in a tree, or "". A guest's file can be in any node's directory."""
     if line.path in tree.entries:
         return line.path
-    directories = (f"nodes/{node.info.name}/{kind}" for node in state.nodes.values() for kind in ("qemu-server", "lxc"))
-    paths = (f"{directory}/{line.file_name}" for directory in directories)
-    return next((path for path in paths if path in tree.entries and line.matches(path)), "")
+    for node in state.nodes.values():
+        for kind in ("qemu-server", "lxc"):
+            path = f"nodes/{node.info.name}/{kind}/{line.file_name}"
+            if path in tree.entries and line.matches(path):
+                return path
+    return ""
 
 
 def read_from_tree(state: ClusterData, tree: Replica | None, line: WatchedLine) -> WatchedValue:
@@ -62,8 +67,10 @@ def read_from_tree(state: ClusterData, tree: Replica | None, line: WatchedLine) 
     if tree is None:
         return WatchedValue(Presence.UNKNOWN)
     entry = tree.entries.get(_find_path(state, tree, line))
-    if entry is None or entry.is_directory:
-        return WatchedValue(Presence.NO_FILE if entry is None else Presence.DIRECTORY)
+    if entry is None:
+        return WatchedValue(Presence.NO_FILE)
+    if entry.is_directory:
+        return WatchedValue(Presence.DIRECTORY)
     return line.select(entry.data)._replace(writer=entry.writer)
 
 
@@ -79,8 +86,7 @@ def read_watched_value(state: ClusterData, nodeid: int, line: WatchedLine | None
     captured = state.files.captured.get((nodeid, watched.path))
     if captured is None or not _might_apply_writes(state, nodeid):
         return read_from_tree(state, state.files.replicas.get(nodeid), watched)
-    content, writer = captured
-    return watched.select(content)._replace(writer=writer)
+    return watched.select(captured.content)._replace(writer=captured.writer)
 
 
 def _might_apply_writes(state: ClusterData, nodeid: int) -> bool:
