@@ -15,7 +15,7 @@ from totemviz.events.events import BODY_BY_KIND
 from totemviz.events.state_table import load_table
 from totemviz.lessons.catalog import find_lesson, load_all_levels
 from totemviz.lessons.tracks import PUZZLE_TRACK, TRACKS
-from totemviz.model.debugger import conditions
+from totemviz.model.debugger import condition_attributes, conditions
 from totemviz.model.narration.glossary import GLOSSARY
 from totemviz.recording.rules import Rule
 from totemviz.sim import scenario_docs
@@ -88,10 +88,10 @@ def render_conditions() -> Iterator[str]:
     yield format_table(("Condition", "Meaning"), ((f"`{example}`", meaning) for example, meaning in examples))
     yield "For the names that you can use alone or in `happened(…)`, see [Events](events.md)."
     for title, prefix, attributes in (
-        ("Nodes", "node(…).", conditions.NODE_ATTRIBUTES),
-        ("The token", "token.", conditions.TOKEN_ATTRIBUTES),
-        ("Writes", "write(…).", conditions.WRITE_ATTRIBUTES),
-        ("The cluster", "", conditions.CLUSTER_ATTRIBUTES),
+        ("Nodes", "node(…).", condition_attributes.NODE_ATTRIBUTES),
+        ("The token", "token.", condition_attributes.TOKEN_ATTRIBUTES),
+        ("Writes", "write(…).", condition_attributes.WRITE_ATTRIBUTES),
+        ("The cluster", "", condition_attributes.CLUSTER_ATTRIBUTES),
     ):
         yield f"## {title}"
         yield format_table(
@@ -100,8 +100,8 @@ def render_conditions() -> Iterator[str]:
         )
 
 
-def _describe_attribute(attribute: conditions.ConditionAttribute) -> str:
-    values = conditions.ENUM_VALUES.get(attribute.kind)
+def _describe_attribute(attribute: condition_attributes.ConditionAttribute) -> str:
+    values = condition_attributes.ENUM_VALUES.get(attribute.kind)
     return f"{attribute.description} The values are `{'`, `'.join(values)}`." if values else attribute.description
 
 

@@ -13,15 +13,13 @@ import pytest
 from totemviz.events.events import NodeInfo
 from totemviz.events.timeline import Timeline
 from totemviz.model.debugger.breakpoints import PauseReason, run_to_breakpoint
-from totemviz.model.debugger.conditions import (
+from totemviz.model.debugger.condition_attributes import (
     CLUSTER_ATTRIBUTES,
     ENUM_VALUES,
     NODE_ATTRIBUTES,
     TOKEN_ATTRIBUTES,
-    Condition,
-    ConditionError,
-    compile_condition,
 )
+from totemviz.model.debugger.conditions import Condition, ConditionError, compile_condition
 from totemviz.model.debugger.cursor import Cursor
 from totemviz.sim.host.threads import HostModel
 from totemviz.sim.interventions import KillPermanently, StallDisk, WriteFile

@@ -52,7 +52,9 @@ class Problem:
     def compare(self, rerun: History) -> ActionEffect | None:
         """Compare this problem with a rerun without one action, or return None if that allows no conclusion."""
         earlier = [span for span in self._list_occurrences(self.history) if span.id < self.span.id]
-        since_ns = max([self.span.start_ns - MARGIN_NS, *((span.end_ns or 0) + 1 for span in earlier)])
+        # In the rerun, the problem can end slightly sooner, but it must not be confused with an earlier occurrence.
+        after_earlier_ns = [(span.end_ns or 0) + 1 for span in earlier]
+        since_ns = max([self.span.start_ns - MARGIN_NS, *after_earlier_ns])
         since_ns = min(since_ns, self.span.start_ns)
         occurrences = self._list_occurrences(rerun)
         for other in occurrences:

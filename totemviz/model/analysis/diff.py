@@ -71,36 +71,46 @@ def compare_runs(first: Cursor, second: Cursor, time_ns: int) -> RunComparison:
     Each run is given by a cursor on its timeline. The cursors can be at any position, and they don't move. Both
     runs must have been simulated up to `time_ns`.
     """
-    states = [cursor.fork(cursor.timeline, cursor.timeline.position_at(time_ns)).state for cursor in (first, second)]
+    first_state = _get_state_at(first, time_ns)
+    second_state = _get_state_at(second, time_ns)
     rows = []
-    for guest in sorted({*states[0].guests, *states[1].guests}):
-        first_text, second_text = (_format_downtime(state, guest, time_ns) for state in states)
+    for guest in sorted({*first_state.guests, *second_state.guests}):
+        first_text = _format_downtime(first_state, guest, time_ns)
+        second_text = _format_downtime(second_state, guest, time_ns)
         if first_text or second_text:
             rows.append(DiffRow(f"{format_guest(guest)} downtime", first_text or "none", second_text or "none"))
     for label, format_value in _RUN_ROWS.items():
-        first_text, second_text = (
-            format_value(state, cursor.timeline, time_ns) for state, cursor in zip(states, (first, second), strict=True)
-        )
+        first_text = format_value(first_state, first.timeline, time_ns)
+        second_text = format_value(second_state, second.timeline, time_ns)
         rows.append(DiffRow(label, first_text, second_text))
-    for nodeid in sorted({*states[0].nodes, *states[1].nodes}):
-        first_text, second_text = (_describe_node(state, nodeid, time_ns) for state in states)
-        rows.append(DiffRow(format_nodes(states[0], [nodeid]), first_text, second_text))
+    for nodeid in sorted({*first_state.nodes, *second_state.nodes}):
+        first_text = _describe_node(first_state, nodeid, time_ns)
+        second_text = _describe_node(second_state, nodeid, time_ns)
+        rows.append(DiffRow(format_nodes(first_state, [nodeid]), first_text, second_text))
     return RunComparison(_find_diverging_events(first.timeline, second.timeline, time_ns), tuple(rows))
+
+
+def _get_state_at(cursor: Cursor, time_ns: int) -> ClusterState:
+    return cursor.fork(cursor.timeline, cursor.timeline.position_at(time_ns)).state
 
 
 def list_extra_actions(run: Timeline, other: Timeline, time_ns: int) -> list[Event]:
     """Return the actions of the user or the scenario up to `time_ns` that are in `run` but not in `other`."""
-    ours, theirs = (
-        [
-            ((event.time_ns, event.body.action, repr(event.body.arguments)), event)
-            for event in timeline[: timeline.position_at(time_ns) + 1]
-            if isinstance(event.body, Intervened)
-        ]
-        for timeline in (run, other)
-    )
-    extra = Counter((key for key, _ in ours)) - Counter((key for key, _ in theirs))
-    events = dict(ours)
-    return [events[key] for key in extra.elements()]
+    actions = _list_actions(run, time_ns)
+    other_actions = _list_actions(other, time_ns)
+    extra = Counter(key for key, _ in actions) - Counter(key for key, _ in other_actions)
+    by_key = dict(actions)
+    return [by_key[key] for key in extra.elements()]
+
+
+def _list_actions(timeline: Timeline, time_ns: int) -> list[tuple[object, Event]]:
+    """Return a (key, event) pair for each action up to `time_ns`. The same action has the same key in every run."""
+    actions: list[tuple[object, Event]] = []
+    for event in timeline[: timeline.position_at(time_ns) + 1]:
+        if isinstance(event.body, Intervened):
+            key = event.time_ns, event.body.action, repr(event.body.arguments)
+            actions.append((key, event))
+    return actions
 
 
 def _find_diverging_events(first: Timeline, second: Timeline, time_ns: int) -> tuple[Event | None, Event | None] | None:
@@ -108,8 +118,11 @@ def _find_diverging_events(first: Timeline, second: Timeline, time_ns: int) -> t
     if (index := find_first_difference(first, second)) is not None:
         return first[index], second[index]
     index = min(len(first), len(second))
-    one, other = (run[index] if index <= run.position_at(time_ns) else None for run in (first, second))
-    return None if one is other is None else (one, other)
+    if index <= first.position_at(time_ns):
+        return first[index], None
+    if index <= second.position_at(time_ns):
+        return None, second[index]
+    return None
 
 
 def _describe_node(cluster: ClusterState, nodeid: int, now_ns: int) -> str:
@@ -122,8 +135,10 @@ def _describe_node(cluster: ClusterState, nodeid: int, now_ns: int) -> str:
     problems = [span for span in cluster.spans.list_problems(now_ns) if span.node == nodeid]
     faults = [span for span in problems if span.row.severity is Severity.FAULT]
     texts = [fill_wording(span.row.text, [span], name_nodes, now_ns) for span in faults[:MAX_NODE_PROBLEMS]]
-    if texts or not node.ring_members:
-        return "; ".join(texts) or format_node_state(node)
+    if texts:
+        return "; ".join(texts)
+    if not node.ring_members:
+        return format_node_state(node)
     quorum = "quorum" if node.quorate else "no quorum"
     return f"{format_node_state(node)}, ring {node.ring_id} of {name_nodes(node.ring_members)}, {quorum}"
 
@@ -147,7 +162,8 @@ def _format_membership_count(state: ClusterState, timeline: Timeline, now_ns: in
     is_starting = state.is_simulated
     for event in timeline[: state.event_id + 1]:
         if isinstance(body := event.body, totem.MembershipInstalled):
-            is_starting &= event.time_ns < STARTUP_NS and not body.left
+            if body.left or event.time_ns >= STARTUP_NS:
+                is_starting = False
             is_change.setdefault((body.ring_id, body.members), not is_starting)  # Every member reports it.
     return str(sum(is_change.values()))
 
@@ -164,9 +180,12 @@ def _format_longest_token_gap(state: ClusterState, timeline: Timeline, now_ns: i
 def _format_write_counts(state: ClusterState, timeline: Timeline, now_ns: int) -> str:
     done = sum(write.succeeded for write in state.writes.values())
     failed = sum(write.failed for write in state.writes.values())
-    text = f"{done} of {len(state.writes)} done" + (f", {failed} failed" if failed else "")
-    lost = state.files.lost_writes  # Only the latest ones are remembered, so they can't be counted.
-    return f"{text}, but {pluralize(lost, 'a write was', 'writes were')} lost" if lost else text
+    text = f"{done} of {len(state.writes)} done"
+    if failed:
+        text += f", {failed} failed"
+    if lost := state.files.lost_writes:  # Only the latest ones are remembered, so they can't be counted.
+        text += f", but {pluralize(lost, 'a write was', 'writes were')} lost"
+    return text
 
 
 def _format_fenced_nodes(state: ClusterState, timeline: Timeline, now_ns: int) -> str:
@@ -182,11 +201,9 @@ def _format_write_latency(state: ClusterState, timeline: Timeline, now_ns: int) 
     from statistics import median  # noqa: PLC0415 - slow to import and rarely needed
 
     latencies_ns = [write.finished_ns - write.started_ns for write in state.writes.values() if write.succeeded]
-    return (
-        f"{format_duration(round(median(latencies_ns)))}, at most {format_duration(max(latencies_ns))}"
-        if latencies_ns
-        else "–"
-    )
+    if not latencies_ns:
+        return "–"
+    return f"{format_duration(round(median(latencies_ns)))}, at most {format_duration(max(latencies_ns))}"
 
 
 _RUN_ROWS: dict[str, Callable[[ClusterState, Timeline, int], str]] = {
@@ -201,9 +218,9 @@ _RUN_ROWS: dict[str, Callable[[ClusterState, Timeline, int], str]] = {
 def _format_members(state: ClusterState, node: NodeSnapshot) -> str:
     if node.ring_members:
         return format_nodes(state, node.ring_members)
-    if not state.is_simulated and node.state not in (GATHER, DaemonState.DOWN):
-        return UNKNOWN_VALUE
-    return "not agreed yet" if node.state == GATHER else "–"
+    if node.state == GATHER:
+        return "not agreed yet"
+    return "–" if state.is_simulated or node.state == DaemonState.DOWN else UNKNOWN_VALUE
 
 
 def _format_worst_problem(state: ClusterState, nodeid: int) -> str:
@@ -221,13 +238,11 @@ def compare_nodes(state: ClusterState, first: int, second: int) -> tuple[DiffRow
     Raises:
         KeyError: One of the nodes doesn't exist.
     """
-    nodes = (state.nodes[first], state.nodes[second])
-    values = format_node_values(state, first)
-    others = format_node_values(state, second)
-    members = DiffRow("members", *(_format_members(state, node) for node in nodes))
-    problems = [_format_worst_problem(state, nodeid) for nodeid in (first, second)]
+    first_values = format_node_values(state, first)
+    second_values = format_node_values(state, second)
     return (
-        DiffRow("problem", *problems),  # A blocked corosync keeps its old values.
-        members,
-        *(DiffRow(label, value, others[label]) for label, value in values.items()),
+        # The problem comes first, because a blocked corosync keeps its old values.
+        DiffRow("problem", _format_worst_problem(state, first), _format_worst_problem(state, second)),
+        DiffRow("members", _format_members(state, state.nodes[first]), _format_members(state, state.nodes[second])),
+        *(DiffRow(label, value, second_values[label]) for label, value in first_values.items()),
     )

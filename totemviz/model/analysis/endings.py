@@ -1,4 +1,4 @@
-"""Ranks and describes the outcomes of repeated runs and dial runs."""
+"""Classifies how runs have ended, so that the outcomes of several runs can be ranked, grouped, and described."""
 
 from __future__ import annotations
 
@@ -11,23 +11,39 @@ from totemviz.model.narration.formatting import name_nodes
 
 
 class Ending(NamedTuple):
-    """How a run ended. The numbers count nodes, and a worse ending compares as greater."""
+    """How a run ended. The fields are in order of severity, so a worse ending compares as greater.
+
+    Attributes:
+        fenced: The number of nodes that were fenced.
+        counting_down: The number of nodes whose watchdog is still counting down.
+        inquorate: The number of nodes that end without quorum.
+        lost_quorum: The number of nodes that lacked quorum at some time.
+        removed: The number of nodes that were out of the membership at some time.
+    """
 
     broken_guarantees: tuple[str, ...]
     is_split_brain: bool
-    fenced: int
-    counting_down: int
-    inquorate: int
-    lost_quorum: int
-    removed: int
+    fenced: int = 0
+    counting_down: int = 0
+    inquorate: int = 0
+    lost_quorum: int = 0
+    removed: int = 0
 
 
 def classify_ending(outcome: Outcome) -> Ending:
     """Return how a run ended. Once a node is fenced, the lesser consequences don't distinguish runs."""
-    removed = () if outcome.without_quorum_s else outcome.removed  # Partitions can merge in any order.
-    lesser = outcome.pending_resets_s, outcome.inquorate, outcome.without_quorum_s, removed
-    counts = [0 if outcome.fenced else len(nodes) for nodes in lesser]
-    return Ending(list_broken_guarantees(outcome), "split_brain" in outcome.states_s, len(outcome.fenced), *counts)
+    broken = list_broken_guarantees(outcome)
+    is_split_brain = "split_brain" in outcome.states_s
+    if outcome.fenced:
+        return Ending(broken, is_split_brain, fenced=len(outcome.fenced))
+    return Ending(
+        broken,
+        is_split_brain,
+        counting_down=len(outcome.pending_resets_s),
+        inquorate=len(outcome.inquorate),
+        lost_quorum=len(outcome.without_quorum_s),
+        removed=0 if outcome.without_quorum_s else len(outcome.removed),  # Partitions can merge in any order.
+    )
 
 
 def format_share(count: int, total: int) -> str:
@@ -42,26 +58,35 @@ def describe_ending(outcomes: Sequence[Outcome], label: Callable[[str], str] = s
     """
     first = outcomes[0]
 
-    def describe(get_nodes: Callable[[Outcome], Iterable[str]], singular: str, plural: str = "") -> list[str]:
-        names, *others = dict.fromkeys(tuple(map(label, get_nodes(outcome))) for outcome in outcomes)
-        if not names:
-            return []
-        subject = f"{len(names)} of {len(first.letters)} nodes" if others else name_nodes(names)
-        if len(names) == len(first.letters) > 2:
-            subject = f"all {len(names)} nodes"
-        return [f"{subject} {pluralize(names, singular, plural or singular)}"]
+    def describe(get_nodes: Callable[[Outcome], Iterable[str]], singular: str, plural: str = "") -> str:
+        names = [label(name) for name in get_nodes(first)]
+        node_count = len(first.letters)
+        if len(names) == node_count > 2:
+            subject = f"all {node_count} nodes"
+        elif all(list(map(label, get_nodes(outcome))) == names for outcome in outcomes):
+            subject = name_nodes(names)
+        else:
+            subject = f"{len(names)} of {node_count} nodes"
+        return f"{subject} {pluralize(names, singular, plural or singular)}"
 
-    broken = list_broken_guarantees(first)
-    clauses = [describe_broken_guarantees(broken)] if broken else []
+    clauses = []
+    if broken := list_broken_guarantees(first):
+        clauses.append(describe_broken_guarantees(broken))
     if "split_brain" in first.states_s:
         clauses.append("several partitions had quorum at the same time")
     if first.fenced:
-        return clauses + describe(lambda outcome: outcome.fenced, "was fenced", "were fenced")
-    removed = "out of the membership"
-    clauses += (
-        describe(lambda outcome: outcome.inquorate, "ended without quorum")
-        or describe(lambda outcome: outcome.without_quorum_s, "lost quorum temporarily")
-        or describe(lambda outcome: outcome.removed, f"was {removed}", f"were {removed}")
-        or ["no node lost quorum"]
-    )
-    return clauses + describe(lambda outcome: outcome.pending_resets_s, "still had a watchdog counting down")
+        clauses.append(describe(lambda outcome: outcome.fenced, "was fenced", "were fenced"))
+        return clauses
+
+    if first.inquorate:
+        clauses.append(describe(lambda outcome: outcome.inquorate, "ended without quorum"))
+    elif first.without_quorum_s:
+        clauses.append(describe(lambda outcome: outcome.without_quorum_s, "lost quorum temporarily"))
+    elif first.removed:
+        removed = "out of the membership"
+        clauses.append(describe(lambda outcome: outcome.removed, f"was {removed}", f"were {removed}"))
+    else:
+        clauses.append("no node lost quorum")
+    if first.pending_resets_s:
+        clauses.append(describe(lambda outcome: outcome.pending_resets_s, "still had a watchdog counting down"))
+    return clauses

@@ -49,6 +49,7 @@ def measure_watchdog_margins_s(events: Iterable[ev.Event], now_ns: int) -> dict[
     expiries_ns: dict[int, int] = {}
     margins_ns: dict[int, list[int]] = {}
     for event in events:
+        # Each of these events ends the running countdown, and an update of the watchdog begins the next one.
         if isinstance(event.body, _WATCHDOG_EVENTS) and event.node in expiries_ns:
             margins_ns[event.node].append(expiries_ns.pop(event.node) - event.time_ns)
         if isinstance(event.body, ev.WatchdogChanged) and event.body.reset_ns >= 0:
@@ -64,6 +65,7 @@ def measure_watchdog_margins_s(events: Iterable[ev.Event], now_ns: int) -> dict[
 def measure_writes(events: Sequence[ev.Event], since_ns: int, now_ns: int, *, has_ha: bool) -> WriteTimes | None:
     """Return the statistics of the requested writes, or else of HA's writes from `since_ns` on, or else None."""
     finished = {event.body.write: event.body for event in events if isinstance(event.body, ev.WriteFinished)}
+    # Each of these maps the number of a write to its start time.
     requested: dict[int, int] = {}
     before: dict[int, int] = {}
     after: dict[int, int] = {}
@@ -73,8 +75,10 @@ def measure_writes(events: Sequence[ev.Event], since_ns: int, now_ns: int, *, ha
         if event.body.is_requested:
             requested[event.body.write] = event.time_ns
         elif has_ha and dirname(event.body.path) != "nodes":  # A new node creates its own directory there.
-            started_ns = before if event.time_ns < since_ns else after
-            started_ns[event.body.write] = event.time_ns
+            if event.time_ns < since_ns:
+                before[event.body.write] = event.time_ns
+            else:
+                after[event.body.write] = event.time_ns
     if requested:
         return _summarize_writes(requested, finished, since_ns, now_ns)
     if not after:

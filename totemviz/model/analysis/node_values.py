@@ -6,13 +6,10 @@ from collections.abc import Callable
 
 from totemviz.events.status import Part
 from totemviz.formatting import format_duration
-from totemviz.model.narration.formatting import (
-    format_node_state,
-    format_pmxcfs_mode,
-    format_votes,
-)
+from totemviz.model.narration.formatting import format_node_state, format_pmxcfs_mode, format_votes
 from totemviz.model.state.cluster import ClusterState
-from totemviz.model.state.node import NodeSnapshot
+from totemviz.model.state.node import DaemonState, NodeSnapshot
+from totemviz.units import SECOND
 
 UNKNOWN_VALUE = "?"
 
@@ -23,11 +20,26 @@ def format_if_known(number: int) -> str:
 
 
 def _format_token_timer(node: NodeSnapshot) -> str:
-    return f"until {node.token_deadline_ns / 1e9:.3f} s" if node.token_deadline_ns >= 0 else "not running"
+    return f"until {node.token_deadline_ns / SECOND:.3f} s" if node.token_deadline_ns >= 0 else "not running"
 
 
 def _format_fsync(node: NodeSnapshot) -> str:
-    return "waits" if node.is_in_fsync else format_duration(node.last_fsync_ns) if node.last_fsync_ns >= 0 else "–"
+    if node.is_in_fsync:
+        return "waits"
+    return format_duration(node.last_fsync_ns) if node.last_fsync_ns >= 0 else "–"
+
+
+def _format_quorum(node: NodeSnapshot) -> str:
+    if node.quorate is None:
+        return "–"
+    mark = "✓" if node.quorate else "✖"
+    return f"{format_votes(node)} {mark}".strip()
+
+
+def _format_recorded_pmxcfs(node: NodeSnapshot) -> str:
+    if node.is_powered_off:
+        return "down"
+    return format_pmxcfs_mode(node) or UNKNOWN_VALUE
 
 
 _NODE_VALUE_FORMATTERS: dict[str, Callable[[NodeSnapshot], str]] = {
@@ -40,9 +52,7 @@ _NODE_VALUE_FORMATTERS: dict[str, Callable[[NodeSnapshot], str]] = {
     "queue": lambda node: format_if_known(node.queue),
     "pmxcfs": lambda node: format_pmxcfs_mode(node) if node.pmxcfs_alive else "down",
     "disk": lambda node: node.disk,
-    "quorum": lambda node: (
-        "–" if node.quorate is None else f"{format_votes(node)} {'✓' if node.quorate else '✖'}".strip()
-    ),
+    "quorum": _format_quorum,
     "/etc/pve": lambda node: f"version {format_if_known(node.version)}" if node.pmxcfs_alive else "unavailable",
 }
 """Functions that format each value of a node, by its label in the node table."""
@@ -50,8 +60,8 @@ _NODE_VALUE_FORMATTERS: dict[str, Callable[[NodeSnapshot], str]] = {
 _RECORDED_VALUE_FORMATTERS: dict[str, Callable[[NodeSnapshot], str]] = {
     **{name: _NODE_VALUE_FORMATTERS[name] for name in ("state", "aru", "seq")},
     "ring id": lambda node: str(node.ring_id) if node.ring_id and node.ring_id.seq else UNKNOWN_VALUE,
-    "pmxcfs": lambda node: "down" if node.is_powered_off else format_pmxcfs_mode(node) or UNKNOWN_VALUE,
-    "quorum": lambda node: _NODE_VALUE_FORMATTERS["quorum"](node) if node.quorate is not None else UNKNOWN_VALUE,
+    "pmxcfs": _format_recorded_pmxcfs,
+    "quorum": lambda node: UNKNOWN_VALUE if node.quorate is None else _format_quorum(node),
 }
 """Functions that format the values that a recording can show. A missing value doesn't indicate a failure."""
 
@@ -61,7 +71,7 @@ def format_node_values(state: ClusterState, nodeid: int) -> dict[str, str]:
     formatters = _NODE_VALUE_FORMATTERS if state.is_simulated else _RECORDED_VALUE_FORMATTERS
     node = state.nodes[nodeid]
     values = {name: format_value(node) for name, format_value in formatters.items()}
-    if node.state == "DOWN":
+    if node.state == DaemonState.DOWN:
         values |= dict.fromkeys(values.keys() & {"ring id", "aru", "seq", "queue"}, "–")
     for name, part in (("disk", Part.DISK), ("pmxcfs", Part.PMXCFS)):
         span = state.spans.get_current(nodeid, part)

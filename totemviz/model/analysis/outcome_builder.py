@@ -9,6 +9,7 @@ from collections import Counter
 from collections.abc import Iterable, Iterator
 
 from totemviz.events.actions import describe_action
+from totemviz.events.events import WORLD
 from totemviz.events.state_table import get_rank
 from totemviz.events.status import Part, State
 from totemviz.model.analysis.outcome import ChainStep, Outcome
@@ -45,8 +46,9 @@ def build_outcome(state: ClusterState, now_ns: int, *, since_ns: int = 0) -> Out
     sentences = summarize(state.spans, periods, Phraser.with_host_names(state, now_ns), start_id=0)
     if not state.is_recorded and _has_kept_members(state, since_ns):
         sentences.append("The ring formed again with the same members.")
+    sentences.append(describe_longest_stall(state))
     return Outcome(
-        summary=" ".join(filter(None, [*sentences, describe_longest_stall(state)])),
+        summary=" ".join(filter(None, sentences)),
         duration_s=now_ns / SECOND,
         letters=_list_letters(state),
         states_s={group[0].state.value: _sum_durations_s(state, group, now_ns) for group in groups},
@@ -96,7 +98,7 @@ def list_chain(state: ClusterState, now_ns: int, *, since_ns: int = 0) -> tuple[
             time_s=tile.time_ns / SECOND,
             kind=tile.kind,
             text=" ".join(tile.describe(lambda nodeids: " ".join(list_node_labels(state, nodeids)), now_ns)),
-            nodes=_name_owners(state, (span for span in tile.spans if span.node)),
+            nodes=_name_owners(state, (span for span in tile.spans if span.node != WORLD)),
             count=tile.count,
             spread_s=tile.spread_ns / SECOND,
         )
@@ -151,6 +153,9 @@ def _name_owners(state: ClusterState, spans: Iterable[Span]) -> tuple[str, ...]:
 
 
 def _name_owner(state: ClusterState, span: Span) -> str:
+    """Return the name of the node or the guest that a span belongs to."""
     if span.node in state.nodes:
         return state.nodes[span.node].info.name
-    return f"node {span.node}" if span.node else span.status.name or "cluster"
+    if span.node != WORLD:
+        return f"node {span.node}"
+    return span.status.name or "cluster"

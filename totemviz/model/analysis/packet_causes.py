@@ -19,7 +19,11 @@ from totemviz.protocols.totem.states import MembershipState
 from totemviz.units import SECOND
 
 MAX_CAUSES = 4_000
+"""The maximum length of a path of causes."""
+
 MIN_ROUND_NS = 4 * SECOND
+"""An event that follows its cause by more than this is taken for the next periodic round of a daemon."""
+
 MAX_SEARCHED_EVENTS = 20_000
 """How far back to look for an earlier stage of a message."""
 
@@ -34,8 +38,8 @@ def trace_causes(timeline: Timeline, event_id: int) -> list[ev.Event]:
     """
     event: ev.Event = timeline[event_id]
     path = [event]
-    visited: list[int] = []
-    while len(path) < MAX_CAUSES and len(visited) <= MAX_ROUTINE_LAPS * len(set(visited)):
+    token_holders: list[int] = []  # The node of each token visit since the last milestone.
+    while len(path) < MAX_CAUSES and not _has_too_many_laps(token_holders):
         cause_id = _find_cause(timeline, event)
         if not 0 <= cause_id < event.id or _is_previous_round(timeline[cause_id], event):
             break
@@ -44,10 +48,15 @@ def trace_causes(timeline: Timeline, event_id: int) -> list[ev.Event]:
         if _is_idle(event.body):
             break
         if is_milestone(event):
-            visited.clear()
+            token_holders.clear()
         elif isinstance(event.body, totem.TokenReceived):
-            visited.append(event.node)
+            token_holders.append(event.node)
     return path[::-1]
+
+
+def _has_too_many_laps(token_holders: list[int]) -> bool:
+    ring_size = len(set(token_holders))
+    return len(token_holders) > MAX_ROUTINE_LAPS * ring_size
 
 
 def _is_previous_round(cause: ev.Event, event: ev.Event) -> bool:
@@ -64,11 +73,11 @@ def _is_idle(body: ev.Body) -> bool:
 
 
 def _find_cause(timeline: Timeline, event: ev.Event) -> int:
-    for stage in _iter_earlier_stages(timeline, event):
+    if stage := next(_iter_earlier_stages(timeline, event), None):
         return stage.id
     if event.cause != ev.NO_CAUSE:
         return event.cause
-    return getattr(event.body, "sent", ev.NO_CAUSE)
+    return getattr(event.body, "sent", ev.NO_CAUSE)  # The arrival or drop of a packet names the event that sent it.
 
 
 def _iter_earlier_stages(timeline: Timeline, event: ev.Event) -> Iterator[ev.Event]:
@@ -85,10 +94,10 @@ def _iter_earlier_stages(timeline: Timeline, event: ev.Event) -> Iterator[ev.Eve
             yield from _search(timeline, event, ev.SystemCallMade, node, call_id=call_id)
         case pmxcfs.ChangeQueued(call_id=call_id) if call_id:
             yield from _search(timeline, event, ev.SystemCallMade, node, call_id=call_id)
-        case ev.SystemCallMade(write=write) if write > 0:
+        case ev.SystemCallMade(write=write, is_requested=True):
             yield from _search(timeline, event, ev.WriteStarted, node, write=write)
         case totem.RetransmitChecked(resent=resent, requested=requested, missing=missing):
-            seqs = {*resent, *requested, *dict(missing)}
+            seqs = {*resent, *requested, *(seq for seq, _ in missing)}
             if seqs:
                 yield from _iter_losses(timeline, event, seqs)
 
@@ -110,10 +119,11 @@ def _follows_shared_packet(timeline: Timeline, event: ev.Event) -> bool:
     delivery = timeline[max(0, event.cause)].body
     if not isinstance(delivery, CpgDelivered):
         return False
-    for ordered in _search(timeline, event, totem.MessageOrdered, delivery.nodeid, seq=delivery.seq):
-        assert isinstance(ordered.body, totem.MessageOrdered)
-        return len(ordered.body.numbers) > 1
-    return False
+    ordered = next(_search(timeline, event, totem.MessageOrdered, delivery.nodeid, seq=delivery.seq), None)
+    if ordered is None:
+        return False
+    assert isinstance(ordered.body, totem.MessageOrdered)
+    return len(ordered.body.numbers) > 1
 
 
 def _iter_losses(timeline: Timeline, before: ev.Event, seqs: set[int]) -> Iterator[ev.Event]:

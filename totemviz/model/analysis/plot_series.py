@@ -55,6 +55,7 @@ class PlotSeries:
         self._stopped: set[int] = set()
         """The nodes whose corosync doesn't read tokens. A capture still shows the tokens that are sent to them."""
         self._highest_seqs: dict[totem.RingId, int] = {}
+        """The highest seq in each ring's token. It grows by one for each new message."""
         self._submitted: dict[int, int] = {}
         """The number of each node's latest message."""
         self._ordered: dict[int, int] = {}
@@ -91,7 +92,7 @@ class PlotSeries:
         self._record_timeouts(0)
 
     def _on_timeouts_changed(self, event: ev.Event, body: ev.TimeoutsChanged) -> None:
-        nodeids = [event.node] if event.node else self._timeouts_ms_by_node
+        nodeids = self._timeouts_ms_by_node if event.node == ev.WORLD else [event.node]
         self._timeouts_ms_by_node |= dict.fromkeys(nodeids, body.timeouts_ms)
         self._record_timeouts(event.time_ns)
 
@@ -99,7 +100,8 @@ class PlotSeries:
         known = [each for each in self._timeouts_ms_by_node.values() if each.get("token", 0) > 0]
         tokens_ms = {each["token"] for each in known}
         hold_ms = max((each.get("hold", 0) for each in known), default=0)
-        self._timeouts.append(Timeouts(time_ns, min(tokens_ms, default=0) * MS, hold_ms * MS, len(tokens_ms) > 1))
+        token_ms = min(tokens_ms, default=0)
+        self._timeouts.append(Timeouts(time_ns, token_ms * MS, hold_ms * MS, differs_by_node=len(tokens_ms) > 1))
 
     def _on_status(self, event: ev.Event, status: Status) -> None:
         node = event.node

@@ -12,8 +12,7 @@ from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field
 from enum import IntEnum
 from functools import cached_property
-from itertools import chain, filterfalse
-from operator import attrgetter
+from itertools import chain
 from typing import Any
 
 from totemviz.events.actions import describe_action_tile, get_action_row
@@ -115,8 +114,8 @@ class Tile:
     @property
     def spread_ns(self) -> int:
         """The time from `time_ns` until the last subject was affected, or 0 if all were affected together."""
-        firsts = {span.subject: span for span in reversed(self.spans)}
-        return measure_spread_ns(firsts.values(), self.edge)
+        first_by_subject = {span.subject: span for span in reversed(self.spans)}
+        return measure_spread_ns(first_by_subject.values(), self.edge)
 
     @property
     def event_id(self) -> EventId:
@@ -137,7 +136,13 @@ class Tile:
     @cached_property
     def roots(self) -> frozenset[Tile]:
         """The tiles for the root causes of this tile. The set is empty if the tile has no cause."""
-        return frozenset(root for cause in self.causes for root in cause.roots or [cause])
+        roots: set[Tile] = set()
+        for cause in self.causes:
+            if cause.roots:
+                roots |= cause.roots
+            else:
+                roots.add(cause)
+        return frozenset(roots)
 
     def describe(self, format_nodes: NodeFormatter, now_ns: int) -> list[str]:
         """Return the two lines of the tile, such as `C disk` and `hangs`. Durations are measured up to `now_ns`."""
@@ -145,7 +150,9 @@ class Tile:
             return describe_action_tile(self.span.intervention, format_nodes)
         row = self.span.row
         title = load_table().parts[self.span.status.part].title
-        lines = (row.end_tile if self.edge is Edge.END else row.tile) or (f"{{who}} {title}", row.labels[-1])
+        lines = row.end_tile if self.edge is Edge.END else row.tile
+        if not lines:
+            lines = f"{{who}} {title}", row.labels[-1]
         names = {span.status.name for span in self.spans}
         overrides = {"name": f"{len(names)} guests"} if len(names) > 1 else {}
         subject, verb = (fill_wording(line, self.spans, format_nodes, now_ns, **overrides) for line in lines)
@@ -173,8 +180,9 @@ class Incident:
         """Whether the causes are only likely, because the problems don't all stem from one known action."""
         effects = [tile for tile in self.tiles if tile.is_problem and tile.causes]
         faults = {tile for tile in self.tiles if tile.is_action and tile.restated}
-        faults.update(*(tile.roots for tile in effects))
-        is_single_action = [fault.is_action for fault in faults] == [True]
+        for effect in effects:
+            faults |= effect.roots
+        is_single_action = len(faults) == 1 and all(fault.is_action for fault in faults)
         return bool(effects) and not is_single_action
 
     @cached_property
@@ -193,7 +201,7 @@ class Incident:
     def list_arrows(self, tiles: Iterable[Tile]) -> list[tuple[Tile, Tile]]:
         """Return the (cause, effect) pairs among `tiles`, including those that are linked through omitted tiles."""
         reduced = _import_networkx().transitive_reduction(self._closure.subgraph(tiles))
-        return sorted(reduced.edges, key=lambda arrow: (arrow[1].number, -arrow[0].number))
+        return sorted(reduced.edges, key=lambda arrow: _rank_arrow(*arrow))
 
     @cached_property
     def ranking(self) -> list[Tile]:
@@ -211,7 +219,7 @@ class Incident:
             self.tiles[:1],
             actions[-1:],
             self._list_recoveries(outcomes[:1]),
-            sorted([*ancestors, *self._list_motives(roots)], key=_prefer_early_faults),
+            sorted([*ancestors, *self._list_resolved_problems(roots)], key=_prefer_early_faults),
             outcomes,
             writes,
             self._list_recoveries(outcomes),
@@ -224,7 +232,7 @@ class Incident:
         spans = [problem.span for problem in problems]
         return [tile for tile in self.tiles if tile.edge is Edge.END and tile.span in spans]
 
-    def _list_motives(self, actions: list[Tile]) -> list[Tile]:
+    def _list_resolved_problems(self, actions: list[Tile]) -> list[Tile]:
         """Return the problems that `actions` resolved, such as a loss of quorum that `pvecm expected` ended."""
         action_ids = {action.span.id for action in actions}
         return [tile for tile in self.tiles if tile.is_problem and action_ids.intersection(tile.span.ended_by)]
@@ -240,6 +248,11 @@ def _import_networkx() -> Any:
     return networkx
 
 
+def _rank_arrow(cause: Tile, effect: Tile) -> tuple[int, int]:
+    """Return a sort key that orders arrows by their effects, with the latest cause of each effect first."""
+    return effect.number, -cause.number
+
+
 def _prefer_early_faults(tile: Tile) -> tuple[bool, int]:
     return tile.span.row.severity is not Severity.FAULT, tile.number
 
@@ -250,7 +263,9 @@ def list_outcomes(tiles: Iterable[Tile]) -> list[Tile]:
     problems.sort(key=lambda tile: (tile.span.rank, tile.spans[-1].has_recovered))
     outcomes = [tile for tile in problems[:_MAX_WORST_OUTCOMES] if tile.span.rank == problems[0].span.rank]
     for part in _OUTCOME_PARTS:
-        outcomes += [tile for tile in problems if tile.span.status.part is part][:1]
+        of_part = [tile for tile in problems if tile.span.status.part is part]
+        if of_part:
+            outcomes.append(of_part[0])
     return list(dict.fromkeys(outcomes))
 
 
@@ -272,7 +287,9 @@ def measure_spread_ns(spans: Iterable[Span], edge: Edge) -> int:
 def _iter_notable_edges(spans: SpanLog, now_ns: int) -> Iterator[tuple[int, EventId, Edge, EventId]]:
     """Yield (time, event ID, edge, span ID) for the moments at which a span became notable or its part recovered."""
     notable = [span for span in spans if span.is_notable(now_ns)]
-    for span in list(filterfalse(_is_ordinary_use, notable)) or notable:
+    if not all(_is_ordinary_use(span) for span in notable):
+        notable = [span for span in notable if not _is_ordinary_use(span)]
+    for span in notable:
         yield span.notable_ns, span.id, Edge.START, span.id
         if span.has_recovered:
             yield Edge.END.get_time_ns(span), Edge.END.get_event_id(span), Edge.END, span.id
@@ -333,8 +350,9 @@ class _TileBuilder:
 
     def _add_end(self, span: Span) -> list[Tile]:
         repairs = self._find_tiles(span.ended_by)
-        obstacles = [cause for cause in span.causes if not span.is_triggered_by(self._spans[cause])]
-        causes = repairs or [tile for cause in obstacles for tile in self._ends.get(cause, ())]
+        # Without a repair, the span has ended because its causes have ended.
+        lasting_causes = [cause for cause in span.causes if not span.is_triggered_by(self._spans[cause])]
+        causes = repairs or [tile for cause in lasting_causes for tile in self._ends.get(cause, ())]
         restates_repair = repairs and not span.row.tile
         if restates_repair or not span.row.end_tile:
             return causes
@@ -373,7 +391,8 @@ def _is_same_step(earlier: Tile, tile: Tile) -> bool:
         return True
     if tile.span.state is State.KNET_DOWN:
         return _collect_links(tile) <= _collect_links(earlier)
-    return tile.span.subject in map(attrgetter("subject"), earlier.spans)
+    subject = tile.span.subject
+    return any(span.subject == subject for span in earlier.spans)
 
 
 def _collect_links(tile: Tile) -> set[frozenset[int]]:

@@ -12,7 +12,7 @@ from totemviz.units import MS, SECOND
 RESOLUTION_NS = 10 * MS
 """Samples that are closer together than this are merged, which limits the memory for a busy ring."""
 
-_BLOCK_BITS = 6
+_BLOCK_SIZE = 64
 _LEVEL_COUNT = 3
 
 
@@ -43,7 +43,7 @@ class PeakSeries:
                 level[index] = value
             else:
                 break
-            index >>= _BLOCK_BITS
+            index //= _BLOCK_SIZE
 
     def get_peak(self, start_ns: int, end_ns: int) -> int:
         """Return the largest sample from the virtual time `start_ns` up to but excluding `end_ns`, or 0 if none."""
@@ -51,11 +51,12 @@ class PeakSeries:
         end = bisect_left(self._times_ns, end_ns)
         peak = 0
         for level in self._levels:
-            first_block = -(-first >> _BLOCK_BITS)
-            end_block = end >> _BLOCK_BITS
+            # The next level covers the whole blocks, so only the samples before and after them are read here.
+            first_block = (first + _BLOCK_SIZE - 1) // _BLOCK_SIZE
+            end_block = end // _BLOCK_SIZE
             if first_block >= end_block or level is self._levels[-1]:
                 return max(peak, max(level[first:end], default=0))
-            edges = level[first : first_block << _BLOCK_BITS] + level[end_block << _BLOCK_BITS : end]
+            edges = level[first : first_block * _BLOCK_SIZE] + level[end_block * _BLOCK_SIZE : end]
             peak = max(peak, max(edges, default=0))
             first = first_block
             end = end_block
@@ -83,7 +84,8 @@ class LevelSeries(PeakSeries):
 
     def get_peak(self, start_ns: int, end_ns: int) -> int:
         before = bisect_left(self._times_ns, start_ns) - 1
-        return max(super().get_peak(start_ns, end_ns), self._last_values[before] if before >= 0 else 0)
+        initial_value = self._last_values[before] if before >= 0 else 0
+        return max(super().get_peak(start_ns, end_ns), initial_value)
 
 
 class LongestWaitSeries(PeakSeries):
@@ -107,7 +109,8 @@ class LongestWaitSeries(PeakSeries):
         self._starts_ns: list[int] = []
         self._ends_ns: list[int] = []
         # Until the latest sample ends, a wait that is at most this long changes nothing.
-        self._sample_end_ns = self._negligible_ns = -1
+        self._sample_end_ns = -1
+        self._negligible_ns = -1
 
     def restart(self, node: int, time_ns: int) -> None:
         """Begin a wait for the node with the ID `node` at the virtual time `time_ns`, and end its previous wait."""
@@ -135,6 +138,7 @@ class LongestWaitSeries(PeakSeries):
             self._ends_ns.append(end_ns)
 
     def get_peak(self, start_ns: int, end_ns: int) -> int:
+        # A wait is sampled when it ends, so a wait that outlasts the period must be measured separately.
         spanning = bisect_left(self._ends_ns, end_ns)
         since_ns = self._starts_ns[spanning] if spanning < len(self._starts_ns) else end_ns
         if self._includes_open_waits and self.open_waits:
@@ -151,9 +155,10 @@ class CountSeries:
     def __init__(self) -> None:
         self._times_ns: list[int] = []
         self._totals = [0]
+        """The running total before each sample, followed by the overall total."""
         self._rates = PeakSeries()
-        self._rate_count = 0
         """The occurrences in the second up to each of the first `_rate_count` samples. `get_peak` fills it in."""
+        self._rate_count = 0
 
     def add(self, time_ns: int, count: int = 1) -> None:
         """Add `count` occurrences at the virtual time `time_ns`, which must not be earlier than in the last call."""

@@ -5,10 +5,8 @@ A state is explained by the ancestors of its span. Any other event is explained 
 
 from __future__ import annotations
 
-from collections import defaultdict
 from collections.abc import Iterator, Mapping
-from itertools import chain, takewhile
-from operator import attrgetter
+from itertools import takewhile
 from typing import NamedTuple, TypeAlias
 
 from totemviz.events import events as ev
@@ -42,7 +40,7 @@ SAME_LINE_NS = SECOND
 
 UNCOLLAPSED_FINAL_EVENTS = 3
 
-_PARTS_AT_STAKE = (Part.WATCHDOG, Part.GUEST, Part.HA, Part.PMXCFS)
+_CRITICAL_PARTS = (Part.WATCHDOG, Part.GUEST, Part.HA, Part.PMXCFS)
 """The parts whose ongoing problems, such as a pending reset, are included in the explanation of an outcome."""
 
 _SYMPTOMS: dict[type, Part] = {
@@ -127,9 +125,10 @@ def choose_topic(
     event: ev.Event = history.timeline[cursor_id]
     own = find_topic(history, event)
     is_at_change = isinstance(own, Change) and event.time_ns == now_ns
-    is_direct_effect = now_ns - _find_action_time_ns(history.timeline, event) <= DIRECT_EFFECT_NS
+    is_direct_effect = _follows_recent_action(history.timeline, event, now_ns)
     is_at_outcome = step is not None and step.kind is StepKind.OUTCOME
-    if (step is not None or cursor_id == picked_id or is_at_change or is_direct_effect) and not is_at_outcome:
+    is_selected = step is not None or cursor_id == picked_id
+    if not is_at_outcome and (is_selected or is_at_change or is_direct_effect):
         return own
     tiles = [tile for tile in history.find_incident(now_ns).tiles if tile.time_ns <= now_ns]
     return _find_result(history, tiles, event, now_ns)
@@ -145,7 +144,7 @@ def find_topic(history: History, event: ev.Event) -> Topic:
         if change.event_id == event.id:
             return change
     related = [change for change in simultaneous if _is_report_of(change, event)]
-    return min(related, key=lambda change: _measure_distance(change, event), default=event)
+    return min(related, key=lambda change: _rank_change(change, event), default=event)
 
 
 def _is_symptom_of(change: Change, event: ev.Event) -> bool:
@@ -166,14 +165,14 @@ def _is_report_of(change: Change, event: ev.Event) -> bool:
     return is_related and (isinstance(event.body, Status) or is_milestone(event))
 
 
-def _measure_distance(change: Change, event: ev.Event) -> tuple[bool, int]:
+def _rank_change(change: Change, event: ev.Event) -> tuple[bool, int]:
     """Return a sort key that puts the changes reported before `event` last, and otherwise sorts by severity."""
     return change.event_id < event.id, change.span.rank
 
 
-def _find_action_time_ns(timeline: Timeline, event: ev.Event) -> float:
+def _follows_recent_action(timeline: Timeline, event: ev.Event, now_ns: int) -> bool:
     root = trace_causes(timeline, event.id)[0]
-    return root.time_ns if isinstance(root.body, ev.Intervened) else float("-inf")
+    return isinstance(root.body, ev.Intervened) and now_ns - root.time_ns <= DIRECT_EFFECT_NS
 
 
 def _find_result(history: History, tiles: list[Tile], current: ev.Event, now_ns: int) -> Topic:
@@ -189,17 +188,27 @@ def _find_result(history: History, tiles: list[Tile], current: ev.Event, now_ns:
     if not tiles:
         return current
     countdowns = select_spans(ongoing, State.WATCHDOG_OVERDUE)
-    threats = [tile for tile in tiles if tile.is_problem and any(span in countdowns for span in tile.spans)]
-    # The latest countdown can depend on every fault so far.
-    worst, *others = sorted([*threats[-1:], *list_outcomes(tiles)], key=attrgetter("span.rank")) or tiles[-1:]
+    worst, *others = _rank_results(tiles, countdowns)
     writes = [tile for tile in others if tile.span.status.part is Part.CLIENT]
     # If the outcome has directly affected the user's write, the write's explanation includes the outcome.
     worst = next((tile for tile in writes if worst in tile.causes), worst)
     reached = [span for span in worst.spans if worst.edge.get_time_ns(span) <= now_ns]
     span = max(reached, key=lambda span: span.get_duration_ns(now_ns))
-    stakes = [other for other in ongoing if other.status.part in _PARTS_AT_STAKE]
-    stakes += map(attrgetter("span"), writes)
-    return Change(span, worst.edge, (*filter(span.shares_root_with, stakes), *countdowns))
+    candidates = [other for other in ongoing if other.status.part in _CRITICAL_PARTS]
+    candidates += [tile.span for tile in writes]
+    related = [other for other in candidates if span.shares_root_with(other)]
+    return Change(span, worst.edge, (*related, *countdowns))
+
+
+def _rank_results(tiles: list[Tile], countdowns: list[Span]) -> list[Tile]:
+    """Return the tiles of the outcomes and of the latest pending reset, worst first, or else just the last tile."""
+    results = list_outcomes(tiles)
+    resets = [tile for tile in tiles if tile.is_problem and any(span in countdowns for span in tile.spans)]
+    if resets:
+        results.insert(0, resets[-1])  # The latest countdown can depend on every fault so far.
+    if not results:
+        return [tiles[-1]]
+    return sorted(results, key=lambda tile: tile.span.rank)
 
 
 def _find_reply(timeline: Timeline, action: Span, current: ev.Event) -> Topic:
@@ -216,8 +225,9 @@ def find_packet_event(topic: Topic) -> ev.EventId | None:
     if not isinstance(topic, Change):
         return topic.id if isinstance(topic.body, _PACKET_EVENTS) else None
     action = topic.span.intervention
-    is_packet = topic.span.row.is_about_packet if action is None else get_action_row(action).topic is ActionTopic.PACKET
-    return topic.event_id if is_packet else None
+    if action is None:
+        return topic.event_id if topic.span.row.is_about_packet else None
+    return topic.event_id if get_action_row(action).topic is ActionTopic.PACKET else None
 
 
 def find_root_action(history: History, topic: Topic) -> ev.Event | None:
@@ -290,14 +300,18 @@ def _list_causes(history: History, topic: Change) -> list[Span]:
 
 def _group_spans(spans: list[Span]) -> list[list[Span]]:
     """Group spans that have the same fact, the same root causes, and similar times. The groups are in time order."""
-    groups: defaultdict[object, list[list[Span]]] = defaultdict(list)
+    groups: list[list[Span]] = []
+    latest_groups: dict[object, list[Span]] = {}
     by_id = {span.id: span for span in spans}
     for _, span in sorted(by_id.items()):
-        same = groups[span.fact, frozenset(span.roots) - {span.id}]
-        if span.state is State.ACTION or not same or span.start_ns - same[-1][0].start_ns > SAME_LINE_NS:
-            same.append([])
-        same[-1].append(span)
-    return sorted(chain.from_iterable(groups.values()), key=lambda group: group[0].id)
+        key = span.fact, frozenset(span.roots) - {span.id}
+        group = latest_groups.get(key)
+        if group is None or span.state is State.ACTION or span.start_ns - group[0].start_ns > SAME_LINE_NS:
+            group = []
+            groups.append(group)
+            latest_groups[key] = group
+        group.append(span)
+    return groups
 
 
 def _describe_spans(history: History, cursor: Cursor, spans: list[Span], phraser: Phraser) -> Reason:

@@ -74,6 +74,7 @@ def _find_event_trigger(
         became_true = is_true and not was_true[text]
         if became_true and triggered is None:
             triggered = text
+        # A condition on the event itself is over after that event, so the next such event triggers it again.
         was_true[text] = is_true and condition.is_true(cursor.state, None, now_ns)
     return triggered
 

@@ -15,8 +15,8 @@ Examples:
     write(7).durable == 3                  The write is on disk on three nodes.
 
 Expressions are parsed with `ast` and compiled to closures. They are never executed as Python, and only comparisons,
-Boolean operators, and the names in this module are allowed. A comparison with an unknown value is false. Expressions
-that are always true or always false are rejected.
+Boolean operators, a few functions, and the names in `condition_attributes` are allowed. A comparison with an unknown
+value is false. Expressions that are always true or always false are rejected.
 """
 
 from __future__ import annotations
@@ -24,221 +24,40 @@ from __future__ import annotations
 import ast
 import operator
 import re
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from typing import Any, NamedTuple
 
 import msgspec
 
 from totemviz.errors import UserError
-from totemviz.events.events import BODY_BY_KIND, Event, NodeInfo
+from totemviz.events.events import BODY_BY_KIND, UNKNOWN, Event, NodeInfo
 from totemviz.events.labels import PACKET_LABELS
-from totemviz.events.status import Part
+from totemviz.model.debugger.condition_attributes import (
+    BOOLEAN,
+    CLUSTER_ATTRIBUTES,
+    ENUM_VALUES,
+    NODE_ATTRIBUTES,
+    NODEID,
+    NUMBER,
+    TEXT,
+    TIME,
+    TOKEN_ATTRIBUTES,
+    WRITE_ATTRIBUTES,
+    ConditionAttribute,
+    EvaluationContext,
+)
 from totemviz.model.state.cluster import ClusterState
-from totemviz.model.state.multicasts import NO_ARU
-from totemviz.model.state.node import DaemonState, NodeSnapshot
-from totemviz.model.state.stalls import find_stall
-from totemviz.model.state.watchdog_timer import measure_time_to_reset_ns
-from totemviz.model.state.writes import WriteProgress
-from totemviz.protocols.totem.states import OPERATIONAL, MembershipState
 from totemviz.units import TIME_OF_DAY_PATTERN, UNITS_NS, parse_time_of_day
-
-
-class EvaluationContext(NamedTuple):
-    """The inputs with which a compiled breakpoint condition is evaluated.
-
-    Attributes:
-        state: The cluster state.
-        event: The event that was just applied, or None between two events.
-        now_ns: The current virtual time.
-        node: The node that `some(...)` or `every(...)` is testing, or None outside of these functions.
-    """
-
-    state: ClusterState
-    event: Event | None
-    now_ns: int
-    node: NodeSnapshot | None = None
-
-
-def _elapsed_ns(since_ns: int, context: EvaluationContext) -> int:
-    """Return the time since `since_ns`, or 0 if `since_ns` is negative (not set)."""
-    return context.now_ns - since_ns if since_ns >= 0 else 0
-
-
-def _measure_stall_ns(node: NodeSnapshot, context: EvaluationContext) -> int:
-    stall = find_stall(context.state.spans, node.info.nodeid, Part.COROSYNC, Part.PMXCFS)
-    return 0 if stall is None else stall.get_duration_ns(context.now_ns)
-
-
-def _count_nodes_at_stage(write: WriteProgress, stage: str) -> int:
-    """Return the number of nodes on which all changes of a write have reached `stage`."""
-    reached = [set(getattr(change, stage)) for change in write.changes]
-    return len(set.intersection(*reached)) if reached else 0
-
-
-def _is_unsent(write: WriteProgress) -> bool:
-    return not write.failed and not (write.changes and write.changes[0].seq >= 0)
-
-
-def _is_in_progress(write: WriteProgress, state: ClusterState) -> bool:
-    running_nodes = sum(node.pmxcfs_alive for node in state.nodes.values())
-    return not write.failed and (not write.is_finished or _count_nodes_at_stage(write, "applied") < running_nodes)
-
-
-class ConditionAttribute(NamedTuple):
-    """A value that a condition can refer to, such as `token.seq`.
-
-    Attributes:
-        kind: The value type, such as `NUMBER` or a key of `ENUM_VALUES`.
-        description: One sentence for the manual.
-        get: Returns the value, or None if it is unknown. It receives the owner (a node, a write, or the cluster state)
-            and the `EvaluationContext`.
-    """
-
-    kind: str
-    description: str
-    get: Callable[[Any, EvaluationContext], Any]
-
-
-BOOLEAN = "truth"
-NUMBER = "number"
-TIME = "time"
-TEXT = "text"
-NODEID = "node"
-
-ENUM_VALUES = {
-    "state": (*MembershipState, DaemonState.DOWN, DaemonState.STARTING),
-    "mode": ("START", "START_SYNC", "SYNCED", "UPDATE", "LEAVE", "DISCONNECTED", "ERROR"),
-    "how": ("none", "at", "held", "flying", "waiting", "lost"),
-}
-"""The valid values of each enumerated type: Totem state, pmxcfs mode, and token position."""
-
-NODE_ATTRIBUTES = {
-    "state": ConditionAttribute("state", "The node's Totem state.", lambda node, context: node.state),
-    "state_age": ConditionAttribute(
-        TIME,
-        "The time since the node entered its Totem state.",
-        lambda node, context: _elapsed_ns(node.state_since_ns, context),
-    ),
-    "members": ConditionAttribute(
-        NUMBER, "The number of nodes in the node's membership.", lambda node, context: len(node.members)
-    ),
-    "aru": ConditionAttribute(NUMBER, "The node's own aru.", lambda node, context: node.aru),
-    "seq": ConditionAttribute(
-        NUMBER, "The highest sequence number that the node has received.", lambda node, context: node.seq
-    ),
-    "queue": ConditionAttribute(
-        NUMBER, "The number of messages in the node's send queue.", lambda node, context: node.queue
-    ),
-    "blocked": ConditionAttribute(
-        TIME,
-        "How long corosync or pmxcfs on the node has been blocked or paused.",
-        _measure_stall_ns,
-    ),
-    "fsync": ConditionAttribute(
-        TIME,
-        "How long the node's current fsync has been running.",
-        lambda node, context: _elapsed_ns(node.fsync_since_ns, context),
-    ),
-    "reset_in": ConditionAttribute(
-        TIME,
-        "The time until the watchdog resets the node, if it is counting down.",
-        lambda node, context: measure_time_to_reset_ns(context.state.spans, node.info.nodeid, context.now_ns),
-    ),
-    "quorate": ConditionAttribute(BOOLEAN, "Whether the node has quorum.", lambda node, context: node.quorate),
-    "votes": ConditionAttribute(NUMBER, "The votes in the node's membership.", lambda node, context: node.votes),
-    "expected_votes": ConditionAttribute(
-        NUMBER, "The votes that the node expects.", lambda node, context: node.expected_votes
-    ),
-    "mode": ConditionAttribute("mode", "The mode of the node's pmxcfs.", lambda node, context: node.dcdb_mode),
-    "version": ConditionAttribute(NUMBER, "The version of the node's memdb.", lambda node, context: node.version),
-    "corosync": ConditionAttribute(BOOLEAN, "Whether corosync is running.", lambda node, context: node.corosync_alive),
-    "pmxcfs": ConditionAttribute(BOOLEAN, "Whether pmxcfs is running.", lambda node, context: node.pmxcfs_alive),
-}
-TOKEN_ATTRIBUTES = {
-    "seq": ConditionAttribute(
-        NUMBER,
-        "The highest sequence number that has been used.",
-        lambda state, context: token.seq if (token := state.current_token) else None,
-    ),
-    "aru": ConditionAttribute(
-        NUMBER,
-        "The token's aru.",
-        lambda state, context: token.aru if (token := state.current_token) and token.aru != NO_ARU else None,
-    ),
-    "rtr": ConditionAttribute(
-        NUMBER,
-        "The number of retransmit requests.",
-        lambda state, context: len(token.rtr) if (token := state.current_token) else None,
-    ),
-    "age": ConditionAttribute(
-        TIME,
-        "The time since the latest token visit began.",
-        lambda state, context: context.now_ns - state.visit.started_ns if state.visit is not None else None,
-    ),
-    "how": ConditionAttribute("how", "What the token is doing.", lambda state, context: state.token.status),
-    "node": ConditionAttribute(NODEID, "The node that has the token.", lambda state, context: state.token.node),
-    "lost": ConditionAttribute(
-        BOOLEAN, "Whether the token is lost.", lambda state, context: state.token.status == "lost"
-    ),
-}
-
-WRITE_ATTRIBUTES = {
-    "done": ConditionAttribute(BOOLEAN, "Whether the write has returned.", lambda write, context: write.is_finished),
-    "failed": ConditionAttribute(BOOLEAN, "Whether the write has failed.", lambda write, context: write.failed),
-    "age": ConditionAttribute(
-        TIME,
-        "How long the write took, or has taken so far.",
-        lambda write, context: (write.finished_ns if write.is_finished else context.now_ns) - write.started_ns,
-    ),
-    "delivered": ConditionAttribute(
-        NUMBER,
-        "The number of nodes to which the write was delivered.",
-        lambda write, context: _count_nodes_at_stage(write, "delivered"),
-    ),
-    "applied": ConditionAttribute(
-        NUMBER,
-        "The number of nodes that have applied the write.",
-        lambda write, context: _count_nodes_at_stage(write, "applied"),
-    ),
-    "durable": ConditionAttribute(
-        NUMBER,
-        "The number of nodes that have the write on disk.",
-        lambda write, context: _count_nodes_at_stage(write, "durable"),
-    ),
-}
-CLUSTER_ATTRIBUTES = {
-    "time": ConditionAttribute(TIME, "The time since the start of the run.", lambda state, context: context.now_ns),
-    "rings": ConditionAttribute(
-        NUMBER,
-        "The number of operational memberships.",
-        lambda state, context: len({node.ring_id for node in state.nodes.values() if node.state == OPERATIONAL}),
-    ),
-    "unsent": ConditionAttribute(
-        NUMBER,
-        "The number of writes that are waiting for the token.",
-        lambda state, context: sum(map(_is_unsent, state.writes.values())),
-    ),
-    "underway": ConditionAttribute(
-        NUMBER,
-        "The number of writes that haven't reached all running nodes.",
-        lambda state, context: sum(_is_in_progress(write, state) for write in state.writes.values()),
-    ),
-    "cuts": ConditionAttribute(
-        NUMBER,
-        "The number of one-way connections that are cut.",
-        lambda state, context: sum(link.cut for link in state.cut_links.values()),
-    ),
-}
-"""The names that a condition can use without a prefix."""
 
 FUNCTIONS_HELP = (
     'node(…).state, write(…).done, fsync(…), blocked(…), quorate(…), some(…), every(…), log("…"), happened(…)'
 )
 
-_STRING_OR_TIME_LITERAL = re.compile(
-    rf"""("[^"]*"|'[^']*')|(?<![\w.])(?:(\d+(?:\.\d+)?)\s?(ns|us|µs|ms|min|m|s)|({TIME_OF_DAY_PATTERN}))(?![\w:])"""
-)
-_BARE_TIME = re.compile(rf"\s*(?:\d+(?:\.\d+)?\s?(?:ns|us|µs|ms|min|m|s)|{TIME_OF_DAY_PATTERN})\s*")
+_STRING = r"""(?P<string>"[^"]*"|'[^']*')"""
+_DURATION = r"(?P<number>\d+(?:\.\d+)?)\s?(?P<unit>ns|us|µs|ms|min|m|s)"
+_TIME = rf"(?:{_DURATION}|(?P<time_of_day>{TIME_OF_DAY_PATTERN}))"
+_STRING_OR_TIME_LITERAL = re.compile(rf"{_STRING}|(?<![\w.]){_TIME}(?![\w:])")
+_BARE_TIME = re.compile(rf"\s*{_TIME}\s*")
 _PLACEHOLDERS = "abcdefghijklmnopqrstuvwxyz"
 
 _COMPARISONS: dict[type, Callable[[Any, Any], bool]] = {
@@ -310,9 +129,11 @@ class _Compiler:
         self.nodes = nodes
         self.timed = False
         self._column_offset = 0
+        # Python can't parse time literals, so they are replaced by names. These map the names to nanoseconds.
         self._durations: dict[str, int] = {}
         self._times_of_day: dict[str, int] = {}
         self._in_quantifier = False
+        """Whether the compiler is inside `some(...)` or `every(...)`."""
 
     def compile(self) -> Evaluator:
         source = _STRING_OR_TIME_LITERAL.sub(self._replace_time_literal, self.text)
@@ -334,13 +155,14 @@ class _Compiler:
     def _replace_time_literal(self, match: re.Match[str]) -> str:
         """Replace a literal such as `2.5s` with a Python name of the same length, to preserve columns."""
         count = len(self._durations) + len(self._times_of_day)
-        if match[1] or count >= len(_PLACEHOLDERS):
-            return match[0]
-        name = f"_{_PLACEHOLDERS[count]}".ljust(len(match[0]), "_")
-        if match[4]:
-            self._times_of_day[name] = parse_time_of_day(match[4])
+        literal = match.group()
+        if match["string"] or count >= len(_PLACEHOLDERS):
+            return literal
+        name = f"_{_PLACEHOLDERS[count]}".ljust(len(literal), "_")
+        if match["time_of_day"]:
+            self._times_of_day[name] = parse_time_of_day(match["time_of_day"])
         else:
-            self._durations[name] = round(float(match[2]) * UNITS_NS[match[3]])
+            self._durations[name] = round(float(match["number"]) * UNITS_NS[match["unit"]])
         return name
 
     def _make_error(self, node: ast.AST, message: str) -> ConditionError:
@@ -353,11 +175,8 @@ class _Compiler:
         Inside `some(...)` and `every(...)`, a bare `GATHER` is short for `state == GATHER`.
         """
         term = self._compile_expression(node)
-        if (
-            self._in_quantifier
-            and term.constant is not None
-            and (attribute := NODE_ATTRIBUTES.get(term.kind)) is not None
-        ):
+        if self._in_quantifier and term.constant is not None and term.kind in NODE_ATTRIBUTES:
+            attribute = NODE_ATTRIBUTES[term.kind]
             return lambda context: attribute.get(context.node, context) == term.constant
         if term.constant is not None or term.kind in ENUM_VALUES:
             raise self._make_error(node, "This value is always true. Use a comparison such as some(state == GATHER).")
@@ -384,9 +203,12 @@ class _Compiler:
                 return self._compile_attribute(node, owner, attribute)
             case ast.Name(id=name):
                 return self._compile_name(node, name)
-            case ast.Constant(value=bool() | int() | float() | str() as value):
-                kind = BOOLEAN if isinstance(value, bool) else TEXT if isinstance(value, str) else NUMBER
-                return _make_constant(kind, value)
+            case ast.Constant(value=bool() as truth):
+                return _make_constant(BOOLEAN, truth)
+            case ast.Constant(value=int() | float() as number):
+                return _make_constant(NUMBER, number)
+            case ast.Constant(value=str() as text):
+                return _make_constant(TEXT, text)
         raise self._make_error(node, "This isn't allowed in a condition. Use == != < <= > >=, and, or, or not.")
 
     def _compile_comparison(
@@ -405,16 +227,17 @@ class _Compiler:
     def _check_literal(self, kind: str, literal: CompiledExpression) -> str:
         """Return why a literal can't be compared with a value of type `kind`, or "" if it can."""
         if kind in ENUM_VALUES:
-            return (
-                ""
-                if literal.constant in ENUM_VALUES[kind]
-                else f"Unknown {kind}. Use one of these: {', '.join(ENUM_VALUES[kind])}"
-            )
+            if literal.constant in ENUM_VALUES[kind]:
+                return ""
+            return f"Unknown {kind}. Use one of these: {', '.join(ENUM_VALUES[kind])}"
         if kind == TIME and literal.kind == NUMBER and literal.constant:
             return f"A time needs a unit, such as {literal.constant}s or {literal.constant}ms."
         if kind == NODEID and literal.kind in (NUMBER, TEXT):
-            return "" if literal.constant == 0 or self._find_node_id(literal.constant) else self._format_unknown_node()
-        return "" if literal.kind == kind or not literal.constant else f"Can't compare a {kind} with a {literal.kind}."
+            is_no_node = literal.constant == 0
+            return "" if is_no_node or self._find_node_id(literal.constant) else self._format_unknown_node()
+        if literal.kind != kind and literal.constant:  # Zero can be compared with any type.
+            return f"Can't compare a {kind} with a {literal.kind}."
+        return ""
 
     def _compile_name(self, node: ast.AST, name: str) -> CompiledExpression:
         if self._in_quantifier and name in NODE_ATTRIBUTES:
@@ -422,7 +245,7 @@ class _Compiler:
         if name in CLUSTER_ATTRIBUTES:
             return self._compile_lookup(CLUSTER_ATTRIBUTES[name], lambda context: context.state)
         if name in BODY_BY_KIND:
-            return CompiledExpression(BOOLEAN, self._compile_event_test(name, None))
+            return self._compile_event_test(name)
         if (of_day_ns := self._times_of_day.get(name)) is not None:
             return CompiledExpression(
                 TIME,
@@ -430,8 +253,9 @@ class _Compiler:
             )
         if name in self._durations:
             return _make_constant(TIME, self._durations[name])
-        if (kind := next((kind for kind, values in ENUM_VALUES.items() if name in values), None)) is not None:
-            return _make_constant(kind, name)
+        for kind, values in ENUM_VALUES.items():
+            if name in values:
+                return _make_constant(kind, name)
         if (nodeid := self._find_node_id(name)) is not None:
             return _make_constant(NODEID, nodeid)
         known = f"{', '.join(CLUSTER_ATTRIBUTES)}, {FUNCTIONS_HELP}"
@@ -453,11 +277,15 @@ class _Compiler:
         known = ", ".join(f"{info.nodeid} ({info.label})" for info in self.nodes)
         return f"Unknown node. The nodes are {known}."
 
-    def _compile_lookup(self, attribute: ConditionAttribute, owner: Evaluator) -> CompiledExpression:
-        self.timed |= attribute.kind == TIME  # Durations grow between events.
-        return CompiledExpression(
-            attribute.kind, lambda context: None if (value := owner(context)) is None else attribute.get(value, context)
-        )
+    def _compile_lookup(self, attribute: ConditionAttribute, get_owner: Evaluator) -> CompiledExpression:
+        if attribute.kind == TIME:
+            self.timed = True  # Durations grow between events.
+
+        def evaluate(context: EvaluationContext) -> Any:
+            owner = get_owner(context)
+            return None if owner is None else attribute.get(owner, context)
+
+        return CompiledExpression(attribute.kind, evaluate)
 
     def _compile_attribute(self, node: ast.AST, owner: ast.AST, name: str) -> CompiledExpression:
         table, get_owner = self._compile_owner(node, owner)
@@ -480,38 +308,45 @@ class _Compiler:
     def _compile_call(self, node: ast.AST, name: str, args: list[ast.expr]) -> CompiledExpression:
         match name, args:
             case "some" | "every", [inner]:
-                self._in_quantifier = True
-                evaluate = self._compile_boolean(inner)
-                combine = all if name == "every" else any
-                self._in_quantifier = False
-                return CompiledExpression(
-                    BOOLEAN,
-                    lambda context: combine(
-                        evaluate(context._replace(node=snapshot)) for snapshot in context.state.nodes.values()
-                    ),
-                )
+                return self._compile_quantifier(all if name == "every" else any, inner)
             case "log", [ast.Constant(value=str(substring)), *node_args] if len(node_args) < 2:
-                is_log = self._compile_event_test("log", node_args)
                 text = substring.lower()
-                return CompiledExpression(
-                    BOOLEAN,
-                    lambda context: is_log(context) and text in context.event.body.text.lower(),  # type: ignore[union-attr]
-                )
+                return self._compile_event_test("log", node_args, lambda body: text in body.text.lower())
             case "happened", [ast.Name(id=kind), *node_args] if kind in BODY_BY_KIND and len(node_args) < 2:
-                return CompiledExpression(BOOLEAN, self._compile_event_test(kind, node_args))
+                return self._compile_event_test(kind, node_args)
             case "happened", [ast.Name(id=kind), *node_args] if kind in PACKET_LABELS and len(node_args) < 2:
-                is_sent = self._compile_event_test("datagram_sent", node_args)
-                return CompiledExpression(BOOLEAN, lambda context: is_sent(context) and context.event.body.kind == kind)  # type: ignore[union-attr]
+                return self._compile_event_test("datagram_sent", node_args, lambda body: body.kind == kind)
             case "fsync" | "blocked" | "quorate", [argument]:  # Short for `node(...).NAME`.
                 return self._compile_attribute(node, ast.Call(ast.Name("node"), [argument], []), name)
         raise self._make_error(node, f"Unknown function or wrong arguments. Use one of these: {FUNCTIONS_HELP}")
 
-    def _compile_event_test(self, kind: str, node_args: Sequence[ast.expr] | None) -> Evaluator:
+    def _compile_quantifier(self, combine: Callable[[Iterable[Any]], bool], inner: ast.expr) -> CompiledExpression:
+        """Compile a condition that is tested on each node. `combine` is `any` or `all`."""
+        self._in_quantifier = True
+        test = self._compile_boolean(inner)
+        self._in_quantifier = False
+
+        def evaluate(context: EvaluationContext) -> bool:
+            return combine(test(context._replace(node=snapshot)) for snapshot in context.state.nodes.values())
+
+        return CompiledExpression(BOOLEAN, evaluate)
+
+    def _compile_event_test(
+        self, kind: str, node_args: Sequence[ast.expr] = (), test_body: Callable[[Any], bool] | None = None
+    ) -> CompiledExpression:
+        """Compile a test for an event of one kind. `node_args` can name the event's node."""
         body_type = BODY_BY_KIND[kind]
         nodeid = self._resolve_node(node_args[0]) if node_args else None
-        return lambda context: (
-            context.event is not None and type(context.event.body) is body_type and nodeid in (None, context.event.node)
-        )
+
+        def evaluate(context: EvaluationContext) -> bool:
+            event = context.event
+            if event is None or type(event.body) is not body_type:
+                return False
+            if nodeid is not None and event.node != nodeid:
+                return False
+            return test_body is None or test_body(event.body)
+
+        return CompiledExpression(BOOLEAN, evaluate)
 
 
 def _make_constant(kind: str, value: Any) -> CompiledExpression:
@@ -519,11 +354,12 @@ def _make_constant(kind: str, value: Any) -> CompiledExpression:
 
 
 def _make_comparison(left: Evaluator, test: Callable[[Any, Any], bool], right: Evaluator) -> Evaluator:
-    """Return an evaluator that compares two values, and is false if either is unknown (None or -1)."""
+    """Return an evaluator that compares two values, and is false if either is unknown."""
+    unknown = (None, UNKNOWN)
 
     def evaluate(context: EvaluationContext) -> bool:
-        a = left(context)
-        b = right(context)
-        return a not in (None, -1) and b not in (None, -1) and test(a, b)
+        left_value = left(context)
+        right_value = right(context)
+        return left_value not in unknown and right_value not in unknown and test(left_value, right_value)
 
     return evaluate
