@@ -9,7 +9,7 @@ import pytest
 from tests.conformance.table import list_all_captures
 from tests.recording.recordings import DATA
 from totemviz.protocols.totem.totempg import decode_packet
-from totemviz.protocols.totem.wire import ENCAPSULATED, TYPE_NAMES, Mcast, decode
+from totemviz.protocols.totem.wire import ENCAPSULATED, TYPE_NAMES, Mcast, decode, peek_type_name
 from totemviz.recording.observers.traffic_collector import TrafficCollector
 from totemviz.recording.packets import knet
 from totemviz.recording.packets.pcap import Capture
@@ -20,7 +20,8 @@ def read_messages(path: Path) -> list[bytes]:
     traffic = TrafficCollector()
     for datagram in Capture(path).iter_datagrams():
         traffic.add_datagram(0, datagram)
-    return [data for data in traffic.messages.data if data[0] != knet.VERSION]
+    packets = zip(traffic.messages.types, traffic.messages.data, strict=True)
+    return [data for packet_type, data in packets if packet_type not in knet.HEARTBEAT_TYPES]
 
 
 def check_round_trip(data: bytes) -> str:
@@ -32,7 +33,7 @@ def check_round_trip(data: bytes) -> str:
     elif isinstance(message, Mcast):
         packet = decode_packet(message.system_from, message.payload)
         assert packet.encode() == message.payload
-    return TYPE_NAMES[data[3]]
+    return peek_type_name(data)
 
 
 @pytest.mark.parametrize("path", sorted(DATA.glob("[!s]*.pcap.gz")), ids=lambda path: path.name)

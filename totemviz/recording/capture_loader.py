@@ -10,6 +10,7 @@ captures are synchronized by `clock_sync`.
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from itertools import islice
 from pathlib import Path
@@ -31,6 +32,7 @@ from totemviz.recording.observers.blocked_pmxcfs import PMXCFS_GROUPS, find_bloc
 from totemviz.recording.observers.coverage import Coverage
 from totemviz.recording.observers.cuts import find_cuts, report_cuts
 from totemviz.recording.observers.event_builder import EventBuilder
+from totemviz.recording.observers.findings import Drop, Inference
 from totemviz.recording.observers.isolation import find_isolations
 from totemviz.recording.observers.links import find_link_changes
 from totemviz.recording.observers.node_identity import NodeIdentities
@@ -42,7 +44,7 @@ from totemviz.recording.observers.silences import find_silences
 from totemviz.recording.observers.stalled_syncs import find_stalled_syncs
 from totemviz.recording.observers.token_stalls import find_token_stalls
 from totemviz.recording.observers.token_timeout import estimate_token_ms, find_reload
-from totemviz.recording.observers.traffic import FOREVER_NS, Drop, Inference, Traffic
+from totemviz.recording.observers.traffic import FOREVER_NS, Traffic
 from totemviz.recording.observers.traffic_collector import TrafficCollector
 from totemviz.recording.observers.writes import find_writes
 from totemviz.recording.packets.clock_sync import synchronize_clocks
@@ -169,7 +171,7 @@ class CaptureLoader:
             read_bytes += count
             self.on_progress(_CLOCK_SYNC_SHARE * min(1, read_bytes / self._total_bytes))
 
-        self._clock_warnings = [*synchronize_clocks(self._captures, on_read)]
+        self._clock_warnings = synchronize_clocks(self._captures, on_read)
 
     def read_batch(self) -> bool:
         """Read and store the next batch of datagrams. Return True if more might follow, or False if the input ended.
@@ -177,7 +179,8 @@ class CaptureLoader:
         Raises:
             CaptureError: A file can't be read, or isn't a capture.
         """
-        for capture_point, datagram in (batch := [*islice(self._unread_datagrams, _BATCH_SIZE)]):
+        batch = list(islice(self._unread_datagrams, _BATCH_SIZE))
+        for capture_point, datagram in batch:
             self._traffic.add_datagram(capture_point, datagram)
         read_bytes = sum(source.reported_bytes for source in self._sources)
         self.on_progress(_CLOCK_SYNC_SHARE + _READING_SHARE * min(1, read_bytes / self._total_bytes))
@@ -194,7 +197,7 @@ class CaptureLoader:
     @property
     def has_messages(self) -> bool:
         """Whether any totemsrp message has been read."""
-        return bool(self._traffic.type_counts)
+        return any(port.messages for port in self._traffic.ports.values())
 
     def finish(self) -> Recording:
         """Read the remaining datagrams, convert all of them, and return the finished recording.
@@ -273,13 +276,14 @@ class CaptureLoader:
         frames = sum(port.frames for port in ports.values())
         begin_ns = min(port.first_ns for port in ports.values())
         end_ns = max(port.last_ns for port in ports.values())
+        type_counts = Counter(collected.messages.types)
         memberships: dict[object, InstalledMembership] = {}
         for entry in collect_memberships(notable_events):  # After a gap, the timeline repeats the current membership.
             memberships.setdefault((entry.node, entry.ring_id, entry.members), entry)
         return CaptureSummary(
             frames=frames,
             decoded=frames - failed,
-            messages={name: collected.type_counts[number] for number, name in enumerate(wire.TYPE_NAMES)},
+            messages={name: type_counts[number] for number, name in enumerate(wire.TYPE_NAMES)},
             memberships=tuple(memberships.values()),
             undecoded=[str(problem) for port in ports.values() for problem in port.undecoded],
             cut=sum(capture.truncated[port] for capture in self._captures for port in ports),
@@ -316,10 +320,11 @@ def _list_scans(traffic: Traffic, coverage: Coverage) -> list[Iterable[Inference
 
 
 def _find_losses(traffic: Traffic, coverage: Coverage, reload_ns: int) -> Iterator[Inference | Drop]:
+    """Yield the lost messages and tokens, and their causes: a cut link or a lossy network."""
     losses = [*find_lost_messages(traffic, coverage), *find_token_stalls(traffic, coverage, reload_ns)]
     reports = [loss for loss in losses if isinstance(loss, Inference)]
     cuts = find_cuts(traffic, coverage)
-    unexplained = [each for each in reports if not any(cut.since_ns <= each.time_ns <= cut.until_ns for cut in cuts)]
+    unexplained = [report for report in reports if not any(cut.includes(report.time_ns) for cut in cuts)]
     yield from (loss for loss in losses if isinstance(loss, Drop))
     yield from report_cuts(cuts, traffic)  # A cause must be reported before its effects.
     yield from find_lossy_periods(unexplained)

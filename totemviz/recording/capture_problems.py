@@ -63,9 +63,10 @@ def iter_warnings(
         yield from _iter_file_warnings(capture, numbers)
     ports = [port for number, port in traffic.ports.items() if number in numbers]
     if failed := sum(port.failed for port in ports):
-        file, first = next(problem[:2] for port in ports for problem in port.undecoded)
+        first = next(problem for port in ports for problem in port.undecoded)
+        message = f"{format_count(failed, 'packet')} couldn't be decoded, starting with {first.message}."
         fix = "Copy the file again. If the cluster used several keys, pass each one with --authkey."
-        yield InputWarning(file, f"{format_count(failed, 'packet')} couldn't be decoded, starting with {first}. {fix}")
+        yield InputWarning(first.file, f"{message} {fix}")
     if unverified := sum(port.unverified for port in ports if port.verified):
         message = f"The HMAC is missing or invalid in {format_count(unverified, 'packet')}. Copy the file again."
         yield InputWarning(_name_files(captures), message)

@@ -233,7 +233,7 @@ _COMMIT = struct.Struct("<5sIIIIQIii")
 _HOLD = struct.Struct("<5sIIIQ")
 _RTR = struct.Struct("<IQI")
 _ENTRY = struct.Struct("<IQIII")
-_HEADER_SIZE = 13
+HEADER_SIZE = 13
 _TYPE_OFFSET = 3
 TOKEN_SIZE = _TOKEN.size
 MCAST_SIZE = _MCAST.size
@@ -280,7 +280,7 @@ def decode(data: bytes, sender: str = "?") -> TotemMessage:
     Raises:
         WireError: The packet fails one of corosync's checks, such as `check_orf_token_sanity`.
     """
-    if len(data) < _HEADER_SIZE:
+    if len(data) < HEADER_SIZE:
         raise WireError(f"Message received from {sender} is too short...  Ignoring {len(data)}.")
     if data[:2] != _HEADERS[0][:2]:
         # Corosync recognizes other senders by their first bytes. This is its fallback text.

@@ -10,7 +10,8 @@ from collections.abc import Iterator
 
 from totemviz.events.status import Part, State, Status
 from totemviz.protocols.totem import wire
-from totemviz.recording.observers.traffic import Inference, Traffic
+from totemviz.recording.observers.findings import Inference
+from totemviz.recording.observers.traffic import Traffic
 from totemviz.recording.packets import knet
 from totemviz.recording.rules import Rule
 
@@ -19,19 +20,19 @@ _BLOCKED = Status(Part.COROSYNC, State.COROSYNC_BLOCKED, detail="probably on its
 
 def find_blocked_corosync(traffic: Traffic) -> Iterator[Inference]:
     """Yield a status for the start and the end of each period in which a node answers only pings."""
-    committed_ns: dict[int, int] = {}
+    committed_ns: dict[int, int] = {}  # The nodes whose last message was a commit token, and when they sent it.
     answered_ns: dict[int, int] = {}
     blocked: set[int] = set()
-    for time_ns, route, data in traffic:
+    for time_ns, route, packet_type, _ in traffic:
         node = route.source
-        if data[0] != knet.VERSION:
+        if packet_type not in knet.HEARTBEAT_TYPES:
             committed_ns.pop(node, None)
             if node in blocked:
                 blocked.remove(node)
                 yield Inference(time_ns, node, Status(Part.COROSYNC, State.OK), Rule.BLOCKED_COROSYNC)
-            if data[3] == wire.COMMIT_TOKEN:
+            if packet_type == wire.COMMIT_TOKEN:
                 committed_ns[node] = answered_ns[node] = time_ns
-        elif data[1] == knet.PONG and node in committed_ns:
+        elif packet_type == knet.PONG and node in committed_ns:
             has_missed_ping = time_ns - answered_ns[node] > traffic.token_ns // 2
             answered_ns[node] = time_ns
             if has_missed_ping:
@@ -48,5 +49,8 @@ def _has_random_loss(traffic: Traffic, since_ns: int, until_ns: int) -> bool:
 
     Random loss can take down all of a node's links. The node then can't send, although its corosync isn't blocked.
     """
-    ends = [{route.source, route.target} for time_ns, route in traffic.lost_pings if since_ns <= time_ns <= until_ns]
-    return bool(ends) and not set.intersection(*ends)
+    routes = [loss.route for loss in traffic.ping_losses if since_ns <= loss.time_ns <= until_ns]
+    if not routes:
+        return False
+    common_nodes = set.intersection(*({route.source, route.target} for route in routes))
+    return not common_nodes

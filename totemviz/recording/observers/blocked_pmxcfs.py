@@ -19,7 +19,8 @@ from totemviz.protocols.pmxcfs.wire import DCDB_GROUP, STATUS_GROUP
 from totemviz.protocols.totem import wire
 from totemviz.protocols.totem.effects import RingId
 from totemviz.protocols.totem.seq import seq_lte
-from totemviz.recording.observers.traffic import Inference, Traffic
+from totemviz.recording.observers.findings import Inference
+from totemviz.recording.observers.traffic import Traffic
 from totemviz.recording.rules import Rule
 from totemviz.units import SECOND
 
@@ -43,7 +44,15 @@ _GROUP_LEAVE = PREFIX_SERVICES + ProcLeave.message_id.to_bytes(4, "little")
 
 
 class _Sender(msgspec.Struct):
-    """The messages of one pmxcfs in one ring. `is_regular` is true once it has sent its status twice in a row."""
+    """The messages of one pmxcfs in one ring. All times are Unix times.
+
+    Attributes:
+        first_ns: The time of its first message.
+        last_seq: The sequence number of its latest message.
+        last_ns: The time of its latest message.
+        status_ns: The time of its latest status message.
+        is_regular: Whether it has sent its status in two consecutive rounds, so that a silence is significant.
+    """
 
     first_ns: int
     last_seq: int
@@ -71,6 +80,8 @@ def _report(time_ns: int, node: int, state: State) -> Inference:
 
 
 class _RingActivity:
+    """Follows the pmxcfs messages of one ring. `senders` has the state of each node that has sent one, by node ID."""
+
     def __init__(self) -> None:
         self.senders: dict[int, _Sender] = {}
         self._status_ns = 0
@@ -96,6 +107,7 @@ class _RingActivity:
             yield from self._check_senders(time_ns)
 
     def _check_senders(self, now_ns: int) -> Iterator[Inference]:
+        """Report the regular senders that have fallen silent. Call this whenever any node sends its status."""
         might_have_gap = now_ns - self._status_ns > MAX_STATUS_INTERVAL_NS
         self._status_ns = now_ns
         for node, sender in self.senders.items():

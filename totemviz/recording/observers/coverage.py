@@ -9,7 +9,8 @@ from typing import NamedTuple
 
 from totemviz.events.events import UNKNOWN, WORLD, CaptureGap, SourceEnded
 from totemviz.protocols.totem import wire
-from totemviz.recording.observers.traffic import Inference, Traffic
+from totemviz.recording.observers.findings import Inference
+from totemviz.recording.observers.traffic import Traffic
 from totemviz.recording.packets import knet
 from totemviz.recording.rules import Rule
 from totemviz.units import SECOND
@@ -45,7 +46,7 @@ class Coverage:
         by_node: defaultdict[int, list[Period]] = defaultdict(list)
         recorded = list(self._iter_recorded_periods())
         for capture_point, period in recorded:
-            for node in sorted(traffic.identities.get_watched_nodes(capture_point)):
+            for node in sorted(traffic.identities.get_captured_nodes(capture_point)):
                 by_node[node].append(period)
         self.periods = {node: _join(periods) for node, periods in by_node.items()}
         joined = _join(period for _, period in recorded)
@@ -97,15 +98,17 @@ class Coverage:
         if empty.until_ns - empty.since_ns <= max_quiet_ns:
             return False
         for node in sorted(traffic.identities.capturing_nodes[point]):
+            # If the node's sequence number has hardly advanced, the node was silent, and the capture missed nothing.
             old_seq = self._find_knet_seq(node, before)
             if old_seq and 0 <= self._find_knet_seq(node, after) - old_seq <= MAX_UNSENT_PACKETS:
                 self.outages.append((node, empty))
                 return False
         return True
 
-    def _select_rows(self, capture_point: int, indexes: range) -> list[int]:
+    def _select_rows(self, capture_point: int, rows: range) -> list[int]:
+        """Return those of the first `_MAX_SCANNED_PACKETS` rows that belong to one capture."""
         routes = self._traffic.routes
-        return [index for index in indexes[:_MAX_SCANNED_PACKETS] if routes[index].capture_point == capture_point]
+        return [row for row in rows[:_MAX_SCANNED_PACKETS] if routes[row].capture_point == capture_point]
 
     def _has_skipped_tokens(self, before: list[int], after: list[int]) -> bool:
         """Return whether the capture missed a full token rotation or a ring's formation between two lists of rows."""
@@ -117,20 +120,20 @@ class Coverage:
             return self._traffic.rings.predates_capture(new.ring_id)
         return new.token_seq - old.token_seq > self._traffic.rings.by_id[new.ring_id].size
 
-    def _find_token(self, indexes: list[int]) -> wire.Token | None:
-        for index in indexes:
-            data = self._traffic.messages.data[index]
-            if data[3] == wire.ORF_TOKEN and data[0] != knet.VERSION:
-                return wire.decode_token(data)
+    def _find_token(self, rows: list[int]) -> wire.Token | None:
+        messages = self._traffic.messages
+        for row in rows:
+            if messages.types[row] == wire.ORF_TOKEN:
+                return wire.decode_token(messages.data[row])
         return None
 
-    def _find_knet_seq(self, node: int, indexes: list[int]) -> int:
+    def _find_knet_seq(self, node: int, rows: list[int]) -> int:
         """Return the first knet sequence number of a node in these rows, or 0 if there is none."""
         messages = self._traffic.messages
-        for index in indexes:
-            data = messages.data[index]
-            seq = knet.read_ping_seq(data) if data[1] == knet.PING else messages.seqs[index]
-            if seq and self._traffic.routes[index].source == node:
+        for row in rows:
+            is_ping = messages.types[row] == knet.PING
+            seq = knet.read_ping_seq(messages.data[row]) if is_ping else messages.knet_seqs[row]
+            if seq and self._traffic.routes[row].source == node:
                 return seq
         return 0
 

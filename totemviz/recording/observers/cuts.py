@@ -12,7 +12,8 @@ from totemviz.events.events import UNKNOWN
 from totemviz.events.link_status import classify_cuts
 from totemviz.events.status import Part, State, Status
 from totemviz.recording.observers.coverage import Coverage
-from totemviz.recording.observers.traffic import FOREVER_NS, Inference, Route, Traffic
+from totemviz.recording.observers.findings import Inference
+from totemviz.recording.observers.traffic import FOREVER_NS, Route, Traffic
 from totemviz.recording.rules import Rule
 from totemviz.units import MS
 
@@ -40,6 +41,9 @@ class Cut(msgspec.Struct, gc=False):
     lost_ns: list[int] = []
     since_ns: int = 0
     until_ns: int = FOREVER_NS
+
+    def includes(self, time_ns: int) -> bool:
+        return self.since_ns <= time_ns <= self.until_ns
 
 
 def find_cuts(traffic: Traffic, coverage: Coverage) -> list[Cut]:
@@ -75,10 +79,11 @@ def report_cuts(cuts: list[Cut], traffic: Traffic) -> Iterator[Inference]:
 def _iter_series(traffic: Traffic, coverage: Coverage) -> Iterator[Cut]:
     nodes = sorted(coverage.periods)
     series = {(source, target): Cut(source, target) for source in nodes for target in nodes if source != target}
-    for time_ns, route, data in traffic:
-        for target in _list_targets(route, nodes) if route.shows_departure and len(data) <= _MAX_SMALL_BYTES else ():
-            if cut := series.get((route.source, target)):
-                cut.lost_ns.append(time_ns)
+    for time_ns, route, _, data in traffic:
+        if route.shows_departure and len(data) <= _MAX_SMALL_BYTES:
+            for target in _list_targets(route, nodes):
+                if cut := series.get((route.source, target)):
+                    cut.lost_ns.append(time_ns)
         for target in route.reached:
             if cut := series.get((route.source, target)):
                 if len(cut.lost_ns) >= MIN_LOST_PACKETS:

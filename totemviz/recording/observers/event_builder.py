@@ -13,7 +13,7 @@ from collections.abc import Callable, Iterable, Iterator
 from functools import lru_cache, partial
 from itertools import count
 from operator import itemgetter
-from typing import TypeAlias
+from typing import NamedTuple, TypeAlias
 
 import msgspec
 
@@ -23,11 +23,12 @@ from totemviz.events.status import Part, State, Status
 from totemviz.protocols.totem import wire
 from totemviz.protocols.totem.effects import MembershipInstalled
 from totemviz.recording.observers.coverage import Coverage
+from totemviz.recording.observers.findings import Drop, Inference
 from totemviz.recording.observers.node_state import NodeObserver
 from totemviz.recording.observers.pending_events import PendingEvent, PendingEventBuffer
 from totemviz.recording.observers.quorum import QuorumObserver
 from totemviz.recording.observers.token_runs import find_token_run
-from totemviz.recording.observers.traffic import FOREVER_NS, Drop, Inference, Route, Traffic
+from totemviz.recording.observers.traffic import FOREVER_NS, Route, Traffic
 from totemviz.recording.packets import knet
 from totemviz.recording.rules import Rule
 from totemviz.units import MS
@@ -60,6 +61,14 @@ class _Transmission(msgspec.Struct):
     reached: set[int] = set()
 
 
+class _ScheduledAction(NamedTuple):
+    """A call to make when the conversion reaches a Unix time. Calls with the same time keep their `order`."""
+
+    time_ns: int
+    order: int
+    call: Callable[[], None]
+
+
 class EventBuilder:
     """A converter from packets to events. Pass the results of the other observers to `schedule`, and call `build`.
 
@@ -81,7 +90,8 @@ class EventBuilder:
         self._in_transit: dict[_MessageKey, list[_Transmission]] = {}
         self._drops: set[tuple[int, int, bytes]] = set()
         """The (Unix time, receiver, bytes) of each lost copy."""
-        self._agenda: list[tuple[int, int, Callable[[], None]]] = [(FOREVER_NS, 0, lambda: None)]
+        self._agenda = [_ScheduledAction(FOREVER_NS, 0, lambda: None)]
+        """A heap of the actions that aren't due yet. The initial entry is never due, so the heap is never empty."""
         self._agenda_order = count()
         self._only_captured_node = next(iter(coverage.periods)) if len(coverage.periods) == 1 else None
         for node, periods in coverage.periods.items():
@@ -101,12 +111,11 @@ class EventBuilder:
                 self._call_at(finding.time_ns, partial(self._add_inference, finding))
 
     def _call_at(self, time_ns: int, action: Callable[[], None]) -> None:
-        heapq.heappush(self._agenda, (time_ns, next(self._agenda_order), action))
+        heapq.heappush(self._agenda, _ScheduledAction(time_ns, next(self._agenda_order), action))
 
     def _advance(self, now_ns: int) -> None:
-        while self._agenda[0][0] <= now_ns:
-            _, _, action = heapq.heappop(self._agenda)
-            action()
+        while self._agenda[0].time_ns <= now_ns:
+            heapq.heappop(self._agenda).call()
 
     def _begin_capture(self, node: int) -> None:
         self._observers[node].is_captured = True
@@ -119,18 +128,21 @@ class EventBuilder:
         """Write all events to the timeline. `on_progress` is called regularly with the completed fraction."""
         messages = self._traffic.messages
         total = len(messages)
-        index = 0
-        flush_index = _FLUSH_INTERVAL_MESSAGES
-        while index < total:
-            time_ns = messages.times_ns[index]
+        row = 0
+        flush_row = _FLUSH_INTERVAL_MESSAGES
+        while row < total:
+            time_ns = messages.times_ns[row]
             self._advance(time_ns)
-            end = self._add_token_run(index) or self._add_packet(index)
-            messages.data[index:end] = [b""] * (end - index)
-            index = end
-            if index >= flush_index:
-                flush_index = index + _FLUSH_INTERVAL_MESSAGES
+            next_row = self._add_token_run(row)
+            if next_row is None:
+                self._add_packet(row)
+                next_row = row + 1
+            messages.data[row:next_row] = [b""] * (next_row - row)  # This frees the converted packets.
+            row = next_row
+            if row >= flush_row:
+                flush_row = row + _FLUSH_INTERVAL_MESSAGES
                 self._flush(time_ns)
-                on_progress(index / total)
+                on_progress(row / total)
         self._advance(self._traffic.end_ns)
         self._pending.flush(FOREVER_NS)
         self._extend_to_last_ping()
@@ -180,46 +192,58 @@ class EventBuilder:
     def _add_drop(self, drop: Drop) -> None:
         """Add the loss of a packet. If no capture has the packet, also add that it was sent."""
         key = (drop.source, drop.knet_seq, drop.data)
-        sent = next(self._iter_transmissions(drop.time_ns, key), None) or self._add_transmission(drop.time_ns, key, 0)
+        sent = next(self._iter_transmissions(drop.time_ns, key), None)
+        if sent is None:
+            sent = self._add_transmission(drop.time_ns, key, receiver=0)
         sent.reached.add(drop.target)  # A later arrival belongs to another transmission.
-        kind = wire.TYPE_NAMES[drop.data[3]]
+        kind = wire.peek_type_name(drop.data)
         body = ev.DatagramDropped(drop.source, drop.target, ev.UNKNOWN, kind, ev.UNKNOWN_LOSS_REASON)
         self._pending.add(drop.time_ns + 1, drop.target, body, sent.event, Rule.RING)
 
     # Uneventful token visits
 
-    def _add_token_run(self, index: int) -> int | None:
+    def _add_token_run(self, first_row: int) -> int | None:
         """Store the visits that start at a row as one `CompactTokenRun`, and return the next row, or else None."""
         node = self._only_captured_node
-        if node is None or not (rows := self._find_token_run(index, node)):
+        if node is None:
             return None
+        rows = self._find_token_run(first_row, node)
+        if not rows:
+            return None
+        last_row = rows[-1]
         messages = self._traffic.messages
         routes = self._traffic.routes
-        select = itemgetter(*rows)
+        select_rows = itemgetter(*rows)
         epoch_ns = self._pending.epoch_ns
-        times_ns = tuple([time_ns - epoch_ns for time_ns in select(messages.times_ns)])
-        sources = tuple([route.source for route in select(routes)])
-        run = CompactTokenRun(0, node, routes[rows[-1]].target, times_ns, sources, select(messages.data))
-        event = self._pending.add(messages.times_ns[index], node, run)
-        # More copies of the last visit's packets might follow.
-        for row in range(rows[-1], index - 1, -1):
-            route = routes[row]
-            placeholder = PendingEvent(messages.times_ns[row], event.position, node, run)
-            key = (route.source, messages.seqs[row], messages.data[row])
+        times_ns = tuple([time_ns - epoch_ns for time_ns in select_rows(messages.times_ns)])
+        sources = tuple([route.source for route in select_rows(routes)])
+        run = CompactTokenRun(0, node, routes[last_row].target, times_ns, sources, select_rows(messages.data))
+        event = self._pending.add(messages.times_ns[first_row], node, run)
+        self._note_last_visit(event, range(first_row, last_row + 1))
+        return last_row + 1
+
+    def _note_last_visit(self, run: PendingEvent, rows: range) -> None:
+        """Mark the packets of a run's last visit as in transit, because more copies of them might follow."""
+        messages = self._traffic.messages
+        node = run.node
+        for row in reversed(rows):
+            route = self._traffic.routes[row]
+            placeholder = PendingEvent(messages.times_ns[row], run.position, node, run.body)
+            key = (route.source, messages.knet_seqs[row], messages.data[row])
             sends = self._in_transit.setdefault(key, [_Transmission(placeholder, reached={node})])
             sends[-1].sent_to.add(route.target_ip)
-            if route.source != node:
+            if route.source != node:  # This is the token whose arrival began the visit.
                 token = wire.decode_token(messages.data[row])
-                self._observers[node].visits.skip_run(event, token, messages.times_ns[row])
-                break
-        return rows[-1] + 1
+                self._observers[node].visits.skip_run(run, token, messages.times_ns[row])
+                return
 
-    def _find_token_run(self, index: int, node: int) -> list[int]:
-        """Return the rows of a run that starts at `index`, if it changes nothing that the observers know."""
+    def _find_token_run(self, first_row: int, node: int) -> list[int]:
+        """Return the rows of a run that starts at `first_row`, if it changes nothing that the observers know."""
         messages = self._traffic.messages
         routes = self._traffic.routes
-        data = messages.data[index]
-        if len(data) != wire.TOKEN_SIZE or data[3] != wire.ORF_TOKEN or routes[index].target != node:
+        data = messages.data[first_row]
+        is_plain_token = messages.types[first_row] == wire.ORF_TOKEN and len(data) == wire.TOKEN_SIZE
+        if not is_plain_token or routes[first_row].target != node:
             return []
         token = wire.decode_token(data)
         visits = self._observers[node].visits
@@ -227,26 +251,25 @@ class EventBuilder:
         if not is_expected or not self._observers[node].is_operational_in(token.ring_id):
             return []
         # A finding is timestamped 1 ns after its packet. Stop before that packet, because it needs its own event.
-        end = bisect_left(messages.times_ns, self._agenda[0][0] - 1, index)
-        rows = find_token_run(self._traffic, index, end, node)
-        senders = {routes[row].source for row in rows if messages.data[row][3] == wire.MCAST}
+        end_row = bisect_left(messages.times_ns, self._agenda[0].time_ns - 1, first_row)
+        rows = find_token_run(self._traffic, first_row, end_row, node)
+        senders = {routes[row].source for row in rows if messages.types[row] == wire.MCAST}
         return rows if all(self._observers[sender].is_operational_in(token.ring_id) for sender in senders) else []
 
     # Single packets
 
-    def _add_packet(self, index: int) -> int:
-        """Add the events for one row, and return the next row."""
+    def _add_packet(self, row: int) -> None:
+        """Add the events for one row, unless it is a ping or pong, or comes from outside the cluster."""
         messages = self._traffic.messages
-        route = self._traffic.routes[index]
-        data = messages.data[index]
-        if data[0] != knet.VERSION and route.source != ev.UNKNOWN:
-            time_ns = messages.times_ns[index]
-            key = (route.source, messages.seqs[index], data)
-            if route.shows_departure:
-                self._add_departure(time_ns, key, route)
-            for node in route.reached:
-                self._add_arrival(time_ns, key, route, node)
-        return index + 1
+        route = self._traffic.routes[row]
+        if messages.types[row] in knet.HEARTBEAT_TYPES or route.source == ev.UNKNOWN:
+            return
+        time_ns = messages.times_ns[row]
+        key = (route.source, messages.knet_seqs[row], messages.data[row])
+        if route.shows_departure:
+            self._add_departure(time_ns, key, route)
+        for node in route.reached:
+            self._add_arrival(time_ns, key, route, node)
 
     def _iter_transmissions(self, now_ns: int, key: _MessageKey) -> Iterator[_Transmission]:
         """Iterate over the recent transmissions of an identical message, latest first."""
@@ -256,6 +279,7 @@ class EventBuilder:
         return reversed(sends)
 
     def _add_departure(self, time_ns: int, key: _MessageKey, route: Route) -> None:
+        """Record that a copy of a message left its sender, as part of a recent transmission or of a new one."""
         _, knet_seq, _ = key
         for sent in self._iter_transmissions(time_ns, key):
             window_ns = MULTICAST_COPY_WINDOW_NS if sent.sent_to else MAX_TRANSIT_NS
@@ -265,9 +289,10 @@ class EventBuilder:
         else:
             sent = self._add_transmission(time_ns, key, route.target)
         sent.sent_to.add(route.target_ip)
-        sent.event.rule = None
+        sent.event.rule = None  # The departure is now observed instead of inferred.
 
     def _add_arrival(self, time_ns: int, key: _MessageKey, route: Route, node: int) -> None:
+        """Add the arrival of a message at `node`, as an effect of the latest transmission that hasn't reached it."""
         _, knet_seq, data = key
         if (time_ns, node, data) in self._drops:
             return  # The packet was captured in transit, but it never arrived.
@@ -283,7 +308,7 @@ class EventBuilder:
         if route.is_on_wire and not self._is_arrival_evident(time_ns, message, node):
             self._observers[node].note_possible_cause(message, sent.event)
             return
-        body = ev.DatagramReceived(route.source, ev.UNKNOWN, wire.TYPE_NAMES[data[3]])
+        body = ev.DatagramReceived(route.source, ev.UNKNOWN, wire.peek_type_name(data))
         event = self._pending.add(time_ns, node, body, sent.event, Rule.RING if route.is_on_wire else None)
         self._observers[node].handle_received(message, event)
 
@@ -303,7 +328,7 @@ class EventBuilder:
         source, _, data = key
         message = _decode_cached(data)
         target = receiver if isinstance(message, wire.Token | wire.CommitToken) else 0
-        body = ev.DatagramSent(source, target, wire.TYPE_NAMES[data[3]], data)
+        body = ev.DatagramSent(source, target, wire.peek_type_name(data), data)
         sent = _Transmission(self._pending.add(time_ns, source, body, rule=Rule.PACKET_HEADERS))
         self._in_transit.setdefault(key, []).append(sent)
         self._observers[source].handle_sent(message, sent.event, target)

@@ -12,8 +12,9 @@ from totemviz.protocols.totem import wire
 from totemviz.protocols.totem.config import RING_SEQ_STEP
 from totemviz.protocols.totem.effects import MembershipInstalled, RingId
 from totemviz.recording.observers.coverage import Coverage
+from totemviz.recording.observers.findings import Inference
 from totemviz.recording.observers.ring_facts import Proposal
-from totemviz.recording.observers.traffic import FOREVER_NS, Inference, Traffic
+from totemviz.recording.observers.traffic import FOREVER_NS, Traffic
 from totemviz.recording.rules import Rule
 from totemviz.units import MS, SECOND
 
@@ -44,6 +45,8 @@ def find_isolations(traffic: Traffic, coverage: Coverage, until_ns: int) -> Iter
 
 
 class _IsolationObserver:
+    """Infers what a node did after its last packet. A proposal is a join message or a commit token that it sent."""
+
     def __init__(self, traffic: Traffic, coverage: Coverage) -> None:
         self._traffic = traffic
         self._rings = traffic.rings
@@ -60,17 +63,22 @@ class _IsolationObserver:
             visited_ns = min(visited_ns, ring.forwarded_ns.get(ring.members[-1], visited_ns))
         timeout_ns = visited_ns + traffic.token_ns
         join_due_ns = timeout_ns + traffic.hold_ns + SECOND
-        proposals = self._rings.proposals.get(node, [])
-        following = next(iter(proposals[bisect_right(proposals, visited_ns, key=attrgetter("first_ns")) :]), None)
-        if (following and following.first_ns < join_due_ns) or not self._coverage.covers(node, visited_ns, join_due_ns):
+        following = self._find_proposal_after(node, visited_ns)
+        has_joined_in_time = following is not None and following.first_ns < join_due_ns
+        if has_joined_in_time or not self._coverage.covers(node, visited_ns, join_due_ns):
             return
-        alone = list(self._install_own_ring(node, ring_id.seq, timeout_ns + traffic.consensus_ns, following))
+        memberships = list(self._install_own_ring(node, ring_id.seq, timeout_ns + traffic.consensus_ns, following))
         is_recovering = ring.committed and max(ring.last_token_seqs.values()) < RECOVERY_LAPS * len(ring.members)
         if not (is_recovering and following):
             yield Inference(timeout_ns, node, _UNKNOWN, Rule.RING)
-        if alone or (following and self._has_gathered_unseen(node, ring_id, timeout_ns, following)):
+        if memberships or (following and self._has_gathered_unseen(node, ring_id, timeout_ns, following)):
             yield Inference(timeout_ns, node, Status(Part.TOKEN, State.TOKEN_TIMEOUT, peers=ring.members), Rule.RING)
-            yield from alone
+            yield from memberships
+
+    def _find_proposal_after(self, node: int, time_ns: int) -> Proposal | None:
+        proposals = self._rings.proposals.get(node, [])
+        index = bisect_right(proposals, time_ns, key=attrgetter("first_ns"))
+        return proposals[index] if index < len(proposals) else None
 
     def _has_gathered_unseen(self, node: int, ring_id: RingId, timeout_ns: int, following: Proposal) -> bool:
         """Return whether a node was running, but couldn't send its first join messages because its links were down."""
@@ -78,11 +86,11 @@ class _IsolationObserver:
             return False
         traffic = self._traffic
         since_ns = timeout_ns - traffic.token_ns
-        lost_pings = (route for time_ns, route in traffic.lost_pings if since_ns <= time_ns <= following.first_ns)
-        first = bisect_right(traffic.messages.times_ns, timeout_ns)
-        end = bisect_right(traffic.messages.times_ns, min(timeout_ns + SECOND, following.first_ns - _RESUME_NS))
-        was_running = any(route.source == node for route in traffic.routes[first:end])
-        return was_running and any(node in (route.source, route.target) for route in lost_pings)
+        losses = (loss for loss in traffic.ping_losses if since_ns <= loss.time_ns <= following.first_ns)
+        first_row = bisect_right(traffic.messages.times_ns, timeout_ns)
+        end_row = bisect_right(traffic.messages.times_ns, min(timeout_ns + SECOND, following.first_ns - _RESUME_NS))
+        was_running = any(route.source == node for route in traffic.routes[first_row:end_row])
+        return was_running and any(loss.involves(node) for loss in losses)
 
     def follow_proposal(self, node: int, proposal: Proposal, following: Proposal | None) -> Iterator[Inference]:
         """Yield the inferred events of a node whose membership change stops after a join message or a commit token."""
@@ -98,12 +106,13 @@ class _IsolationObserver:
         if following is not None and following.first_ns <= due_ns:
             return
         yield from self._install_own_ring(node, proposal.ring_seq, due_ns, following)
-        is_last_sign = following is None and self._find_own_ring(node, proposal.ring_seq) is None
-        if is_last_sign and self._coverage.covers(node, proposal.last_ns, due_ns):
+        is_never_heard_again = following is None and self._find_own_ring(node, proposal.ring_seq) is None
+        if is_never_heard_again and self._coverage.covers(node, proposal.last_ns, due_ns):
             yield Inference(due_ns, node, _UNKNOWN, Rule.RING)
 
     def _find_own_ring(self, node: int, after_seq: int) -> RingId | None:
-        later = (ring_id for ring_id in self._rings.named_ns if ring_id.rep == node and ring_id.seq > after_seq)
+        """Return the node's first single-node ring whose sequence number is above `after_seq`, or None."""
+        later = (ring_id for ring_id in self._rings.proven_ns if ring_id.rep == node and ring_id.seq > after_seq)
         return min(filter(self._rings.was_operational_alone, later), key=attrgetter("seq"), default=None)
 
     def _install_own_ring(
@@ -115,7 +124,7 @@ class _IsolationObserver:
             return
         if (own_ring.seq - after_seq) % RING_SEQ_STEP:  # A restart of corosync has incremented the number by 1.
             return
-        seen_ns = min(self._rings.named_ns[own_ring], following.first_ns if following else FOREVER_NS)
+        seen_ns = min(self._rings.proven_ns[own_ring], following.first_ns if following else FOREVER_NS)
         if due_ns < seen_ns and self._coverage.covers(node, due_ns - self._traffic.consensus_ns, due_ns):
             members = self._rings.get_members(self._rings.find_ring(node, after_seq))
             left = tuple(member for member in members if member != node)

@@ -8,12 +8,14 @@ from __future__ import annotations
 
 from bisect import bisect_right
 from collections import defaultdict, deque
+from operator import attrgetter
 from typing import TypeAlias
 
 import msgspec
 
 from totemviz.events.events import UNKNOWN, HostLinkChanged
-from totemviz.recording.observers.traffic import FOREVER_NS, Inference, Traffic
+from totemviz.recording.observers.findings import Inference
+from totemviz.recording.observers.traffic import FOREVER_NS, Traffic
 from totemviz.recording.packets import knet
 from totemviz.recording.rules import Rule
 from totemviz.units import MS, SECOND
@@ -47,6 +49,7 @@ class _Link(msgspec.Struct):
         pings: The (echoed bytes, time) of the latest pings.
         pongs: The number of timely pongs since the link was last down.
         pong_ns: The time of the last pong.
+        down_ns: When the link last went down, or 0.
         reported_latency_ns: The latency in the last event.
     """
 
@@ -83,16 +86,16 @@ def find_link_changes(traffic: Traffic, resets: list[Inference]) -> list[Inferen
     changes: list[Inference] = []
     pongs_ns = _index_pongs(traffic)
     nodes = {node: _NodeLinks(node, traffic, pongs_ns, changes) for node in traffic.identities.nodes}
-    upcoming = deque(sorted((reset.time_ns, reset.node) for reset in resets if reset.node in nodes))
-    for time_ns, route, data in traffic:
-        while upcoming and upcoming[0][0] <= time_ns:
-            nodes[upcoming.popleft()[1]].reset()
+    upcoming = deque(sorted((reset for reset in resets if reset.node in nodes), key=attrgetter("time_ns")))
+    for time_ns, route, packet_type, data in traffic:
+        while upcoming and upcoming[0].time_ns <= time_ns:
+            nodes[upcoming.popleft().node].reset()
         if UNKNOWN in (route.link, route.source, route.target):
             continue
-        if data[1] == knet.PONG:
+        if packet_type == knet.PONG:
             for node in route.reached:
                 nodes[node].handle_pong(time_ns, route.source, data)
-        elif route.shows_departure and data[1] == knet.PING:
+        elif route.shows_departure and packet_type == knet.PING:
             nodes[route.source].handle_ping(time_ns, route.target, data)
         elif route.shows_departure:
             nodes[route.source].handle_message(time_ns, route.target, route.link)
@@ -105,9 +108,9 @@ _PongTimes: TypeAlias = defaultdict[tuple[int, int, int], list[int]]
 
 def _index_pongs(traffic: Traffic) -> _PongTimes:
     pongs_ns: _PongTimes = defaultdict(list)
-    for time_ns, route, data in traffic:
-        if data[1] == knet.PONG and route.reached:
-            pongs_ns[route.target, route.source, data[knet.LINK_ID_OFFSET]].append(time_ns)
+    for time_ns, route, packet_type, data in traffic:
+        if packet_type == knet.PONG and route.reached:
+            pongs_ns[route.target, route.source, knet.read_link_id(data)].append(time_ns)
     return pongs_ns
 
 
@@ -125,6 +128,7 @@ class _NodeLinks:
     def reset(self) -> None:
         self._links: dict[tuple[int, int], _Link] = {}
         self._active_links: dict[int, int] = {}
+        """The number of the link that carries the traffic to each host."""
 
     def _get_link(self, host: int, number: int) -> _Link:
         if (host, number) not in self._links:
@@ -133,15 +137,15 @@ class _NodeLinks:
 
     def handle_ping(self, time_ns: int, host: int, ping: bytes) -> None:
         self._expire_links(time_ns)
-        link = self._get_link(host, ping[knet.LINK_ID_OFFSET])
+        link = self._get_link(host, knet.read_link_id(ping))
         if not link.pings and knet.read_ping_seq(ping) <= knet.MAX_STARTUP_SEQ:
             link.new_since_ns = time_ns
-        link.pings.append((ping[knet.STAMP_OFFSET :], time_ns))
+        link.pings.append((knet.read_echoed_bytes(ping), time_ns))
 
     def handle_pong(self, time_ns: int, host: int, pong: bytes) -> None:
         self._expire_links(time_ns)
-        link = self._get_link(host, pong[knet.LINK_ID_OFFSET])
-        ping_ns = dict(link.pings).get(pong[knet.STAMP_OFFSET :])
+        link = self._get_link(host, knet.read_link_id(pong))
+        ping_ns = dict(link.pings).get(knet.read_echoed_bytes(pong))
         link.latency_ns = UNKNOWN if ping_ns is None else time_ns - ping_ns
         link.pong_ns = time_ns
         if time_ns - link.down_ns >= PONG_RACE_WINDOW_NS and link.latency_ns <= self._timeout_ns:

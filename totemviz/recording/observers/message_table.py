@@ -14,29 +14,40 @@ class MessageTable:
 
     Attributes:
         times_ns: The Unix time of each message.
-        flows: The index in `TrafficCollector.flows` of the pair of addresses between which it traveled.
-        seqs: Its knet sequence number, or 0 if it has none.
-        repeats: Whether an identical datagram was seen just before.
+        flow_numbers: The index in `TrafficCollector.flows` of the pair of addresses between which it traveled.
+        types: Its totemsrp type, such as `wire.ORF_TOKEN`, or else `knet.PING` or `knet.PONG`. These don't overlap.
         data: The decrypted totemsrp message, or the knet packet of a ping or pong.
+        knet_seqs: Its knet sequence number, or 0 if it has none.
+        is_duplicate: Whether an identical datagram was seen just before.
     """
 
     def __init__(self) -> None:
         self.times_ns = array("q")
-        self.flows = array("I")
-        self.seqs = array("H")
-        self.repeats = array("B")
+        self.flow_numbers = array("I")
+        self.types = array("B")
         self.data: list[bytes] = []
+        self.knet_seqs = array("H")
+        self.is_duplicate = array("B")
 
     def __len__(self) -> int:
         return len(self.data)
 
-    def append(self, time_ns: int, flow: int, seq: int, is_repeat: bool, data: bytes) -> None:
+    def append(
+        self,
+        time_ns: int,
+        flow_number: int,
+        packet_type: int,
+        data: bytes,
+        knet_seq: int = 0,
+        is_duplicate: bool = False,
+    ) -> None:
         """Append one row. The arguments are its values in the columns."""
         self.times_ns.append(time_ns)
-        self.flows.append(flow)
-        self.seqs.append(seq)
-        self.repeats.append(is_repeat)
+        self.flow_numbers.append(flow_number)
+        self.types.append(packet_type)
         self.data.append(data)
+        self.knet_seqs.append(knet_seq)
+        self.is_duplicate.append(is_duplicate)
 
     def sort(self) -> None:
         """Sort the messages by time, because the frames of a file can be out of order."""
@@ -45,10 +56,10 @@ class MessageTable:
         if not is_sorted:
             self.keep(sorted(range(len(self)), key=times_ns.__getitem__))
 
-    def keep(self, indexes: Sequence[int]) -> None:
-        """Keep only the rows with these indexes, in this order."""
-        columns: list[MutableSequence[Any]] = [self.times_ns, self.flows, self.seqs, self.repeats, self.data]
-        for column in columns:
+    def keep(self, rows: Sequence[int]) -> None:
+        """Keep only these rows, in this order."""
+        column: MutableSequence[Any]
+        for column in (self.times_ns, self.flow_numbers, self.types, self.data, self.knet_seqs, self.is_duplicate):
             values = column[:]
             del column[:]
-            column.extend(map(values.__getitem__, indexes))
+            column.extend(map(values.__getitem__, rows))

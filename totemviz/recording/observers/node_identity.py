@@ -12,7 +12,8 @@ import msgspec
 from totemviz.events.events import UNKNOWN
 from totemviz.protocols.corosync.conf import CorosyncConf
 from totemviz.protocols.totem.config import PROCESSOR_COUNT_MAX
-from totemviz.recording.observers.traffic_collector import RecurringPacketHeader, TrafficCollector
+from totemviz.recording.observers.packet_headers import PacketHeader
+from totemviz.recording.observers.traffic_collector import TrafficCollector
 from totemviz.recording.packets.pcap import Capture
 from totemviz.units import SECOND
 
@@ -52,17 +53,22 @@ class NodeIdentities:
     """
 
     def __init__(self, traffic: TrafficCollector, captures: Sequence[Capture], conf: CorosyncConf | None) -> None:
-        self._local_addresses = [*{capture.capture_point: capture.local_address for capture in captures}.values()]
+        local_addresses = {capture.capture_point: capture.local_address for capture in captures}
+        self._local_addresses = list(local_addresses.values())
         self._rings = traffic.rings
         self._flows = traffic.flows
-        self._owners = _find_owners(traffic.repeated_packets)
+        headers = traffic.headers.list_headers()
+        self._owners = _find_owners(headers)
         if conf is not None:
             self._add_configured_owners(conf)
+
         all_owners = [owner for owners in self._owners.values() for owner in owners]
         self.change_times_ns = sorted({owner.since_ns for owner in all_owners})
-        self.nodes = sorted({owner.node for owner in all_owners} | traffic.mentioned - {0})
+        mentioned_nodes = traffic.headers.mentioned_nodes - {0}
+        self.nodes = sorted({owner.node for owner in all_owners} | mentioned_nodes)
         if len(self.nodes) > PROCESSOR_COUNT_MAX:
             self._keep_busiest_nodes()
+
         are_all_hosts_known = len(self.nodes) == self.count_knet_hosts()
         self._rings.resolve(self.node_at, frozenset(self.nodes if are_all_hosts_known else ()))
         self.capturing_nodes = {
@@ -70,9 +76,9 @@ class NodeIdentities:
             for capture_point in sorted({flow.capture_point for flow in self._flows})
         }
         self.last_sent_ns: dict[int, int] = {}
-        for packet in traffic.repeated_packets:
-            node = packet.sender or self.node_at(packet.source_ip, packet.until_ns)
-            self.last_sent_ns[node] = max(packet.until_ns, self.last_sent_ns.get(node, 0))
+        for header in headers:
+            node = header.sender or self.node_at(header.source_ip, header.until_ns)
+            self.last_sent_ns[node] = max(header.until_ns, self.last_sent_ns.get(node, 0))
 
     def _add_configured_owners(self, conf: CorosyncConf) -> None:
         targets = {flow.target_ip for flow in self._flows}
@@ -89,7 +95,8 @@ class NodeIdentities:
         message_counts: Counter[int] = Counter()
         for flow in self._flows:
             message_counts[self.node_at(flow.source_ip)] += flow.message_count
-        self.nodes = sorted(sorted(self.nodes, key=lambda node: -message_counts[node])[:PROCESSOR_COUNT_MAX])
+        busiest_first = sorted(self.nodes, key=lambda node: -message_counts[node])
+        self.nodes = sorted(busiest_first[:PROCESSOR_COUNT_MAX])
 
     def node_at(self, address: str, time_ns: int = 0) -> int:
         """Return the ID of the node that had an IP address at the Unix time `time_ns` (by default, its first owner).
@@ -107,7 +114,7 @@ class NodeIdentities:
         """
         return {self.node_at(address, time_ns) for address in self._owners} - {UNKNOWN}
 
-    def get_watched_nodes(self, capture_point: int) -> set[int]:
+    def get_captured_nodes(self, capture_point: int) -> set[int]:
         """Return the IDs of the nodes whose packets a capture has. If its own node is unknown, these are all nodes."""
         return self.capturing_nodes[capture_point] or set(self.nodes)
 
@@ -141,26 +148,36 @@ class NodeIdentities:
         message_counts: Counter[int] = Counter()
         total = 0
         for flow in self._flows:
-            if (
-                flow.capture_point == capture_point
-                and flow.message_count
-                and not ip_address(flow.target_ip).is_multicast
-            ):
+            if flow.capture_point != capture_point or not flow.message_count:
+                continue
+            if not ip_address(flow.target_ip).is_multicast:
                 total += flow.message_count
                 nodes = {self.node_at(flow.source_ip), self.node_at(flow.target_ip)} - {UNKNOWN}
                 message_counts.update(dict.fromkeys(nodes, flow.message_count))
-        (first, most), (_, second) = (message_counts.most_common(2) + [(UNKNOWN, 0)] * 2)[:2]
-        if most == second and self._local_addresses[capture_point]:
-            # With two nodes, both take part in every packet.
-            first = self.node_at(self._local_addresses[capture_point])
-            second = 0
-        if most <= second or most < total * _MIN_CAPTURING_NODE_FRACTION:
+        if not message_counts:
             return set()
-        return {owner.node for owners in self._owners.values() if owners[0].node == first for owner in owners}
+
+        highest_count = max(message_counts.values())
+        busiest = [node for node, count in message_counts.items() if count == highest_count]
+        local_address = self._local_addresses[capture_point]
+        if highest_count < total * _MIN_CAPTURING_NODE_FRACTION:
+            return set()
+        if len(busiest) == 1:
+            return self._list_successive_owners(busiest[0])
+        if local_address:  # With two nodes, both take part in every packet.
+            return self._list_successive_owners(self.node_at(local_address))
+        return set()
+
+    def _list_successive_owners(self, node: int) -> set[int]:
+        """Return all owners of the addresses whose first owner was `node`."""
+        return {owner.node for owners in self._owners.values() if owners[0].node == node for owner in owners}
 
 
-def _find_owners(headers: list[RecurringPacketHeader]) -> dict[str, list[_AddressOwner]]:
-    """Return the successive owners of each address."""
+def _find_owners(headers: list[PacketHeader]) -> dict[str, list[_AddressOwner]]:
+    """Return the successive owners of each address.
+
+    Any node can retransmit a multicast, so its originator identifies only an address that no other header identifies.
+    """
     claimed: defaultdict[str, dict[int, _AddressOwner]] = defaultdict(dict)
     originated: defaultdict[str, Counter[int]] = defaultdict(Counter)
     for header in headers:
@@ -171,7 +188,10 @@ def _find_owners(headers: list[RecurringPacketHeader]) -> dict[str, list[_Addres
                 owner = claimed[address].setdefault(node, _AddressOwner(node, header.since_ns))
                 owner.message_count += header.count
                 owner.until_ns = max(owner.until_ns, header.until_ns)
-    likely = {address: [_AddressOwner(votes.most_common(1)[0][0], 0)] for address, votes in originated.items()}
+    likely = {}
+    for address, counts in originated.items():
+        [(most_frequent_originator, _)] = counts.most_common(1)
+        likely[address] = [_AddressOwner(most_frequent_originator, since_ns=0)]
     certain = {address: _filter_plausible_owners(list(owners.values())) for address, owners in claimed.items()}
     return likely | certain
 
@@ -182,9 +202,8 @@ def _filter_plausible_owners(owners: list[_AddressOwner]) -> list[_AddressOwner]
     If the periods of two owners overlap, the address is assigned to the node with more messages.
     """
     busiest = max(owners, key=lambda owner: owner.message_count)
-    confirmed = [
-        owner for owner in owners if owner.message_count >= min(MIN_IDENTIFYING_MESSAGES, busiest.message_count)
-    ]
+    min_count = min(MIN_IDENTIFYING_MESSAGES, busiest.message_count)
+    confirmed = [owner for owner in owners if owner.message_count >= min_count]
     if any(before.until_ns > owner.since_ns for before, owner in pairwise(confirmed)):
         return [_AddressOwner(busiest.node, 0)]
     return [_AddressOwner(confirmed[0].node, 0), *confirmed[1:]]

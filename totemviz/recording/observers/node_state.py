@@ -8,6 +8,7 @@ For a node without its own capture, only these states are inferred, and no token
 from __future__ import annotations
 
 from collections.abc import Callable
+from typing import NamedTuple
 
 from totemviz.events.events import UNKNOWN, ProcessStarted
 from totemviz.protocols.corosync.effects import DaemonExited
@@ -43,9 +44,16 @@ _JOIN_REASONS: dict[MembershipState | None, GatherReason | None] = {
     COMMIT: GatherReason.JOIN_COMMIT,
     RECOVERY: GatherReason.JOIN_RECOVERY,
 }
-"""The reason for entering GATHER when a join message has news, by the current state."""
+"""The reason for entering GATHER when a join message changes the proposed membership, by the current state."""
 
 _COMMIT_LOSS_REASONS = {COMMIT: GatherReason.TOKEN_LOST_COMMIT, RECOVERY: GatherReason.TOKEN_LOST_RECOVERY}
+
+
+class _Trigger(NamedTuple):
+    """The event of a message that might make a node enter GATHER, and the reason that would apply, if it is known."""
+
+    reason: GatherReason | None
+    event: PendingEvent
 
 
 class NodeObserver:
@@ -85,10 +93,11 @@ class NodeObserver:
         self._is_new_process = False
         self._last_join: wire.Join | None = None
         self._leaving_nodes: set[int] = set()
+        # The latest events of these kinds, which can become the causes of later events.
         self._gathered: PendingEvent | None = None
         self._committed: PendingEvent | None = None
         self._commit_received: PendingEvent | None = None
-        self._trigger: tuple[GatherReason | None, PendingEvent] | None = None
+        self._trigger: _Trigger | None = None
         self._switch_ring(None)
 
     def doubt_state(self) -> None:
@@ -140,16 +149,16 @@ class NodeObserver:
     def _note_join(self, join: wire.Join, event: PendingEvent) -> None:
         if join.is_leave:
             self._leaving_nodes.add(join.system_from)
-        has_news = bool(join.failed) or not set(join.proc) <= set(self._rings.get_members(self._ring))
-        if self._state is OPERATIONAL and not has_news:
+        has_new_nodes = not set(join.proc) <= set(self._rings.get_members(self._ring))
+        if self._state is OPERATIONAL and not has_new_nodes and not join.failed:
             self._note_trigger(GatherReason.JOIN_OPERATIONAL, event)
         else:
             self._note_trigger(_JOIN_REASONS[self._state], event)
 
     def _note_trigger(self, reason: GatherReason | None, event: PendingEvent) -> None:
         """Remember a message that might make the node enter GATHER. The first of a burst is kept."""
-        if self._trigger is None or event.time_ns - self._trigger[1].time_ns > MAX_REACTION_NS:
-            self._trigger = (reason, event)
+        if self._trigger is None or event.time_ns - self._trigger.event.time_ns > MAX_REACTION_NS:
+            self._trigger = _Trigger(reason, event)
 
     def _handle_token_received(self, token: wire.Token, event: PendingEvent) -> None:
         if event.time_ns > self._traffic.identities.last_sent_ns.get(self._node, 0):
@@ -168,8 +177,9 @@ class NodeObserver:
         if not is_first or token.retrans_flg or token.aru != token.seq:
             return
         ring = self._rings.by_id[token.ring_id]
-        keeps_moving = max(ring.last_token_seqs.values()) - token.token_seq >= ring.size > 0
-        if keeps_moving and token.token_seq > _MAX_RECOVERY_LAPS * ring.size:
+        later_hops = max(ring.last_token_seqs.values()) - token.token_seq
+        makes_another_lap = 0 < ring.size <= later_hops
+        if makes_another_lap and token.token_seq > _MAX_RECOVERY_LAPS * ring.size:
             self._enter_operational(token.ring_id, RUNNING_RING_REASON, event)
 
     def _adopt_ring(self, ring: RingId) -> bool:
@@ -255,7 +265,7 @@ class NodeObserver:
             newly_failed -= set(self._last_join.failed)
         if self._node in newly_failed:  # A node has no other reason to list itself as failed.
             return GatherReason.FAILED_TO_RECEIVE, None
-        if self._trigger is not None and now_ns - self._trigger[1].time_ns <= MAX_REACTION_NS:
+        if self._trigger is not None and now_ns - self._trigger.event.time_ns <= MAX_REACTION_NS:
             return self._trigger
         if self._state is GATHER and newly_failed:
             return GatherReason.CONSENSUS_TIMEOUT, self._gathered
@@ -299,9 +309,9 @@ class NodeObserver:
 
     def _add_missed_ring(self, ring: RingId, event: PendingEvent) -> None:
         """Add the events, belatedly, for a single-node ring that sent no packets while the node was being captured."""
-        was_watched = self.is_captured and (self._is_new_process or self._ring is not None)
+        was_captured = self.is_captured and (self._is_new_process or self._ring is not None)
         is_known = self._installed is not None and self._installed.ring_id == ring
-        if was_watched and not is_known and ring.rep == self._node and self._rings.was_operational_alone(ring):
+        if was_captured and not is_known and ring.rep == self._node and self._rings.was_operational_alone(ring):
             self._enter_operational(ring, ALONE_REASON, event)
 
     def handle_isolation(self, membership: MembershipInstalled, event: PendingEvent) -> None:

@@ -116,6 +116,7 @@ class PendingEventBuffer:
                 event.event_id = self.timeline.append_token_run(body)
                 continue
             cause = NO_CAUSE if event.cause is None else event.cause.event_id
+            # Only now is the ID of the `DatagramSent` event known.
             if isinstance(body, DatagramReceived):
                 body = DatagramReceived(body.source, cause, body.kind)
             elif isinstance(body, DatagramDropped):

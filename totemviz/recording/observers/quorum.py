@@ -10,8 +10,6 @@ from __future__ import annotations
 import re
 from collections import defaultdict
 from collections.abc import Iterator
-from itertools import groupby
-from operator import itemgetter
 from typing import NamedTuple
 
 from totemviz.events.events import UNKNOWN, QdeviceVoted
@@ -24,7 +22,8 @@ from totemviz.protocols.corosync.votequorum import ReconfigureParameter
 from totemviz.protocols.corosync.wire import PREFIX_SERVICES, VOTEQUORUM, NodeInfoMessage, VotequorumReconfigure
 from totemviz.protocols.totem import wire
 from totemviz.protocols.totem.effects import MembershipInstalled, RingId
-from totemviz.recording.observers.traffic import FOREVER_NS, Inference, Traffic
+from totemviz.recording.observers.findings import Inference
+from totemviz.recording.observers.traffic import FOREVER_NS, Traffic
 from totemviz.recording.rules import Rule
 from totemviz.units import SECOND
 
@@ -59,7 +58,9 @@ class QuorumObserver:
         self._by_ring: defaultdict[RingId, list[_Announcement]] = defaultdict(list)
         self._by_node: defaultdict[int, list[_Announcement]] = defaultdict(list)
         self._followed: set[RingId] = set()
+        """The rings whose quorum has been reported."""
         self._qdevice_votes = 0
+        """The number of votes that the QDevice has, or 0 if no message has mentioned one."""
         seen: set[tuple[RingId, int]] = set()
         for time_ns, message in traffic.iter_multicasts(_VOTEQUORUM_MESSAGE):
             if message.encapsulated == wire.ORDINARY and (message.ring_id, message.seq) not in seen:
@@ -86,11 +87,11 @@ class QuorumObserver:
         """Yield an event whenever a node announces that it has gained or lost the QDevice's vote."""
         for node, announcements in self._by_node.items():
             had_vote = None
-            for time_ns, _, _, _, flags in announcements:
-                has_vote = bool(flags & NodeFlag.QDEVICE_CAST_VOTE)
-                if flags & NodeFlag.QDEVICE_REGISTERED and has_vote != had_vote:
+            for announcement in announcements:
+                has_vote = bool(announcement.flags & NodeFlag.QDEVICE_CAST_VOTE)
+                if announcement.flags & NodeFlag.QDEVICE_REGISTERED and has_vote != had_vote:
                     body = QdeviceVoted("granted", self._qdevice_votes or 1) if has_vote else QdeviceVoted("missing", 0)
-                    yield Inference(time_ns, node, body, Rule.VOTES)
+                    yield Inference(announcement.time_ns, node, body, Rule.VOTES)
                 had_vote = has_vote
 
     def follow_membership(self, installed_ns: int, membership: MembershipInstalled) -> Iterator[Inference]:
@@ -98,17 +99,21 @@ class QuorumObserver:
         if membership.ring_id in self._followed:
             return
         self._followed.add(membership.ring_id)
-        counts = self._list_counts(installed_ns, membership)
+        counts = self._collect_counts(installed_ns, membership)
         for node in membership.members:
-            verdicts = [(time_ns, self._judge(node, votes)) for time_ns, votes in counts]
-            for is_quorate, group in groupby(verdicts or [(installed_ns, None)], key=itemgetter(1)):
-                time_ns, _ = next(group)
-                yield Inference(time_ns, node, _describe(is_quorate, membership), Rule.VOTES)
+            if not counts:
+                yield Inference(installed_ns, node, _describe(None, membership), Rule.VOTES)
+            previous = None
+            for time_ns, announcements in counts.items():
+                status = _describe(self._has_quorum(node, announcements), membership)
+                if status != previous:
+                    previous = status
+                    yield Inference(time_ns, node, status, Rule.VOTES)
 
-    def _list_counts(
+    def _collect_counts(
         self, installed_ns: int, membership: MembershipInstalled
-    ) -> list[tuple[int, dict[int, _Announcement]]]:
-        """Return each Unix time at which the votes are counted, with the announcement of each member by node ID."""
+    ) -> dict[int, dict[int, _Announcement]]:
+        """Map each Unix time at which the votes are counted to the announcement of each member, by node ID."""
         announcements = self._by_ring[membership.ring_id] or self._recall_lone_votes(installed_ns, membership)
         first_joins_ns = self._traffic.rings.first_joins_ns
         end_ns = min(first_joins_ns.get((node, membership.ring_id.seq), FOREVER_NS) for node in membership.members)
@@ -122,7 +127,7 @@ class QuorumObserver:
             time_ns = max(earliest_ns, announcement.time_ns)
             if latest.keys() == set(membership.members) and time_ns <= end_ns:
                 counts[time_ns] = dict(latest)
-        return list(counts.items())
+        return counts
 
     def _recall_lone_votes(self, time_ns: int, membership: MembershipInstalled) -> list[_Announcement]:
         """Return a list with an isolated node's vote announcement that is closest to `time_ns`, or an empty list.
@@ -135,7 +140,7 @@ class QuorumObserver:
         nearest = min(self._by_node[node], key=lambda announcement: abs(announcement.time_ns - time_ns))
         return [nearest._replace(time_ns=time_ns)]
 
-    def _judge(self, node: int, announcements: dict[int, _Announcement]) -> bool | None:
+    def _has_quorum(self, node: int, announcements: dict[int, _Announcement]) -> bool | None:
         """Return whether a node has enough votes, or None if that depends on something unknown."""
         flags = announcements[node].flags
         total = sum(announcement.votes for announcement in announcements.values())
@@ -145,7 +150,8 @@ class QuorumObserver:
         if total >= compute_majority(expected):
             might_wait_for_all = flags & NodeFlag.WFA_STATUS and total < expected
             return None if might_wait_for_all else True
-        return None if 2 * total == expected and self._might_break_ties else False
+        is_tie = 2 * total == expected
+        return None if is_tie and self._might_break_ties else False
 
     @property
     def _might_break_ties(self) -> bool:

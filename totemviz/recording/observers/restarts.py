@@ -5,7 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from totemviz.events.events import UNKNOWN, ProcessStarted
-from totemviz.recording.observers.traffic import Inference, Traffic
+from totemviz.recording.observers.findings import Inference
+from totemviz.recording.observers.traffic import Traffic
 from totemviz.recording.packets import knet
 from totemviz.recording.rules import Rule
 
@@ -16,11 +17,13 @@ def find_knet_starts(traffic: Traffic) -> Iterator[Inference]:
     That packet is usually a ping, because a new process can't send messages until its links are up.
     """
     last_seqs: dict[int, int] = {}
-    for (time_ns, route, data), data_seq in zip(traffic, traffic.messages.seqs, strict=True):
-        is_ping = data[1] == knet.PING
-        if not (data_seq or is_ping):
+    for (time_ns, route, packet_type, data), knet_seq in zip(traffic, traffic.messages.knet_seqs, strict=True):
+        if packet_type == knet.PING:
+            seq = knet.read_ping_seq(data)
+        elif knet_seq:
+            seq = knet_seq
+        else:
             continue
-        seq = data_seq or knet.read_ping_seq(data)
         if seq <= knet.MAX_STARTUP_SEQ and _is_start(last_seqs.get(route.source), seq):
             yield Inference(time_ns, route.source, ProcessStarted("corosync", UNKNOWN), Rule.PACKET_HEADERS)
         last_seqs[route.source] = seq

@@ -20,8 +20,9 @@ from totemviz.protocols.totem import wire
 from totemviz.protocols.totem.effects import RingId
 from totemviz.protocols.totem.seq import U32_MASK, seq_lt
 from totemviz.recording.observers.coverage import Coverage
-from totemviz.recording.observers.traffic import Drop, Inference, Route, Traffic
-from totemviz.recording.packets import knet
+from totemviz.recording.observers.findings import Drop, Inference
+from totemviz.recording.observers.message_table import MessageTable
+from totemviz.recording.observers.traffic import Route, Traffic
 from totemviz.recording.rules import Rule
 from totemviz.units import SECOND
 
@@ -85,7 +86,7 @@ def find_lost_messages(traffic: Traffic, coverage: Coverage) -> Iterator[Inferen
     """Yield each lost copy of a message and its status, and a status for each visit that resends messages."""
     observers: dict[RingId, _RingObserver] = {}
     data = b""
-    for row, follows_quiet_hops in _iter_informative_rows(traffic):
+    for row, follows_skipped_tokens in _iter_informative_rows(traffic.messages):
         time_ns = traffic.messages.times_ns[row]
         if traffic.messages.data[row] != data:  # The copies of a packet are usually consecutive.
             data = traffic.messages.data[row]
@@ -95,7 +96,7 @@ def find_lost_messages(traffic: Traffic, coverage: Coverage) -> Iterator[Inferen
         if observer is None:
             observer = observers[message.ring_id] = _RingObserver(traffic, coverage, message.ring_id)
         if isinstance(message, wire.Token):
-            observer.read_token(time_ns, message, follows_quiet_hops)
+            observer.read_token(time_ns, message, follows_skipped_tokens)
         elif isinstance(message, wire.Mcast):
             observer.read_multicast(row, message)
         else:
@@ -103,40 +104,42 @@ def find_lost_messages(traffic: Traffic, coverage: Coverage) -> Iterator[Inferen
     for observer in observers.values():
         observer.read_end()
         yield from observer.drops
-        yield from _thin_out(observer.reports)
+        yield from _limit_rate(observer.reports)
 
 
-def _iter_informative_rows(traffic: Traffic) -> Iterator[tuple[int, bool]]:
+def _iter_informative_rows(messages: MessageTable) -> Iterator[tuple[int, bool]]:
     """Yield (row, whether tokens were skipped before it) for tokens, multicasts, and hold cancel messages.
 
-    Most tokens show only that all nodes have all messages. In a series of such tokens, all but the first and the last
-    are skipped.
+    Most tokens are quiet: they show only that all nodes have all messages. In a series of quiet tokens with the same
+    seq and ring ID, all but the first and the last are skipped.
     """
-    quiet_fields = None
+    series_fields = None
     last_token_seq = 0
-    skipped_row = 0
-    for row, data in enumerate(traffic.messages.data):
-        kind = data[3]
-        if data[0] == knet.VERSION or kind not in _READ_TYPES:
+    last_quiet_row = None
+    for row, packet_type in enumerate(messages.types):
+        if packet_type not in _READ_TYPES:
             continue
-        fields = None
-        if kind == wire.ORF_TOKEN and len(data) == wire.TOKEN_SIZE:
+        data = messages.data[row]
+        quiet_fields = None
+        if packet_type == wire.ORF_TOKEN and len(data) == wire.TOKEN_SIZE:
             seq, token_seq, aru_addr, ring = _TOKEN_FIELDS.unpack_from(data)
-            fields = None if aru_addr else (seq, ring)
-            if fields and fields == quiet_fields:
+            if not aru_addr:
+                quiet_fields = (seq, ring)
+            if quiet_fields and quiet_fields == series_fields:
                 if token_seq > last_token_seq:
                     last_token_seq = token_seq
-                    skipped_row = row
+                    last_quiet_row = row
                 continue
             last_token_seq = token_seq
-        if skipped_row:
-            yield skipped_row, True
-            skipped_row = 0
-        quiet_fields = fields
+        if last_quiet_row is not None:
+            yield last_quiet_row, True
+            last_quiet_row = None
+        series_fields = quiet_fields
         yield row, False
 
 
-def _thin_out(reports: list[Inference]) -> Iterator[Inference]:
+def _limit_rate(reports: list[Inference]) -> Iterator[Inference]:
+    """Yield the reports in time order, without those that exceed `MAX_SINGLE_REPORTS`."""
     reported_ns: defaultdict[tuple[int, State], list[int]] = defaultdict(list)
     for report in sorted(reports, key=attrgetter("time_ns")):
         assert isinstance(report.body, Status)
@@ -186,15 +189,18 @@ class _RingObserver:
         self._token: wire.Token | None = None
         self._highest_seq = 0
         self._transmissions: OrderedDict[int, _Transmission] = OrderedDict()
+        """The latest transmission of each recent message, by sequence number."""
         self._last_resend = (0, 0)
+        """The (sender, token_seq) of the last visit that resent messages."""
         self._burst = _Burst(0, 0)
 
-    def read_token(self, time_ns: int, token: wire.Token, follows_quiet_hops: bool) -> None:
+    def read_token(self, time_ns: int, token: wire.Token, follows_skipped_tokens: bool) -> None:
         previous = self._token
         if previous is not None and not seq_lt(previous.token_seq, token.token_seq):
             return
         hop_count = 0 if previous is None else (token.token_seq - previous.token_seq) & U32_MASK
-        if not (follows_quiet_hops or 0 < hop_count <= self._ring_size):  # The capture has missed the previous visit.
+        has_previous_visit = follows_skipped_tokens or 0 < hop_count <= self._ring_size
+        if not has_previous_visit:
             self._transmissions.clear()
             self._highest_seq = token.seq
         self._token = token
@@ -203,8 +209,9 @@ class _RingObserver:
         if token.aru_addr:
             self._read_aru(token)
         for entry in token.rtr:
+            _, seq = entry
             is_new = hop_count == 1 and previous is not None and entry not in previous.rtr
-            self._read_request(time_ns, token, entry[1], token.nodeid if is_new else 0)
+            self._read_request(time_ns, token, seq, token.nodeid if is_new else 0)
 
     def _note_unseen_messages(self, seq: int) -> None:
         """Note that all messages up to `seq` have been sent, although the capture might lack the last ones."""
@@ -220,7 +227,8 @@ class _RingObserver:
     def _store(self, seq: int, transmission: _Transmission) -> None:
         self._transmissions[seq] = transmission
         if len(self._transmissions) > _MAX_FOLLOWED_MESSAGES:
-            self._report_losses(self._transmissions.popitem(last=False)[1])
+            _, oldest = self._transmissions.popitem(last=False)
+            self._report_losses(oldest)
 
     def _has_made_lap(self, transmission: _Transmission) -> bool:
         """Return whether the token has visited every node since a transmission."""
@@ -252,9 +260,11 @@ class _RingObserver:
             self._highest_seq = message.seq
             self.active_ns = time_ns
         latest = self._transmissions.get(message.seq)
-        is_resend = latest is not None and self._is_resend(latest, route, packets.seqs[row], message)
+        is_resend = latest is not None and self._is_resend(latest, route, packets.knet_seqs[row], message)
         if latest is None or is_resend or not latest.source:
-            sent = _Transmission(time_ns, self._token.token_seq, route.source, packets.seqs[row], packets.data[row])
+            sent = _Transmission(
+                time_ns, self._token.token_seq, route.source, packets.knet_seqs[row], packets.data[row]
+            )
             sent.has_message = (message.system_from, route.source)
             sent.burst = self._extend_burst(sent)
             if latest is not None and is_resend:

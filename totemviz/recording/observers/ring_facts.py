@@ -88,7 +88,7 @@ class RingFacts:
         by_id: The rings that sent messages, in the order in which they appeared.
         first_joins_ns: The Unix time of the first join message, by (sender, sequence number of its ring).
         proposals: The join messages and commit tokens of each node in order, by node ID.
-        named_ns: The Unix time at which a ring's representative first showed that the ring had been operational.
+        proven_ns: The Unix time at which a ring's representative first proved that the ring had been operational.
         is_truncated: Whether large packets are missing from the capture, so that a missing token proves nothing.
     """
 
@@ -96,12 +96,16 @@ class RingFacts:
         self.by_id: dict[RingId, ObservedRing] = {}
         self.first_joins_ns: dict[tuple[int, int], int] = {}
         self.proposals: defaultdict[int, list[Proposal]] = defaultdict(list)
-        self.named_ns: dict[RingId, int] = {}
+        self.proven_ns: dict[RingId, int] = {}
         self.is_truncated = False
         self._startup_seqs: dict[int, int] = {}
-        self._shared_rings: set[RingId] = set()
+        """The ring sequence number in each node's latest join message that listed no other node."""
+        self._multi_node_rings: set[RingId] = set()
+        """The rings that a commit token names as the old ring of a node other than their representative."""
         self._join_sets: defaultdict[int, set[frozenset[int]]] = defaultdict(set)
+        """The sets of nodes that join messages proposed, by the ring sequence number in those messages."""
         self._by_member: dict[tuple[int, int], RingId] = {}
+        """The ring IDs, by (member, ring sequence number)."""
 
     def add_message(
         self, time_ns: int, message: wire.TotemMessage, source_ip: str, target_ip: str
@@ -124,7 +128,7 @@ class RingFacts:
                 ring.addresses.add(target_ip)
                 ring.requested_ns.update((seq, time_ns) for _, seq in message.rtr)
             case wire.MergeDetect():  # Only the representative of an operational ring sends one.
-                self.named_ns.setdefault(message.ring_id, time_ns)
+                self.proven_ns.setdefault(message.ring_id, time_ns)
         return ring
 
     def _add_proposal(self, time_ns: int, node: int, message: wire.Join | wire.CommitToken) -> None:
@@ -143,7 +147,8 @@ class RingFacts:
 
     def _add_commit_token(self, time_ns: int, commit: wire.CommitToken, ring: ObservedRing) -> None:
         self._add_proposal(time_ns, commit.nodeid, commit)
-        ring.is_reused |= ring.committed not in ((), commit.addr)
+        if ring.committed and ring.committed != commit.addr:
+            ring.is_reused = True
         ring.committed = commit.addr
         ring.has_token = True
         for node, entry in zip(commit.addr, commit.entries, strict=True):
@@ -153,9 +158,9 @@ class RingFacts:
             # An entry can also name the ring ID that the process started with, which was never operational.
             has_left_startup = entry.ring_id.seq > self._startup_seqs.get(node, entry.ring_id.seq)
             if entry.ring_id.rep != node:
-                self._shared_rings.add(entry.ring_id)
+                self._multi_node_rings.add(entry.ring_id)
             elif entry.high_delivered > 0 or has_left_startup:
-                self.named_ns.setdefault(entry.ring_id, time_ns)
+                self.proven_ns.setdefault(entry.ring_id, time_ns)
 
     def resolve(self, node_at: Callable[[str, int], int], knet_hosts: frozenset[int]) -> None:
         """Work out the members of each ring.
@@ -201,11 +206,11 @@ class RingFacts:
 
         The token of such a ring never appears on the wire.
         """
-        return not (self.has_token(ring_id) or ring_id in self._shared_rings or self.is_truncated)
+        return not (self.has_token(ring_id) or ring_id in self._multi_node_rings or self.is_truncated)
 
     def was_operational_alone(self, ring_id: RingId) -> bool:
         """Return whether a commit token or merge detect message proves that a single-node ring was operational."""
-        return ring_id in self.named_ns and self.is_single_node_ring(ring_id)
+        return ring_id in self.proven_ns and self.is_single_node_ring(ring_id)
 
 
 def _choose_members(ring: ObservedRing, seen: frozenset[int], candidates: set[frozenset[int]]) -> tuple[int, ...]:

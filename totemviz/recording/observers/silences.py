@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from bisect import bisect_left
 from collections.abc import Iterator
-from operator import itemgetter
+from operator import attrgetter
 
 import msgspec
 
@@ -16,7 +16,8 @@ from totemviz.events.events import UNKNOWN
 from totemviz.events.status import Part, State, Status
 from totemviz.protocols.totem import wire
 from totemviz.recording.observers.coverage import Coverage
-from totemviz.recording.observers.traffic import Inference, Route, Traffic
+from totemviz.recording.observers.findings import Inference
+from totemviz.recording.observers.traffic import Route, Traffic
 from totemviz.recording.packets import knet
 from totemviz.recording.rules import Rule
 from totemviz.units import MS
@@ -65,16 +66,20 @@ def _report(time_ns: int, node: int, state: State) -> Inference:
 
 
 class _SilenceObserver:
+    """Follows the unanswered requests to each node. Any packet from the node answers them."""
+
     def __init__(self, traffic: Traffic) -> None:
         self._traffic = traffic
         self._requests: dict[int, _Requests] = {}
-        self._heard_ns: dict[int, int] = {}
         self._last_arrival_ns = 0
+        # The remaining attributes are needed only if the transport has no pings.
+        self._heard_ns: dict[int, int] = {}
         self._token_moved_ns = 0
         self._last_tokens: dict[int, bytes] = {}
 
     def scan(self, gap_ends_ns: list[int]) -> Iterator[Inference]:
-        for time_ns, route, data in self._traffic:
+        """Yield the statuses of all silences. `gap_ends_ns` has the Unix times at which the capture resumes."""
+        for time_ns, route, packet_type, data in self._traffic:
             if gap_ends_ns and time_ns >= gap_ends_ns[0]:
                 del gap_ends_ns[0]
                 yield from self._close_all()
@@ -83,19 +88,19 @@ class _SilenceObserver:
                 yield from self._close(route.source, time_ns)
             if route.reached:
                 self._last_arrival_ns = time_ns
-            if data[1] == knet.PING:
+            if packet_type == knet.PING:
                 self._note_request(route.target, time_ns, time_ns)
             elif route.link == UNKNOWN:
-                self._read_without_pings(time_ns, route, data)
+                self._read_without_pings(time_ns, route, packet_type, data)
         yield from self._close_all()
 
-    def _read_without_pings(self, time_ns: int, route: Route, data: bytes) -> None:
+    def _read_without_pings(self, time_ns: int, route: Route, packet_type: int, data: bytes) -> None:
         """Treat join messages as the requests. They begin one token timeout after the token has stopped."""
         self._heard_ns[route.source] = time_ns
-        if data[3] == wire.ORF_TOKEN and data != self._last_tokens.get(route.source):
+        if packet_type == wire.ORF_TOKEN and data != self._last_tokens.get(route.source):
             self._last_tokens[route.source] = data
             self._token_moved_ns = time_ns
-        elif data[3] == wire.JOIN and self._asks_for_answer(data, route.target):
+        elif packet_type == wire.JOIN and self._asks_for_answer(data, route.target):
             since_ns = max(self._token_moved_ns, self._heard_ns.get(route.target, 0)) or time_ns
             self._note_request(route.target, time_ns, since_ns)
 
@@ -112,6 +117,7 @@ class _SilenceObserver:
             requests.has_witness = True
 
     def _close(self, node: int, answered_ns: int | None) -> Iterator[Inference]:
+        """Stop waiting for a node, and report its silence if that was long enough. It might never have answered."""
         requests = self._requests.pop(node)
         if requests.last_ns - requests.first_ns < MIN_SILENCE_NS or self._might_be_random_loss(node, requests):
             return
@@ -125,9 +131,10 @@ class _SilenceObserver:
         token_ns = self._traffic.token_ns
         if requests.last_ns - requests.first_ns >= token_ns:
             return False
-        first = bisect_left(self._traffic.lost_pings, requests.first_ns - 2 * token_ns, key=itemgetter(0))
-        end = bisect_left(self._traffic.lost_pings, requests.last_ns + 2 * token_ns, key=itemgetter(0))
-        return any(node not in (route.source, route.target) for _, route in self._traffic.lost_pings[first:end])
+        losses = self._traffic.ping_losses
+        first = bisect_left(losses, requests.first_ns - 2 * token_ns, key=attrgetter("time_ns"))
+        end = bisect_left(losses, requests.last_ns + 2 * token_ns, key=attrgetter("time_ns"))
+        return any(not loss.involves(node) for loss in losses[first:end])
 
     def _close_all(self) -> Iterator[Inference]:
         for node in list(self._requests):

@@ -1,7 +1,9 @@
 """Rule C8 detects in captures that a pmxcfs synchronization is waiting for a member.
 
-The states are multicast, so the capture of any member shows which members have sent their state. The leader always ends
-a synchronization with UPDATE_COMPLETE, even if it has no updates (`dcdb.c: dcdb_create_and_send_updates`).
+A round begins when a pmxcfs joins or leaves the dcdb group. The member with the lowest ID sends a request (SYNC_START),
+and every member answers with its STATE. These messages are multicast, so the capture of any member shows who has
+answered. The leader always ends a synchronization with UPDATE_COMPLETE, even if it has no updates
+(`dcdb.c: dcdb_create_and_send_updates`).
 """
 
 from __future__ import annotations
@@ -20,18 +22,31 @@ from totemviz.protocols.totem import wire
 from totemviz.protocols.totem.effects import RingId
 from totemviz.protocols.totem.totempg import Reassembler
 from totemviz.recording.observers.coverage import Coverage
+from totemviz.recording.observers.findings import Inference
 from totemviz.recording.observers.ring_facts import ObservedRing
-from totemviz.recording.observers.traffic import Inference, Traffic
+from totemviz.recording.observers.traffic import Traffic
 from totemviz.recording.rules import Rule
 from totemviz.recording.sync_rounds import MIN_STALL_NS, infer_statuses
 
 _ANY_BYTES = re.compile(b"")
 _DCDB_GROUP = DCDB_GROUP.encode()
-_ANSWERS = (DfsmMessageType.SYNC_START, DfsmMessageType.STATE)
+_DFSM_TYPE_FIELD = slice(0, 2)
 
-_Packets = dict[int, tuple[int, wire.Mcast]]
-"""The multicasts of a ring with their Unix times, by sequence number."""
-_GroupMessage = CpgMcast | ProcJoin | ProcLeave
+
+class _Multicast(msgspec.Struct, gc=False):
+    """A multicast, and the Unix time at which it was first captured."""
+
+    time_ns: int
+    packet: wire.Mcast
+
+
+class _GroupMessage(msgspec.Struct, gc=False):
+    """A message of `node` to the dcdb group at a Unix time. `dfsm_type` is None if the node joins or leaves."""
+
+    time_ns: int
+    node: int
+    dfsm_type: DfsmMessageType | None = None
+    is_leave: bool = False
 
 
 class _Round(msgspec.Struct):
@@ -40,9 +55,10 @@ class _Round(msgspec.Struct):
     Attributes:
         members: The IDs of the members of the ring, except for those whose pmxcfs has left the group.
         senders: The members that are known to be in the group, because they have sent something to it.
-        answered: The members that have taken part in the round in time.
+        answered: The members that have sent the request or their state in time.
+        last_answer_ns: The time of the latest such message, or else the start of the round.
         late_answers_ns: The times of the answers that came too late.
-        afterward: `OK` if the synchronization ends with this round, or else `UNKNOWN`.
+        is_complete: Whether the synchronization ends with this round.
     """
 
     start_ns: int
@@ -50,89 +66,107 @@ class _Round(msgspec.Struct):
     members: set[int]
     senders: set[int]
     answered: set[int] = set()
+    last_answer_ns: int = 0
     late_answers_ns: list[int] = []
-    afterward: State = State.UNKNOWN
+    is_complete: bool = False
+
+    def add_message(self, message: _GroupMessage) -> None:
+        self.senders.add(message.node)
+        if message.is_leave:
+            self.members.remove(message.node)
+            self.senders.remove(message.node)
+        elif message.dfsm_type is DfsmMessageType.UPDATE_COMPLETE:
+            self.end_ns = min(self.end_ns, message.time_ns)
+            self.is_complete = True
+        elif message.dfsm_type in (DfsmMessageType.SYNC_START, DfsmMessageType.STATE):
+            # In a slow ring, the answers arrive one by one, so each of them extends the deadline.
+            if message.time_ns - self.last_answer_ns < MIN_STALL_NS:
+                self.answered.add(message.node)
+                self.last_answer_ns = message.time_ns
+            else:
+                self.late_answers_ns.append(message.time_ns)
+
+    def find_suspects(self) -> set[int]:
+        """Return the members that might be holding up the round."""
+        if self.answered:  # The node with the lowest ID either sent the request or isn't in the group.
+            return self.members - self.answered - {min(self.members)}
+        # The request is missing. It is due from the lowest node in the group, but any lower node that has sent nothing
+        # might be in the group too.
+        lowest_sender = min(self.senders, default=0)
+        return {node for node in self.members if node <= lowest_sender}
 
 
 def find_stalled_syncs(traffic: Traffic, coverage: Coverage) -> Iterator[Inference]:
     """Yield the statuses of the nodes that wait in each stalled round, and of the member that they wait for."""
-    packets: defaultdict[RingId, _Packets] = defaultdict(dict)
-    for time_ns, message in traffic.iter_multicasts(_ANY_BYTES):
-        packets[message.ring_id].setdefault(message.seq, (time_ns, message))
+    if traffic.rings.is_truncated:
+        return
+    multicasts_by_ring: defaultdict[RingId, dict[int, _Multicast]] = defaultdict(dict)
+    for time_ns, packet in traffic.iter_multicasts(_ANY_BYTES):
+        multicasts_by_ring[packet.ring_id].setdefault(packet.seq, _Multicast(time_ns, packet))
     for ring_id, ring in traffic.rings.by_id.items():
-        if traffic.rings.is_truncated or not ring.members:
+        if not ring.members:
             continue
-        for attempt in _read_rounds(ring, packets[ring_id]):
-            if _has_stalled(attempt, ring, packets[ring_id], coverage):
-                yield from _report(attempt)
+        multicasts = multicasts_by_ring[ring_id]
+        for sync_round in _read_rounds(ring, multicasts):
+            if _has_stalled(sync_round, ring, multicasts, coverage):
+                yield from _report(sync_round)
 
 
-def _has_stalled(attempt: _Round, ring: ObservedRing, packets: _Packets, coverage: Coverage) -> bool:
-    sent_later = {seq for seq, (time_ns, _) in packets.items() if time_ns > attempt.end_ns}
-    requests_ns = [time_ns for seq, time_ns in ring.requested_ns.items() if seq not in sent_later]
-    # A member that is still requesting a message can't answer, even if its pmxcfs is working.
-    since_ns = max([attempt.start_ns, *requests_ns])
-    gaps_ns = [gap.since_ns for gap in coverage.gaps if gap.until_ns > attempt.start_ns]
-    return min([attempt.end_ns, *gaps_ns]) - since_ns >= MIN_STALL_NS
-
-
-def _report(attempt: _Round) -> Iterator[Inference]:
-    resumed_ns = min(attempt.late_answers_ns, default=attempt.end_ns)
-    is_hang = attempt.end_ns - resumed_ns < MIN_STALL_NS  # Otherwise, the round also waited for something else.
-    for node, status in infer_statuses(_find_suspects(attempt), attempt.senders, is_hang=is_hang).items():
-        yield Inference(attempt.start_ns, node, status, Rule.CAPTURED_SYNC)
-        yield Inference(attempt.end_ns, node, Status(status.part, attempt.afterward), Rule.CAPTURED_SYNC)
-
-
-def _find_suspects(attempt: _Round) -> set[int]:
-    """Return the members that might be holding up a round."""
-    if attempt.answered:  # The node with the lowest ID either sent the request or isn't in the group.
-        return attempt.members - attempt.answered - {min(attempt.members)}
-    # The group member with the lowest ID must send the request. A silent node might not be running pmxcfs, so it is
-    # unknown which node that is.
-    lowest_sender = min(attempt.senders, default=0)
-    return {node for node in attempt.members if node <= lowest_sender}
-
-
-def _read_rounds(ring: ObservedRing, packets: _Packets) -> list[_Round]:
+def _read_rounds(ring: ObservedRing, multicasts: dict[int, _Multicast]) -> list[_Round]:
+    """Return the rounds in a ring, given its multicasts by sequence number."""
     rounds = []
-    progress_ns = 0
-    current = _Round(0, 0, set(ring.members), set(), afterward=State.OK)
-    for time_ns, node, kind in _iter_group_messages(packets):
-        is_new_request = kind is DfsmMessageType.SYNC_START and current.afterward is State.OK
-        if kind in (ProcJoin, ProcLeave) or is_new_request:
-            current.end_ns = min(current.end_ns, time_ns)
-            current = _Round(time_ns, ring.stopped_ns, {*current.members, node}, set(current.senders))
+    # This placeholder collects the senders until the first round begins.
+    current = _Round(start_ns=0, end_ns=0, members=set(ring.members), senders=set(), is_complete=True)
+    for message in _iter_group_messages(multicasts):
+        changes_group = message.dfsm_type is None
+        is_new_request = message.dfsm_type is DfsmMessageType.SYNC_START and current.is_complete
+        if changes_group or is_new_request:
+            now_ns = message.time_ns
+            current.end_ns = min(current.end_ns, now_ns)
+            members = current.members | {message.node}
+            current = _Round(now_ns, ring.stopped_ns, members, set(current.senders), last_answer_ns=now_ns)
             rounds.append(current)
-            progress_ns = time_ns
-        current.senders.add(node)
-        if kind is ProcLeave:
-            current.members.remove(node)
-            current.senders.remove(node)
-        elif kind is DfsmMessageType.UPDATE_COMPLETE:
-            current.end_ns = min(current.end_ns, time_ns)
-            current.afterward = State.OK
-        elif kind in _ANSWERS and time_ns - progress_ns < MIN_STALL_NS:  # In a slow ring, answers trickle in.
-            current.answered.add(node)
-            progress_ns = time_ns
-        elif kind in _ANSWERS:
-            current.late_answers_ns.append(time_ns)
+        current.add_message(message)
     return rounds
 
 
-def _iter_group_messages(packets: _Packets) -> Iterator[tuple[int, int, type | DfsmMessageType]]:
-    """Yield the (Unix time, sender, type) of each message to the dcdb group, in the order of delivery."""
+def _iter_group_messages(multicasts: dict[int, _Multicast]) -> Iterator[_GroupMessage]:
+    """Yield the messages to the dcdb group, in the order of delivery."""
     reassembler = Reassembler()
-    for seq in sorted(packets):
-        time_ns, packet = packets[seq]
+    for seq in sorted(multicasts):
+        time_ns = multicasts[seq].time_ns
+        packet = multicasts[seq].packet
+        node = packet.system_from
         with suppress(ValueError):  # The packet is malformed, or resends a message of an old ring.
-            for data in reassembler.receive(packet.system_from, packet.payload):
-                _, message = decode_message(data)
-                if isinstance(message, _GroupMessage) and message.group.rstrip(b"\0") == _DCDB_GROUP:
-                    yield time_ns, packet.system_from, _read_type(message)
+            for data in reassembler.receive(node, packet.payload):
+                _, body = decode_message(data)
+                if not isinstance(body, CpgMcast | ProcJoin | ProcLeave) or body.group.rstrip(b"\0") != _DCDB_GROUP:
+                    continue
+                if isinstance(body, CpgMcast):
+                    type_number = int.from_bytes(body.payload[_DFSM_TYPE_FIELD], "little")
+                    yield _GroupMessage(time_ns, node, DfsmMessageType(type_number))
+                else:
+                    yield _GroupMessage(time_ns, node, is_leave=isinstance(body, ProcLeave))
 
 
-def _read_type(message: _GroupMessage) -> type | DfsmMessageType:
-    if isinstance(message, CpgMcast):
-        return DfsmMessageType(int.from_bytes(message.payload[:2], "little"))
-    return type(message)
+def _has_stalled(sync_round: _Round, ring: ObservedRing, multicasts: dict[int, _Multicast], coverage: Coverage) -> bool:
+    """Return whether a round lasted for at least `MIN_STALL_NS` while the ring worked and the capture had no gap."""
+    # A member that is still requesting a message can't answer, even if its pmxcfs is working.
+    sent_later = {seq for seq, multicast in multicasts.items() if multicast.time_ns > sync_round.end_ns}
+    requests_ns = [time_ns for seq, time_ns in ring.requested_ns.items() if seq not in sent_later]
+    since_ns = max([sync_round.start_ns, *requests_ns])
+
+    gaps_ns = [gap.since_ns for gap in coverage.gaps if gap.until_ns > sync_round.start_ns]
+    until_ns = min([sync_round.end_ns, *gaps_ns])
+    return until_ns - since_ns >= MIN_STALL_NS
+
+
+def _report(sync_round: _Round) -> Iterator[Inference]:
+    """Yield the statuses at the start and at the end of a stalled round."""
+    resumed_ns = min(sync_round.late_answers_ns, default=sync_round.end_ns)
+    is_hang = sync_round.end_ns - resumed_ns < MIN_STALL_NS  # Otherwise, the round also waited for something else.
+    statuses = infer_statuses(sync_round.find_suspects(), sync_round.senders, is_hang=is_hang)
+    final_state = State.OK if sync_round.is_complete else State.UNKNOWN
+    for node, status in statuses.items():
+        yield Inference(sync_round.start_ns, node, status, Rule.CAPTURED_SYNC)
+        yield Inference(sync_round.end_ns, node, Status(status.part, final_state), Rule.CAPTURED_SYNC)

@@ -34,24 +34,29 @@ def find_token_run(traffic: Traffic, start: int, end: int, node: int) -> list[in
     """
     messages = traffic.messages
     run = _Run(messages.data[start], traffic.hold_ns // 2)
-    for index in range(start, min(end, start + MAX_RUN_PACKETS)):
-        route = traffic.routes[index]
-        data = messages.data[index]
+    for row in range(start, min(end, start + MAX_RUN_PACKETS)):
+        route = traffic.routes[row]
+        data = messages.data[row]
         is_outgoing = route.source == node
         is_incoming = route.target == node and route.source != UNKNOWN
-        if is_outgoing == is_incoming or messages.repeats[index]:
+        if is_outgoing == is_incoming or messages.is_duplicate[row]:
             break
-        if len(data) == _TOKEN.size and data[3] == wire.ORF_TOKEN:
-            fits = run.add_token(index, data, messages.times_ns[index], is_outgoing)
+        if messages.types[row] == wire.ORF_TOKEN and len(data) == _TOKEN.size:
+            fits = run.add_token(row, data, messages.times_ns[row], is_outgoing)
         else:
-            fits = run.add_multicast(index, data, is_outgoing)
+            fits = run.add_multicast(row, data, is_outgoing)
         if not fits:
             break
     return run.rows[: run.complete_count]
 
 
 class _Run:
-    """A growing series of visits. Each method returns whether its packet continues the series."""
+    """A growing series of visits. Each method returns whether its packet continues the series.
+
+    Attributes:
+        rows: The packets of the series so far.
+        complete_count: The number of those packets up to the end of the last complete visit.
+    """
 
     def __init__(self, first_token: bytes, max_visit_ns: int) -> None:
         self.rows: list[int] = []
@@ -63,10 +68,11 @@ class _Run:
         self._arrived_ns = 0
         self._last_multicast = b""
 
-    def add_token(self, index: int, data: bytes, time_ns: int, is_outgoing: bool) -> bool:
+    def add_token(self, row: int, data: bytes, time_ns: int, is_outgoing: bool) -> bool:
         seq, token_seq, ring, retransmits = _TOKEN.unpack(data)
         is_plain = seq == self._seq and ring == self._ring and retransmits == _NO_RETRANSMITS
-        if not is_plain or is_outgoing != self._has_token or token_seq <= self._token_seq:
+        is_next = is_outgoing == self._has_token and token_seq > self._token_seq
+        if not (is_plain and is_next):
             return False
         if not is_outgoing:
             self._arrived_ns = time_ns
@@ -77,10 +83,10 @@ class _Run:
         self._has_token = not is_outgoing
         self._token_seq = token_seq
         self._last_multicast = b""
-        self.rows.append(index)
+        self.rows.append(row)
         return True
 
-    def add_multicast(self, index: int, data: bytes, is_outgoing: bool) -> bool:
+    def add_multicast(self, row: int, data: bytes, is_outgoing: bool) -> bool:
         if len(data) < _MCAST.size or is_outgoing != self._has_token:
             return False
         if is_outgoing and data == self._last_multicast:
@@ -89,5 +95,5 @@ class _Run:
             return False
         self._seq += 1
         self._last_multicast = data
-        self.rows.append(index)
+        self.rows.append(row)
         return True

@@ -18,9 +18,9 @@ from totemviz.protocols.totem.effects import RingId
 from totemviz.protocols.totem.seq import U32_MASK, seq_lt
 from totemviz.recording.logs.stalls import LATE_FRACTION
 from totemviz.recording.observers.coverage import Coverage
+from totemviz.recording.observers.findings import Drop, Inference
 from totemviz.recording.observers.token_visits import TIMER_TOLERANCE_NS
-from totemviz.recording.observers.traffic import FOREVER_NS, Drop, Inference, Route, Traffic
-from totemviz.recording.packets import knet
+from totemviz.recording.observers.traffic import FOREVER_NS, Route, Traffic
 from totemviz.recording.rules import Rule
 from totemviz.units import MS
 
@@ -60,15 +60,13 @@ def find_token_stalls(traffic: Traffic, coverage: Coverage, until_ns: int) -> It
     The timeouts are trusted only before the Unix time `until_ns`.
     """
     observers: dict[bytes, _RingObserver] = {}
-    for row, (time_ns, route, data) in enumerate(traffic):
-        if data[0] == knet.VERSION:
-            continue
-        if data[3] == wire.ORF_TOKEN:
+    for row, (time_ns, route, packet_type, data) in enumerate(traffic):
+        if packet_type == wire.ORF_TOKEN:
             token_seq, ring = wire.peek_token_identity(data)
             if ring not in observers:
                 observers[ring] = _RingObserver(traffic, coverage, wire.decode_ring_id(ring), until_ns)
             observers[ring].read_token(row, time_ns, route, token_seq)
-        elif data[3] == wire.HOLD_CANCEL:
+        elif packet_type == wire.HOLD_CANCEL:
             for observer in observers.values():
                 observer.read_hold_cancel(time_ns)
     for observer in observers.values():
@@ -96,20 +94,10 @@ class _RingObserver:
             self._hop.is_idle = False
 
     def read_token(self, row: int, time_ns: int, route: Route, token_seq: int) -> None:
+        """Read one captured copy of the token, which begins a new hop or belongs to the current one."""
         hop = self._hop
         if hop is None or seq_lt(hop.token_seq, token_seq):
-            previous = hop
-            hop = self._hop = _Hop(token_seq, route, time_ns, time_ns, [])
-            last_lap_hop = self._hops_by_target.get(route.target, hop)
-            self._hops_by_target[route.target] = hop
-            lap_ns = time_ns - last_lap_hop.first_ns
-            was_released = last_lap_hop.active_ns > last_lap_hop.first_ns
-            hop.is_idle = lap_ns >= self._traffic.hold_ns - TIMER_TOLERANCE_NS and not was_released
-            if lap_ns > self._longest_wait_ns and time_ns <= self._until_ns:
-                self._report_wait(last_lap_hop, hop)
-            if previous is not None and time_ns - previous.first_ns > TIMER_TOLERANCE_NS:
-                self._explain_stall(previous, hop)
-                self._check_lateness(previous.first_ns, time_ns)
+            hop = self._begin_hop(time_ns, route, token_seq)
         elif token_seq != hop.token_seq:
             return
         if route.shows_departure:
@@ -119,10 +107,29 @@ class _RingObserver:
             if len(hop.departures) > 1:
                 self._check_resend(hop, time_ns)
 
+    def _begin_hop(self, time_ns: int, route: Route, token_seq: int) -> _Hop:
+        """Make a new hop the current one, and report any long wait or stall that it ends."""
+        previous = self._hop
+        hop = self._hop = _Hop(token_seq, route, first_ns=time_ns, active_ns=time_ns, departures=[])
+        last_lap_hop = self._hops_by_target.get(route.target, hop)
+        self._hops_by_target[route.target] = hop
+
+        lap_ns = time_ns - last_lap_hop.first_ns
+        was_released = last_lap_hop.active_ns > last_lap_hop.first_ns
+        hop.is_idle = lap_ns >= self._traffic.hold_ns - TIMER_TOLERANCE_NS and not was_released
+        if lap_ns > self._longest_wait_ns and time_ns <= self._until_ns:
+            self._report_wait(last_lap_hop, hop)
+        if previous is not None and time_ns - previous.first_ns > TIMER_TOLERANCE_NS:
+            self._explain_stall(previous, hop)
+            self._check_lateness(previous.first_ns, time_ns)
+        return hop
+
     def read_end(self) -> None:
         """Report the last token as lost if it was sent repeatedly but never appears in its receiver's capture."""
         hop = self._hop
-        if hop is None or hop.has_arrived or hop.route.is_on_wire or len(hop.departures) < 2:
+        if hop is None or len(hop.departures) < 2:
+            return
+        if hop.has_arrived or hop.route.is_on_wire:
             return
         target = hop.route.target
         last_ns = self._traffic.messages.times_ns[hop.departures[-1]]
@@ -188,7 +195,7 @@ class _RingObserver:
         target = hop.route.target
         for row in hop.departures:
             if messages.times_ns[row] < until_ns:
-                drop = Drop(messages.times_ns[row], source, target, messages.seqs[row], messages.data[row])
+                drop = Drop(messages.times_ns[row], source, target, messages.knet_seqs[row], messages.data[row])
                 self.findings.append(drop)
         self._report(hop.first_ns, target, State.TOKEN_LOST, (source,))
 
@@ -205,6 +212,7 @@ class _RingObserver:
             self.findings.append(Inference(hop.first_ns, WORLD, StallEnded(self._longest_wait_ns), Rule.RING))
 
     def _check_lateness(self, since_ns: int, moved_ns: int) -> None:
+        """Report a late token if it stopped between two Unix times for almost the whole token timeout."""
         warning_ns = round(LATE_FRACTION * self._traffic.token_ns)
         if not warning_ns < moved_ns - since_ns < self._traffic.token_ns or moved_ns > self._until_ns:
             return

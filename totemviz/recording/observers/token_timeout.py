@@ -16,8 +16,9 @@ from totemviz.events.events import WORLD, TimeoutsChanged
 from totemviz.protocols.corosync.wire import PREFIX_SERVICES, ReloadConfig
 from totemviz.protocols.totem import wire
 from totemviz.protocols.totem.config import TotemConfig
+from totemviz.recording.observers.findings import Inference
 from totemviz.recording.observers.message_table import MessageTable
-from totemviz.recording.observers.traffic import Inference, Traffic
+from totemviz.recording.observers.traffic import Traffic
 from totemviz.recording.packets import knet
 from totemviz.recording.rules import Rule
 from totemviz.units import MS, SECOND
@@ -27,6 +28,7 @@ MAX_HOLD_NS = 30 * SECOND
 MIN_HOLDS = 3
 MAX_HOLDS = 9
 _MAX_SCANNED_MESSAGES = 50_000  # A busy ring might never hold the token.
+_ROUNDING_MS = 25  # A hold looks a little longer than it is, and real timeouts are round numbers.
 _RELOAD = re.compile(re.escape(PREFIX_SERVICES + ReloadConfig.message_id.to_bytes(4, "little")))
 
 
@@ -36,27 +38,32 @@ def estimate_token_ms(messages: MessageTable, default: TotemConfig) -> int:
     holds_ns = list(islice(_iter_holds_ns(messages, idle_hops), MAX_HOLDS))
     if len(holds_ns) < MIN_HOLDS:
         return default.token_ms
-    retransmit_ms = (median_low(holds_ns) / MS + 10) / 0.8
+    hold_ms = median_low(holds_ns) / MS
+    retransmit_ms = (hold_ms + 10) / 0.8  # This reverses corosync's formula, hold = 0.8 * token_retransmit - 10.
     token_ms = retransmit_ms * default.token_ms / default.timeouts_ms["token_retransmit"]
-    return round(token_ms / 25) * 25  # A hold looks a little longer than it is, and real timeouts are round numbers.
+    return round(token_ms / _ROUNDING_MS) * _ROUNDING_MS
 
 
 def _iter_holds_ns(messages: MessageTable, idle_hops: int) -> Iterator[int]:
     """Yield the length of each pause of a token that has made at least `idle_hops` hops without any message."""
+    # These are kept by ring ID, because the captures can be from the rings of several partitions.
     idle_from_seqs: dict[bytes, int] = {}
-    last_hops: dict[bytes, tuple[int, int]] = {}  # The captures can be from the rings of several partitions.
+    last_hops: dict[bytes, tuple[int, int]] = {}
     has_been_busy = False
-    for time_ns, data in islice(zip(messages.times_ns, messages.data, strict=True), _MAX_SCANNED_MESSAGES):
-        if data[0] == knet.VERSION or data[3] == wire.MERGE_DETECT:
+    packets = zip(messages.times_ns, messages.types, messages.data, strict=True)
+    for time_ns, packet_type, data in islice(packets, _MAX_SCANNED_MESSAGES):
+        if packet_type in (knet.PING, knet.PONG, wire.MERGE_DETECT):
             continue
-        if data[3] != wire.ORF_TOKEN:
+        if packet_type != wire.ORF_TOKEN:
             idle_from_seqs.clear()
             has_been_busy = True
             continue
         token_seq, ring = wire.peek_token_identity(data)
-        idle_from_seq = idle_from_seqs.setdefault(ring, token_seq + idle_hops if has_been_busy else 0)
+        if ring not in idle_from_seqs:
+            idle_from_seqs[ring] = token_seq + idle_hops if has_been_busy else 0
         last_ns, last_seq = last_hops.get(ring, (0, 0))
-        if token_seq > last_seq >= idle_from_seq and MIN_HOLD_NS < time_ns - last_ns < MAX_HOLD_NS:
+        is_idle_hop = idle_from_seqs[ring] <= last_seq < token_seq
+        if is_idle_hop and MIN_HOLD_NS < time_ns - last_ns < MAX_HOLD_NS:
             yield time_ns - last_ns
         last_hops[ring] = (time_ns, token_seq)
 

@@ -20,15 +20,22 @@ TIMER_TOLERANCE_NS = 50 * MS
 """How far from its nominal time a timer of a busy host can expire."""
 
 
+class _SentMessage(msgspec.Struct):
+    """The sequence number of a multicast, and the event in which the node sent it."""
+
+    seq: int
+    event: PendingEvent
+
+
 class _OpenVisit(msgspec.Struct):
     """A visit in which the node has received the token, but hasn't forwarded it.
 
-    `sent` has the (sequence number, event) of each multicast, and `canceled` is the request to end a hold.
+    `start` is the `TokenReceived` event, `sent` has the multicasts so far, and `canceled` is the request to end a hold.
     """
 
     token: wire.Token
     start: PendingEvent
-    sent: list[tuple[int, PendingEvent]] = []
+    sent: list[_SentMessage] = []
     canceled: PendingEvent | None = None
 
 
@@ -87,7 +94,7 @@ class TokenVisits:
     def handle_multicast(self, seq: int, event: PendingEvent) -> None:
         """Note that the node sent the message with the sequence number `seq`."""
         if self._visit is not None:
-            self._visit.sent.append((seq, event))
+            self._visit.sent.append(_SentMessage(seq, event))
 
     def handle_hold_cancel(self, event: PendingEvent) -> None:
         """Note that the node sent or received a request to release the token."""
@@ -120,19 +127,23 @@ class TokenVisits:
     def _finish(
         self, visit: _OpenVisit, outgoing: wire.Token, event: PendingEvent, target: int, *, can_hold: bool
     ) -> None:
-        """Add the events for stages 2 to 4."""
+        """Add the events for stages 2 to 4 of a visit: checking the requests, multicasting, and passing the token."""
         incoming = visit.token
         is_idle = not visit.sent and outgoing.seq == incoming.seq
         has_waited = event.time_ns - visit.start.time_ns >= self._hold_ns // 2 or visit.canceled is not None
         held = can_hold and is_idle and has_waited
-        resends = [(seq, sent) for seq, sent in visit.sent if seq_lte(seq, incoming.seq)]
-        resent = tuple(seq for seq, _ in resends)
-        check, send, passing = infer_token_stages(incoming, outgoing, self._node, target, resent, held=held)
+        resends = [sent for sent in visit.sent if seq_lte(sent.seq, incoming.seq)]
+        resent_seqs = tuple(sent.seq for sent in resends)
+        check, send, passing = infer_token_stages(incoming, outgoing, self._node, target, resent_seqs, held=held)
+
         # As in a simulation, a stage ends after the packets that it sends.
-        checked = self._pending.add_after(resends[-1][1] if resends else visit.start, check, visit.start)
-        multicast = self._pending.add_after(visit.sent[-1][1] if visit.sent else visit.start, send, checked)
-        for seq, sent in visit.sent:
-            sent.set_cause(visit.start if seq in resent else checked)
+        last_resend = resends[-1].event if resends else visit.start
+        last_send = visit.sent[-1].event if visit.sent else visit.start
+        checked = self._pending.add_after(last_resend, check, visit.start)
+        multicast = self._pending.add_after(last_send, send, checked)
+        for sent in visit.sent:
+            sent.event.set_cause(visit.start if sent.seq in resent_seqs else checked)
+
         if not held:
             self._pass(event, passing, multicast)
             return

@@ -4,21 +4,21 @@ from __future__ import annotations
 
 import re
 from array import array
-from bisect import bisect_right
+from bisect import bisect_left
 from collections import Counter
 from collections.abc import Iterator, Sequence
 from functools import cached_property
 from ipaddress import ip_address
+from itertools import pairwise
 from typing import NamedTuple
 
 import msgspec
 
-from totemviz.events.events import Body
 from totemviz.protocols.totem import wire
+from totemviz.recording.observers.flows import Flow
 from totemviz.recording.observers.node_identity import NodeIdentities
-from totemviz.recording.observers.traffic_collector import Flow, TrafficCollector
+from totemviz.recording.observers.traffic_collector import TrafficCollector
 from totemviz.recording.packets import knet
-from totemviz.recording.rules import Rule
 from totemviz.units import MS
 
 FOREVER_NS = 1 << 63
@@ -27,30 +27,8 @@ FOREVER_NS = 1 << 63
 _RECENT_MULTICAST_COUNT = 1024
 
 
-class Inference(NamedTuple):
-    """An event on `node` (or `WORLD`) at the Unix time `time_ns`, which follows from the packets by `rule`."""
-
-    time_ns: int
-    node: int
-    body: Body
-    rule: Rule
-
-
-class Drop(NamedTuple):
-    """A copy of a message that `source` sent at the Unix time `time_ns`, and that never reached `target`.
-
-    `knet_seq` is the knet sequence number of its packet, or 0 if it has none or wasn't captured.
-    """
-
-    time_ns: int
-    source: int
-    target: int
-    knet_seq: int
-    data: bytes
-
-
 class Route(msgspec.Struct, frozen=True):
-    """The sender and the receiver of a packet, and how much of its way the capture shows.
+    """The sender and the receiver of a packet, and whether the capture shows its departure and its arrival.
 
     Attributes:
         source: The ID of the sending node, or `UNKNOWN` for a host outside the cluster.
@@ -60,7 +38,8 @@ class Route(msgspec.Struct, frozen=True):
         capture_point: The number of the capture.
         shows_departure: Whether the capture shows the moment at which the source sent the packet.
         reached: The IDs of the nodes at which the capture shows the packet arriving.
-        is_on_wire: Whether the capturing node is unknown, as with a mirror port, so that an arrival isn't certain.
+        is_on_wire: Whether the capturing node is unknown, as with a mirror port. The packet was then seen only in
+            transit, so the arrivals in `reached` aren't certain.
     """
 
     source: int
@@ -71,6 +50,17 @@ class Route(msgspec.Struct, frozen=True):
     shows_departure: bool
     reached: tuple[int, ...]
     is_on_wire: bool
+
+
+class PingLoss(NamedTuple):
+    """A series of unanswered pings, with the Unix time and the route of the pong that ended it."""
+
+    time_ns: int
+    route: Route
+
+    def involves(self, node: int) -> bool:
+        """Return whether a node is at either end of the link that lost the pings."""
+        return node in (self.route.source, self.route.target)
 
 
 class Traffic:
@@ -86,6 +76,10 @@ class Traffic:
         routes: The route of each row in `messages`.
         rings: What the packets reveal about each ring.
         end_ns: The time of the last packet.
+        token_ns: The token timeout.
+        retransmit_ns: The time after which a node resends the token.
+        hold_ns: How long the token of an idle ring is held.
+        consensus_ns: The consensus timeout.
     """
 
     def __init__(self, collected: TrafficCollector, identities: NodeIdentities, timeouts_ms: dict[str, int]) -> None:
@@ -101,35 +95,37 @@ class Traffic:
 
     def _list_routes(self, flows: list[Flow]) -> list[Route]:
         """Return the route of each message. A flow gets a new route whenever an address changes its owner."""
-        changes_ns = self.identities.change_times_ns
         routes: list[Route] = []
-        for since_ns, until_ns in zip(changes_ns, [*changes_ns[1:], FOREVER_NS], strict=True):
-            flow_numbers = self.messages.flows[len(routes) : bisect_right(self.messages.times_ns, until_ns - 1)]
-            by_flow = {number: self._build_route(flows[number], since_ns) for number in set(flow_numbers)}
-            routes.extend(map(by_flow.__getitem__, flow_numbers))
+        for since_ns, until_ns in pairwise([*self.identities.change_times_ns, FOREVER_NS]):
+            first_row = len(routes)
+            end_row = bisect_left(self.messages.times_ns, until_ns)
+            flow_numbers = self.messages.flow_numbers[first_row:end_row]
+            routes_by_flow = {number: self._build_route(flows[number], since_ns) for number in set(flow_numbers)}
+            routes += [routes_by_flow[number] for number in flow_numbers]
         return routes
 
     def _build_route(self, flow: Flow, time_ns: int) -> Route:
         source = self.identities.node_at(flow.source_ip, time_ns)
         target = self.identities.node_at(flow.target_ip, time_ns)
-        watched = self.identities.get_watched_nodes(flow.capture_point)
-        receivers = {target}
+        captured_nodes = self.identities.get_captured_nodes(flow.capture_point)
         if ip_address(flow.target_ip).is_multicast:
             receivers = self.identities.get_nodes_at(time_ns) - {source}
+        else:
+            receivers = {target}
         return Route(
             source=source,
             target=target,
             target_ip=flow.target_ip,
             link=flow.port.link,
             capture_point=flow.capture_point,
-            shows_departure=source in watched,
-            reached=tuple(sorted(receivers & watched)),
+            shows_departure=source in captured_nodes,
+            reached=tuple(sorted(receivers & captured_nodes)),
             is_on_wire=not self.identities.capturing_nodes[flow.capture_point],
         )
 
-    def __iter__(self) -> Iterator[tuple[int, Route, bytes]]:
-        """Iterate over the (time, route, bytes) of all messages, pings, and pongs."""
-        return zip(self.messages.times_ns, self.routes, self.messages.data, strict=True)
+    def __iter__(self) -> Iterator[tuple[int, Route, int, bytes]]:
+        """Iterate over the (time, route, type, bytes) of all messages, pings, and pongs. See `MessageTable`."""
+        return zip(self.messages.times_ns, self.routes, self.messages.types, self.messages.data, strict=True)
 
     def iter_multicasts(self, pattern: re.Pattern[bytes]) -> Iterator[tuple[int, wire.Mcast]]:
         """Yield the (time, message) of the multicasts whose bytes contain a pattern.
@@ -144,29 +140,33 @@ class Traffic:
                 yield self.messages.times_ns[row], message
 
     @cached_property
-    def lost_pings(self) -> list[tuple[int, Route]]:
-        """The (Unix time, route) of the first pong after each series of unanswered pings, in time order."""
-        lost = []
-        unanswered: Counter[tuple[int, int, int, int]] = Counter()
-        for time_ns, route, data in self:
-            if data[1] == knet.PING:
-                unanswered[route.capture_point, route.link, route.source, route.target] += 1
-            elif data[1] == knet.PONG:
-                pings = unanswered.pop((route.capture_point, route.link, route.target, route.source), 0)
-                if pings > 1:
-                    lost.append((time_ns, route))
-        return lost
+    def ping_losses(self) -> list[PingLoss]:
+        """Each series of unanswered pings that ended with a pong, in time order."""
+        losses = []
+        pings_since_pong: Counter[tuple[int, int, int, int]] = Counter()
+        for time_ns, route, packet_type, _ in self:
+            if packet_type == knet.PING:
+                pings_since_pong[route.capture_point, route.link, route.source, route.target] += 1
+            elif packet_type == knet.PONG:
+                reverse_path = (route.capture_point, route.link, route.target, route.source)
+                ping_count = pings_since_pong.pop(reverse_path, 0)
+                if ping_count > 1:  # The pong answers only the last ping.
+                    losses.append(PingLoss(time_ns, route))
+        return losses
 
     @cached_property
     def _multicast_rows(self) -> Sequence[int]:
+        """The row of the first copy of each multicast. All copies have the same header."""
         rows = array("I")
         recent_headers: set[bytes] = set()
-        for row, data in enumerate(self.messages.data):
-            is_multicast = data[3] == wire.MCAST and data[0] != knet.VERSION
-            if not is_multicast or data[: wire.MCAST_SIZE] in recent_headers:
+        for row, packet_type in enumerate(self.messages.types):
+            if packet_type != wire.MCAST:
+                continue
+            header = self.messages.data[row][: wire.MCAST_SIZE]
+            if header in recent_headers:
                 continue
             if len(recent_headers) >= _RECENT_MULTICAST_COUNT:
                 recent_headers.clear()
-            recent_headers.add(data[: wire.MCAST_SIZE])
+            recent_headers.add(header)
             rows.append(row)
         return rows

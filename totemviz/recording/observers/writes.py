@@ -7,9 +7,11 @@ rejoin, the pmxcfs with the highest version leads, and sends the entries that di
 from __future__ import annotations
 
 import re
-from collections import Counter
+from collections import defaultdict
 from collections.abc import Iterator
 from typing import NamedTuple
+
+import msgspec
 
 from totemviz.events.message_contents import ContentReader, Purpose
 from totemviz.events.multicast_dissector import extract_recovered_message, iter_dcdb_messages, iter_file_changes
@@ -19,8 +21,9 @@ from totemviz.protocols.pmxcfs.wire import DCDB_GROUP, DcdbMessageType, DfsmMess
 from totemviz.protocols.totem import wire
 from totemviz.protocols.totem.effects import RingId
 from totemviz.protocols.totem.seq import seq_lt
+from totemviz.recording.observers.findings import Inference
 from totemviz.recording.observers.ring_facts import ObservedRing
-from totemviz.recording.observers.traffic import Inference, Traffic
+from totemviz.recording.observers.traffic import Traffic
 from totemviz.recording.rules import Rule
 from totemviz.sanitize import escape_controls
 from totemviz.units import SECOND
@@ -46,12 +49,44 @@ class _Write(NamedTuple):
         return Inference(time_ns, self.node, Status(Part.CLIENT, state, peers=peers, detail=self.path), Rule.WRITES)
 
 
-class _Sync(NamedTuple):
-    """A synchronization that ended at a Unix time, in which the node `leader` sent at least `updates` entries."""
+class _Sync(msgspec.Struct):
+    """The first synchronization of pmxcfs in a ring that copied any entries.
 
-    time_ns: int
-    leader: int
-    updates: int
+    Attributes:
+        versions: The version of each node's tree before the synchronization, by node ID.
+        updates: The number of entries that the leader is known to have sent.
+        leader: The ID of the node that sent them, or None until the synchronization is complete.
+        end_ns: The Unix time at which the other nodes adopted the entries.
+    """
+
+    versions: dict[int, int] = {}
+    updates: int = 0
+    leader: int | None = None
+    end_ns: int = 0
+
+    def read_versions(self, message: wire.Mcast) -> None:
+        for content in ContentReader().read(message):
+            if content.purpose is Purpose.SYNC_STATE and content.version >= 0:
+                self.versions[message.system_from] = content.version
+
+    def read_updates(self, time_ns: int, message: wire.Mcast) -> None:
+        for body in iter_dcdb_messages(message):
+            match body:
+                case StateMessage(type=DfsmMessageType.UPDATE):
+                    self.updates += 1
+                case StateMessage(type=DfsmMessageType.UPDATE_COMPLETE) if self.updates:
+                    self.leader = message.system_from
+                    self.end_ns = time_ns + 1  # The other nodes can adopt the files only after this packet.
+
+    def describe_updates(self) -> str:
+        """Return a phrase such as "2 changed files". One update is for the root directory, which holds the version."""
+        return format_count(max(1, self.updates - 1), "changed file")
+
+    def compare_versions(self, leader: int, node: int) -> str:
+        """Return a phrase that compares the leader's version with the node's, or "" unless it is known to be higher."""
+        best = self.versions.get(leader, 0)
+        own = self.versions.get(node, best)
+        return f"version {best} instead of {own}" if best > own else ""
 
 
 def find_writes(traffic: Traffic) -> Iterator[Inference]:
@@ -59,14 +94,16 @@ def find_writes(traffic: Traffic) -> Iterator[Inference]:
     observer = _WriteObserver(traffic)
     for time_ns, message in traffic.iter_multicasts(_DCDB_GROUP):
         if message.encapsulated == wire.ORDINARY:
-            yield from observer.read(time_ns, message)
+            yield from observer.read_ordinary(time_ns, message)
         else:
             yield from observer.read_recovered(time_ns, message)
     for ring_id, ring in traffic.rings.by_id.items():
-        yield from observer.settle(ring_id, ring)
+        yield from observer.report_unreplicated_writes(ring)
+        yield from observer.report_sync(ring_id, ring)
 
 
 def _extract_write(time_ns: int, message: wire.Mcast) -> _Write | None:
+    """Return the first change in a message that writes or renames a file other than a routine one, or None."""
     for change in iter_file_changes(message):
         path = change.target or change.path
         if change.operation in (DcdbMessageType.WRITE, DcdbMessageType.RENAME) and not _ROUTINE_PATH.match(path):
@@ -75,19 +112,24 @@ def _extract_write(time_ns: int, message: wire.Mcast) -> _Write | None:
 
 
 class _WriteObserver:
+    """Follows the writes. Pass it all messages, and then call the two `report` methods for each ring in order."""
+
     def __init__(self, traffic: Traffic) -> None:
         self._rings = traffic.rings
         self._last_seqs: dict[tuple[RingId, int], int] = {}
+        """The sequence number of the latest message, by (ring, sender)."""
         self._last_writes: dict[tuple[RingId, int], _Write] = {}
+        """The latest write, by (ring, sender)."""
         self._reported_ns: dict[int, int] = {}
+        """When a write of each node was last reported."""
         self._recovered: set[tuple[RingId, int]] = set()
-        self._updates: Counter[RingId] = Counter()
-        self._versions: dict[tuple[RingId, int], int] = {}
-        self._first_syncs: dict[RingId, _Sync] = {}
+        """The (old ring, sequence number) of each message that was resent during a recovery."""
         self._unreplicated: dict[int, _Write] = {}
+        """The write that no other node received, for each node that hasn't synchronized since it left."""
+        self._syncs: defaultdict[RingId, _Sync] = defaultdict(_Sync)
 
-    def read(self, time_ns: int, message: wire.Mcast) -> Iterator[Inference]:
-        """Read an ordinary message."""
+    def read_ordinary(self, time_ns: int, message: wire.Mcast) -> Iterator[Inference]:
+        """Read a message that belongs to the ring in which it is sent."""
         key = (message.ring_id, message.system_from)
         if key in self._last_seqs and not seq_lt(self._last_seqs[key], message.seq):
             return  # This is a copy or a retransmission.
@@ -102,19 +144,12 @@ class _WriteObserver:
             yield write.report(time_ns, State.FILE_WRITTEN)
 
     def _read_sync(self, time_ns: int, message: wire.Mcast) -> None:
-        ring_id = message.ring_id
-        if ring_id in self._first_syncs:
+        sync = self._syncs[message.ring_id]
+        if sync.leader is not None:
             return
-        for content in () if self._rings.predates_capture(ring_id) else ContentReader().read(message):
-            if content.purpose is Purpose.SYNC_STATE and content.version >= 0:
-                self._versions[ring_id, message.system_from] = content.version
-        for body in iter_dcdb_messages(message):
-            match body:
-                case StateMessage(type=DfsmMessageType.UPDATE):
-                    self._updates[ring_id] += 1
-                case StateMessage(type=DfsmMessageType.UPDATE_COMPLETE) if self._updates[ring_id]:
-                    adopted_ns = time_ns + 1  # The other nodes can adopt the files only after this packet.
-                    self._first_syncs[ring_id] = _Sync(adopted_ns, message.system_from, self._updates[ring_id])
+        if not self._rings.predates_capture(message.ring_id):
+            sync.read_versions(message)
+        sync.read_updates(time_ns, message)
 
     def read_recovered(self, time_ns: int, wrapper: wire.Mcast) -> Iterator[Inference]:
         """Read a message of an old ring that a node resends during recovery."""
@@ -125,49 +160,52 @@ class _WriteObserver:
         if write := _extract_write(time_ns, message):
             yield write.report(time_ns + 1, State.WRITE_RECOVERED, (wrapper.system_from,))  # This follows the packet.
 
-    def settle(self, ring_id: RingId, ring: ObservedRing) -> Iterator[Inference]:
-        """Yield the statuses that a new ring implies for earlier writes.
-
-        Call this for each ring in order, after `read`.
-        """
+    def report_unreplicated_writes(self, ring: ObservedRing) -> Iterator[Inference]:
+        """Yield a status for each write that a new ring lacks because its sender has left."""
         for old_ring, survivors in ring.origins.items():
             write = self._find_unreplicated_write(ring, old_ring, survivors)
             if write is not None and self._unreplicated.get(write.node) != write:
                 self._unreplicated[write.node] = write
                 yield write.report(ring.first_ns, State.WRITE_UNREPLICATED)
-        if ring_id in self._first_syncs:
-            yield from self._settle_sync(ring_id, ring, self._first_syncs[ring_id])
 
     def _find_unreplicated_write(self, ring: ObservedRing, old_ring: RingId, survivors: list[int]) -> _Write | None:
         """Return the last write of the only node that left a ring, if no survivor has it."""
-        gone = set(self._rings.get_members(old_ring)) - set(survivors)
-        if len(gone) != 1 or not ring.forwarded_ns:
+        departed = set(self._rings.get_members(old_ring)) - set(survivors)
+        if len(departed) != 1 or not ring.forwarded_ns:
             return None
-        write = self._last_writes.get((old_ring, gone.pop()))
+        write = self._last_writes.get((old_ring, departed.pop()))
         if write is None or (old_ring, write.seq) in self._recovered:
             return None
-        return write if all(seq_lt(ring.entries[node].aru, write.seq) for node in survivors) else None
+        is_missing_everywhere = all(seq_lt(ring.entries[node].aru, write.seq) for node in survivors)
+        return write if is_missing_everywhere else None
 
-    def _settle_sync(self, ring_id: RingId, ring: ObservedRing, sync: _Sync) -> Iterator[Inference]:
-        sides = list(ring.origins.values())
-        writes = [self._unreplicated.pop(node) for node in ring.members if node in self._unreplicated]
-        # The updates don't name their receivers, so these are known only if two sides merge.
-        if len(sides) != 2:
+    def report_sync(self, ring_id: RingId, ring: ObservedRing) -> Iterator[Inference]:
+        """Yield the statuses of the nodes that copied the leader's files, and the fate of each unreplicated write."""
+        sync = self._syncs[ring_id]
+        leader = sync.leader
+        if leader is None:
             return
-        followers, leaders = sorted(sides, key=lambda side: sync.leader in side)
-        lost = [write for write in writes if write.node in followers]
-        is_overwritten = bool(lost) or len(followers) > len(leaders)
-        state = State.TREE_REPLACED if is_overwritten else State.CAUGHT_UP
-        # One update is for the root directory, which holds the version.
-        files = format_count(max(1, sync.updates - 1), "changed file")
-        if lost:
-            yield from self._report_missed_writes(ring, leaders, followers)
+        writes = [self._unreplicated.pop(node) for node in ring.members if node in self._unreplicated]
+        partitions = list(ring.origins.values())
+        # The updates don't name their receivers, so these are known only if two partitions merge.
+        if len(partitions) != 2:
+            return
+        followers, leader_partition = sorted(partitions, key=lambda partition: leader in partition)
+
+        lost_writes = [write for write in writes if write.node in followers]
+        if lost_writes:
+            yield from self._report_missed_writes(ring, leader_partition, followers)
         for node in followers:
-            detail = self._compare_versions(ring_id, sync.leader, node) if is_overwritten else files
-            status = Status(Part.REPLICATION, state, peers=(sync.leader,), detail=detail)
-            yield Inference(sync.time_ns, node, status, Rule.WRITES)
+            if lost_writes or len(followers) > len(leader_partition):
+                state = State.TREE_REPLACED
+                detail = sync.compare_versions(leader, node)
+            else:
+                state = State.CAUGHT_UP
+                detail = sync.describe_updates()
+            status = Status(Part.REPLICATION, state, peers=(leader,), detail=detail)
+            yield Inference(sync.end_ns, node, status, Rule.WRITES)
         for write in writes:
-            yield write.report(sync.time_ns, State.WRITE_LOST if write in lost else State.WRITE_RESTORED)
+            yield write.report(sync.end_ns, State.WRITE_LOST if write in lost_writes else State.WRITE_RESTORED)
 
     def _report_missed_writes(self, ring: ObservedRing, writers: list[int], absent: list[int]) -> Iterator[Inference]:
         """Yield a `WRITE_MISSED` status for each writer's last write in its previous ring.
@@ -177,9 +215,3 @@ class _WriteObserver:
         for node in writers:
             if write := self._last_writes.get((ring.entries[node].ring_id, node)):
                 yield write.report(write.time_ns, State.WRITE_MISSED, tuple(absent))
-
-    def _compare_versions(self, ring_id: RingId, leader: int, node: int) -> str:
-        """Return a phrase that compares the leader's version with the node's, or "" unless it is known to be higher."""
-        best = self._versions.get((ring_id, leader), 0)
-        own = self._versions.get((ring_id, node), best)
-        return f"version {best} instead of {own}" if best > own else ""

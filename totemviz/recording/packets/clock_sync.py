@@ -10,10 +10,11 @@ from __future__ import annotations
 from array import array
 from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
-from itertools import pairwise, product
+from itertools import pairwise, product, zip_longest
 from operator import attrgetter
-from typing import NamedTuple
 from zlib import crc32
+
+import msgspec
 
 from totemviz.fileio.input_streams import InputSource, InputWarning, ignore_progress
 from totemviz.formatting import format_time_of_day
@@ -38,7 +39,7 @@ SAMPLING_THRESHOLD_BYTES = 8 << 20
 _UNBOUNDED_NS = 1 << 62
 
 
-class _SharedDatagram(NamedTuple):
+class _SharedDatagram(msgspec.Struct, gc=False):
     """A datagram that appears in two captures.
 
     Attributes:
@@ -52,8 +53,26 @@ class _SharedDatagram(NamedTuple):
     is_incoming: bool
 
 
+class _Sighting(msgspec.Struct, gc=False):
+    """The frame number and the IP addresses of a datagram in one capture."""
+
+    frame: int
+    source: str
+    target: str
+
+
 class _CaptureIndex:
-    """The timestamps of all frames in a capture, and an index of its datagrams by content."""
+    """The timestamps of all frames in a capture, and an index of its datagrams by content.
+
+    Args:
+        capture: The capture, which is read in a separate pass.
+        offsets: The corrections to apply while reading. The default keeps all timestamps as they are. If this is empty,
+            `Capture` corrects backward jumps.
+        on_read: Called regularly with the number of bytes that were read since the previous call.
+
+    Attributes:
+        times_ns: The Unix time of each frame, by frame number.
+    """
 
     def __init__(
         self,
@@ -63,62 +82,68 @@ class _CaptureIndex:
     ) -> None:
         self.capture = capture
         self.times_ns = array("q")
-        self._seen: dict[int, tuple[int, str, str]] = {}
+        self._sightings: dict[int, _Sighting] = {}
+        """The sampled datagrams that occur only once, by a hash of their content."""
+
         source = InputSource.coerce(capture.source)
-        repeated = set()
-        sample_interval = 1 + source.size // SAMPLING_THRESHOLD_BYTES
         # A separate source, so that this pass doesn't count toward the progress of the main pass.
         copy = InputSource(source.path, source.name, source.mtime_s, source.content)
         copy.progress = on_read
         reader = Capture(copy)
         reader.clock_offsets = offsets
+        self._read(reader, sample_interval=1 + source.size // SAMPLING_THRESHOLD_BYTES)
+
+    def _read(self, reader: Capture, sample_interval: int) -> None:
+        repeated = set()
         for datagram in reader.iter_datagrams():
-            self.times_ns.extend([datagram.time_ns] * (datagram.frame + 1 - len(self.times_ns)))
+            # A frame without a datagram gets the time of the next datagram.
+            new_frames = datagram.frame + 1 - len(self.times_ns)
+            self.times_ns.extend([datagram.time_ns] * new_frames)
             if crc32(datagram.payload) % sample_interval == 0:
                 key = hash((datagram.payload, datagram.source_ip, datagram.target_ip))
-                first = self._seen.setdefault(key, (datagram.frame, datagram.source_ip, datagram.target_ip))
-                if datagram.time_ns - self.times_ns[first[0]] > DUPLICATE_WINDOW_NS:
+                sighting = _Sighting(datagram.frame, datagram.source_ip, datagram.target_ip)
+                first = self._sightings.setdefault(key, sighting)
+                if datagram.time_ns - self.times_ns[first.frame] > DUPLICATE_WINDOW_NS:
                     repeated.add(key)
         for key in repeated:
-            del self._seen[key]
+            del self._sightings[key]
 
     def measure_offsets(self, other: _CaptureIndex) -> list[ClockOffset]:
         """Return the offsets of this clock from another, or an empty list if they share no datagrams.
 
         As a side effect, set `local_address` on both captures.
         """
-        matches = sorted(
-            (frame, self.times_ns[frame] - other.times_ns[other_entry[0]], source, target)
-            for key, (frame, source, target) in self._seen.items()
-            if (other_entry := other._seen.get(key)) is not None
-        )
-        arriving: Counter[tuple[str, str]] = Counter()
-        last_ns: dict[tuple[str, str], int] = {}
-        for _, offset_ns, source, target in matches:  # Incoming datagrams have a larger offset than outgoing ones.
-            back_ns = last_ns.get((target, source), offset_ns)
-            arriving[source, target] += (offset_ns > back_ns) - (offset_ns < back_ns)
-            last_ns[source, target] = offset_ns
-        if arriving:
-            other.capture.local_address, self.capture.local_address = max(arriving, key=arriving.__getitem__)
-        shared = [_SharedDatagram(frame, ns, arriving[a, b] > arriving[b, a]) for frame, ns, a, b in matches]
-        return [
-            *self._iter_offsets(
-                [segment for segment in _split_by_offset(shared) if len(segment) >= MIN_SEGMENT_DATAGRAMS]
-            )
-        ]
+        matches = []
+        for key, sighting in self._sightings.items():
+            if twin := other._sightings.get(key):
+                matches.append((sighting, self.times_ns[sighting.frame] - other.times_ns[twin.frame]))
+
+        scores = _score_directions(matches)
+        if scores:
+            incoming_direction = max(scores, key=scores.__getitem__)
+            other.capture.local_address, self.capture.local_address = incoming_direction
+
+        shared = []
+        for sighting, offset_ns in matches:
+            is_incoming = scores[sighting.source, sighting.target] > scores[sighting.target, sighting.source]
+            shared.append(_SharedDatagram(sighting.frame, offset_ns, is_incoming))
+        segments = [segment for segment in _split_by_offset(shared) if len(segment) >= MIN_SEGMENT_DATAGRAMS]
+        return list(self._iter_offsets(segments))
 
     def _iter_offsets(self, segments: Sequence[Sequence[_SharedDatagram]]) -> Iterator[ClockOffset]:
+        """Yield the offset of each segment, with the frame from which it applies."""
         previous: Sequence[_SharedDatagram] = ()
         for segment in segments:
             ahead_ns = _estimate_offset(segment)
-            since = 0
-            if previous:  # Earlier datagrams in the same direction as the first outlier still had the old offset.
-                last = max(
-                    (datagram.frame for datagram in previous if datagram.is_incoming == segment[0].is_incoming),
-                    default=previous[0].frame,
-                )
-                since = self._find_clock_step(last, segment[0].frame, ahead_ns - _estimate_offset(previous))
-            yield ClockOffset(since, ahead_ns)
+            since_frame = 0
+            if previous:
+                # Earlier datagrams in the same direction as the first outlier still had the old offset.
+                outlier = segment[0]
+                old_frames = (datagram.frame for datagram in previous if datagram.is_incoming == outlier.is_incoming)
+                last_old_frame = max(old_frames, default=previous[0].frame)
+                step_ns = ahead_ns - _estimate_offset(previous)
+                since_frame = self._find_clock_step(last_old_frame, outlier.frame, step_ns)
+            yield ClockOffset(since_frame, ahead_ns)
             previous = segment
 
     def _find_clock_step(self, last: int, first: int, by_ns: int) -> int:
@@ -134,19 +159,22 @@ class _CaptureIndex:
     def _get_frame_interval_ns(self, frame: int) -> int:
         return self.times_ns[frame] - self.times_ns[frame - 1]
 
-    def count_disagreements(self, others: Sequence[_CaptureIndex]) -> tuple[int, int]:
-        """Return (steps of this clock that others reveal, number of other clocks that differ from it)."""
-        was_set = differs = 0
-        for other in others:
-            steps = other.measure_offsets(self)
-            differs += any(abs(step.ahead_ns) > MAX_NORMAL_OFFSET_NS for step in steps)
-            for before, step in pairwise(steps):
-                by_ns = step.ahead_ns - before.ahead_ns
-                was_set += (
-                    abs(by_ns) > MAX_NORMAL_OFFSET_NS
-                    and abs(other._get_frame_interval_ns(step.frame)) < abs(by_ns) // 2
-                )
-        return was_set, differs
+    def count_disagreements(self, indexes: Sequence[_CaptureIndex]) -> tuple[int, int]:
+        """Return (steps of this clock that the other captures reveal, number of other clocks that differ from it)."""
+        own_steps = 0
+        differing_clocks = 0
+        for other in indexes:
+            if other is self:
+                continue
+            offsets = other.measure_offsets(self)
+            if any(abs(offset.ahead_ns) > MAX_NORMAL_OFFSET_NS for offset in offsets):
+                differing_clocks += 1
+            for before, after in pairwise(offsets):
+                step_ns = abs(after.ahead_ns - before.ahead_ns)
+                is_other_steady = abs(other._get_frame_interval_ns(after.frame)) < step_ns // 2
+                if step_ns > MAX_NORMAL_OFFSET_NS and is_other_steady:
+                    own_steps += 1
+        return own_steps, differing_clocks
 
     def apply_offsets(self, steps: Sequence[ClockOffset]) -> None:
         """Correct the indexed timestamps, and those of the datagrams that the capture yields later."""
@@ -159,28 +187,28 @@ class _CaptureIndex:
 
 def synchronize_clocks(
     captures: Sequence[Capture], on_read: Callable[[int], object] = ignore_progress
-) -> Iterator[InputWarning]:
-    """Align the captures to the clock that most of them share, and yield a warning for each bad clock.
+) -> list[InputWarning]:
+    """Align the captures to the clock that most of them share, and return a warning for each bad clock.
 
-    This sets `clock_offsets` and `local_address` on the captures, so call it before you read their datagrams. Nothing
-    happens until the result is iterated. If any capture is a pipe, no clock is corrected, because a pipe can be read
-    only once. `on_read` is called regularly with the number of bytes that were read since the previous call.
+    This sets `clock_offsets` and `local_address` on the captures, so call it before you read their datagrams. If any
+    capture is a pipe, no clock is corrected, because a pipe can be read only once. `on_read` is called regularly with
+    the number of bytes that were read since the previous call.
     """
     are_all_files = all(InputSource.coerce(capture.source).size for capture in captures)
     if len({capture.capture_point for capture in captures}) < 2 or not are_all_files:
-        return
+        return []
     waiting = [_CaptureIndex(capture, on_read=on_read) for capture in sorted(captures, key=attrgetter("file"))]
-    reference = min(
-        waiting, key=lambda file: file.count_disagreements([other for other in waiting if other is not file])
-    )
+    reference = min(waiting, key=lambda index: index.count_disagreements(waiting))
     waiting.remove(reference)
-    synchronized = [_CaptureIndex(reference.capture, ()) if reference.was_set_back else reference]
-    while match := _find_measurable(waiting, synchronized):
-        file, steps = match
-        waiting.remove(file)
-        synchronized.append(file)
-        file.apply_offsets(steps)
-        yield from _iter_clock_warnings(file, reference, steps)
+    synchronized = [_CaptureIndex(reference.capture, offsets=()) if reference.was_set_back else reference]
+    warnings: list[InputWarning] = []
+    while measurable := _find_measurable(waiting, synchronized):
+        index, offsets = measurable
+        waiting.remove(index)
+        synchronized.append(index)
+        index.apply_offsets(offsets)
+        warnings += _iter_clock_warnings(index, reference, offsets)
+    return warnings
 
 
 def _find_measurable(
@@ -194,40 +222,66 @@ def _find_measurable(
 
 
 def _iter_clock_warnings(
-    file: _CaptureIndex, reference: _CaptureIndex, steps: list[ClockOffset]
+    index: _CaptureIndex, reference: _CaptureIndex, offsets: list[ClockOffset]
 ) -> Iterator[InputWarning]:
-    ends = [*(f" until {format_time_of_day(file.times_ns[step.frame])}" for step in steps[1:]), ""]
-    for (_, ahead_ns), until in zip(steps, ends, strict=True):
-        if abs(ahead_ns) > MAX_NORMAL_OFFSET_NS:
-            difference = f"{abs(ahead_ns) / SECOND:.1f} s {'ahead of' if ahead_ns > 0 else 'behind'}"
-            message = f"The clock in the first capture is {difference} the second{until}, so its times were adjusted."
-            yield InputWarning(f"{file.capture.file}, {reference.capture.file}", message, is_damage=False)
+    for offset, following in zip_longest(offsets, offsets[1:]):
+        if abs(offset.ahead_ns) <= MAX_NORMAL_OFFSET_NS:
+            continue
+        direction = "ahead of" if offset.ahead_ns > 0 else "behind"
+        difference = f"{abs(offset.ahead_ns) / SECOND:.1f} s {direction}"
+        until = f" until {format_time_of_day(index.times_ns[following.frame])}" if following else ""
+        message = f"The clock in the first capture is {difference} the second{until}, so its times were adjusted."
+        yield InputWarning(f"{index.capture.file}, {reference.capture.file}", message, is_damage=False)
+
+
+def _score_directions(matches: list[tuple[_Sighting, int]]) -> Counter[tuple[str, str]]:
+    """Return a score for each (source, target) of the (datagram, offset) pairs. Incoming traffic scores higher.
+
+    An incoming datagram has a larger offset than the previous datagram in the opposite direction.
+    """
+    scores: Counter[tuple[str, str]] = Counter()
+    last_offsets_ns: dict[tuple[str, str], int] = {}
+    for sighting, offset_ns in matches:
+        direction = (sighting.source, sighting.target)
+        opposite_ns = last_offsets_ns.get((sighting.target, sighting.source), offset_ns)
+        scores.setdefault(direction, 0)
+        if offset_ns > opposite_ns:
+            scores[direction] += 1
+        elif offset_ns < opposite_ns:
+            scores[direction] -= 1
+        last_offsets_ns[direction] = offset_ns
+    return scores
 
 
 def _split_by_offset(shared: Sequence[_SharedDatagram]) -> Iterator[list[_SharedDatagram]]:
-    """Split the shared datagrams into consecutive segments that each fit a single clock offset."""
+    """Split the shared datagrams into consecutive segments that each fit a single clock offset.
+
+    An incoming datagram is an upper bound for the clock offset, and an outgoing datagram is a lower bound.
+    """
     segment: list[_SharedDatagram] = []
     low_ns = -_UNBOUNDED_NS
     high_ns = _UNBOUNDED_NS
     for datagram in shared:
-        low_ns, high_ns = (
-            (low_ns, min(high_ns, datagram.offset_ns))
-            if datagram.is_incoming
-            else (max(low_ns, datagram.offset_ns), high_ns)
-        )
-        if low_ns - high_ns > TIMESTAMP_JITTER_NS:
+        violation_ns = low_ns - datagram.offset_ns if datagram.is_incoming else datagram.offset_ns - high_ns
+        if violation_ns > TIMESTAMP_JITTER_NS:
             yield segment
             segment = []
-            low_ns, high_ns = (
-                (-_UNBOUNDED_NS, datagram.offset_ns) if datagram.is_incoming else (datagram.offset_ns, _UNBOUNDED_NS)
-            )
+            low_ns = -_UNBOUNDED_NS
+            high_ns = _UNBOUNDED_NS
+        if datagram.is_incoming:
+            high_ns = min(high_ns, datagram.offset_ns)
+        else:
+            low_ns = max(low_ns, datagram.offset_ns)
         segment.append(datagram)
     yield segment
 
 
 def _estimate_offset(segment: Sequence[_SharedDatagram]) -> int:
     """Return the offset that equalizes the latency in both directions, or 0 if it is within jitter."""
-    high_ns = min((datagram.offset_ns for datagram in segment if datagram.is_incoming), default=_UNBOUNDED_NS)
-    low_ns = max((datagram.offset_ns for datagram in segment if not datagram.is_incoming), default=high_ns)
-    high_ns = min(high_ns, low_ns) if high_ns == _UNBOUNDED_NS else high_ns
-    return 0 if low_ns - TIMESTAMP_JITTER_NS <= 0 <= high_ns + TIMESTAMP_JITTER_NS else (high_ns + low_ns) // 2
+    incoming_ns = [datagram.offset_ns for datagram in segment if datagram.is_incoming]
+    outgoing_ns = [datagram.offset_ns for datagram in segment if not datagram.is_incoming]
+    # If all datagrams have the same direction, their one bound serves as both.
+    high_ns = min(incoming_ns) if incoming_ns else max(outgoing_ns)
+    low_ns = max(outgoing_ns, default=high_ns)
+    might_be_zero = low_ns - TIMESTAMP_JITTER_NS <= 0 <= high_ns + TIMESTAMP_JITTER_NS
+    return 0 if might_be_zero else (high_ns + low_ns) // 2

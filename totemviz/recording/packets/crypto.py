@@ -24,6 +24,8 @@ CIPHER_KEY_SIZES = {"aes256": 32, "aes192": 24, "aes128": 16, "none": 0}
 """The AES key size of each cipher, in bytes."""
 
 _AES_BLOCK_SIZE = 16
+_HMAC_INNER_PAD = 0x36  # The pads are defined in RFC 2104.
+_HMAC_OUTER_PAD = 0x5C
 
 
 def create_decryptor(key: bytes) -> Callable[[bytes], bytes]:
@@ -52,8 +54,10 @@ class _CipherSuite:
         self._hash = getattr(hashlib, digest)
         self._signature_size = HASH_SIZES[digest]
         block_size = self._hash().block_size
-        secret = (key if len(key) <= block_size else self._hash(key).digest()).ljust(block_size, b"\0")
-        self._inner, self._outer = (bytes(byte ^ pad for byte in secret) for pad in (0x36, 0x5C))
+        secret = key if len(key) <= block_size else self._hash(key).digest()
+        secret = secret.ljust(block_size, b"\0")
+        self._inner = bytes(byte ^ _HMAC_INNER_PAD for byte in secret)
+        self._outer = bytes(byte ^ _HMAC_OUTER_PAD for byte in secret)
 
     def verify_and_decrypt(self, datagram: bytes) -> bytes | None:
         """Return the knet packet in a datagram, or None if the datagram doesn't match this suite.
@@ -76,7 +80,10 @@ class _CipherSuite:
         if (len(datagram) - self._signature_size) % _AES_BLOCK_SIZE:
             return b""
         plaintext = self._decryptor(datagram[: -self._signature_size])
-        return plaintext[_AES_BLOCK_SIZE : -plaintext[-1]] if plaintext else b""
+        if not plaintext:
+            return b""
+        padding_size = plaintext[-1]
+        return plaintext[_AES_BLOCK_SIZE:-padding_size]
 
     @cached_property
     def _decryptor(self) -> Callable[[bytes], bytes]:

@@ -31,7 +31,7 @@ def iter_decrypted_packets(
         CaptureError: A file can't be read, or isn't a capture.
     """
     captures = [Capture(path) for path in paths]
-    [*synchronize_clocks(captures)]
+    synchronize_clocks(captures)
     for _, datagram in merge_captures(captures):
         if not since_ns <= datagram.time_ns <= until_ns:
             continue
@@ -51,8 +51,8 @@ def _describe_payload(data: bytes) -> str:
         knet_packet = knet.decode_knet_packet(data)
     except knet.KnetError as error:
         return str(error)
-    return knet_packet.control_type or (
-        describe_totem_message(knet_packet.data)
-        if knet_packet.fragment_count == 1
-        else f"fragment {knet_packet.fragment_number} of {knet_packet.fragment_count} of message {knet_packet.seq}"
-    )
+    if knet_packet.control_type:
+        return knet_packet.control_type
+    if knet_packet.fragment_count > 1:
+        return f"fragment {knet_packet.fragment_number} of {knet_packet.fragment_count} of message {knet_packet.seq}"
+    return describe_totem_message(knet_packet.data)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import struct
 from importlib import import_module
 
@@ -10,23 +11,41 @@ import msgspec
 from totemviz.errors import UserError
 
 VERSION = 1
-DATA = 0
-CONTROL_TYPES = {0x81: "ping", 0x82: "pong", 0x83: "pmtud", 0x84: "pmtud_reply"}
-"""The names of knet's own control packets, by packet type. They never reach Totem."""
+VERSION_PREFIX = bytes((VERSION,))
+"""The first byte of every unencrypted packet."""
 
-DATA_PREFIX = bytes((VERSION, DATA))
-UNFRAGMENTED_HEADER_TAILS = (bytes((0, 0, 0, 1, 0, 0)), bytes((0, 0, 1, 1, 0, 0)))
-"""The header endings of an uncompressed, unfragmented data packet, for unicast and for broadcast."""
-_DATA_HEADER = struct.Struct(">BBHBBHBBBBBb")
-_MIN_PACKET_SIZE = 9
+DATA = 0
 PING = 0x81
 PONG = 0x82
-LINK_ID_OFFSET = 6
-"""The offset of the link number in a ping or pong."""
-STAMP_OFFSET = 7
-"""The offset of the rest of a ping, which starts with the sender's time, and which the pong echoes."""
-_HEARTBEAT_TYPES = (PING, PONG)
+HEARTBEAT_TYPES = (PING, PONG)
+CONTROL_TYPES = {PING: "ping", PONG: "pong", 0x83: "pmtud", 0x84: "pmtud_reply"}
+"""The names of knet's own control packets, by packet type. They never reach Totem."""
+
+# The fields of every packet
+_MIN_PACKET_SIZE = 9
+_VERSION_OFFSET = 0
+_TYPE_OFFSET = 1
+_HOST_FIELD = slice(2, 4)
+_PADDING_OFFSET = 5
+
+# The fields of a ping or pong
 _PING_SIZE = 26
+_LINK_ID_OFFSET = 6
+_ECHOED_FIELDS = slice(7, None)
+_PING_SEQ_FIELD = slice(23, 25)
+
+# The fields of a data packet
+_DATA_PADDING_OFFSET = 9
+_CHANNEL_OFFSET = 13
+_DATA_HEADER = struct.Struct(">2xH2xHB2xBBx")
+"""The sender, the sequence number, the compression model, the number of fragments, and the fragment's number."""
+
+_SIMPLE_DATA_HEADER = re.compile(rb"\x01\x00.{6}\x00\x00[\x00\x01]\x01\x00\x00", re.DOTALL)
+"""The header of a data packet that is neither compressed nor fragmented, for unicast or for broadcast."""
+_HOST_AND_SEQ = struct.Struct(">2xH2xH")
+
+_COMPRESSION_MODULES = {1: "zlib", 2: "lz4.block", 3: "lz4.block", 4: "lzallright", 5: "lzma", 6: "bz2", 7: "zstandard"}
+"""The Python module that implements each compression model."""
 
 MAX_SEQ_REORDERING = 64
 SEQ_WRAP_THRESHOLD = 0x8000
@@ -76,19 +95,35 @@ class KnetPacket(msgspec.Struct, frozen=True, gc=False):
     compression_model: int = 0
 
 
+def peek_type(packet: bytes) -> int:
+    """Read the type in the header of an unencrypted knet packet, such as `DATA` or `PING`."""
+    return packet[_TYPE_OFFSET]
+
+
 def is_knet_packet(payload: bytes) -> bool:
     """Return whether a UDP payload is an unencrypted knet packet, judging by its header.
 
     About one in 2^32 encrypted packets passes this check by chance.
     """
-    if len(payload) < _MIN_PACKET_SIZE or payload[0] != VERSION or payload[5]:
+    if len(payload) < _MIN_PACKET_SIZE or payload[_VERSION_OFFSET] != VERSION or payload[_PADDING_OFFSET]:
         return False
-    kind = payload[1]
-    if kind in _HEARTBEAT_TYPES:
+    packet_type = payload[_TYPE_OFFSET]
+    if packet_type in HEARTBEAT_TYPES:
         return len(payload) == _PING_SIZE
-    if kind == DATA:
-        return len(payload) > _DATA_HEADER.size and not payload[9] and not payload[13]
-    return kind in CONTROL_TYPES
+    if packet_type == DATA:
+        return len(payload) > _DATA_HEADER.size and payload[_DATA_PADDING_OFFSET] == payload[_CHANNEL_OFFSET] == 0
+    return packet_type in CONTROL_TYPES
+
+
+def unpack_simple_message(packet: bytes) -> tuple[int, int, bytes] | None:
+    """Return the (sender, sequence number, message) of a packet that has a whole, uncompressed message, or else None.
+
+    Almost all packets are of this kind, and this is faster than `decode_knet_packet`.
+    """
+    if not _SIMPLE_DATA_HEADER.match(packet):
+        return None
+    host, seq = _HOST_AND_SEQ.unpack_from(packet)
+    return host, seq, packet[_DATA_HEADER.size :]
 
 
 def decode_knet_packet(payload: bytes) -> KnetPacket:
@@ -97,15 +132,18 @@ def decode_knet_packet(payload: bytes) -> KnetPacket:
     Raises:
         KnetError: The fragment numbers are invalid, or the compressed data is corrupt.
     """
-    if payload[1] != DATA:
-        return KnetPacket(int.from_bytes(payload[2:4], "big"), CONTROL_TYPES[payload[1]], payload[LINK_ID_OFFSET])
-    _, _, host, _, _, seq, model, _, _, fragment_count, number, _ = _DATA_HEADER.unpack_from(payload)
-    if fragment_count == 0 or number > fragment_count or (fragment_count > 1 and number == 0):
-        raise KnetError(f"invalid knet fragment number: {number} of {fragment_count}")
+    packet_type = peek_type(payload)
+    if packet_type != DATA:
+        host = int.from_bytes(payload[_HOST_FIELD], "big")
+        return KnetPacket(host, CONTROL_TYPES[packet_type], read_link_id(payload))
+    host, seq, model, count, number = _DATA_HEADER.unpack_from(payload)
+    is_fragment = count > 1
+    if count == 0 or number > count or (is_fragment and number == 0):
+        raise KnetError(f"invalid knet fragment number: {number} of {count}")
     data = payload[_DATA_HEADER.size :]
-    return KnetPacket(
-        host, "", 0, seq, fragment_count, number, data if fragment_count > 1 else decompress(data, model), model
-    )
+    if not is_fragment:
+        data = decompress(data, model)
+    return KnetPacket(host, seq=seq, fragment_count=count, fragment_number=number, data=data, compression_model=model)
 
 
 def detect_signature_size(payload: bytes) -> int:
@@ -114,8 +152,10 @@ def detect_signature_size(payload: bytes) -> int:
     Such packets occur with `crypto_cipher: none`. The result is 0 for any other UDP payload.
     """
     size = len(payload) - _PING_SIZE
-    is_signed = size in HASH_SIZES.values() and payload[1] in _HEARTBEAT_TYPES and is_knet_packet(payload[:_PING_SIZE])
-    return size if is_signed else 0
+    if size not in HASH_SIZES.values():
+        return 0
+    is_heartbeat = peek_type(payload) in HEARTBEAT_TYPES and is_knet_packet(payload[:_PING_SIZE])
+    return size if is_heartbeat else 0
 
 
 def decompress(data: bytes, model: int) -> bytes:
@@ -132,21 +172,21 @@ def decompress(data: bytes, model: int) -> bytes:
     """
     if model == 0:
         return data
-    names = {1: "zlib", 2: "lz4.block", 3: "lz4.block", 4: "lzallright", 5: "lzma", 6: "bz2", 7: "zstandard"}
-    if model not in names:
+    if model not in _COMPRESSION_MODULES:
         raise KnetError(f"unknown knet compression model {model}")
+    module_name = _COMPRESSION_MODULES[model]
     try:
-        library = import_module(names[model])
-        match model:
-            case 1:
+        library = import_module(module_name)
+        match module_name:
+            case "zlib":
                 decompressed = library.decompressobj().decompress(data, MAX_MESSAGE_SIZE)
-            case 2 | 3:
+            case "lz4.block":
                 decompressed = library.decompress(data, uncompressed_size=MAX_MESSAGE_SIZE)
-            case 4:
+            case "lzallright":
                 decompressed = library.LZOCompressor.decompress(data, MAX_MESSAGE_SIZE)
-            case 5:
+            case "lzma":
                 decompressed = library.LZMADecompressor().decompress(data, MAX_MESSAGE_SIZE)
-            case 6:
+            case "bz2":
                 decompressed = library.BZ2Decompressor().decompress(data, MAX_MESSAGE_SIZE)
             case _:
                 decompressed = library.ZstdDecompressor().decompress(data, max_output_size=MAX_MESSAGE_SIZE)
@@ -195,4 +235,14 @@ def is_restart(last_seq: int, seq: int) -> bool:
 
 def read_ping_seq(ping: bytes) -> int:
     """Return the sequence number in a ping, which is that of the last data packet that its sender sent."""
-    return int.from_bytes(ping[23:25], "big")
+    return int.from_bytes(ping[_PING_SEQ_FIELD], "big")
+
+
+def read_link_id(packet: bytes) -> int:
+    """Return the number of the link that a control packet refers to."""
+    return packet[_LINK_ID_OFFSET]
+
+
+def read_echoed_bytes(packet: bytes) -> bytes:
+    """Return the part of a ping or pong that is the same in both, which starts with the time of the ping."""
+    return packet[_ECHOED_FIELDS]

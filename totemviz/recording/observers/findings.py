@@ -1,0 +1,33 @@
+"""The results that the observers report to `event_builder`."""
+
+from __future__ import annotations
+
+from typing import NamedTuple
+
+from totemviz.events.events import Body
+from totemviz.recording.rules import Rule
+
+
+class Inference(NamedTuple):
+    """An event on `node` (or `WORLD`) at the Unix time `time_ns`, which follows from the packets by `rule`.
+
+    To place an event just after the packet that shows it, an observer adds 1 ns to the time of the packet.
+    """
+
+    time_ns: int
+    node: int
+    body: Body
+    rule: Rule
+
+
+class Drop(NamedTuple):
+    """A copy of a message that `source` sent at the Unix time `time_ns`, and that never reached `target`.
+
+    `knet_seq` is the knet sequence number of its packet, or 0 if it has none or wasn't captured.
+    """
+
+    time_ns: int
+    source: int
+    target: int
+    knet_seq: int
+    data: bytes
