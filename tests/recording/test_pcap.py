@@ -125,6 +125,13 @@ def test_non_udp_and_incomplete_frames_are_skipped(tmp_path: Path) -> None:
 # Corrupt files
 
 
+def test_frame_of_a_known_flow_can_end_anywhere(tmp_path: Path) -> None:
+    frame = wrap_in_ethernet(PACKET)
+    truncated_frames = [frame[:size] for size in range(len(frame))]
+    path = write_frames(tmp_path / "a", [(0, data) for data in (frame, *truncated_frames, frame)])
+    assert len(read_payloads(path)) == 2
+
+
 def test_truncation_inside_a_record_gives_a_warning(tmp_path: Path) -> None:
     path = write_frames(tmp_path / "a", [(0, wrap_in_ethernet(PACKET))] * 2)
     record = (len(path.read_bytes()) - 24) // 2

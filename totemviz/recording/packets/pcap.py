@@ -34,6 +34,7 @@ _MAX_RECORD_SIZE = 1 << 24  # No link has larger frames, so a larger size means 
 _PROGRESS_INTERVAL_FRAMES = 2048
 _MAX_CLOCK_WARNINGS = 5
 _UDP_HEADER_SIZE = 8
+_UDP_LENGTH = struct.Struct(">4xH")
 
 
 class CaptureError(UserError):
@@ -134,8 +135,11 @@ class Capture:
             if udp is None:
                 continue
             (source, source_port, target, target_port), data, offset = udp
-            # The length is 0 with segmentation offload.
-            size = data[offset + 4] << 8 | data[offset + 5] or len(data) - offset
+            try:
+                (stated_size,) = _UDP_LENGTH.unpack_from(data, offset)
+            except struct.error:
+                continue  # The frame ends inside the UDP header.
+            size = stated_size or len(data) - offset  # The stated size is 0 with segmentation offload.
             if offset + size > len(data):
                 self.truncated[target_port] += 1
                 self.snapshot_length = max(self.snapshot_length, len(frame))
