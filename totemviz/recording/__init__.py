@@ -9,7 +9,7 @@ observed stays unknown.
 - `observers` identifies the nodes and infers events from their packets.
 - `capture_loader` combines `packets` and `observers` to turn captures into a timeline.
 - `logs` turns log lines into events, and `merge` puts them into one timeline with those of the captures.
-- `statuses` derives status reports from the events of captures and logs.
+- `statuses` derives status reports from the events of captures and logs, and keeps the current ones in `status_board`.
 
 This package and `totemviz.sim` don't import each other. import-linter enforces this rule.
 """

@@ -30,7 +30,8 @@ def align_logs(logs: Logs) -> Iterator[InputWarning]:
         shifts_ns[host] = _measure_shift_ns(own_ns, installed_ns) or 0
         installed_ns = {ring: time_ns + shifts_ns[host] for ring, time_ns in own_ns.items()} | installed_ns
     for host, lines in logs.by_host.items():
-        shift_ns = _round_to_time_zone(shifts_ns[host] - _find_majority(list(shifts_ns.values())))
+        majority_ns = _find_majority(list(shifts_ns.values()))
+        shift_ns = _round_to_time_zone(shifts_ns[host] - majority_ns)
         if shift_ns:
             for line in lines:
                 line.time_ns += shift_ns
@@ -51,17 +52,19 @@ def find_capture_shift_ns(capture: Recording, logs: Logs) -> int:
     if shift_ns is not None:
         return shift_ns
     if lines and not has_date(lines[0].time_ns):
-        return epoch_ns % DAY_NS - epoch_ns
+        return epoch_ns % DAY_NS - epoch_ns  # This moves the capture to day 0, where the lines are.
     return logs.utc_offset_ns or 0
 
 
 def _date_memberships(lines: list[LogLine]) -> dict[RingId, int]:
+    """Return the time at which each new membership was logged, by ring ID."""
     times_ns = {parse_ring_id(line): line.time_ns for line in lines if line.event is LogEvent.NEW_MEMBERSHIP}
     times_ns.pop(UNKNOWN_RING, None)
     return times_ns
 
 
 def _measure_shift_ns(own_ns: Mapping[RingId, int], reference_ns: Mapping[RingId, int]) -> int | None:
+    """Return what to add to the times in `own_ns` to get those in `reference_ns`, or None if they share no ring."""
     differences_ns = [reference_ns[ring] - time_ns for ring, time_ns in own_ns.items() if ring in reference_ns]
     return _round_to_time_zone(median_low(differences_ns)) if differences_ns else None
 
@@ -72,5 +75,6 @@ def _find_majority(shifts_ns: list[int]) -> int:
 
 
 def _round_to_time_zone(shift_ns: int) -> int:
+    """Round a shift to a multiple of 15 minutes, which can be 0, if it is within the tolerance of one."""
     zone_ns = round(shift_ns / _TIME_ZONE_STEP_NS) * _TIME_ZONE_STEP_NS
     return zone_ns if abs(shift_ns - zone_ns) <= _TOLERANCE_NS else shift_ns

@@ -30,6 +30,7 @@ MAX_EXTRACTED_BYTES = 4 << 30
 """Maximum total size of the files in an archive, to guard against decompression bombs."""
 
 _CHUNK_BYTES = 1 << 20
+_ZIP_MAGIC = b"PK"
 _UNREADABLE_RECORDING_TYPES = (FileType.JOURNAL, FileType.SNOOP, FileType.COMPRESSED)
 """Unsupported types that might hold logs or packets, so that skipping them makes the input incomplete."""
 _RECORDING_FILE_NAME = re.compile(r"\.(?:pcap|pcapng|log)[\d.a-z]*$")
@@ -155,7 +156,7 @@ class InputOpener(ExitStack):
 
 def _iter_members(archive: InputSource) -> Iterator[tuple[str, IO[bytes]]]:
     """Iterate over the (name, content) of the regular files in an archive. A tar file is read in a single pass."""
-    if archive.first_block.startswith(b"PK"):
+    if archive.first_block.startswith(_ZIP_MAGIC):
         seekable = archive.file if archive.size else BytesIO(archive.file.read(MAX_SMALL_FILE_BYTES))
         zip_file = zipfile.ZipFile(seekable)
         return ((member.filename, zip_file.open(member)) for member in zip_file.infolist() if not member.is_dir())
@@ -166,7 +167,8 @@ def _iter_members(archive: InputSource) -> Iterator[tuple[str, IO[bytes]]]:
 def _drop_notes(files: list[_File]) -> list[_File]:
     """Leave out the text files that aren't logs. Notes that only quote log lines are kept if there is nothing else."""
     files = [file for file in files if file.type is not FileType.TEXT]
-    return [file for file in files if file.type is not FileType.LOG or not _is_mostly_prose(file.source)] or files
+    without_notes = [file for file in files if file.type is not FileType.LOG or not _is_mostly_prose(file.source)]
+    return without_notes or files
 
 
 def _is_mostly_prose(source: InputSource) -> bool:

@@ -62,7 +62,8 @@ class Inputs:
     def warnings(self) -> list[InputWarning]:
         """The problems that were found in the files that have been read so far."""
         warnings = [warning for sources in self.sources.values() for source in sources for warning in source.warnings]
-        if "merged" in vars(self):
+        is_merged = "merged" in vars(self)  # Accessing the property would read the files.
+        if is_merged:
             warnings += self.merged.warnings
         return list(dict.fromkeys(warnings))
 

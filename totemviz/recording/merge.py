@@ -85,7 +85,9 @@ def merge_sources(logs: Logs, capture: Recording | None, conf: CorosyncConf | No
         shift_ns = find_capture_shift_ns(capture, logs)
         started = _describe_cluster(capture.timeline.start, nodes, timeouts_ms)
         begin_ns = started.epoch_ns + shift_ns
-        events = [_date_pause(event, capture.timeline, begin_ns) for event in events] if logs.by_host else []
+        if not logs.by_host:
+            events = []  # Lines without a time can't be placed between the packets.
+        events = [_date_pause(event, capture.timeline, begin_ns) for event in events]
         events.sort(key=lambda event: event.time_ns)
         warnings += [*capture.warnings, *_check_overlap(events, begin_ns, capture, title)]
         epoch_ns = min(begin_ns, events[0].time_ns) if events else begin_ns
@@ -155,7 +157,7 @@ def _check_overlap(events: list[LoggedEvent], begin_ns: int, capture: Recording,
     return []
 
 
-def _identify(node: int, body: ev.Body) -> Hashable | None:
+def _make_pairing_key(node: int, body: ev.Body) -> Hashable | None:
     """Return a key that is the same for a log's and a capture's version of an event, or None if there is none."""
     match body:
         case MembershipInstalled():
@@ -190,15 +192,17 @@ class _Merger:
         self.lines: dict[ev.EventId, LogLine] = {}
         self._epoch_ns = epoch_ns
         self._pending = deque(logged)
-        self._twins: dict[ev.EventId, LoggedEvent] = {}
+        self._logged_versions: dict[ev.EventId, LoggedEvent] = {}
         """The log's version of each captured event that a log shows too."""
         self._new_ids = array("q")
+        """The ID in the merged timeline of each captured event, by its old ID."""
         self._departures: dict[int, LogLine] = {}
         """The line that reported each node's departure.
 
         It might take a later membership to show that the node is in the smaller partition.
         """
-        self.writer.append(0, ev.WORLD, ev.NO_CAUSE, replace(started, epoch_ns=epoch_ns), not are_timeouts_known)
+        started = replace(started, epoch_ns=epoch_ns)
+        self.writer.append(0, ev.WORLD, ev.NO_CAUSE, started, inferred=not are_timeouts_known)
 
     def add_capture(self, capture: Recording, begin_ns: int) -> None:
         """Append all events up to the end of a capture that begins at the local time `begin_ns`."""
@@ -224,16 +228,16 @@ class _Merger:
 
     def _pair_events(self, captured: Iterable[ev.Event], begin_ns: int) -> None:
         """Find the events that both sources show, so that each of them is appended only once."""
-        by_key = group_by(captured, lambda event: _identify(event.node, event.body))
+        by_key = group_by(captured, lambda event: _make_pairing_key(event.node, event.body))
         by_key.pop(None)
         unpaired: deque[LoggedEvent] = deque()
         for logged in self._pending:
             time_ns = logged.time_ns - begin_ns
-            candidates = by_key.get(_identify(logged.node, logged.body), [])
-            twin = min(candidates, key=lambda event: abs(event.time_ns - time_ns), default=None)
-            if twin is not None and abs(twin.time_ns - time_ns) <= _SAME_EVENT_NS:
-                self._twins.setdefault(twin.id, logged)
-                if not _is_better_logged(twin.body):
+            candidates = by_key.get(_make_pairing_key(logged.node, logged.body), [])
+            nearest = min(candidates, key=lambda event: abs(event.time_ns - time_ns), default=None)
+            if nearest is not None and abs(nearest.time_ns - time_ns) <= _SAME_EVENT_NS:
+                self._logged_versions.setdefault(nearest.id, logged)
+                if not _is_better_logged(nearest.body):
                     continue
             unpaired.append(logged)
         self._pending = unpaired
@@ -246,6 +250,7 @@ class _Merger:
             self._add_logged(self._pending.popleft())
 
     def _add_logged(self, event: LoggedEvent, cause: int = ev.NO_CAUSE) -> ev.EventId:
+        """Append a logged event, and return its ID. If it doesn't apply to the current state, return `cause`."""
         body = self._adapt(event.body, -self._epoch_ns)
         if isinstance(body, Status):
             current = self.writer.get_state(event.node, body.part, body.name)
@@ -259,6 +264,7 @@ class _Merger:
         return event_id
 
     def _note_line(self, line: LogLine, events: list[ev.Event]) -> None:
+        """Record `line` as the evidence for the notable events that it has caused."""
         for event in events:
             self.lines[event.id] = line
             match event.body:
@@ -275,17 +281,18 @@ class _Merger:
         self._new_ids.extend(range(first_id, len(self.timeline)))
 
     def _add_captured(self, event: ev.Event, lead_ns: int) -> None:
+        """Append a captured event. The capture begins `lead_ns` after the start of the merged timeline."""
         cause = ev.NO_CAUSE if event.cause == ev.NO_CAUSE else self._new_ids[event.cause]
         time_ns = event.time_ns + lead_ns
         body = self._adapt(event.body, lead_ns)
-        twin = self._twins.get(event.id)
-        is_replaced = twin is not None and _is_better_logged(body)
+        logged = self._logged_versions.get(event.id)
+        is_replaced = logged is not None and _is_better_logged(body)
         if isinstance(body, ev.RunStarted) or is_derived(event) or is_replaced:
             new_id = cause
-        elif twin is None:
+        elif logged is None:
             new_id = self.writer.append(time_ns, event.node, cause, body, event.inferred)
         else:
-            new_id = self._add_logged(twin._replace(time_ns=self._epoch_ns + time_ns, body=body, rule=None), cause)
+            new_id = self._add_logged(logged._replace(time_ns=self._epoch_ns + time_ns, body=body, rule=None), cause)
             self.writer.confirm(time_ns, event.node, new_id, body)
         self._new_ids.append(new_id)
 
@@ -305,5 +312,5 @@ def _is_better_logged(captured: ev.Body) -> bool:
     A capture shows some events late, and might not show which member a synchronization is waiting for.
     """
     if isinstance(captured, Status):
-        return (captured.state, captured.peers) == (State.PMXCFS_SYNCING, ())
+        return captured.state is State.PMXCFS_SYNCING and not captured.peers
     return isinstance(captured, ev.HostLinkChanged | ev.ProcessStarted)

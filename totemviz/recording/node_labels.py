@@ -10,13 +10,16 @@ from totemviz.events.events import NodeInfo
 from totemviz.short_names import shorten_names
 
 MAX_UNLABELED_NAME = 12
+"""Nodes get labels only if some name has more characters than this."""
 LABEL_WIDTH = 9
 
 
 def label_nodes(nodes: Sequence[NodeInfo]) -> tuple[NodeInfo, ...]:
     """Return the nodes with a short form of each long name in `letter`. Reports still use the full names."""
     names = [node.name for node in nodes]
-    labels = shorten_names(names, LABEL_WIDTH) if any(len(name) > MAX_UNLABELED_NAME for name in names) else {}
-    return tuple(
-        replace(node, letter=labels[node.name]) if labels and len(node.name) > LABEL_WIDTH else node for node in nodes
-    )
+    if all(len(name) <= MAX_UNLABELED_NAME for name in names):
+        return tuple(nodes)
+    labels = shorten_names(names, LABEL_WIDTH)
+    if not labels:
+        return tuple(nodes)
+    return tuple(replace(node, letter=labels[node.name]) if len(node.name) > LABEL_WIDTH else node for node in nodes)

@@ -141,3 +141,8 @@ class Rule(Enum):
         self.label = label
         self.inference = inference
         self.source = source
+
+
+def is_capture_rule(label: str) -> bool:
+    """Return whether a label, which can be "", belongs to a rule for packet captures."""
+    return label.startswith("C")

@@ -1,4 +1,4 @@
-"""The step from the events of captures and logs to status reports.
+"""Derivation of status reports from the events of captures and logs.
 
 A recording reports states, but never causes or deadlines. A state doesn't expire with age, because a healthy node logs
 nothing for days. It becomes unknown when its node boots, when its source ends or has a gap, or when the only nodes that
@@ -8,21 +8,21 @@ show it lose contact with its node.
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Callable, Collection
-from enum import Enum, auto
+from collections.abc import Callable
 from typing import Any, NamedTuple
 
 from msgspec.structs import replace
 
 from totemviz.events import events as ev
 from totemviz.events.membership_status import MembershipStatuses
-from totemviz.events.state_table import NEUTRAL_STATES, get_row
+from totemviz.events.state_table import NEUTRAL_STATES
 from totemviz.events.status import Part, State, Status
 from totemviz.events.timeline import Timeline
 from totemviz.protocols.corosync.effects import DaemonExited, QuorumChanged
 from totemviz.protocols.totem.effects import MembershipInstalled, StateEntered
 from totemviz.protocols.totem.states import GATHER, OPERATIONAL, TOKEN_LOSS_REASONS, GatherReason
 from totemviz.recording.rules import Rule
+from totemviz.recording.status_board import Source, StatusBoard
 from totemviz.units import SECOND
 
 _RING_PARTS = frozenset({Part.TOKEN, Part.QUORUM, Part.QDEVICE, Part.REPLICATION})
@@ -47,16 +47,11 @@ _CAPTURE_RULES: dict[type, Rule] = {
 """The rule by which a capture implies each kind of event, if that isn't `Rule.RING`."""
 
 
-class _Source(Enum):
-    LOG = auto()
-    CAPTURE = auto()
+class _RingSighting(NamedTuple):
+    """The sequence number of a ring, and the time at which a source showed it."""
 
-
-class _Report(NamedTuple):
-    """The current status of a part, and the sources that would show its next change."""
-
-    status: Status
-    sources: set[_Source]
+    seq: int
+    time_ns: int
 
 
 def is_derived(event: ev.Event) -> bool:
@@ -64,79 +59,11 @@ def is_derived(event: ev.Event) -> bool:
     return isinstance(event.body, Status) and event.cause != ev.NO_CAUSE
 
 
-class _Board:
-    """The current status of each part. Changes are appended to the timeline as effects of the event in `begin`."""
-
-    def __init__(self, timeline: Timeline, notable_events: list[ev.Event]) -> None:
-        self._timeline = timeline
-        self._notable_events = notable_events
-        self._reports: defaultdict[int, dict[tuple[Part, str], _Report]] = defaultdict(dict)
-        self.begin(0, ev.NO_CAUSE, "")
-
-    def begin(self, time_ns: int, cause: int, rule: str) -> None:
-        """Set the time, the causing event, and the label of the rule (or "") for the following reports."""
-        self.cause = cause
-        self.source = _Source.CAPTURE if rule.startswith("C") else _Source.LOG
-        self.time_ns = time_ns
-        self._rule = rule
-
-    def write(self, node: int, body: ev.Body) -> int:
-        """Append an event, and return its ID."""
-        fields = (self.time_ns, node, self.cause, body, bool(self._rule))
-        event_id = self._timeline.append(*fields)
-        self._notable_events.append(ev.Event(event_id, *fields))
-        return event_id
-
-    def get_state(self, node: int, part: Part, name: str = "") -> State:
-        report = self._reports[node].get((part, name))
-        return State.UNKNOWN if report is None else report.status.state
-
-    def list_statuses(self, node: int, parts: Collection[Part]) -> list[Status]:
-        return [report.status for report in self._reports[node].values() if report.status.part in parts]
-
-    def report(self, node: int, status: Status) -> int:
-        """Append a status and return its ID. If it changes nothing, return the ID of the causing event instead."""
-        status = replace(status, rule="")
-        is_moment = status.state not in NEUTRAL_STATES and get_row(status.state).is_moment
-        if not is_moment:
-            key = (status.part, status.name)
-            old = self._reports[node].get(key)
-            if old is not None and old.status == status:
-                old.sources.add(self.source)
-                return self.cause
-            self._reports[node][key] = _Report(status, {self.source})
-        return self.write(node, replace(status, rule=self._rule))
-
-    def infer(self, node: int, status: Status, rule: Rule) -> None:
-        """Report a status that is inferred by `rule` rather than by the rule of the current event."""
-        current_rule = self._rule
-        self._rule = rule.label
-        self.report(node, status)
-        self._rule = current_rule
-
-    def share(self, node: int, status: Status) -> None:
-        """Record that both the logs and the captures cover the part that `status` describes."""
-        if report := self._reports[node].get((status.part, status.name)):
-            report.sources.update(_Source)
-
-    def set_all(self, node: int, parts: Collection[Part], state: State) -> None:
-        """Put those of a node's parts that have ever reported into one state."""
-        for status in self.list_statuses(node, parts):
-            self.report(node, Status(status.part, state, status.name))
-
-    def withdraw(self, node: int, parts: Collection[Part]) -> None:
-        """Record that the current source no longer covers `parts`. A part that no source covers becomes unknown."""
-        for status in self.list_statuses(node, parts):
-            sources = self._reports[node][status.part, status.name].sources
-            sources.discard(self.source)
-            if not sources:
-                self.report(node, Status(status.part, State.UNKNOWN, status.name))
-
-
 class StatusWriter:
     """A writer that appends recorded events to `timeline`, each followed by the status reports that it implies.
 
-    It keeps only the current state of each part, and never reads the timeline.
+    It keeps only the current state of each part, and never reads the timeline. A witness is a node whose own
+    memberships a source shows. Everything about the other nodes is inferred from what the witnesses see.
 
     Attributes:
         notable_events: The status reports so far, and the events that can change a status, starting with `RunStarted`.
@@ -145,14 +72,14 @@ class StatusWriter:
     def __init__(self, timeline: Timeline) -> None:
         self.notable_events: list[ev.Event] = []
         self._timeline = timeline
-        self._board = _Board(timeline, self.notable_events)
+        self._board = StatusBoard(timeline, self.notable_events)
         self._memberships = MembershipStatuses()
         self._nodes: list[int] = []
         self._members: dict[int, tuple[int, ...]] = {}
-        self._latest_rings: dict[int, tuple[int, int]] = {}
-        """The (ring sequence number, time) of each node's latest membership."""
-        self._witnesses: defaultdict[_Source, set[int]] = defaultdict(set)
-        """The IDs of the nodes whose own memberships each source currently shows."""
+        self._latest_rings: dict[int, _RingSighting] = {}
+        """The ring of each node's latest membership."""
+        self._witnesses: defaultdict[Source, set[int]] = defaultdict(set)
+        """The IDs of the current witnesses in each source."""
         self._starting: set[int] = set()
         """The IDs of the nodes whose corosync has started, and hasn't had quorum yet."""
         self._links: defaultdict[int, dict[tuple[int, int], bool]] = defaultdict(dict)
@@ -161,7 +88,7 @@ class StatusWriter:
         """The hosts to which each node has lost its last link."""
         self._isolated: set[int] = set()
         """The IDs of the nodes whose own logs show that they are isolated."""
-        self._missed_by: defaultdict[int, set[tuple[int, _Source]]] = defaultdict(set)
+        self._missed_by: defaultdict[int, set[tuple[int, Source]]] = defaultdict(set)
         """For each node, the (witness, source) pairs that have reported its departure since it was last seen."""
         self._stalls: dict[int, Status] = {}
         """The token status of each node whose stall persists across membership changes."""
@@ -180,7 +107,8 @@ class StatusWriter:
             ev.HostLinkChanged: self._on_link,
             ev.SourceEnded: self._on_source_ended,
             ev.CaptureGap: self._on_capture_gap,
-            Status: self._board.share,  # Only `confirm` gets here, because `append` applies a status itself.
+            # Only `confirm` gets here, because `append` applies a status itself.
+            Status: self._board.mark_covered_by_both,
             # These change no status, but are notable because the outcome depends on them.
             ev.StallEnded: lambda *_: None,
             ev.TimeoutsChanged: lambda *_: None,
@@ -199,13 +127,7 @@ class StatusWriter:
         """
         if type(body) is Status:
             self._board.begin(time_ns, cause, body.rule if rule is None else rule.label)
-            if rule is Rule.STALL and body.part is Part.TOKEN:
-                self._stalls[node] = _TOKEN_OK if body.state in NEUTRAL_STATES else body
-            if rule is Rule.RING and self._is_late_token_while_forming(node, body):
-                return cause
-            if (rule, body.state) == (Rule.LOGGED_SYNC, State.UNKNOWN):
-                return self._apply_doubt(node, body)  # A capture might show that the stall continues.
-            return self._apply(node, body)
+            return self._append_status(node, body, rule)
         handler = self._handlers.get(type(body))
         if handler is None:
             return self._timeline.append(time_ns, node, cause, body, inferred)
@@ -215,6 +137,15 @@ class StatusWriter:
         event_id = self._board.cause = self._board.write(node, body)
         handler(node, body)
         return event_id
+
+    def _append_status(self, node: int, status: Status, rule: Rule | None) -> int:
+        if rule is Rule.STALL and status.part is Part.TOKEN:
+            self._stalls[node] = _TOKEN_OK if status.state in NEUTRAL_STATES else status
+        if rule is Rule.RING and self._is_late_token_while_forming(node, status):
+            return self._board.cause
+        if rule is Rule.LOGGED_SYNC and status.state is State.UNKNOWN:
+            return self._apply_missing_data(node, status)  # A capture might show that the stall continues.
+        return self._apply(node, status)
 
     def confirm(self, time_ns: int, node: int, event_id: int, body: ev.Body) -> None:
         """Note that a capture also shows the logged event `event_id`, so that its states can outlast the log."""
@@ -231,9 +162,8 @@ class StatusWriter:
     def _apply(self, node: int, status: Status) -> int:
         """Report a status together with what it means for the node's other parts, and return its event ID."""
         board = self._board
-        is_doubt = status.state in (State.SILENT, State.UNKNOWN) and board.source is _Source.CAPTURE
-        if is_doubt:
-            return self._apply_doubt(node, status)
+        if status.state in (State.SILENT, State.UNKNOWN) and board.source is Source.CAPTURE:
+            return self._apply_missing_data(node, status)
         if status.state is State.KNET_DOWN:
             self._unreachable[node].update(status.peers)
             return self._report_links(node)
@@ -241,14 +171,14 @@ class StatusWriter:
             self._note_running(node)
         event_id = board.report(node, status)
         if status.part is Part.HOST and status.state in _HOST_DOWN:
-            self._end_host(node, State.INACTIVE)
+            self._reset_host_parts(node, State.INACTIVE)
         elif (status.part, status.state) == (Part.HOST, State.OK):
-            self._end_host(node, State.UNKNOWN)
+            self._reset_host_parts(node, State.UNKNOWN)
         elif status.part is Part.COROSYNC and status.state in _COROSYNC_STOPPED:
-            self._end_corosync(node, State.INACTIVE)
+            self._reset_corosync_parts(node, State.INACTIVE)
         return event_id
 
-    def _apply_doubt(self, node: int, status: Status) -> int:
+    def _apply_missing_data(self, node: int, status: Status) -> int:
         """Mark a part as no longer covered by the current source.
 
         The part keeps its state if another source covers it, or if the reason for the missing data is known.
@@ -268,13 +198,15 @@ class StatusWriter:
         if self._board.get_state(node, Part.HOST) in _HOST_DOWN:
             self._apply(node, Status(Part.HOST, State.OK))
 
-    def _end_host(self, node: int, state: State) -> None:
+    def _reset_host_parts(self, node: int, state: State) -> None:
+        """Put everything that runs on a host into `state`, because the host has stopped or booted."""
         self._board.set_all(node, _OWN_PARTS - {Part.HOST}, state)
         self._board.report(node, Status(Part.COROSYNC, state))
-        self._end_corosync(node, state)
+        self._reset_corosync_parts(node, state)
         self._forget_guests(node)
 
-    def _end_corosync(self, node: int, state: State) -> None:
+    def _reset_corosync_parts(self, node: int, state: State) -> None:
+        """Put everything that depends on a node's corosync into `state`, because corosync has stopped or started."""
         self._board.set_all(node, _RING_PARTS | {Part.KNET}, state)
         self._report_all(self._memberships.stop(node))
         self._forget_links(node)
@@ -294,7 +226,7 @@ class StatusWriter:
         was_silent = self._board.get_state(node, part) is State.SILENT
         self._apply(node, Status(part, State.OK, detail="corosync restarted" if was_silent else ""))
         if part is Part.COROSYNC:
-            self._end_corosync(node, State.UNKNOWN)
+            self._reset_corosync_parts(node, State.UNKNOWN)
             self._starting.add(node)
 
     def _on_daemon_exited(self, node: int, body: DaemonExited) -> None:
@@ -335,23 +267,31 @@ class StatusWriter:
         gone = sorted(set(body.left) - set(body.joined))
         if self._is_superseded(body):
             return
-        self._latest_rings |= dict.fromkeys(body.members, (body.ring_id.seq, board.time_ns))
+        self._latest_rings |= dict.fromkeys(body.members, _RingSighting(body.ring_id.seq, board.time_ns))
         self._note_members(node, body)
         self._note_departures(node, gone)
         if body.members:
-            stopped = [peer for peer in self._nodes if board.get_state(peer, Part.COROSYNC) in _COROSYNC_STOPPED]
-            for peer, status in self._memberships.install(body.members, body.left, stopped).items():
-                # A node that has just started doesn't see when the others left.
-                has_left_unseen = status.state is State.REMOVED and not self._missed_by[peer]
-                board.report(peer, replace(status, has_unknown_start=has_left_unseen))
+            self._report_member_list(body)
         elif gone or len(body.joined) > 1 or not is_first:  # Skip a first membership in which only this node joined.
-            lacks_peers = any((node, board.source) in witnesses for witnesses in self._missed_by.values())
-            if lacks_peers and body.joined:
-                self._forget_membership(node)  # Without a member list, the size of the node's partition is unknown.
-            self._report_all(self._memberships.change(node, body.joined, gone))
+            self._report_member_changes(node, body.joined, gone)
         for peer in gone:
             if peer not in self._witnesses[board.source]:
-                self._lose_sight_of(peer)
+                self._withdraw_inferred_states(peer)
+
+    def _report_member_list(self, body: MembershipInstalled) -> None:
+        board = self._board
+        stopped = [peer for peer in self._nodes if board.get_state(peer, Part.COROSYNC) in _COROSYNC_STOPPED]
+        for peer, status in self._memberships.install(body.members, body.left, stopped).items():
+            # A node that has just started doesn't see when the others left.
+            has_left_unseen = status.state is State.REMOVED and not self._missed_by[peer]
+            board.report(peer, replace(status, has_unknown_start=has_left_unseen))
+
+    def _report_member_changes(self, node: int, joined: tuple[int, ...], gone: list[int]) -> None:
+        """Report a membership of which only the nodes that joined and left are known."""
+        lacks_peers = any((node, self._board.source) in witnesses for witnesses in self._missed_by.values())
+        if lacks_peers and joined:
+            self._forget_membership(node)  # Without a member list, the size of the node's partition is unknown.
+        self._report_all(self._memberships.change(node, joined, gone))
 
     def _note_members(self, node: int, body: MembershipInstalled) -> None:
         """Report that the members of a node's new membership are running and reachable."""
@@ -385,9 +325,10 @@ class StatusWriter:
 
     def _is_superseded(self, body: MembershipInstalled) -> bool:
         """Return whether another log has just shown a later membership. Logs aren't in order within a second."""
-        latest = (self._latest_rings.get(member, (0, 0)) for member in body.members)
-        is_outdated = any(seq > body.ring_id.seq and self._board.time_ns - at_ns <= SECOND for seq, at_ns in latest)
-        return bool(body.ring_id.seq) and is_outdated
+        if not body.ring_id.seq:
+            return False  # The log doesn't show the ring ID.
+        rings = [self._latest_rings[member] for member in body.members if member in self._latest_rings]
+        return any(ring.seq > body.ring_id.seq and self._board.time_ns - ring.time_ns <= SECOND for ring in rings)
 
     def _on_quorum(self, node: int, body: QuorumChanged) -> None:
         if not body.quorate and self._board.get_state(node, Part.COROSYNC) in _COROSYNC_STOPPED:
@@ -403,7 +344,7 @@ class StatusWriter:
         self._board.report(node, Status(Part.QDEVICE, State.OK if body.vote == "granted" else State.NO_QDEVICE_VOTE))
 
     def _on_link(self, node: int, body: ev.HostLinkChanged) -> None:
-        is_captured = self._board.source is _Source.CAPTURE
+        is_captured = self._board.source is Source.CAPTURE
         # A stopped corosync has no links to lose. However, if a log reports a loss, corosync must be running again.
         if is_captured and body.change == "down" and self._board.get_state(node, Part.COROSYNC) in _COROSYNC_STOPPED:
             return
@@ -429,11 +370,12 @@ class StatusWriter:
         links = self._links[node]
         impaired = self._list_impaired(node)
         was_reported = self._board.get_state(node, Part.KNET) not in NEUTRAL_STATES
+        known_hosts = {node, *(host for host, _ in links)}
         if unreachable := self._unreachable[node]:
             status = Status(Part.KNET, State.KNET_DOWN, peers=tuple(sorted(unreachable)))
         elif impaired:
             status = Status(Part.KNET, State.LINK_DOWN, peers=tuple(sorted(impaired)))
-        elif was_reported or {node, *(host for host, _ in links)} >= set(self._nodes):
+        elif was_reported or known_hosts.issuperset(self._nodes):
             status = Status(Part.KNET, State.OK)
         else:
             return self._board.cause  # The links to the other nodes might be down.
@@ -446,7 +388,7 @@ class StatusWriter:
         A silent node counts as isolated if its own log shows that it is running but has no links.
         """
         board = self._board
-        if board.source is not _Source.LOG:
+        if board.source is not Source.LOG:
             return
         peers = sorted(set(self._nodes) - {node})
         has_no_links = self._unreachable[node].issuperset(peers)
@@ -473,7 +415,7 @@ class StatusWriter:
         if board.get_state(node, Part.HOST) not in _HOST_DOWN:
             is_stopped = board.get_state(node, Part.COROSYNC) in (State.SILENT, *_COROSYNC_STOPPED)
             board.withdraw(node, _OWN_PARTS - {Part.COROSYNC} if is_stopped else _OWN_PARTS)
-        if board.source is _Source.LOG:
+        if board.source is Source.LOG:
             self._forget_guests(node)
         self._forget_links(node)
         self._starting.discard(node)
@@ -495,17 +437,17 @@ class StatusWriter:
         if not was_last:
             return
         for peer in self._nodes:
-            self._lose_sight_of(peer)
+            self._withdraw_inferred_states(peer)
             if not any(self._witnesses.values()):
                 self._forget_membership(peer)
 
-    def _lose_sight_of(self, node: int) -> None:
+    def _withdraw_inferred_states(self, node: int) -> None:
         """Discard the states that were inferred from a node's peers, because they have lost contact with the node."""
         board = self._board
         if board.get_state(node, Part.COROSYNC) is State.OK:
             board.withdraw(node, {Part.COROSYNC})
         # In logs, only a node itself reports its quorum and its timeouts.
-        if board.source is _Source.CAPTURE:
+        if board.source is Source.CAPTURE:
             board.withdraw(node, _RING_PARTS)
         elif board.get_state(node, Part.TOKEN) is State.OK:
             board.withdraw(node, {Part.TOKEN})

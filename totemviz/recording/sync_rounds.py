@@ -30,6 +30,8 @@ def infer_statuses(suspects: set[int], waiting: set[int], *, is_hang: bool = Tru
     """
     if not suspects or waiting <= suspects:
         return {}
-    peers = tuple(suspects) if is_hang and len(suspects) == 1 else ()
-    wait = Status(Part.REPLICATION, State.PMXCFS_SYNCING, peers=peers)
-    return dict.fromkeys(peers, _BLOCKED) | dict.fromkeys(sorted(waiting - suspects), wait)
+    blocked = tuple(suspects) if is_hang and len(suspects) == 1 else ()
+    statuses = dict.fromkeys(blocked, _BLOCKED)
+    for node in sorted(waiting - suspects):
+        statuses[node] = Status(Part.REPLICATION, State.PMXCFS_SYNCING, peers=blocked)
+    return statuses

@@ -115,8 +115,8 @@ class _CaptureIndex:
         """
         matches = []
         for key, sighting in self._sightings.items():
-            if twin := other._sightings.get(key):
-                matches.append((sighting, self.times_ns[sighting.frame] - other.times_ns[twin.frame]))
+            if other_sighting := other._sightings.get(key):
+                matches.append((sighting, self.times_ns[sighting.frame] - other.times_ns[other_sighting.frame]))
 
         scores = _score_directions(matches)
         if scores:

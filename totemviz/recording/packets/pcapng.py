@@ -21,18 +21,29 @@ from totemviz.events.timeline import Timeline
 from totemviz.fileio.atomic import write_atomic
 from totemviz.protocols.corosync.log_messages import PORT
 from totemviz.protocols.totem import wire
+from totemviz.recording.packets.pcap_formats import (
+    BYTE_ORDER_MAGIC,
+    INTERFACE_BLOCK,
+    PACKET_BLOCK,
+    RESOLUTION_OPTION,
+    SECTION_BLOCK,
+)
+from totemviz.recording.packets.udp_extraction import UDP_HEADER_SIZE, UDP_PROTOCOL
 
 MAX_COMMENT_LENGTH = 8000
 """Maximum length of a packet comment, in characters. The file format allows 65,535 bytes."""
 
-_SECTION = 0x0A0D0D0A
-_INTERFACE = 1
-_PACKET = 6
-_COMMENT = 1
-_RESOLUTION = 9
-_RAW_IP = 101
-_UDP = 17
+_COMMENT_OPTION = 1
+_NANOSECOND_RESOLUTION = b"\x09"
+_UNKNOWN_SECTION_LENGTH = -1
+_RAW_IP_LINK_TYPE = 101
+
+_IPV4_HEADER_SIZE = 20
+_IPV4_VERSION_AND_LENGTH = 0x4500
+_IPV6_VERSION = 6 << 28
+_DONT_FRAGMENT = 0x4000
 _TTL = 64
+_NODE_NETWORK = IPv4Address("10.0.0.0")
 
 
 def write_capture(path: Path, packets: Iterable[bytes]) -> None:
@@ -48,9 +59,9 @@ def write_capture(path: Path, packets: Iterable[bytes]) -> None:
     first = next(packets, None)
     if first is None:
         raise UserError(f"{path}: There are no packets to write. Use a capture, or simulate at least two nodes.")
-    section = struct.pack("<IHHq", 0x1A2B3C4D, 1, 0, -1)
-    interface = struct.pack("<HHI", _RAW_IP, 0, 0) + _encode_option(_RESOLUTION, b"\x09")
-    header = _encode_block(_SECTION, section) + _encode_block(_INTERFACE, interface)
+    section = struct.pack("<IHHq", BYTE_ORDER_MAGIC, 1, 0, _UNKNOWN_SECTION_LENGTH)  # The format's version is 1.0.
+    interface = struct.pack("<H6x", _RAW_IP_LINK_TYPE) + _encode_option(RESOLUTION_OPTION, _NANOSECOND_RESOLUTION)
+    header = _encode_block(SECTION_BLOCK, section) + _encode_block(INTERFACE_BLOCK, interface)
     write_atomic(path, chain((header + first,), packets), private=True)
 
 
@@ -67,21 +78,34 @@ def encode_packet_block(
         data: The UDP payload.
         comment: The packet comment, which Wireshark shows. It is truncated to `MAX_COMMENT_LENGTH` characters.
     """
+    packet = _encode_ip_packet(source, target, ports, data)
+    time_high, time_low = divmod(time_ns, 1 << 32)
+    header = struct.pack("<4xIIII", time_high, time_low, len(packet), len(packet))
+    options = _encode_option(_COMMENT_OPTION, comment[:MAX_COMMENT_LENGTH].encode())
+    return _encode_block(PACKET_BLOCK, header + _pad_to_32_bits(packet) + options)
+
+
+def _encode_ip_packet(source: str, target: str, ports: tuple[int, int], data: bytes) -> bytes:
     addresses = _pack_address(source) + _pack_address(target)
-    size = 8 + len(data)
-    # knet would split the largest messages. As with segmentation offload, a length that doesn't fit is written as 0.
-    size, ip_size = (length if length <= 0xFFFF else 0 for length in (size, 20 + size))
-    udp = struct.pack(">HHH", *ports, size)
-    udp += _compute_checksum(addresses + struct.pack(">HH", _UDP, size) + udp + data) + data
-    if len(addresses) == 8:
-        ip = struct.pack(">HHIBB", 0x4500, ip_size, 0x4000, _TTL, _UDP)
-        ip += _compute_checksum(ip + addresses) + addresses + udp
-    else:
-        ip = struct.pack(">IHBB", 6 << 28, size, _UDP, _TTL) + addresses + udp
-    header = struct.pack("<IIIII", 0, time_ns >> 32, time_ns & 0xFFFFFFFF, len(ip), len(ip))
-    return _encode_block(
-        _PACKET, header + _pad_to_32_bits(ip) + _encode_option(_COMMENT, comment[:MAX_COMMENT_LENGTH].encode())
-    )
+    udp_length = _fit_length(UDP_HEADER_SIZE + len(data))
+    udp_header = struct.pack(">HHH", *ports, udp_length)
+    pseudo_header = addresses + struct.pack(">HH", UDP_PROTOCOL, udp_length)
+    datagram = udp_header + _compute_checksum(pseudo_header + udp_header + data) + data
+
+    is_ipv6 = ":" in source
+    if is_ipv6:
+        return struct.pack(">IHBB", _IPV6_VERSION, udp_length, UDP_PROTOCOL, _TTL) + addresses + datagram
+    ip_length = _fit_length(_IPV4_HEADER_SIZE + len(datagram))
+    ip_header = struct.pack(">HHIBB", _IPV4_VERSION_AND_LENGTH, ip_length, _DONT_FRAGMENT, _TTL, UDP_PROTOCOL)
+    return ip_header + _compute_checksum(ip_header + addresses) + addresses + datagram
+
+
+def _fit_length(length: int) -> int:
+    """Return the value of a 16-bit length field. As with segmentation offload, a length that doesn't fit becomes 0.
+
+    This affects only the largest messages, which knet would split.
+    """
+    return length if length <= 0xFFFF else 0
 
 
 def iter_packet_blocks(timeline: Timeline, event_ids: Container[int]) -> Iterator[bytes]:
@@ -129,7 +153,7 @@ def describe_totem_message(message: bytes) -> str:
         decoded = wire.decode(message)
     except wire.WireError as error:
         return str(error)
-    lines = [f"{wire.TYPE_NAMES[message[3]]}: {format_fields(decoded)}"]
+    lines = [f"{wire.peek_type_name(message)}: {format_fields(decoded)}"]
     if isinstance(decoded, wire.Mcast):
         lines += [f"{'  ' * layer.depth}{layer.name}: {layer.fields}" for layer in dissect_multicast(decoded)]
     return "\n".join(lines)
@@ -140,7 +164,7 @@ def _get_node_address(node: int) -> str:
 
     An ID of more than 24 bits is itself an address, because corosync derived the ID from it.
     """
-    return str(IPv4Address(node if node >> 24 else (10 << 24) + node))
+    return str(IPv4Address(node) if node.bit_length() > 24 else _NODE_NETWORK + node)
 
 
 @cache
@@ -167,5 +191,5 @@ def _encode_option(code: int, value: bytes) -> bytes:
 
 
 def _encode_block(kind: int, body: bytes) -> bytes:
-    size = 12 + len(body)
+    size = 12 + len(body)  # The type and the size come before the body, and the size is repeated after it.
     return struct.pack("<II", kind, size) + body + struct.pack("<I", size)

@@ -9,24 +9,46 @@ import struct
 from collections import Counter
 from functools import lru_cache
 from socket import AF_INET, AF_INET6, inet_ntop
-from typing import TypeAlias
+from typing import NamedTuple, TypeAlias
 
-_ETHERTYPE_OFFSETS = {1: 12, 113: 14, 276: 0}
-"""The offset of the EtherType field, by link type (Ethernet, and Linux cooked v1 and v2)."""
-_IP_HEADER_OFFSETS = {1: 14, 113: 16, 276: 20, 0: 4, 108: 4, 12: 0, 14: 0, 101: 0, 228: 0, 229: 0}
-"""The offset of the IP header, by link type (Ethernet, Linux cooked, loopback, and raw IP)."""
+UDP_PROTOCOL = 17
+UDP_HEADER_SIZE = 8
+
+_ETHERNET = 1
+_LINUX_COOKED = 113
+_LINUX_COOKED_V2 = 276
+_LOOPBACK_LINK_TYPES = (0, 108)
+_RAW_IP_LINK_TYPES = (12, 14, 101, 228, 229)
+
+_ETHERTYPE_FIELDS = {_ETHERNET: slice(12, 14), _LINUX_COOKED: slice(14, 16), _LINUX_COOKED_V2: slice(0, 2)}
+_IP_HEADER_OFFSETS = {
+    _ETHERNET: 14,
+    _LINUX_COOKED: 16,
+    _LINUX_COOKED_V2: 20,
+    **dict.fromkeys(_LOOPBACK_LINK_TYPES, 4),
+    **dict.fromkeys(_RAW_IP_LINK_TYPES, 0),
+}
 
 _VLAN_ETHERTYPES = (b"\x81\x00", b"\x88\xa8", b"\x91\x00")
 """The EtherTypes of 802.1Q, 802.1ad, and the older QinQ. Tags can be stacked."""
 
+_VLAN_TAG_SIZE = 4
+
 _IPV4 = struct.Struct(">BxHHHxB2x4s4s")
+"""The version and header length, total length, identification, fragment field, protocol, source, and target."""
 _IPV6 = struct.Struct(">6xBx16s16s")
+"""The protocol, source, and target."""
 _PORTS = struct.Struct(">HH4x")
+_TARGET_PORT_FIELD = slice(2, 4)
 _MORE_FRAGMENTS = 0x2000
 _FRAGMENT_OFFSET_MASK = 0x1FFF
-_UDP = 17
 _MAX_CACHED_HEADERS = 4096
 _MAX_INCOMPLETE_DATAGRAMS = 64
+
+
+class _Fragment(NamedTuple):
+    data: bytes
+    is_last: bool
 
 
 class IpReassembler:
@@ -38,7 +60,8 @@ class IpReassembler:
 
     def __init__(self) -> None:
         self.unfinished: Counter[int] = Counter()
-        self._incomplete: dict[tuple[bytes, bytes, int], dict[int, tuple[bytes, int]]] = {}
+        self._incomplete: dict[tuple[bytes, bytes, int], dict[int, _Fragment]] = {}
+        """The fragments of each incomplete datagram, by their offset in it."""
 
     def add(self, key: tuple[bytes, bytes, int], fragment_field: int, data: bytes) -> bytes | None:
         """Add a fragment, and return the datagram if it is now complete.
@@ -54,22 +77,21 @@ class IpReassembler:
             The reassembled IP payload, starting with the UDP header, or None if fragments are still missing.
         """
         fragments = self._incomplete.setdefault(key, {})
-        if not fragment_field & _FRAGMENT_OFFSET_MASK and 0 not in fragments:
-            self.unfinished[int.from_bytes(data[2:4], "big")] += 1
-        fragments.setdefault(
-            (fragment_field & _FRAGMENT_OFFSET_MASK) * 8, (data, fragment_field & _MORE_FRAGMENTS)
-        )  # Ignore duplicate fragments.
+        offset = (fragment_field & _FRAGMENT_OFFSET_MASK) * 8
+        if offset not in fragments:  # Otherwise, this is a duplicate.
+            fragments[offset] = _Fragment(data, is_last=not fragment_field & _MORE_FRAGMENTS)
+            if offset == 0:
+                self.unfinished[_read_target_port(data)] += 1
+
         assembled = b""
-        more = _MORE_FRAGMENTS
-        while more and len(assembled) in fragments:
-            data, more = fragments.pop(len(assembled))
-            assembled += data
-        if not more:
-            del self._incomplete[key]
-            self.unfinished[int.from_bytes(assembled[2:4], "big")] -= 1
-            return assembled
+        while fragment := fragments.pop(len(assembled), None):
+            assembled += fragment.data
+            if fragment.is_last:
+                del self._incomplete[key]
+                self.unfinished[_read_target_port(assembled)] -= 1
+                return assembled
         if assembled:
-            fragments[0] = assembled, _MORE_FRAGMENTS
+            fragments[0] = _Fragment(assembled, is_last=False)
         if len(self._incomplete) > _MAX_INCOMPLETE_DATAGRAMS or len(fragments) > _MAX_INCOMPLETE_DATAGRAMS:
             del self._incomplete[next(iter(self._incomplete))]
         return None
@@ -104,47 +126,62 @@ class FrameDecoder:
         offset = _IP_HEADER_OFFSETS.get(link_type)
         if offset is None:
             return None
-        # The IPv4 flags, protocol, addresses, and ports.
+        # In a plain IPv4 packet, these bytes are the fragment field, TTL, and protocol, and the addresses and ports.
         cache_key = frame[offset + 6 : offset + 10] + frame[offset + 12 : offset + 24]
         if (endpoints := self._endpoint_cache.get(cache_key)) is not None:
             return endpoints, frame, offset + _IPV4.size
-        packet = _parse_ip_packet(link_type, offset, frame, self.fragments)
-        if packet is None or len(packet[2]) < _PORTS.size:
+
+        packet = self._parse_ip_packet(frame[_skip_vlan_tags(link_type, frame, offset) :])
+        if packet is None:
             return None
         source, target, data = packet
+        if len(data) < UDP_HEADER_SIZE:
+            return None
         source_port, target_port = _PORTS.unpack_from(data)
-        endpoints = source, source_port, target, target_port
-        if len(frame) - len(data) == offset + _IPV4.size and len(self._endpoint_cache) < _MAX_CACHED_HEADERS:
-            self._endpoint_cache[cache_key] = (
-                endpoints  # Only cache unfragmented packets without VLAN tags or IP options.
-            )
+        endpoints = (_format_address(source), source_port, _format_address(target), target_port)
+        is_plain_ipv4 = len(frame) - len(data) == offset + _IPV4.size  # It has no VLAN tags, options, or fragments.
+        if is_plain_ipv4 and len(self._endpoint_cache) < _MAX_CACHED_HEADERS:
+            self._endpoint_cache[cache_key] = endpoints
         return endpoints, data, 0
 
-
-def _parse_ip_packet(
-    link_type: int, offset: int, frame: bytes, fragments: IpReassembler
-) -> tuple[str, str, bytes] | None:
-    """Return (source address, target address, IP payload) for a complete UDP packet, or None."""
-    if link_type in _ETHERTYPE_OFFSETS:
-        protocol = frame[_ETHERTYPE_OFFSETS[link_type] :][:2]
-        while protocol in _VLAN_ETHERTYPES:
-            protocol = frame[offset + 2 : offset + 4]
-            offset = offset + 4
-    version = frame[offset] >> 4 if len(frame) >= offset + _IPV4.size else 0
-    if version == 4:
-        first, size, ident, fragment_field, protocol_number, source, target = _IPV4.unpack_from(frame, offset)
-        header = (first & 15) * 4
-        if protocol_number != _UDP or header < _IPV4.size:
+    def _parse_ip_packet(self, packet: bytes) -> tuple[bytes, bytes, bytes] | None:
+        """Return (source address, target address, IP payload) for a complete UDP packet, or None."""
+        if len(packet) < _IPV4.size:
             return None
-        data: bytes | None = frame[offset + header :]
-        if fragment_field & (_MORE_FRAGMENTS | _FRAGMENT_OFFSET_MASK):
-            data = fragments.add((source, target, ident), fragment_field, frame[offset + header : offset + size])
-        return (_format_address(source), _format_address(target), data) if data is not None else None
-    if version == 6 and len(frame) >= offset + _IPV6.size:
-        protocol_number, source, target = _IPV6.unpack_from(frame, offset)
-        if protocol_number == _UDP:
-            return _format_address(source), _format_address(target), frame[offset + _IPV6.size :]
-    return None
+        first_byte, size, identification, fragment_field, protocol, source, target = _IPV4.unpack_from(packet)
+        version, header_words = divmod(first_byte, 16)
+        if version == 6:
+            return _parse_ipv6_packet(packet)
+        header_size = 4 * header_words
+        if version != 4 or protocol != UDP_PROTOCOL or header_size < _IPV4.size:
+            return None
+        is_fragment = fragment_field & (_MORE_FRAGMENTS | _FRAGMENT_OFFSET_MASK)
+        if not is_fragment:
+            return source, target, packet[header_size:]
+        data = self.fragments.add((source, target, identification), fragment_field, packet[header_size:size])
+        return None if data is None else (source, target, data)
+
+
+def _skip_vlan_tags(link_type: int, frame: bytes, offset: int) -> int:
+    """Return the offset of the IP header, which is `offset` if the frame has no VLAN tags."""
+    if link_type not in _ETHERTYPE_FIELDS:
+        return offset
+    ethertype = frame[_ETHERTYPE_FIELDS[link_type]]
+    while ethertype in _VLAN_ETHERTYPES:
+        offset += _VLAN_TAG_SIZE
+        ethertype = frame[offset - 2 : offset]  # A tag ends with the next EtherType.
+    return offset
+
+
+def _parse_ipv6_packet(packet: bytes) -> tuple[bytes, bytes, bytes] | None:
+    if len(packet) < _IPV6.size:
+        return None
+    protocol, source, target = _IPV6.unpack_from(packet)
+    return (source, target, packet[_IPV6.size :]) if protocol == UDP_PROTOCOL else None
+
+
+def _read_target_port(datagram: bytes) -> int:
+    return int.from_bytes(datagram[_TARGET_PORT_FIELD], "big")
 
 
 @lru_cache(maxsize=4096)

@@ -1,0 +1,132 @@
+"""The two formats of capture files: classic pcap (microseconds or nanoseconds, in either byte order) and pcapng."""
+
+from __future__ import annotations
+
+import struct
+from collections.abc import Callable, Iterator
+from typing import BinaryIO, TypeAlias
+
+from totemviz.units import SECOND, US
+
+Record: TypeAlias = tuple[int, int, bytes]
+"""The (Unix time in nanoseconds, link type, bytes) of a captured frame."""
+
+# The constants of pcapng
+SECTION_BLOCK = 0x0A0D0D0A
+INTERFACE_BLOCK = 1
+PACKET_BLOCK = 6
+RESOLUTION_OPTION = 9
+BYTE_ORDER_MAGIC = 0x1A2B3C4D
+
+_WORD_SIZE = 4
+_BLOCK_HEADER_SIZE = 8
+_PACKET_HEADER_SIZE = 20
+_INTERFACE_HEADER_SIZE = 8
+_DEFAULT_TICKS_PER_SECOND = 1_000_000
+_BINARY_RESOLUTION_FLAG = 0x80
+_SECTION_MAGIC = struct.pack("<I", SECTION_BLOCK)
+_BYTE_ORDERS = {struct.pack(f"{order}I", BYTE_ORDER_MAGIC): order for order in "<>"}
+
+_PCAP_FORMATS = {
+    struct.pack(f"{order}I", magic): (order, tick_ns)
+    for order in "<>"
+    for magic, tick_ns in ((0xA1B2C3D4, US), (0xA1B23C4D, 1))
+}
+"""The (byte order, nanoseconds per tick) of a classic pcap file, by its first four bytes."""
+
+_MAX_TIME_NS = 1 << 62  # The year 2116.
+_MAX_RECORD_SIZE = 1 << 24  # No link has larger frames, so a larger size means that the file is corrupt.
+
+
+class CorruptCaptureError(Exception):
+    """The capture file is corrupt or truncated at the current position."""
+
+
+def find_record_reader(start: bytes) -> Callable[[BinaryIO], Iterator[Record]] | None:
+    """Return the function that reads a file that begins with `start`, or None if the file isn't a capture.
+
+    If the file is damaged, that function raises `CorruptCaptureError`, `struct.error`, or `IndexError`.
+    """
+    magic = start[:_WORD_SIZE]
+    if magic in _PCAP_FORMATS:
+        return _read_pcap
+    return _read_pcapng if magic == _SECTION_MAGIC else None
+
+
+def _read_pcap(file: BinaryIO) -> Iterator[Record]:
+    order, tick_ns = _PCAP_FORMATS[_read_exactly(file, _WORD_SIZE)]
+    file_header = struct.Struct(f"{order}16xI")
+    (network,) = file_header.unpack(_read_exactly(file, file_header.size))
+    link_type = network & 0xFFFF  # The upper bits give the length of the frame check sequence.
+    header = struct.Struct(f"{order}IIII")
+    while len(header_bytes := file.read(header.size)) == header.size:
+        seconds, ticks, size, original_size = header.unpack(header_bytes)
+        # A wrong length could otherwise swallow whole frames unnoticed.
+        if size > original_size or size > _MAX_RECORD_SIZE:
+            raise CorruptCaptureError(f"The file is damaged (invalid length {size})")
+        frame = file.read(size)
+        if len(frame) < size:
+            break
+        yield seconds * SECOND + ticks * tick_ns, link_type, frame
+    if header_bytes:
+        raise CorruptCaptureError("The file is truncated or damaged")
+
+
+def _read_pcapng(file: BinaryIO) -> Iterator[Record]:
+    """Yield the packets of a pcapng file. Each section has its own byte order and interfaces."""
+    order = "<"
+    interfaces: list[tuple[int, int]] = []
+    while header := _read_exactly(file, _BLOCK_HEADER_SIZE, allow_eof=True):
+        if header.startswith(_SECTION_MAGIC):
+            order = _BYTE_ORDERS.get(_read_exactly(file, _WORD_SIZE), "<")
+            interfaces = []
+            _, size = struct.unpack(f"{order}II", header)
+            _read_exactly(file, size - _BLOCK_HEADER_SIZE - _WORD_SIZE)
+            continue
+        block_type, size = struct.unpack(f"{order}II", header)
+        body = _read_exactly(file, size - _BLOCK_HEADER_SIZE)
+        if body[-_WORD_SIZE:] != header[-_WORD_SIZE:]:  # Each block repeats its length at its end.
+            raise CorruptCaptureError(f"The file is damaged (invalid length {size})")
+        if block_type == INTERFACE_BLOCK:
+            interfaces.append(_parse_interface_block(body, order))
+        elif block_type == PACKET_BLOCK:
+            interface, ticks_high, ticks_low, length = struct.unpack_from(f"{order}IIII", body)
+            link_type, ticks_per_second = interfaces[interface]
+            time_ns = (ticks_high << 32 | ticks_low) * SECOND // ticks_per_second
+            frame_end = _PACKET_HEADER_SIZE + length
+            if time_ns >= _MAX_TIME_NS or frame_end > len(body):
+                raise CorruptCaptureError("The file is damaged (invalid record)")
+            yield time_ns, link_type, body[_PACKET_HEADER_SIZE:frame_end]
+
+
+def _parse_interface_block(body: bytes, order: str) -> tuple[int, int]:
+    """Return the (link type, ticks per second) of an interface description block."""
+    (link_type,) = struct.unpack_from(f"{order}H", body)
+    option_header = struct.Struct(f"{order}HH")
+    options_end = len(body) - _WORD_SIZE
+    offset = _INTERFACE_HEADER_SIZE
+    while offset + option_header.size <= options_end:
+        code, length = option_header.unpack_from(body, offset)
+        offset += option_header.size
+        if code == RESOLUTION_OPTION:
+            return link_type, _decode_resolution(body[offset])
+        padding = -length % _WORD_SIZE
+        offset += length + padding
+    return link_type, _DEFAULT_TICKS_PER_SECOND
+
+
+def _decode_resolution(exponent: int) -> int:
+    """Return the ticks per second, which are a power of ten, or a power of two if the exponent's top bit is set."""
+    if exponent & _BINARY_RESOLUTION_FLAG:
+        return 1 << (exponent - _BINARY_RESOLUTION_FLAG)
+    return int(10**exponent)
+
+
+def _read_exactly(file: BinaryIO, size: int, *, allow_eof: bool = False) -> bytes:
+    """Read exactly `size` bytes. If `allow_eof` is true, return no bytes at the end of the file."""
+    if not 0 <= size <= _MAX_RECORD_SIZE:
+        raise CorruptCaptureError(f"The file is damaged (invalid length {size})")
+    data = file.read(size)
+    if len(data) < size and (data or not allow_eof):
+        raise CorruptCaptureError("The file is truncated or damaged")
+    return data
