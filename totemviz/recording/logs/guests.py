@@ -24,8 +24,8 @@ def find_guest_outages(events: list[LoggedEvent], ids: Mapping[str, int]) -> Ite
         ids: The node IDs, by host name.
     """
     resets: dict[int, LoggedEvent] = {}
-    missed: dict[int, LoggedEvent] = {}
-    recoveries: dict[str, LoggedEvent] = {}
+    missed: dict[int, LoggedEvent] = {}  # HA's latest report that each node is missing.
+    recoveries: dict[str, LoggedEvent] = {}  # The recovery of each guest that hasn't started since.
     for event in events:
         line = event.line
         if isinstance(event.body, NodeFenced):
@@ -34,7 +34,7 @@ def find_guest_outages(events: list[LoggedEvent], ids: Mapping[str, int]) -> Ite
             continue
         guest = line.values.get("guest", "")
         if guest in recoveries and event.time_ns - recoveries[guest].time_ns > _RECOVERY_NS:
-            yield from _lose_track(guest, recoveries.pop(guest))
+            yield from _mark_unknown(guest, recoveries.pop(guest))
         match line.event:
             case LogEvent.HOST_MISSED:
                 missed[ids[line.values["host"]]] = event
@@ -47,7 +47,7 @@ def find_guest_outages(events: list[LoggedEvent], ids: Mapping[str, int]) -> Ite
             case LogEvent.GUEST_STARTED:
                 recoveries.pop(guest, None)
     for guest, recovery in recoveries.items():
-        yield from _lose_track(guest, recovery)
+        yield from _mark_unknown(guest, recovery)
 
 
 def find_guest_restarts(events: list[LoggedEvent]) -> Iterator[LoggedEvent]:
@@ -55,6 +55,7 @@ def find_guest_restarts(events: list[LoggedEvent]) -> Iterator[LoggedEvent]:
     failures: dict[int, LoggedEvent] = {}
     starts: dict[str, LoggedEvent] = {}
     for event in events:
+        # `date_restarts` has moved such a restart from the node's last line to the time when it was missed.
         is_dated_restart = event.state is State.RESTARTED and event.line and event.time_ns > event.line.time_ns
         if is_dated_restart or isinstance(event.body, NodeFenced):
             failures[event.node] = event
@@ -86,7 +87,7 @@ def _begin_outage(
             return
 
 
-def _lose_track(guest: str, recovery: LoggedEvent) -> Iterator[LoggedEvent]:
+def _mark_unknown(guest: str, recovery: LoggedEvent) -> Iterator[LoggedEvent]:
     """Yield the events that mark a guest as unknown after its recovery, because no log shows when it started."""
     yield LoggedEvent(recovery.time_ns, WORLD, Status(Part.GUEST, State.INACTIVE, guest), ends=(State.GUEST_STRANDED,))
     yield LoggedEvent(recovery.time_ns, WORLD, Status(Part.GUEST, State.UNKNOWN, guest))

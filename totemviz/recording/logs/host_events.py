@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from bisect import bisect_left, bisect_right
-from collections import Counter
+from collections import Counter, deque
 from collections.abc import Callable, Mapping
 from operator import attrgetter
 
@@ -23,7 +23,7 @@ from totemviz.protocols.totem.effects import Log, LogLevel, MembershipInstalled,
 from totemviz.protocols.totem.states import GATHER, OPERATIONAL, GatherReason
 from totemviz.recording.logs.logged_event import LoggedEvent
 from totemviz.recording.logs.memberships import UNKNOWN_RING, parse_process_nodes, read_memberships
-from totemviz.recording.logs.parser import LogLine
+from totemviz.recording.logs.parser import LogLine, select_lines
 from totemviz.recording.logs.resets import find_unlogged_resets
 from totemviz.recording.logs.stalls import find_stalls, find_unlogged_timeouts
 from totemviz.recording.rules import Rule
@@ -34,6 +34,7 @@ _SAME_BOOT_NS = 10 * SECOND
 _LAST_LINE_VALIDITY_NS = 2 * SECOND
 """How long states remain valid after the last line of a log, so that the final state has a nonzero duration."""
 _SAME_PROBLEM_NS = 60 * SECOND
+"""How long after a host problem more lines about the same problem are ignored."""
 _DISK_ERROR_VALIDITY_NS = 120 * SECOND
 """How long a disk error counts as a possible cause. Logs don't show when a disk recovers."""
 _DAEMON_STARTS_NS = 30 * SECOND
@@ -66,6 +67,8 @@ def read_host_events(lines: list[LogLine], ids: Mapping[str, int]) -> list[Logge
 
 
 class _HostReader:
+    """Reads the lines of one host in order. Each `_on_` method handles the current line, which is `_line`."""
+
     def __init__(self, lines: list[LogLine], ids: Mapping[str, int]) -> None:
         self._lines = lines
         self._ids = ids
@@ -73,7 +76,8 @@ class _HostReader:
         self._node = ids[lines[0].host]
         self._events: list[LoggedEvent] = []
         self._index = 0
-        self._resets_ns = list(find_unlogged_resets(lines))[::-1]
+        self._resets_ns = deque(find_unlogged_resets(lines))
+        """The times of the inferred resets that haven't been reported yet."""
         self._memberships = read_memberships(lines)
         self._pids: dict[str, int] = {}
         """The process ID of each program that has logged a line since the boot, and hasn't logged a stop."""
@@ -85,6 +89,8 @@ class _HostReader:
         self._host_state = State.OK
         self._booted_ns = lines[0].time_ns
         self._problems_until_ns: dict[str, int] = {}
+        """Until when each host problem counts as already reported, by its description."""
+        # The node IDs in pmxcfs's current and previous member lists, and in its line about the leader.
         self._replicas: set[int] = set()
         self._earlier_replicas: set[int] = set()
         self._leader: set[int] = set()
@@ -115,7 +121,7 @@ class _HostReader:
     def read(self) -> list[LoggedEvent]:
         for index, line in enumerate(self._lines):
             self._index = index
-            if self._resets_ns and self._resets_ns[-1] < line.time_ns:
+            if self._resets_ns and self._resets_ns[0] < line.time_ns:
                 self._add_unlogged_reset()
             self._expire_disk_error()
             self._read_line(line)
@@ -123,7 +129,7 @@ class _HostReader:
         self._events += find_unlogged_timeouts(self._lines, self._memberships, self._node)
         end_ns = self._line.time_ns + _LAST_LINE_VALIDITY_NS
         if self._resets_ns:
-            end_ns = max(end_ns, self._resets_ns[-1])
+            end_ns = max(end_ns, self._resets_ns[0])
             self._add_unlogged_reset()
         self._events.append(LoggedEvent(end_ns, self._node, ev.SourceEnded()))
         return self._events
@@ -150,21 +156,10 @@ class _HostReader:
         self._events.append(LoggedEvent(self._line.time_ns, self._node, body, self._line, rule))
 
     def _add_stated(self, stated: StatedStatus) -> None:
+        """Add a status that the catalog's row for the current line states."""
         if stated.state is State.HOST_PROBLEM and not self._note_problem(stated.detail):
             return
-        values = self._line.values
-        node = self._node
-        status = Status(stated.part, stated.state, stated.name, detail=stated.detail)
-        if "guest" in values:
-            node = ev.WORLD
-            peers = () if stated.state is State.UNKNOWN else (self._node,)
-            status = Status(stated.part, stated.state, values["guest"], peers)
-        elif "host" in values:
-            node = self._ids[values["host"]]
-        elif "{peer}" in stated.detail:
-            status = Status(stated.part, stated.state, detail=stated.detail.format(peer=self._names[values["peer"]]))
-        elif "peer" in values:
-            node = int(values["peer"])
+        node, status = self._fill_in_status(stated)
         if stated.state is State.WATCHDOG_OVERDUE:
             since_ns = self._line.time_ns - CLIENT_WARNING_S * SECOND
             status = replace(status, since_ns=since_ns, deadline_ns=since_ns + CLIENT_TIMEOUT_S * SECOND)
@@ -173,6 +168,22 @@ class _HostReader:
         if stated.state is State.SHUTTING_DOWN:
             self._host_state = stated.state
         self._events.append(LoggedEvent(self._line.time_ns, node, status, self._line, ends=stated.ends))
+
+    def _fill_in_status(self, stated: StatedStatus) -> tuple[int, Status]:
+        """Return the ID of the node that a status is about, and the status with the values of the current line."""
+        values = self._line.values
+        status = Status(stated.part, stated.state, stated.name, detail=stated.detail)
+        if "guest" in values:
+            peers = () if stated.state is State.UNKNOWN else (self._node,)
+            return ev.WORLD, Status(stated.part, stated.state, values["guest"], peers)
+        if "host" in values:
+            return self._ids[values["host"]], status
+        if "{peer}" in stated.detail:
+            detail = stated.detail.format(peer=self._names[values["peer"]])
+            return self._node, Status(stated.part, stated.state, detail=detail)
+        if "peer" in values:
+            return int(values["peer"]), status
+        return self._node, status
 
     # The host
 
@@ -218,7 +229,7 @@ class _HostReader:
 
     def _add_unlogged_reset(self) -> None:
         self._host_state = State.FENCED
-        self._events.append(LoggedEvent(self._resets_ns.pop(), self._node, ev.NodeFenced(), rule=Rule.RESET))
+        self._events.append(LoggedEvent(self._resets_ns.popleft(), self._node, ev.NodeFenced(), rule=Rule.RESET))
 
     def _on_journal_stopped(self) -> None:
         if self._host_state is State.SHUTTING_DOWN:  # Otherwise, only systemd-journald is restarting.
@@ -227,11 +238,14 @@ class _HostReader:
     # Daemons
 
     def _on_daemon_started(self) -> None:
+        """Report the start of a daemon, and before it any boot or stop that the start implies (rule L9)."""
         if LogEvent.ALREADY_RUNNING in {line.event for line in self._list_neighbors(0, _SAME_BOOT_NS)}:
             return
-        upcoming = self._list_neighbors(0, _DAEMON_STARTS_NS)
-        starting = {line.program: line.header.pid for line in upcoming[::-1] if line.event is LogEvent.DAEMON_STARTED}
-        restarting = {name for name, pid in starting.items() if self._pids.get(name, pid) != pid} & _DAEMON_DOWN.keys()
+        starting: dict[str, int] = {}
+        for line in select_lines(self._list_neighbors(0, _DAEMON_STARTS_NS), LogEvent.DAEMON_STARTED):
+            starting.setdefault(line.program, line.header.pid)
+        running = {name: pid for name, pid in self._pids.items() if name in _DAEMON_DOWN}
+        restarting = {name for name, pid in starting.items() if name in running and running[name] != pid}
         if self._host_state is not State.OK:
             self._add_boot(Rule.RESET)
         elif restarting and "watchdog-mux" in starting:
@@ -305,8 +319,8 @@ class _HostReader:
         self._add(StateEntered(GATHER, reason.value, reason.text, UNKNOWN_RING, (), ()))
 
     def _add_membership(self, membership: MembershipInstalled) -> None:
-        is_new_process = self._stops.get(COROSYNC, self._line).header.pid != self._line.header.pid
-        if is_new_process:
+        stop = self._stops.get(COROSYNC)
+        if stop is not None and stop.header.pid != self._line.header.pid:  # The log lacks the start of this process.
             self._on_daemon_started()
         self._add(membership)
         self._add(StateEntered(OPERATIONAL, UNKNOWN, "", membership.ring_id, membership.members, ()))

@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 import re
-from collections import Counter
+from collections import Counter, defaultdict
 from collections.abc import Iterator, Sequence
 from datetime import UTC, datetime
-from itertools import chain, groupby, pairwise
+from itertools import chain, pairwise
 from pathlib import Path
 from statistics import median_low
 from typing import NamedTuple
@@ -26,6 +26,7 @@ STARTUP_NS = 20 * SECOND
 """How long a host or a daemon is considered to be starting up."""
 
 _QUALIFIED_NAME = re.compile(r"[A-Za-z][\w-]*(?:\.[\w-]+)+")
+# Daylight saving time starts and ends early on a Sunday in one of these months.
 _SUNDAY = 7
 _CLOCK_CHANGE_MONTHS = (3, 4, 10, 11)
 
@@ -175,13 +176,16 @@ def _shorten_host_names(lines: list[LogLine]) -> None:
 
 def _remove_copies(files: list[list[LogLine]]) -> list[LogLine]:
     """Return the lines of all files, without those that a daemon also wrote to another file or channel."""
-    numbered = [(index, line) for index, lines in enumerate(files) for line in lines]
-    numbered.sort(key=lambda pair: pair[1].time_ns // SECOND)
+    by_second: defaultdict[int, list[tuple[int, LogLine]]] = defaultdict(list)
+    for file_number, lines in enumerate(files):
+        for line in lines:
+            by_second[line.time_ns // SECOND].append((file_number, line))
     originals = []
-    for _, same_second in groupby(numbered, key=lambda pair: pair[1].time_ns // SECOND):
+    for second in sorted(by_second):
+        # A message counts only in the file and channel in which it first appears during this second.
         origins: dict[tuple[str, str, str], tuple[int, str]] = {}
-        for index, line in same_second:
-            origin = index, line.header.channel
+        for file_number, line in by_second[second]:
+            origin = (file_number, line.header.channel)
             if origins.setdefault((line.host, line.program, line.text), origin) == origin:
                 originals.append(line)
     return originals

@@ -5,6 +5,7 @@ Logs that were pasted into a forum contain HTML entities, quote markers, and unu
 
 from __future__ import annotations
 
+import codecs
 import html
 import io
 import re
@@ -54,7 +55,7 @@ def read_numbered_lines(source: InputSource) -> Iterator[tuple[int, str]]:
     garbled = []
     with source:
         try:
-            encoding = detect_encoding(source.file.peek(3))
+            encoding = detect_encoding(source.file.peek(len(codecs.BOM_UTF8)))
             text = io.TextIOWrapper(source.file, encoding=encoding, errors="replace")
             while line := text.readline(MAX_LINE_LENGTH):
                 number += 1
@@ -75,7 +76,8 @@ def clean_line(line: str) -> str:
     """Remove HTML, forum markup, quote markers, and terminal control characters from a line, and limit its length."""
     if len(line) > MAX_MESSAGE_LENGTH:
         line = line.replace("\0", "").strip()  # After a crash, a log can have many zero bytes before a line.
-        line = f"{line[:MAX_MESSAGE_LENGTH]}…" if len(line) > MAX_MESSAGE_LENGTH else line
+        if len(line) > MAX_MESSAGE_LENGTH:
+            line = f"{line[:MAX_MESSAGE_LENGTH]}…"
     if "&" in line:
         line = _HTML_ENTITY.sub(lambda match: html.unescape(match.group()), line)
     if "<" in line:

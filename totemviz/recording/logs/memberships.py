@@ -13,6 +13,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator
+from typing import NamedTuple
 
 from totemviz.events.logcatalog.rows import LogEvent
 from totemviz.protocols.totem.effects import MembershipInstalled, RingId
@@ -34,6 +35,16 @@ _LINE_ORDER = (
 _NO_MEMBERSHIP = MembershipInstalled(UNKNOWN_RING, (), (), (), ())
 
 
+class MemberChanges(NamedTuple):
+    """The IDs of the nodes that have joined and left, according to one line."""
+
+    joined: tuple[int, ...] = ()
+    left: tuple[int, ...] = ()
+
+
+_NO_CHANGES = MemberChanges()
+
+
 def parse_node_ids(text: str) -> tuple[int, ...]:
     """Return the node IDs in a list such as `3 1 2`, in ascending order."""
     return tuple(sorted(set(map(int, _NODE_ID.findall(text)))))
@@ -45,14 +56,16 @@ def parse_ring_id(line: LogLine) -> RingId:
     return RingId(int(match[1]), int(match[2], 16)) if match else UNKNOWN_RING
 
 
-def parse_changes(line: LogLine) -> tuple[tuple[int, ...], tuple[int, ...]]:
-    """Return the node IDs that a line reports, as a tuple (joined, left)."""
+def parse_changes(line: LogLine) -> MemberChanges:
+    """Return the nodes that a line reports as having joined or left. Most lines report none."""
     if line.event is LogEvent.MEMBERS_JOINED:
-        return parse_node_ids(line.values["ids"]), ()
+        return MemberChanges(joined=parse_node_ids(line.values["ids"]))
     if line.event in (LogEvent.MEMBERS_LEFT, LogEvent.MEMBERS_FAILED):
-        return (), parse_node_ids(line.values["ids"])
-    joined, _, left = line.values.get("changes", "").partition("left:")
-    return parse_node_ids(joined), parse_node_ids(left)
+        return MemberChanges(left=parse_node_ids(line.values["ids"]))
+    if "changes" not in line.values:
+        return _NO_CHANGES
+    joined, _, left = line.values["changes"].partition("left:")
+    return MemberChanges(parse_node_ids(joined), parse_node_ids(left))
 
 
 def parse_members(line: LogLine) -> tuple[int, ...]:
@@ -77,7 +90,8 @@ def read_memberships(lines: list[LogLine]) -> dict[int, MembershipInstalled]:
         change = {event: lines[index] for event, index in indexes.items()}
         membership = _read_change(change, previous)
         if membership is not None:
-            memberships[indexes.get(LogEvent.NEW_MEMBERSHIP, min(indexes.values()))] = membership
+            first_index = min(indexes.values())
+            memberships[indexes.get(LogEvent.NEW_MEMBERSHIP, first_index)] = membership
             previous = membership
     return memberships
 
@@ -120,10 +134,11 @@ def _read_change(change: dict[LogEvent, LogLine], previous: MembershipInstalled)
         left = list_ids(LogEvent.MEMBERS_LEFT).difference(previous.left) | failed
         if members and previous.members:
             left |= set(previous.members).difference(members)
-        joined |= {*left, *previous.left}.intersection(members)
+        joined |= {*left, *previous.left}.intersection(members)  # A member that had left must have rejoined.
         if not (joined or left) and members in ((), previous.members):
             return None
-    is_consistent = (joined | left).intersection(members) == joined
+    # The list must include all nodes that joined, and none that only left.
+    is_consistent = joined.issubset(members) and (left - joined).isdisjoint(members)
     return MembershipInstalled(ring, members if is_consistent else (), _sort(joined), _sort(left), _sort(failed))
 
 

@@ -42,6 +42,7 @@ def identify_nodes(logs: Logs, conf: CorosyncConf | None, known_ids: set[int]) -
     """
     ids = {node.name: node.nodeid for node in conf.nodes} if conf is not None else {}
     lines = list(chain(*logs.by_host.values()))
+    # The nodes that the inputs show individually, as opposed to only in lists of members.
     singled_out = known_ids.union(*map(_list_other_nodes, lines))
     mentioned = singled_out.union(ids.values(), *map(_list_members, lines), *map(parse_process_nodes, lines))
     mentioned.update(int(line.values["peer"]) for line in lines if "peer" in line.values)
@@ -66,24 +67,29 @@ def identify_nodes(logs: Logs, conf: CorosyncConf | None, known_ids: set[int]) -
 
 def _list_members(line: LogLine) -> tuple[int, ...]:
     is_listing = line.event in (LogEvent.MEMBERS_SYNCING, LogEvent.MEMBERS_LISTED)
-    return parse_members(line) if is_listing else parse_changes(line)[0]
+    return parse_members(line) if is_listing else parse_changes(line).joined
 
 
 def _list_other_nodes(line: LogLine) -> tuple[int, ...]:
     """Return the node IDs in a line that can't belong to the host that logged it."""
-    return parse_node_ids(line.values["peer"]) if line.event is LogEvent.LINK_DOWN else parse_changes(line)[1]
+    return parse_node_ids(line.values["peer"]) if line.event is LogEvent.LINK_DOWN else parse_changes(line).left
 
 
 def _collect_candidates(logs: Logs) -> dict[str, set[int]]:
     """Return the IDs that each host might have. The set is empty if nothing is known, or if the lines conflict."""
-    candidates: dict[str, set[int]] = {line.host: set() for line in logs.untimed if not logs.by_host}
+    candidates: dict[str, set[int]] = {}
+    if not logs.by_host:
+        candidates = {line.host: set() for line in logs.untimed}
     replicas = _find_logged_replicas(logs)
     for host, lines in logs.by_host.items():
-        fallback = _find_stopped_ids(lines) or replicas.get(host, set())
-        constraints = [ids for ids in map(_find_own_ids, lines) if ids] or [fallback]
+        constraints = [ids for ids in map(_find_own_ids, lines) if ids]
+        if constraints:
+            possible = set.intersection(*constraints)
+        else:
+            possible = _find_stopped_ids(lines) or replicas.get(host, set())
         # A node lists itself as joined only in its first membership, in which it is alone.
-        newcomers = (joined for joined, _ in map(parse_changes, lines) if len(joined) > 1)
-        candidates[host] = set.intersection(*constraints).difference(*map(_list_other_nodes, lines), *newcomers)
+        newcomers = (changes.joined for changes in map(parse_changes, lines) if len(changes.joined) > 1)
+        candidates[host] = possible.difference(*map(_list_other_nodes, lines), *newcomers)
     return candidates | _identify_missed_hosts(logs, candidates)
 
 
@@ -141,7 +147,7 @@ def _match_departures(lines: list[LogLine]) -> Iterator[tuple[str, set[int]]]:
     left_ns: dict[int, int] = {}
     replicas: set[int] = set()
     for line in lines:
-        left_ns |= dict.fromkeys(parse_changes(line)[1], line.time_ns)
+        left_ns |= dict.fromkeys(parse_changes(line).left, line.time_ns)
         if line.event is LogEvent.PMXCFS_MEMBERS:  # HA also reports a node as missing if only pmxcfs has stopped.
             left_ns |= dict.fromkeys(replicas - parse_process_nodes(line), line.time_ns)
             replicas = parse_process_nodes(line)
@@ -153,14 +159,15 @@ def _match_departures(lines: list[LogLine]) -> Iterator[tuple[str, set[int]]]:
 
 
 def _eliminate(candidates: dict[str, set[int]], ids: dict[str, int]) -> None:
-    """If a host has only one possible ID left, add that host to `ids`."""
-    previous_count = -1
-    while len(ids) > previous_count:
-        previous_count = len(ids)
+    """Add each host that has only one possible ID left to `ids`, until there is no such host."""
+    has_progressed = True
+    while has_progressed:
+        has_progressed = False
         for host, possible in candidates.items():
             remaining = possible.difference(ids.values())
             if host not in ids and len(remaining) == 1:
                 ids[host] = remaining.pop()
+                has_progressed = True
 
 
 def _iter_groups(logs: Logs) -> Iterator[set[int]]:
@@ -169,7 +176,7 @@ def _iter_groups(logs: Logs) -> Iterator[set[int]]:
         link_failures: dict[int, set[int]] = {}
         since_ns = 0
         for line in lines:
-            yield from map(set, filter(None, parse_changes(line)))
+            yield from (set(nodeids) for nodeids in parse_changes(line) if nodeids)
             if line.event is LogEvent.LINK_DOWN:
                 if line.time_ns - since_ns > _SAME_FAILURE_NS:
                     since_ns = line.time_ns
@@ -189,11 +196,12 @@ def _are_interchangeable(possible: set[int], singled_out: set[int], groups: list
 
 def _assume_id(host: str, possible: set[int]) -> NodeInfo:
     """Give a host one of its possible IDs, preferably the number in its name."""
-    nodeid = min(possible, key=lambda nodeid: (not host.endswith(str(nodeid)), nodeid))
-    return NodeInfo(nodeid, host, is_id_assumed=True)
+    in_name = {nodeid for nodeid in possible if host.endswith(str(nodeid))}
+    return NodeInfo(min(in_name or possible), host, is_id_assumed=True)
 
 
 def _invent_id(host: str, possible: set[int], mentioned: set[int], taken: set[int]) -> NodeInfo:
     """Assign an unused node ID to a host."""
     unused = next(nodeid for nodeid in count(1) if nodeid not in mentioned and nodeid not in taken)
-    return NodeInfo(unused, host, is_id_assumed=True, might_be=tuple(sorted(possible or mentioned - taken)))
+    might_be = possible or (mentioned - taken)
+    return NodeInfo(unused, host, is_id_assumed=True, might_be=tuple(sorted(might_be)))

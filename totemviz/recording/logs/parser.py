@@ -36,8 +36,10 @@ _FLOOD_INTERVAL_NS = 60 * SECOND
 _CORE_PROGRAMS = (COROSYNC, PMXCFS, "pve-ha", "watchdog-mux", "kernel")
 """The prefixes of the programs whose unknown errors are kept wherever they appear."""
 _DIGITS_TO_ZERO = bytes.maketrans(b"123456789", b"000000000")
+"""The translation from a line to its shape, which is the same for all lines that differ only in their digits."""
 _MAX_SHAPES = 20_000
 _MAX_SHAPE_LENGTH = 300
+_SYSLOG_TIMESTAMP_LENGTH = len("Oct 14 08:53:18 ")
 _BOOT_MARKERS = ("-- Boot ", "-- Reboot ")
 _REPEATED = re.compile(r"message repeated (\d{1,9}) times: \[ ?(.*?)\]?")
 _NO_VALUES: Mapping[str, str] = MappingProxyType({})
@@ -129,15 +131,22 @@ def select_lines(lines: Iterable[LogLine], *events: LogEvent) -> list[LogLine]:
 
 
 class _LogParser:
+    """Reads one log file. Call `parse` once."""
+
     def __init__(self, source: InputSource) -> None:
         self._source = source
         self._timestamps = TimestampParser(source.mtime_s)
         self._lines: list[LogLine] = []
         self._skipped: deque[tuple[int, str | SplitLogLine]] = deque(maxlen=_FINAL_LINES)
+        """The (line number, content) of the latest lines that weren't kept."""
         self._needs_first_time = True
+        """Whether no line with a time has been kept since the start of the file or the last boot."""
         self._counts: Counter[tuple[str, Message | None]] = Counter()
+        """The number of lines, by (host, catalog row)."""
         self._latest: dict[tuple[str, Message | None], LogLine] = {}
-        self._latest_statement: dict[str, LogLine] = {}
+        """The latest kept line, by (host, catalog row)."""
+        self._latest_report: dict[str, LogLine] = {}
+        """The latest line of each host that reports an event or a status."""
 
     def parse(self) -> list[LogLine]:
         for number, header in self._split_lines():
@@ -153,11 +162,12 @@ class _LogParser:
 
     def _split_lines(self) -> Iterator[tuple[int, SplitLogLine]]:
         lines = read_numbered_lines(self._source)
-        first = next((line for line in lines if line[1].strip()), (0, ""))
-        read_records = find_structured_reader(first[1])
+        first_number, first_text = next(((number, text) for number, text in lines if text.strip()), (0, ""))
+        all_lines = chain([(first_number, first_text)], lines)
+        read_records = find_structured_reader(first_text)
         if read_records is None:
-            return self._split_text_lines(chain([first], lines))
-        return ((number, record) for number, record in read_records(chain([first], lines)) if record is not None)
+            return self._split_text_lines(all_lines)
+        return ((number, record) for number, record in read_records(all_lines) if record is not None)
 
     def _split_text_lines(self, lines: Iterator[tuple[int, str]]) -> Iterator[tuple[int, SplitLogLine]]:
         """Split each line, unless it is from an unrelated program, or differs from a skipped line only in its digits.
@@ -185,8 +195,10 @@ class _LogParser:
 
     def _was_skipped(self, number: int, header: SplitLogLine) -> bool:
         """Return whether the latest line was skipped and lines that differ only in their digits can be skipped too."""
-        is_latest = bool(self._skipped) and self._skipped[-1][0] == number
-        return is_latest and header.process != COROSYNC and len(header.text) < _MAX_SHAPE_LENGTH
+        if not self._skipped:
+            return False
+        skipped_number, _ = self._skipped[-1]
+        return skipped_number == number and header.process != COROSYNC and len(header.text) < _MAX_SHAPE_LENGTH
 
     def _recognize(self, number: int, header: SplitLogLine) -> LogLine | None:
         """Return the line if the catalog knows it, or if it is an error from the cluster stack or the kernel."""
@@ -219,6 +231,7 @@ class _LogParser:
         return line
 
     def _keep(self, line: LogLine) -> None:
+        """Add a line to the result, or only count it if it is part of a flood of similar lines."""
         if line.event is LogEvent.BOOTED:
             self._keep_final_lines()
             self._needs_first_time = True
@@ -231,8 +244,8 @@ class _LogParser:
             self._latest[key].has_other_values |= line.values != self._latest[key].values
             return
         self._latest[key] = line
-        if _is_statement(line):
-            self._latest_statement[line.host] = line
+        if _has_event_or_status(line):
+            self._latest_report[line.host] = line
         self._lines.append(line)
 
     def _only_repeats(self, line: LogLine, earlier: LogLine) -> bool:
@@ -242,9 +255,9 @@ class _LogParser:
         # One line per second is enough to show how long a message stays in the list.
         if line.event is LogEvent.RETRANSMIT:
             return line.values != earlier.values or line.time_ns - earlier.time_ns < SECOND
-        if not _is_statement(line):
+        if not _has_event_or_status(line):
             return True
-        return self._latest_statement[line.host] is earlier and line.values == earlier.values
+        return self._latest_report[line.host] is earlier and line.values == earlier.values
 
     def _keep_final_lines(self) -> None:
         """Keep the errors among the latest skipped lines, and the last of these lines that has a time."""
@@ -266,7 +279,7 @@ def _split(raw_text: str) -> SplitLogLine:
 
 def _peek_at_program(line: str) -> str:
     """Return the program name of a syslog line without parsing the line."""
-    end = line.find(": ", 16)
+    end = line.find(": ", _SYSLOG_TIMESTAMP_LENGTH)
     if end < 0:
         return ""
     start = line.rfind(" ", 0, end) + 1
@@ -283,7 +296,7 @@ def _might_be_cut(header: SplitLogLine) -> bool:
     return not header.tag or header.process in (COROSYNC, PMXCFS)
 
 
-def _is_statement(line: LogLine) -> bool:
+def _has_event_or_status(line: LogLine) -> bool:
     return line.message is not None and bool(line.message.event or line.message.statuses)
 
 

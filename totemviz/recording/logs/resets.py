@@ -24,7 +24,7 @@ _MAX_EARLY_BOOT_LINES = 200
 
 def find_unlogged_resets(lines: list[LogLine]) -> Iterator[int]:
     """Yield the time of each reset that the lines of one host imply, but don't state."""
-    alarm: LogLine | None = None
+    alarm: LogLine | None = None  # The line that warns of a pending reset.
     for index, line in enumerate(lines):
         if alarm is not None and line.time_ns > _get_due_ns(alarm) + _TOLERANCE_NS:
             if _starts_with_boot(lines[index : index + _MAX_EARLY_BOOT_LINES], alarm):

@@ -18,6 +18,7 @@ from totemviz.recording.rules import Rule
 from totemviz.units import SECOND
 
 _MAX_CONSENSUS_NS = 15 * SECOND
+"""The longest time from a token timeout to the report of the missing node that caused it."""
 
 
 def date_restarts(events: list[LoggedEvent]) -> None:
@@ -105,6 +106,7 @@ class _SilenceFinder:
             self._missed_since_ns[node].setdefault(notice.node, since_ns)
 
     def _on_start(self, node: int) -> None:
+        """Handle the start of a node's corosync. It was silent if it has been missed since its last sign of life."""
         times_ns = [
             since_ns
             for witness, since_ns in self._missed_since_ns.pop(node, {}).items()

@@ -12,8 +12,7 @@ a log can end at any point, and a user might have concatenated several excerpts.
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping
-from itertools import pairwise, starmap
-from operator import attrgetter
+from itertools import pairwise
 from typing import NamedTuple
 
 from totemviz.events.logcatalog.matcher import PMXCFS_AND_HA
@@ -53,12 +52,12 @@ _PROMPT_NS = MIN_STALL_NS - SECOND
 class _Round(NamedTuple):
     """One attempt to exchange states, from the logged member list until the attempt ends or a ring problem occurs."""
 
-    change: LogLine
+    member_list: LogLine
     end: LogLine
 
     @property
     def wait_ns(self) -> int:
-        return self.end.time_ns - self.change.time_ns
+        return self.end.time_ns - self.member_list.time_ns
 
     @property
     def is_hang(self) -> bool:
@@ -73,8 +72,11 @@ def find_stalled_syncs(logs: Logs, ids: Mapping[str, int]) -> Iterator[LoggedEve
     """
     for lines in logs.by_host.values():
         for sync in _iter_syncs(filter(_is_related, lines)):
-            if attempt := max(_iter_stalled_rounds(sync), key=attrgetter("is_hang"), default=None):
-                yield from _report(sync, _read_round(attempt, logs, ids))
+            rounds = list(_iter_stalled_rounds(sync))
+            if rounds:
+                hangs = [sync_round for sync_round in rounds if sync_round.is_hang]
+                reported_round = hangs[0] if hangs else rounds[0]
+                yield from _report(sync, _read_round(reported_round, logs, ids))
 
 
 def _is_related(line: LogLine) -> bool:
@@ -100,11 +102,11 @@ def _iter_syncs(lines: Iterable[LogLine]) -> Iterator[list[LogLine]]:
             members = [line]
         if line.text == DfsmMode.START_SYNC.text:
             sync = [*members, line]
-        elif line.event in _LATER_STEPS:
-            members = []
-            sync = []
-        elif line.event in (*_STARTS, *_ENDS):
-            yield sync if line.event in _STARTS else [*sync, line]
+        elif line.event in (*_STARTS, *_ENDS, *_LATER_STEPS):
+            if line.event in _STARTS:
+                yield sync
+            elif line.event in _ENDS:
+                yield [*sync, line]
             members = []
             sync = []
         elif sync:
@@ -116,53 +118,55 @@ def _completes(line: LogLine, sync: list[LogLine]) -> bool:
     """Return whether a line shows that the process that began a synchronization has received all states."""
     if not sync or line.event is not LogEvent.PMXCFS_STATES_RECEIVED:
         return False
-    return line.header.pid == sync[0].header.pid != 0  # The PID is 0 if the log doesn't show it.
+    is_pid_known = line.header.pid != 0
+    return is_pid_known and line.header.pid == sync[0].header.pid
 
 
-def _read_round(attempt: _Round, logs: Logs, ids: Mapping[str, int]) -> dict[int, Status]:
+def _read_round(sync_round: _Round, logs: Logs, ids: Mapping[str, int]) -> dict[int, Status]:
     """Return the statuses for a stalled round, by node ID.
 
     A member is suspected of blocking the round if it didn't log the last step that the waiting host logged.
     """
-    change = attempt.change
-    nearby = [line for line in logs.iter_lines() if abs(line.time_ns - change.time_ns) < _PROMPT_NS]
+    member_list = sync_round.member_list
+    nearby = [line for line in logs.iter_lines() if abs(line.time_ns - member_list.time_ns) < _PROMPT_NS]
     if select_lines(nearby, LogEvent.RETRANSMIT):
         return {}  # The states might be stuck in the network.
     steps = select_lines(filter(_is_related, nearby), *_STEPS)
     last_steps = {line.host: line for line in steps}
-    last_step = last_steps[change.host]
-    members = parse_process_nodes(change)
+    last_step = last_steps[member_list.host]
+    members = parse_process_nodes(member_list)
     suspects = members - {ids[line.host] for line in steps if line.text == last_step.text}
-    requester = set(sorted(members)[:1])
+    requester = {min(members)} if members else set()
     if last_step.event is LogEvent.PMXCFS_STATE_REQUESTED:
         suspects -= requester
     elif not requester <= suspects:
         return {}  # The request is sent right after the member list, so its line is just missing from the input.
-    have_all_answered = _has_passed_promptly(change, nearby) or _has_finished_elsewhere(attempt, logs, ids)
-    is_hang = attempt.is_hang and not have_all_answered
-    return infer_statuses(suspects, {ids[change.host]}, is_hang=is_hang)
+    have_all_answered = _has_passed_promptly(member_list, nearby) or _has_finished_elsewhere(sync_round, logs, ids)
+    is_hang = sync_round.is_hang and not have_all_answered
+    return infer_statuses(suspects, {ids[member_list.host]}, is_hang=is_hang)
 
 
-def _has_passed_promptly(change: LogLine, nearby: list[LogLine]) -> bool:
-    """Return whether a host logged the member list of `change`, and then the leader, which requires all states."""
+def _has_passed_promptly(member_list: LogLine, nearby: list[LogLine]) -> bool:
+    """Return whether a host logged the same member list, and then the leader, which requires all states."""
     member_lists = {}
     for line in select_lines(filter(_is_related, nearby), LogEvent.PMXCFS_MEMBERS, LogEvent.PMXCFS_LEADER):
         if line.event is LogEvent.PMXCFS_MEMBERS:
             member_lists[line.host] = line.text
-        elif member_lists.get(line.host) == change.text:
+        elif member_lists.get(line.host) == member_list.text:
             return True
     return False
 
 
-def _has_finished_elsewhere(attempt: _Round, logs: Logs, ids: Mapping[str, int]) -> bool:
+def _has_finished_elsewhere(sync_round: _Round, logs: Logs, ids: Mapping[str, int]) -> bool:
     """Return whether another member received all states well before a round ended, so every member had answered."""
     finishes = select_lines(filter(_is_related, logs.iter_lines()), LogEvent.PMXCFS_STATES_RECEIVED)
-    members = parse_process_nodes(attempt.change)
+    members = parse_process_nodes(sync_round.member_list)
     times_ns = (line.time_ns for line in finishes if ids[line.host] in members)
-    return any(attempt.change.time_ns < time_ns < attempt.end.time_ns - MIN_STALL_NS for time_ns in times_ns)
+    return any(sync_round.member_list.time_ns < time_ns < sync_round.end.time_ns - MIN_STALL_NS for time_ns in times_ns)
 
 
 def _report(sync: list[LogLine], statuses: dict[int, Status]) -> Iterator[LoggedEvent]:
+    """Yield each status at the start of a synchronization, and its end at the synchronization's last line."""
     first = sync[1]  # This line follows the member list.
     last = sync[-1]
     for node, status in statuses.items():
@@ -175,7 +179,8 @@ def _report(sync: list[LogLine], statuses: dict[int, Status]) -> Iterator[Logged
 
 def _iter_stalled_rounds(sync: list[LogLine]) -> Iterator[_Round]:
     """Yield each round that has waited too long while the ring seemed to work."""
-    marks = select_lines(sync, LogEvent.PMXCFS_MEMBERS, *_RING_TROUBLE)
-    for attempt in starmap(_Round, pairwise([*marks, *sync[-1:]])):
-        if attempt.change.event is LogEvent.PMXCFS_MEMBERS and attempt.wait_ns >= MIN_STALL_NS:
-            yield attempt
+    boundaries = select_lines(sync, LogEvent.PMXCFS_MEMBERS, *_RING_TROUBLE) + sync[-1:]
+    for start, end in pairwise(boundaries):
+        sync_round = _Round(start, end)
+        if start.event is LogEvent.PMXCFS_MEMBERS and sync_round.wait_ns >= MIN_STALL_NS:
+            yield sync_round

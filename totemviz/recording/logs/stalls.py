@@ -34,6 +34,7 @@ _MAX_SYNC_GAP_NS = 15 * SECOND
 After a longer gap, the line that ended the synchronization might be missing from the excerpt.
 """
 _MAX_TIMEOUTS_TO_REMOVAL = 4
+"""The number of token timeouts after which a new membership is too late to be the result of a lost token."""
 
 _STARTS = (LogEvent.BOOTED, LogEvent.DAEMON_STARTED)
 _SYNC_ENDS = (LogEvent.SYNC_COMPLETED, LogEvent.MEMBERS_LISTED)
@@ -106,7 +107,8 @@ def _keeps_restarting(series: list[LogLine]) -> bool:
     seqs = [parse_ring_id(line).seq for line in select_lines(series, LogEvent.NEW_MEMBERSHIP)]
     has_every_ring = all(second - first == RING_SEQ_STEP for first, second in pairwise(seqs))
     restarts = len(select_lines(series, LogEvent.MEMBERS_SYNCING))
-    return has_every_ring and restarts >= len(seqs) - 1 > _MIN_REPEATS
+    later_rings = len(seqs) - 1
+    return has_every_ring and later_rings > _MIN_REPEATS and restarts >= later_rings
 
 
 def find_unlogged_timeouts(
@@ -134,7 +136,8 @@ def _infer_timeout(late: LogLine, membership: MembershipInstalled, formed_ns: in
     token_ns = round(wait_ns / LATE_FRACTION)
     failed = membership.unannounced
     has_leave_and_failure = 0 < len(failed) < len(membership.left)
-    if not has_leave_and_failure or not token_ns < formed_ns - since_ns < _MAX_TIMEOUTS_TO_REMOVAL * token_ns:
+    fits_timeout = token_ns < formed_ns - since_ns < _MAX_TIMEOUTS_TO_REMOVAL * token_ns
+    if not (has_leave_and_failure and fits_timeout):
         return
     unexplained = (State.OK, State.UNKNOWN)
     silent = Status(Part.COROSYNC, State.SILENT, since_ns=since_ns)

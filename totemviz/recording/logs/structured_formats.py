@@ -28,8 +28,11 @@ _PROGRAM_FIELDS = ("SYSLOG_IDENTIFIER", "_COMM", "syslog_identifier", "process.n
 _PID_FIELDS = ("_PID", "SYSLOG_PID", "process.pid", "process_id", "pid")
 _MESSAGE_FIELDS = ("MESSAGE", "message", "_raw", "messages", "line", "log", "msg")
 """The field names that can hold each part of a log line, most reliable first."""
-_UNIX_TIME = re.compile(r"(\d{10})(\d{0,9})(?:\.(\d+))?")
+_UNIX_TIME = re.compile(r"\d{10,19}(?:\.\d+)?")
 """A Unix time in seconds, milliseconds, microseconds, or nanoseconds."""
+_MICROSECOND_DIGITS = 16
+"""The number of digits of a Unix time in microseconds."""
+_BINARY_LENGTH_BYTES = 8
 _EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 _MAX_FIELD_LENGTH = 64
 _MAX_OBJECT_LINES = 400
@@ -57,9 +60,8 @@ def is_csv_header(line: str) -> bool:
 
 def _split_csv_line(line: str) -> list[str]:
     separator = max(",;\t", key=line.count)
-    return next(
-        csv.reader([line.replace("\0", "").replace("\r", "")[: csv.field_size_limit()]], delimiter=separator), []
-    )
+    text = line.replace("\0", "").replace("\r", "")[: csv.field_size_limit()]
+    return next(csv.reader([text], delimiter=separator), [])
 
 
 def _parse_column_names(line: str) -> list[str]:
@@ -72,7 +74,8 @@ def read_csv(lines: NumberedLines) -> Iterator[tuple[int, SplitLogLine | None]]:
     Yields:
         A tuple of (line number, parsed log line) for each row. The parsed line is None if the row has no message.
     """
-    columns = _parse_column_names(next(lines)[1])
+    _, header = next(lines)
+    columns = _parse_column_names(header)
     for number, line in lines:
         yield number, _convert_record(dict(zip(columns, _split_csv_line(line), strict=False)))
 
@@ -86,26 +89,26 @@ def read_journal_export(lines: NumberedLines) -> Iterator[tuple[int, SplitLogLin
     """
     fields: dict[str, str] = {}
     number = 0
-    binary = ""
+    binary_field = ""  # A binary field has its name on one line, and its length and value on the next.
     for number, line in lines:
         if (match := _VERBOSE_HEADER.match(line)) is not None:
             yield number - 1, _convert_record(fields)
-            fields = {"__REALTIME_TIMESTAMP": str(int(match[1][:_MAX_FIELD_LENGTH], 16))}
-            binary = ""
+            fields = {"__REALTIME_TIMESTAMP": str(int(match[1], 16))}
+            binary_field = ""
             continue
         if not line:
             yield number, _convert_record(fields)
             fields = {}
-            binary = ""
+            binary_field = ""
             continue
         name, equals, value = line.removeprefix("    ").partition("=")
-        if binary:  # The previous line was the name of a binary field, whose value starts with an 8-byte length.
-            fields.setdefault(binary, value if not equals else line[8:])
-            binary = ""
+        if binary_field:
+            fields.setdefault(binary_field, line[_BINARY_LENGTH_BYTES:] if equals else value)
+            binary_field = ""
         elif equals:
             fields.setdefault(name, value)
-        else:
-            binary = name if name in _MESSAGE_FIELDS else ""
+        elif name in _MESSAGE_FIELDS:
+            binary_field = name
     yield number, _convert_record(fields)
 
 
@@ -119,16 +122,23 @@ def read_json(lines: NumberedLines) -> Iterator[tuple[int, SplitLogLine | None]]
     pending: list[str] = []
     for number, line in lines:
         text = line.lstrip("\x1e").removeprefix("data: ")
-        pending = [] if text.startswith("{") else pending
+        if text.startswith("{"):
+            pending = []
         if not pending and text.strip() in ("", "[", "]"):
             continue
         pending.append(text)
-        if text.rstrip(", \t\r").endswith(("}", "]")) or len(pending) > _MAX_OBJECT_LINES:
-            records = _decode_records("".join(pending).strip().rstrip(","))
-            if records is None and text[:1].isspace() and len(pending) <= _MAX_OBJECT_LINES:
-                continue  # This line only closes a nested object.
-            yield from ((number, _convert_record(record)) for record in records or [{}])
-            pending = []
+        is_too_long = len(pending) > _MAX_OBJECT_LINES
+        might_be_complete = text.rstrip(", \t\r").endswith(("}", "]"))
+        if not (might_be_complete or is_too_long):
+            continue
+        records = _decode_records("".join(pending).strip().rstrip(","))
+        if records is None and text[:1].isspace() and not is_too_long:
+            continue  # This line only closes a nested object.
+        if records:
+            yield from ((number, _convert_record(record)) for record in records)
+        else:
+            yield number, None
+        pending = []
 
 
 def _decode_records(text: str) -> list[Mapping[str, Any]] | None:
@@ -142,8 +152,10 @@ def _decode_records(text: str) -> list[Mapping[str, Any]] | None:
 def _find_records(value: object) -> Iterator[Mapping[str, Any]]:
     if isinstance(value, dict) and any(isinstance(value.get(name), str | list) for name in _MESSAGE_FIELDS):
         yield _flatten(value)
-    elif isinstance(value, dict | list):
-        for inner in value.values() if isinstance(value, dict) else value:
+    elif isinstance(value, dict):
+        yield from _find_records(list(value.values()))
+    elif isinstance(value, list):
+        for inner in value:
             yield from _find_records(inner)
 
 
@@ -159,17 +171,29 @@ def _flatten(record: dict[str, Any]) -> dict[str, Any]:
 
 
 def _convert_record(fields: Mapping[str, Any]) -> SplitLogLine | None:
-    time, node, program, pid, message = (
-        _format_field(next((fields[name] for name in names if fields.get(name)), ""))
-        for names in (_TIME_FIELDS, _NODE_FIELDS, _PROGRAM_FIELDS, _PID_FIELDS, _MESSAGE_FIELDS)
-    )
+    """Convert the fields of a record to a log line, or return None if the record has no message."""
+    message = _pick_field(fields, _MESSAGE_FIELDS)
     if not message:
         return None
-    kind, stamp = _normalize_timestamp(time[:_MAX_FIELD_LENGTH])
+    stamp_format, stamp = _normalize_timestamp(_pick_field(fields, _TIME_FIELDS)[:_MAX_FIELD_LENGTH])
+    node = _pick_field(fields, _NODE_FIELDS)
+    program = _pick_field(fields, _PROGRAM_FIELDS)
+    # If the record doesn't name the program, its message might be a whole log line with a header.
     header = None if program else split_log_line(clean_line(message.strip()))
     if header is None:
-        return build_split_log_line(kind, stamp, node, program, pid[:_MAX_FIELD_LENGTH], clean_line(message))
-    return header if header.stamp_format else header._replace(stamp_format=kind, stamp=stamp, node=header.node or node)
+        pid = _pick_field(fields, _PID_FIELDS)[:_MAX_FIELD_LENGTH]
+        return build_split_log_line(stamp_format, stamp, node, program, pid, clean_line(message))
+    if header.stamp_format:
+        return header
+    return header._replace(stamp_format=stamp_format, stamp=stamp, node=header.node or node)
+
+
+def _pick_field(fields: Mapping[str, Any], names: tuple[str, ...]) -> str:
+    """Return the text of the first of these fields that isn't empty, or ""."""
+    for name in names:
+        if value := fields.get(name):
+            return _format_field(value)
+    return ""
 
 
 def _format_field(value: object) -> str:
@@ -186,8 +210,9 @@ def _normalize_timestamp(time: str) -> tuple[str, str]:
 
     This also accepts Unix times and Kibana's `Feb 10, 2026 @ 02:13:31.402`.
     """
-    if (count := _UNIX_TIME.fullmatch(time)) is not None:
-        micros = int("".join(filter(None, count.groups())).ljust(16, "0")[:16])
+    if _UNIX_TIME.fullmatch(time):
+        digits = time.replace(".", "")
+        micros = int(digits.ljust(_MICROSECOND_DIGITS, "0")[:_MICROSECOND_DIGITS])
         return "iso", (_EPOCH + timedelta(microseconds=micros)).isoformat()
     match = re.match(TIMESTAMP_PATTERN, time.replace(",", "", 1).replace(" @", "", 1))
     return (match.lastgroup or "", match.group()) if match is not None else ("", "")

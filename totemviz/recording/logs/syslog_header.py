@@ -58,6 +58,7 @@ class SplitLogLine(NamedTuple):
     channel: str = ""
 
 
+# The headers, and the parts from which they are built
 _LEVELS = "emerg|alert|crit|critical|error|err|warning|warn|notice|info|debug|trace"
 _LEADING_TIMESTAMP = re.compile(
     rf"(?:<\d{{1,3}}>(?:1 )?)?(?:\d{{1,7}}[:|]?[ \t]+(?=\D))?(?:{TIMESTAMP_PATTERN})\]?[ \t]+"
@@ -82,6 +83,8 @@ _KNOWN_DAEMON_HEADER = re.compile(rf"(?:(?P<node>[\w.-]+) )?{_DAEMON}")
 _REDACTED_NODE_HEADER = re.compile(rf"(?P<node>\S.{{0,40}}?) +{_DAEMON}")
 """A header whose node name was replaced by text such as `<host>`, `[node 1]`, or `***`."""
 _ANY_PROGRAM_HEADER = re.compile(r"(?!TASK )(?:(?P<node>[\w.-]+) )?(?P<program>[\w./@-]+)(?:\[(?P<pid>\d+)\])?: ")
+
+# The messages, which can begin with a tag, a level, or a second header
 _COROSYNC_MESSAGE = re.compile(r"\s*\[(?P<tag>[A-Z]{2,6}) *\] ?(?P<text>.*)", re.DOTALL)
 _PMXCFS_MESSAGE = re.compile(r"\s*\[(?P<tag>[a-z]+)\] (?P<level>\w+): (?P<text>.*?)(?: \(\w+\.c:\d+:\w+\))?", re.DOTALL)
 _PACEMAKER_MESSAGE = re.compile(
@@ -91,6 +94,8 @@ _PACEMAKER_MESSAGE = re.compile(
 _NESTED_HEADER = re.compile(
     rf"\s*(?:std(?:out|err) [FP] )?(?:{TIMESTAMP_PATTERN})\s+(?:\[\d+\] \S+ corosync ?)?(?P<level>{_LEVELS}) *(?=\[)"
 )
+
+# The text that other programs and people add to a line
 _CONTAINER_PREFIX = re.compile(r"(?:(?P<service>[a-zA-Z][\w.-]*) +\||\[pod/(?P<pod>[\w.-]+)/[\w.-]+\]) (?=\S)")
 """The service or pod name that `docker compose` and `kubectl` put before each line."""
 _EMBEDDED_COROSYNC_LINE = re.compile(
@@ -99,10 +104,12 @@ _EMBEDDED_COROSYNC_LINE = re.compile(
 """A line from `corosync -f` that follows a prefix from the program that runs corosync."""
 _PREFIX_BEFORE_TIMESTAMP = re.compile(rf"(?:[\"\[]|[\w./-]{{1,200}}?[:-](?:\d{{1,9}}[:-])?)(?={TIMESTAMP_PATTERN})")
 """The file name that grep puts before a line, or an opening quote or bracket before the timestamp."""
+_MAX_EMBEDDED_HEADER_END = 160
 _FUNCTION_PREFIX = re.compile(r"^(?:[a-z]+_[a-z0-9_]+(?:\.c:\d+)?|[a-z]+\.c:\d+) (?=\S)")
 _COLUMN_SEPARATORS = " |-–—→.…"
 """Characters that people put between the columns of a handwritten table, or in place of a host name."""
 _KERNEL_UPTIME = re.compile(r"\s*\[ *\d{1,9}\.\d{1,9}\] ")
+
 _PMXCFS_DOMAINS = {"main", "database", "dcdb", "status", "quorum", "confdb", "ipcs", "libqb"}
 _COROSYNC_SUBSYSTEMS = {
     "MAIN",
@@ -132,10 +139,11 @@ def split_log_line(line: str) -> SplitLogLine | None:
     stamp_format = start.lastgroup or ""
     stamp = start[stamp_format]
     rest = line[start.end() :]
-    parsed = SplitLogLine(stamp_format, stamp, *_split_after_timestamp(rest)[2:])
+    _, _, *fields_after_stamp = _split_after_timestamp(rest)
+    parsed = SplitLogLine(stamp_format, stamp, *fields_after_stamp)
     is_from_dmesg = stamp_format in ("boot", "ctime") and not parsed.pid and parsed.process not in PROGRAMS
     if is_from_dmesg:
-        return SplitLogLine(stamp_format, stamp, "", "kernel", 0, "", "kernel", rest, "syslog")
+        return SplitLogLine(stamp_format, stamp, process="kernel", tag="kernel", text=rest, channel="syslog")
     return parsed
 
 
@@ -152,7 +160,7 @@ def _split_without_timestamp(line: str) -> SplitLogLine | None:
         return split_log_line(line[prefix.end() :].rstrip('",'))
     if fragment := _split_fragment(line):
         return fragment
-    if " [" in line and (inner := _EMBEDDED_COROSYNC_LINE.search(line, 0, 160)):
+    if " [" in line and (inner := _EMBEDDED_COROSYNC_LINE.search(line, 0, _MAX_EMBEDDED_HEADER_END)):
         return split_log_line(line[inner.start() :])
     return None
 
@@ -168,11 +176,29 @@ def _split_after_timestamp(line: str) -> SplitLogLine:
         if match := header.match(line):
             return _split_program_line(match)
     direct = _NESTED_HEADER.match(line) or _LEVEL_BEFORE_TAG.match(line)
-    if direct is not None and (tag := _COROSYNC_MESSAGE.fullmatch(line, direct.end())) is not None:
-        return SplitLogLine("", "", "", COROSYNC, 0, direct["level"], tag["tag"], tag["text"], "stderr")
-    if (domain := _PMXCFS_MESSAGE.fullmatch(line)) is not None and domain["tag"] in _PMXCFS_DOMAINS:
-        return SplitLogLine("", "", "", PMXCFS, 0, domain["level"], domain["tag"], domain["text"], "stderr")
-    return SplitLogLine(text=line)
+    if direct and (parsed := _split_corosync_message(direct, channel="stderr")):
+        return parsed
+    return _split_pmxcfs_message(line, channel="stderr") or SplitLogLine(text=line)
+
+
+def _split_corosync_message(prefix: re.Match[str], channel: str) -> SplitLogLine | None:
+    """Split a line such as `notice  [TOTEM ] ...`, given the match of its level, or return None if it has no tag."""
+    message = _COROSYNC_MESSAGE.fullmatch(prefix.string, prefix.end())
+    if message is None:
+        return None
+    return SplitLogLine(
+        process=COROSYNC, level=prefix["level"], tag=message["tag"], text=message["text"], channel=channel
+    )
+
+
+def _split_pmxcfs_message(line: str, channel: str) -> SplitLogLine | None:
+    """Split a line such as `[dcdb] notice: ...`, or return None if it doesn't start with a tag of pmxcfs."""
+    message = _PMXCFS_MESSAGE.fullmatch(line)
+    if message is None or message["tag"] not in _PMXCFS_DOMAINS:
+        return None
+    return SplitLogLine(
+        process=PMXCFS, level=message["level"], tag=message["tag"], text=message["text"], channel=channel
+    )
 
 
 def build_split_log_line(
@@ -190,26 +216,28 @@ def build_split_log_line(
     """
     pid = int(pid_text) if pid_text.isdecimal() else 0
     program = program.removesuffix(".service").rsplit("/", 1)[-1]
+    process = program
+    level = ""
+    tag = program
+    channel = "syslog"
     if program == COROSYNC:
-        inner = _NESTED_HEADER.match(text)
-        level, channel = (inner["level"], "stderr") if inner is not None else ("", "syslog")
-        tag = _COROSYNC_MESSAGE.fullmatch(text, inner.end() if inner is not None else 0)
-        if tag is not None:
-            return SplitLogLine(stamp_format, stamp, node, COROSYNC, pid, level, tag["tag"], tag["text"], channel)
+        nested = _NESTED_HEADER.match(text)
+        if message := _COROSYNC_MESSAGE.fullmatch(text, nested.end() if nested else 0):
+            tag, text = message.group("tag", "text")
+            if nested:
+                level = nested["level"]
+                channel = "stderr"
     elif program == PMXCFS:
-        domain = _PMXCFS_MESSAGE.fullmatch(text)
-        if domain is not None:
-            return SplitLogLine(
-                stamp_format, stamp, node, PMXCFS, pid, domain["level"], domain["tag"], domain["text"], "syslog"
-            )
-    elif program.startswith(_PACEMAKER_PROGRAMS) and (message := _PACEMAKER_MESSAGE.fullmatch(text)) is not None:
+        if message := _PMXCFS_MESSAGE.fullmatch(text):
+            level, tag, text = message.group("level", "tag", "text")
+    elif program.startswith(_PACEMAKER_PROGRAMS) and (message := _PACEMAKER_MESSAGE.fullmatch(text)):
         level = message["level"] or ""
-        return SplitLogLine(stamp_format, stamp, node, program, pid, level, program, message["text"], "syslog")
-    elif program == "kernel" and (uptime := _KERNEL_UPTIME.match(text)) is not None:
+        text = message["text"]
+    elif program == "kernel" and (uptime := _KERNEL_UPTIME.match(text)):
         text = text[uptime.end() :]
     elif program not in PROGRAMS and not might_be_library_message(text):
-        return SplitLogLine(stamp_format, stamp, node, UNRELATED_PROCESS, pid, "", program, text, "syslog")
-    return SplitLogLine(stamp_format, stamp, node, program, pid, "", program, text, "syslog")
+        process = UNRELATED_PROCESS
+    return SplitLogLine(stamp_format, stamp, node, process, pid, level, tag, text, channel)
 
 
 def _split_program_line(match: re.Match[str]) -> SplitLogLine:
@@ -220,9 +248,11 @@ def _split_program_line(match: re.Match[str]) -> SplitLogLine:
 
 def _split_corosync_file_line(header: re.Match[str]) -> SplitLogLine:
     text = header.string[header.end() :]
-    tag = _COROSYNC_MESSAGE.fullmatch(text)
-    name, message = (tag["tag"], tag["text"]) if tag is not None else ("", text)
-    return SplitLogLine("", "", header["node"], COROSYNC, int(header["pid"]), header["level"], name, message, "file")
+    tag = ""
+    if message := _COROSYNC_MESSAGE.fullmatch(text):
+        tag, text = message.group("tag", "text")
+    node, pid, level = header.group("node", "pid", "level")
+    return SplitLogLine(node=node, process=COROSYNC, pid=int(pid), level=level, tag=tag, text=text, channel="file")
 
 
 def _split_fragment(line: str) -> SplitLogLine | None:
@@ -232,20 +262,14 @@ def _split_fragment(line: str) -> SplitLogLine | None:
     """
     if (named := _KNOWN_DAEMON_HEADER.match(line)) is not None:
         return _split_program_line(named)
-    if (other := _ANY_PROGRAM_HEADER.match(line)) is not None and (
-        other["pid"] or might_be_library_message(line[other.end() :])
-    ):
+    other = _ANY_PROGRAM_HEADER.match(line)
+    if other and (other["pid"] or might_be_library_message(line[other.end() :])):
         return _split_program_line(other)
-    direct = _LEVEL_BEFORE_TAG.match(line)
-    if (
-        direct is not None
-        and (tag := _COROSYNC_MESSAGE.fullmatch(line, direct.end())) is not None
-        and tag["tag"] in _COROSYNC_SUBSYSTEMS
-    ):
-        return SplitLogLine("", "", "", COROSYNC, 0, direct["level"], tag["tag"], tag["text"], "")
-    if (domain := _PMXCFS_MESSAGE.fullmatch(line)) is not None and domain["tag"] in _PMXCFS_DOMAINS:
-        return SplitLogLine("", "", "", PMXCFS, 0, domain["level"], domain["tag"], domain["text"], "")
-    return None
+    if level := _LEVEL_BEFORE_TAG.match(line):
+        parsed = _split_corosync_message(level, channel="")
+        if parsed and parsed.tag in _COROSYNC_SUBSYSTEMS:
+            return parsed
+    return _split_pmxcfs_message(line, channel="")
 
 
 def strip_function_name(text: str) -> str:

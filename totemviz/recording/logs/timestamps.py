@@ -12,7 +12,7 @@ import tomllib
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
-from totemviz.units import SECOND
+from totemviz.units import SECOND, US
 
 NO_TIME = -1
 """The time of a line whose timestamp is missing or invalid."""
@@ -73,9 +73,9 @@ class TimestampParser:
     """
 
     def __init__(self, latest_s: float = 0.0) -> None:
+        # The extra day allows for any time zone.
         self._latest = datetime.fromtimestamp(latest_s, UTC) + timedelta(days=1) if latest_s > 0 else None
-        self._offset_ns: int | None = None
-        self._days: dict[str, int] = {}
+        self._day_starts_ns: dict[str, int] = {}
         self._last_clock_ns = 0
 
     def parse(self, stamp_format: str, stamp: str) -> tuple[int, int | None]:
@@ -85,42 +85,37 @@ class TimestampParser:
             stamp_format: The name of the group in `TIMESTAMP_PATTERN` that matched, such as `iso`, or "".
             stamp: The text that matched, such as `Oct 14 08:53:18`.
         """
-        if stamp_format in ("", "boot"):
-            return NO_TIME, None
-        self._offset_ns = None
+        time_ns = NO_TIME
+        offset_ns = None
         try:
-            time_ns = getattr(self, f"_parse_{stamp_format}")(stamp)
+            match stamp_format:
+                case "iso":
+                    time_ns, offset_ns = _parse_iso(stamp)
+                case "full":
+                    time_ns, offset_ns = _parse_iso(_convert_full_to_iso(stamp))
+                case "month" | "day":
+                    time_ns = self._parse_date_and_time(stamp)
+                case "ctime":  # `dmesg -T` prints this format, as in `Mon Dec  8 06:14:52 2025`.
+                    _, month, day, clock, year = stamp.split()
+                    time_ns = self._parse_date_and_time(f"{month} {day} {year} {clock}")
+                case "epoch":
+                    time_ns = _parse_seconds_ns(stamp)
+                    offset_ns = 0
+                case "clock":
+                    time_ns = self._parse_clock(stamp)
         except (ValueError, OverflowError, LookupError):
             return NO_TIME, None
-        return (time_ns, self._offset_ns) if 0 <= time_ns < _MAX_TIME_NS else (NO_TIME, None)
+        return (time_ns, offset_ns) if 0 <= time_ns < _MAX_TIME_NS else (NO_TIME, None)
 
-    def _parse_iso(self, stamp: str) -> int:
-        parsed = _parse_iso_datetime(stamp)
-        if (offset := parsed.utcoffset()) is not None:
-            self._offset_ns = offset // _MICROSECOND * 1000
-        return (parsed.replace(tzinfo=UTC) - _EPOCH) // _MICROSECOND * 1000
-
-    def _parse_full(self, stamp: str) -> int:
-        """Parse a timestamp such as `Wed 2026-09-09 03:24:15 CEST`, which `journalctl -o short-full` prints."""
-        local_time, zone = stamp.split(" ", 1)[1].rsplit(" ", 1)
-        return self._parse_iso(local_time + (zone if zone[0] in "+-" else _OFFSETS_BY_ZONE.get(zone, "")))
-
-    def _parse_month(self, stamp: str) -> int:
+    def _parse_date_and_time(self, stamp: str) -> int:
+        """Parse a timestamp such as `Oct 14 08:53:18`. See `_parse_date` for the forms of the date."""
         match = _TIME_OF_DAY.search(stamp)
         if match is None:
             return NO_TIME
-        day = stamp[: match.start()]
-        base = self._days.get(day)
-        if base is None:
-            base = self._days[day] = self._parse_date(day)
-        return base + _to_time_of_day_ns(match)
-
-    _parse_day = _parse_month
-
-    def _parse_ctime(self, stamp: str) -> int:
-        """Parse a timestamp such as `Mon Dec  8 06:14:52 2025`, which `dmesg -T` prints."""
-        _, month, day, clock, year = stamp.split()
-        return self._parse_month(f"{month} {day} {year} {clock}")
+        date = stamp[: match.start()]
+        if date not in self._day_starts_ns:
+            self._day_starts_ns[date] = self._parse_date(date)
+        return self._day_starts_ns[date] + _to_time_of_day_ns(match)
 
     def _parse_date(self, text: str) -> int:
         """Return the start of a day such as `Oct 14`, `14. Okt`, `5月 17`, or `Oct 14 2026`."""
@@ -146,10 +141,6 @@ class TimestampParser:
             year -= 1
         return year
 
-    def _parse_epoch(self, stamp: str) -> int:
-        self._offset_ns = 0
-        return _parse_seconds_ns(stamp)
-
     def _parse_clock(self, stamp: str) -> int:
         """Parse a time of day, starting on day 0 and advancing a day when the time falls by over 12 hours."""
         match = _TIME_OF_DAY.match(stamp)
@@ -167,8 +158,19 @@ def _parse_seconds_ns(text: str) -> int:
     return int(seconds) * SECOND + int(fraction[:9].ljust(9, "0"))
 
 
-def _parse_iso_datetime(stamp: str) -> datetime:
-    return datetime.fromisoformat(stamp.replace(",", ".").replace(" +", "+").replace(" -", "-"))
+def _parse_iso(stamp: str) -> tuple[int, int | None]:
+    """Return the (local time, UTC offset or None) of an ISO 8601 timestamp, in nanoseconds."""
+    parsed = datetime.fromisoformat(stamp.replace(",", ".").replace(" +", "+").replace(" -", "-"))
+    time_ns = (parsed.replace(tzinfo=UTC) - _EPOCH) // _MICROSECOND * US
+    offset = parsed.utcoffset()
+    return time_ns, None if offset is None else offset // _MICROSECOND * US
+
+
+def _convert_full_to_iso(stamp: str) -> str:
+    """Convert a timestamp such as `Wed 2026-09-09 03:24:15 CEST`, which `journalctl -o short-full` prints."""
+    _, date, time, zone = stamp.split(" ")
+    offset = zone if zone.startswith(("+", "-")) else _OFFSETS_BY_ZONE.get(zone, "")
+    return f"{date} {time}{offset}"
 
 
 def _to_time_of_day_ns(match: re.Match[str]) -> int:
