@@ -210,6 +210,24 @@ def test_rewritten_lesson_stays_finished(tmp_path: Path, name: str) -> None:
 
 
 @pytest.mark.slow
+@pytest.mark.parametrize("is_resumed", [False, True])
+def test_rewind_discards_the_previous_steps_fault(tmp_path: Path, is_resumed: bool) -> None:
+    lesson = find_lesson("two-nodes")
+    run = LessonRun.open(lesson)
+    while run.phase is not Phase.EXPLAIN:
+        complete_phase(run)
+    if is_resumed:
+        ProgressStore(tmp_path).save(run)
+        run = ProgressStore(tmp_path).resume(lesson)
+    run.next_step()
+    assert run.step.rewind
+    start_id = run.session.cursor.position
+    scenario, _ = run.export_scenario()
+    assert all(each.after_event < start_id for each in scenario.interventions)
+    assert all(each.after_event < start_id for each in run.session.world.applied)
+
+
+@pytest.mark.slow
 def test_looking_back_to_a_rewind_keeps_the_learners_own_faults_in_the_save(tmp_path: Path) -> None:
     lesson = find_lesson("catching-up")
     run = LessonRun.open(lesson)

@@ -8,6 +8,8 @@ from totemviz.session.branches import Branch
 from totemviz.session.jobs import run_job
 from totemviz.session.simulation import Simulation
 
+LESSON_BRANCH_NAME = "the lesson"
+
 
 class Bookmark(NamedTuple):
     """A saved cursor position in a simulation. Create it with `at_cursor`, and return to it with `restore`.
@@ -39,5 +41,5 @@ class Bookmark(NamedTuple):
         session.switch_branch(self.branch)
         if len(session.timeline) > self.event_count:
             session.cursor.move_to(self.event_count - 1)
-            run_job(session.fork_job("the lesson"))
+            run_job(session.fork_job(LESSON_BRANCH_NAME))
         session.seek(self.position, self.time_ns)

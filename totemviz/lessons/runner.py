@@ -11,7 +11,7 @@ from typing import NamedTuple, cast
 import msgspec
 
 from totemviz.events.events import Event
-from totemviz.lessons.free_play_bookmark import Bookmark
+from totemviz.lessons.free_play_bookmark import LESSON_BRANCH_NAME, Bookmark
 from totemviz.lessons.hints import find_performed_actions, list_hints
 from totemviz.lessons.learner_actions import TIMED_COMMANDS, LessonAction, StepForwardAction, WaitAction, get_command_id
 from totemviz.lessons.live_tasks import LiveTask, create_live_task
@@ -150,7 +150,6 @@ class LessonRun:
         self._tracker: TaskTracker | None = None
         self._newly_completed: list[LessonStep] = []
         self._bookmark: Bookmark | None = None
-        self._interventions_before_rewind: list[Intervention] | None = None
         self._pages: dict[LessonPage, _Place] = {}
         self._place_before_rereading: _Place | None = None
         self._connect(session)
@@ -632,7 +631,7 @@ class LessonRun:
     def _list_performed(self) -> list[Intervention]:
         """Return the interventions that count toward the current task. After a near miss, none do.
 
-        After a rewind, those of the previous step still lie ahead of the cursor, so they don't count either.
+        An undo can return to a branch with interventions that still lie ahead, so those don't count either.
         """
         if not isinstance(self.session, Simulation) or self.near_miss_text:
             return []
@@ -767,11 +766,7 @@ class LessonRun:
         if not isinstance(self.session, Simulation):
             return None, self.session.cursor.position
         bookmark = self._bookmark if self._bookmark is not None else Bookmark.at_cursor(self.session)
-        # After a rewind, the previous step's faults still lie ahead on this branch, and mustn't happen again.
-        is_unchanged = bookmark.branch.world.applied == self._interventions_before_rewind
-        is_rewound = is_unchanged and bookmark.position <= self._task_start_id
-        last_id = self._task_start_id if is_rewound else bookmark.event_count - 1
-        return bookmark.branch.world.get_scenario_until(last_id), bookmark.position
+        return bookmark.branch.world.get_scenario_until(bookmark.event_count - 1), bookmark.position
 
     # Internal state
 
@@ -853,12 +848,16 @@ class LessonRun:
         self.index += 1
         self.hints_shown = 0
         if self.step is not None and self.step.rewind:
-            self.session.seek(previous_start_id, 0)
-            if isinstance(self.session, Simulation):
-                self._interventions_before_rewind = list(self.session.world.applied)
-            self.attach(self.session)  # Otherwise, an intervention at this point would reopen the previous task.
+            self._rewind_to(previous_start_id)
         else:
             self._enter_phase()
+
+    def _rewind_to(self, event_id: int) -> None:
+        """Go back to an event, and continue on a branch without its future. The old branch remains for rereading."""
+        self.session.seek(event_id, 0)
+        if isinstance(self.session, Simulation):
+            run_job(self.session.fork_job(LESSON_BRANCH_NAME))
+        self.attach(self.session)  # Otherwise, the new branch would reopen the previous task.
 
     def _seek_forward_to(self, event_id: int) -> None:
         """Move the cursor to an event, unless it is already at or past that event."""
