@@ -18,7 +18,8 @@ from totemviz.lessons.catalog import find_lesson
 from totemviz.lessons.challenges import HA_MASTER, list_challenges
 from totemviz.lessons.event_patterns import EventMatcher
 from totemviz.lessons.outage_variants import STARTUP_NS
-from totemviz.lessons.runner import LessonRun, Phase
+from totemviz.lessons.phases import Phase
+from totemviz.lessons.runner import LessonRun
 from totemviz.lessons.task_solver import complete_phase
 from totemviz.session.explain.report import build_explain_report
 from totemviz.session.export.logfiles import write_logs

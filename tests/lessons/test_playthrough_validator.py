@@ -16,8 +16,9 @@ from tests.tiers import mark_all_but
 from totemviz.events.events import WatchdogExpired
 from totemviz.lessons.catalog import find_lesson
 from totemviz.lessons.learner_actions import StepBackAction, StepForwardAction, UndoAction
+from totemviz.lessons.phases import Phase
 from totemviz.lessons.playthrough_validator import validate_lesson
-from totemviz.lessons.runner import LessonRun, Phase
+from totemviz.lessons.runner import LessonRun
 from totemviz.lessons.schema import load_lesson, parse_lesson
 from totemviz.lessons.task_solver import choose_answers, complete_phase, perform_actions_job
 from totemviz.lessons.tracks import COURSE_ORDER
@@ -65,10 +66,10 @@ def test_undo_is_limited_to_the_current_task() -> None:
     run = LessonRun.open(load_lesson(SOURCE))
     run.session.intervene(StallDisk(node=3, duration=Duration(10 * SECOND)))
     run.update()
-    assert run.near_miss_text.startswith("10.0 s is too short")
+    assert run.guide.near_miss_text.startswith("10.0 s is too short")
     run_job(run.session.undo_job())
     run.update()
-    assert run.near_miss_text == ""
+    assert run.guide.near_miss_text == ""
     run.session.intervene(StallDisk(node=3, duration=Duration(20 * SECOND)))
     assert [step.title for step in run.update()] == ["Stall"]
     run.next_step()
@@ -106,7 +107,7 @@ def test_lesson_continues_at_the_furthest_point_after_stepping_back() -> None:
         complete_phase(run)
     run_job(perform_actions_job(run, [StepBackAction("hop", 5), DropPacket(kind="orf_token")]))
     assert run.step_counter == (4, 4)
-    assert [done for _, done in run.tasks] == [True, False]
+    assert [done for _, done in run.guide.checklist] == [True, False]
 
 
 @pytest.mark.slow
@@ -118,9 +119,9 @@ def test_failed_task_pauses_playback_and_its_advice_works() -> None:
     run.session.advance(600 * SECOND)
     run.update()
     assert isinstance(run.session.cursor.event.body, WatchdogExpired)
-    assert run.near_miss_text.startswith("Node C's watchdog has already expired")
+    assert run.guide.near_miss_text.startswith("Node C's watchdog has already expired")
     run.session.rewind(30 * SECOND)
-    run.seek_for_intervention()
+    run.guide.seek_for_intervention()
     run.session.intervene(RestoreLinks())
     run.session.advance(10 * SECOND)
     assert [step.title for step in run.update()] == ["Restore the network in time"]
@@ -247,7 +248,7 @@ def test_action_before_a_rewind_does_not_count_as_performed() -> None:
     run = LessonRun.open(parse_lesson(REWINDING_LESSON, Path("mine.toml")))
     while not run.is_at_task(1):
         complete_phase(run)
-    assert run.remaining_solution == run.step.solution
+    assert run.guide.remaining_solution == run.step.solution
     complete_phase(run)
     assert run.phase is Phase.EXPLAIN
 

@@ -9,8 +9,9 @@ import pytest
 from msgspec.structs import replace
 
 from totemviz.lessons.catalog import find_lesson
+from totemviz.lessons.phases import Phase
 from totemviz.lessons.progress import ProgressStore
-from totemviz.lessons.runner import LessonRun, Phase
+from totemviz.lessons.runner import LessonRun
 from totemviz.lessons.schema import load_lesson
 from totemviz.lessons.task_solver import complete_phase
 from totemviz.sim.interventions import KillPermanently, StallDisk

@@ -12,11 +12,13 @@ from hypothesis import strategies as st
 
 from totemviz.events import events as ev
 from totemviz.events.timeline import Timeline
+from totemviz.lessons.answer_input import parse_typed_duration
 from totemviz.lessons.catalog import find_lesson
 from totemviz.lessons.event_patterns import EventMatcher, EventPattern
 from totemviz.lessons.learner_actions import UndoAction
-from totemviz.lessons.quiz import Question, QuizChoice, parse_typed_duration
-from totemviz.lessons.runner import LessonRun, Phase
+from totemviz.lessons.phases import Phase
+from totemviz.lessons.quiz import Question, QuizChoice
+from totemviz.lessons.runner import LessonRun
 from totemviz.lessons.schema import AnticipatedMistake, Lesson, LessonStep, TaskCheck, parse_lesson
 from totemviz.lessons.step_explanation import format_verdict
 from totemviz.lessons.task_solver import complete_phase
@@ -112,13 +114,13 @@ def test_near_miss_gives_feedback_without_completing_the_task() -> None:
     timeline = make_timeline((1, 1, 0, started("a")), (2, 1, 0, killed("a")))
     run = make_run(timeline, make_task_step(TaskCheck("process_killed"), near=(near,)))
     assert seek_and_update(run, 1) == []
-    assert run.near_miss_text == "a is not it"
+    assert run.guide.near_miss_text == "a is not it"
     assert seek_and_update(run, 2) == ["t"]
     failed_run = make_run(
         timeline, make_task_step(TaskCheck("process_killed"), near=(msgspec.structs.replace(near, spoils=True),))
     )
     assert seek_and_update(failed_run, 2) == []
-    assert failed_run.has_failed
+    assert failed_run.guide.has_failed
     only_a_goal = msgspec.structs.replace(make_task_step(near=failed_run.lesson.steps[0].near), goal="time == 2s")
     assert seek_and_update(make_run(timeline, only_a_goal), 2) == []
 
@@ -194,9 +196,9 @@ def test_hints_omit_completed_actions() -> None:
     complete_phase(run)
     run.session.intervene(CutLinks(nodes=(3,)))
     run.update()
-    assert run.remaining_solution == ()
-    assert run.reveal_hint()
-    assert [hint[:17] for hint in run.hints] == ["Press {key:play}."]
+    assert run.guide.remaining_solution == ()
+    assert run.guide.reveal_hint()
+    assert [hint[:17] for hint in run.guide.hints] == ["Press {key:play}."]
 
 
 def test_goal_is_ignored_while_membership_forms() -> None:
@@ -270,7 +272,7 @@ def test_one_disk_waits_for_the_restart() -> None:
     run = LessonRun.open(find_lesson("one-disk"))
     while run.progress_key[:2] != (1, Phase.TASK):
         complete_phase(run)
-    assert run.is_awaiting_intervention
+    assert run.guide.is_awaiting_intervention
 
 
 @pytest.mark.slow

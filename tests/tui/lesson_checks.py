@@ -57,8 +57,8 @@ async def follow_instruction(user: User) -> float:
     if run.live:
         return await play_live_task(user, lambda: assert_view_uses_only_defined_terms(user))
     playback_s = 0.0
-    task = next(text for text, is_done in run.tasks if not is_done)
-    before = (run.progress_key, run.tasks)
+    task = next(text for text, is_done in run.guide.checklist if not is_done)
+    before = (run.progress_key, run.guide.checklist)
     if "{key:write}" in task:
         await user.press("w")
     elif "{key:send}" in task:
@@ -79,12 +79,12 @@ async def follow_instruction(user: User) -> float:
     else:
         places = {}
         for _ in range(MAX_PRESSES):
-            if (run.progress_key, run.tasks) == before:
+            if (run.progress_key, run.guide.checklist) == before:
                 await step_without_waiting(user, "down" if "{key:down}" in task else "right")
                 assert_picture_holds_still(user, places)
                 assert_view_uses_only_defined_terms(user)
         last_check = run.lesson.steps[before[0][0]].check[-1:]
         if run.is_paused and any(check.event == "status" for check in last_check):
             assert user.workspace.playback.step is not None, "a task that waits for a domino ends on it"
-    assert (run.progress_key, run.tasks) != before, user.text
+    assert (run.progress_key, run.guide.checklist) != before, user.text
     return playback_s

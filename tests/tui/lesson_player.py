@@ -9,8 +9,8 @@ from tests.tui.harness import User
 from tests.views.cluster.rack_reader import BOXES_BY_TERM
 from totemviz.lessons.catalog import find_lesson
 from totemviz.lessons.live_tasks import Goal
+from totemviz.lessons.phases import Phase
 from totemviz.lessons.quiz import CHOICE_KEYS
-from totemviz.lessons.runner import Phase
 from totemviz.lessons.task_solver import choose_answers
 from totemviz.tui.app import TotemvizApp
 from totemviz.tui.lesson.markup import render_inline_markup

@@ -9,7 +9,7 @@ import pytest
 
 from tests.tui.harness import User, drive
 from tests.tui.lesson_player import finish_phase, open_lesson, read_boxes
-from totemviz.lessons.runner import Phase
+from totemviz.lessons.phases import Phase
 from totemviz.protocols.totem.states import GATHER
 
 pytestmark = pytest.mark.slow
@@ -143,7 +143,7 @@ async def test_isolating_a_second_node_in_the_quorum_lesson_gets_a_correction() 
         for _ in range(4):
             await user.press("right")
         assert not any(node.quorate for node in user.workspace.state.nodes.values())
-        assert run.near_miss_text
+        assert run.guide.near_miss_text
 
 
 @pytest.mark.slow
@@ -153,7 +153,7 @@ async def test_hint_suggests_an_undo_if_an_extra_write_has_made_the_task_impossi
         while (run.index, run.phase) != (1, Phase.TASK):
             await finish_phase(user)
         await user.press("w")
-        while run.reveal_hint():
+        while run.guide.reveal_hint():
             pass
         await user.press("h")
         assert run.is_at_task(1)

@@ -10,7 +10,7 @@ from tests.tui.harness import User, drive
 from tests.tui.lesson_checks import follow_instruction
 from tests.tui.lesson_player import LessonClock, finish_phase, open_lesson, read_boxes
 from totemviz.lessons.paper_scenarios import PAPER_LESSON, load_quirk_scenarios
-from totemviz.lessons.runner import Phase
+from totemviz.lessons.phases import Phase
 from totemviz.lessons.tracks import TRACKS
 from totemviz.protocols.totem.state_machine import TotemStateMachine
 from totemviz.protocols.totem.states import GATHER, OPERATIONAL
@@ -138,7 +138,7 @@ async def test_key_of_a_later_task_is_not_offered_and_changes_nothing() -> None:
             assert user.workspace.simulation.world.applied == applied
             assert "instruction marked ▸" in user.text
             await user.press(key)
-        while not run.tasks[1][1]:
+        while not run.guide.checklist[1][1]:
             await user.press("right")
         assert "w write" in user.lines[-1]
 
@@ -152,7 +152,7 @@ async def test_write_that_could_let_the_majority_win_must_be_undone() -> None:
         await user.press("enter")
         await finish_phase(user)
         await user.press("w")
-        assert run.has_failed
+        assert run.guide.has_failed
         await user.press("u")
         await play_step(user)
         assert "memory: 2048" in read_vm_config(user, A)

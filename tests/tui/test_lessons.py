@@ -25,8 +25,9 @@ from tests.tui.lesson_player import LessonClock, finish_phase, open_lesson, read
 from totemviz.events.status import State
 from totemviz.lessons.catalog import find_lesson
 from totemviz.lessons.challenges import CHALLENGE_LESSON
+from totemviz.lessons.phases import Phase
 from totemviz.lessons.progress import ProgressStore
-from totemviz.lessons.runner import LessonRun, Phase
+from totemviz.lessons.runner import LessonRun
 from totemviz.lessons.tracks import COURSE_ORDER, PUZZLE_TRACK, TRACKS
 from totemviz.model.steps.sizes import StepSize
 from totemviz.session.jobs import run_job

@@ -8,8 +8,8 @@ import pytest
 
 from tests.tui.harness import User, drive
 from tests.tui.lesson_player import finish_phase
+from totemviz.lessons.phases import Phase
 from totemviz.lessons.progress import ProgressStore
-from totemviz.lessons.runner import Phase
 from totemviz.lessons.schema import parse_lesson
 from totemviz.tui.app import TotemvizApp
 

@@ -13,8 +13,8 @@ from tests.tui.lesson_player import answer_question, finish_phase, open_lesson, 
 from tests.tui.snapshots import matches
 from totemviz.events.status import State
 from totemviz.lessons.live_tasks import NO_SPEED
+from totemviz.lessons.phases import Phase
 from totemviz.lessons.progress import ProgressStore
-from totemviz.lessons.runner import Phase
 from totemviz.lessons.stall.run import FAST_SPEED, MAX_FRAME_S, READING_TIME_S, StallRun
 from totemviz.lessons.stall.text import choose_note
 from totemviz.model.analysis.disk_chain import Stage
@@ -312,9 +312,9 @@ async def test_race_hides_its_result_until_the_learner_has_run_it() -> None:
         assert isinstance(user.app.screen, DialScreen), "adding a disk is the next task"
         assert not re.search(r"avoid|\d\.\d s", user.text)
         await user.press("x", "enter", "f", "tab", "backspace", "enter")
-        assert lesson.near_miss_text == NO_SPEED
+        assert lesson.guide.near_miss_text == NO_SPEED
         await user.press("f", "tab")
         await user.submit("500")
-        await user.wait_until(lambda: lesson.near_miss_text)
+        await user.wait_until(lambda: lesson.guide.near_miss_text)
         assert user.app.screen.experiment.chain.position.value == "40 fsyncs/s and 500 MB/s"
         assert lesson.is_at_task(1)

@@ -9,27 +9,10 @@ from totemviz.lessons.schema import LessonStep
 from totemviz.sim.interventions import Intervention
 
 LAST_HINT = "To let the simulator complete the task for you, press {key:lesson.hint} again."
+_SENTENCE_BREAK = re.compile(r"(?:(?<=[.!?])|(?<=[.!?]”)) +")
 
 
-def find_performed_actions(step: LessonStep, applied: Iterable[Intervention]) -> set[str]:
-    """Return the names of the actions in a step's solution that the learner has performed on the right node.
-
-    Args:
-        step: The step whose solution is examined.
-        applied: The interventions since the task began. Those that the lesson itself applied are ignored.
-
-    Returns:
-        Values of the `action` key in a lesson file, such as "write" or "drop_token".
-    """
-    performed = {(type(each), getattr(each, "node", 0)) for each in applied if not each.scripted}
-    return {
-        str(action.__struct_config__.tag)
-        for action in step.solution
-        if isinstance(action, Intervention) and (type(action), getattr(action, "node", 0)) in performed
-    }
-
-
-def list_hints(step: LessonStep, performed_actions: Collection[str]) -> tuple[str, ...]:
+def list_hints(step: LessonStep, applied: Iterable[Intervention]) -> tuple[str, ...]:
     """Return the hints of a step without the sentences about finished actions, followed by `LAST_HINT`.
 
     A sentence is about an action if it contains the action's placeholder, such as `{key:write}`. A hint that has no
@@ -37,12 +20,24 @@ def list_hints(step: LessonStep, performed_actions: Collection[str]) -> tuple[st
 
     Args:
         step: The step that supplies the hints.
-        performed_actions: The result of `find_performed_actions`.
+        applied: The interventions since the task began. Those that the lesson itself applied are ignored.
     """
-    placeholders = {"{key:write}" if action == "write" else f"{{fault:{action}}}" for action in performed_actions}
+    performed = {_identify(intervention) for intervention in applied if not intervention.scripted}
+    needed = [action for action in step.solution if isinstance(action, Intervention)]
+    placeholders = {_get_placeholder(action) for action in needed if _identify(action) in performed}
+    return (*(_remove_sentences(hint, placeholders) for hint in step.hints), LAST_HINT)
 
-    def remove_finished_actions(hint: str) -> str:
-        sentences = re.split(r"(?:(?<=[.!?])|(?<=[.!?]”)) +", hint)
-        return " ".join(sentence for sentence in sentences if not any(each in sentence for each in placeholders))
 
-    return (*map(remove_finished_actions, step.hints), LAST_HINT)
+def _identify(intervention: Intervention) -> tuple[type, int]:
+    """Return what must match for an intervention to count as performed: its type and its node."""
+    return type(intervention), getattr(intervention, "node", 0)
+
+
+def _get_placeholder(intervention: Intervention) -> str:
+    action = intervention.__struct_config__.tag
+    return "{key:write}" if action == "write" else f"{{fault:{action}}}"
+
+
+def _remove_sentences(hint: str, placeholders: Collection[str]) -> str:
+    sentences = _SENTENCE_BREAK.split(hint)
+    return " ".join(sentence for sentence in sentences if not any(each in sentence for each in placeholders))

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from enum import StrEnum
 from typing import Literal, NamedTuple, TypeAlias
 
@@ -263,8 +263,28 @@ class RaceTask:
 LiveTask: TypeAlias = StallTask | RaceTask
 
 
-def create_live_task(setup: LiveSetup, previous: LiveTask | None) -> LiveTask:
-    """Return the task of a step. If the step continues another, `previous` is that step's completed task."""
-    if setup.show == "disks":
-        return RaceTask(setup, previous if isinstance(previous, RaceTask) else None)
-    return StallTask(setup, previous if isinstance(previous, StallTask) else None)
+class LiveTasks:
+    """The live tasks of one attempt at a lesson. The constructor takes the `live` table of each step, or None."""
+
+    def __init__(self, setups: Sequence[LiveSetup | None]) -> None:
+        self._setups = setups
+        self._tasks: dict[int, LiveTask] = {}
+
+    def get(self, index: int) -> LiveTask | None:
+        """Return the task of the step at `index`, creating it on first use, or None if the step isn't live."""
+        setup = self._setups[index]
+        if setup is not None and index not in self._tasks:
+            previous = self._get_completed(index - 1) if setup.continues else None
+            if setup.show == "disks":
+                self._tasks[index] = RaceTask(setup, previous if isinstance(previous, RaceTask) else None)
+            else:
+                self._tasks[index] = StallTask(setup, previous if isinstance(previous, StallTask) else None)
+        return self._tasks.get(index)
+
+    def _get_completed(self, index: int) -> LiveTask | None:
+        """Return the task of an earlier step. Live runs aren't saved, so a resumed lesson has to solve it again."""
+        is_resumed = index not in self._tasks
+        task = self.get(index)
+        if task is not None and is_resumed:
+            run_job(task.solve_job())
+        return task

@@ -93,7 +93,7 @@ def _get_key(action: LessonAction) -> str:
 
 def _report_unchecked_task(run: LessonRun, key: str, remaining: Sequence[LessonAction]) -> Iterator[str]:
     """Yield a message if more tasks ask for a key than the rest of the solution needs."""
-    waiting = [text for text, is_done in run.tasks if not is_done and key in text and PLAY_KEY not in text]
+    waiting = [text for text, is_done in run.guide.checklist if not is_done and key in text and PLAY_KEY not in text]
     if len(waiting) > sum(_get_key(action) == key for action in remaining):
         yield (
             f"The task “{waiting[0]}” stays unchecked after it is done. "

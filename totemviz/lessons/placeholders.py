@@ -19,6 +19,12 @@ RUN_PLACEHOLDERS = ("span", "value", "timeout")
 UI_PLACEHOLDERS = ("key", "fault", "see")
 VARIANT_PLACEHOLDER = "variant"
 TIMEOUT_NAMES = ("token", "token_warning", "token_retransmit", "hold", "join", "consensus", "merge")
+_UNKNOWN = "…"
+
+
+def format_key_placeholder(command_id: str) -> str:
+    """Return the placeholder for a command's key, such as `{key:write}`."""
+    return f"{{key:{command_id}}}"
 
 
 def find_placeholder_error(text: str, event_kinds: Mapping[str, str]) -> str:
@@ -47,7 +53,7 @@ def _check_placeholder(kind: str, argument: str, event_kinds: Mapping[str, str])
 
 def _check_references(kind: str, argument: str, event_kinds: Mapping[str, str]) -> str:
     """Return an error message if a `span` or `value` placeholder names an invalid check or field, or else ""."""
-    names = [name.partition(".")[0].strip() for name in argument.split(",")]
+    names = [reference.split(".")[0].strip() for reference in argument.split(",")]
     if kind == "span" and len(names) != 2:
         return "Name two checks, as in {span:stall,loss}."
     for name in names:
@@ -57,7 +63,8 @@ def _check_references(kind: str, argument: str, event_kinds: Mapping[str, str]) 
     if kind == "value":
         event_kind = event_kinds[names[0]]
         fields = get_event_fields(BODY_BY_KIND[event_kind])
-        if argument.partition(".")[2] not in fields:
+        _, _, field = argument.partition(".")
+        if field not in fields:
             return f"Unknown field. {event_kind} has {', '.join(fields)}. Write {{value:{names[0]}.FIELD}}."
     return ""
 
@@ -76,24 +83,35 @@ def fill_placeholders(text: str, named_events: Mapping[str, Event], timeouts_ms:
 
     def substitute(match: re.Match[str]) -> str:
         kind, argument = match.groups()
-        if kind not in RUN_PLACEHOLDERS:
-            return match[0]
         if kind == "timeout":
-            names = argument.split("+")
-            return f"{sum(timeouts_ms[name] for name in names)} ms" if timeouts_ms.keys() >= {*names} else "…"
-        name, _, field = argument.partition(".")
-        names = [part.strip() for part in name.split(",")]
-        if not named_events.keys() >= {*names}:
-            return "…"
-        first = named_events[names[0]]
-        last = named_events[names[-1]]
-        if kind == "span":
-            return format_duration(abs(last.time_ns - first.time_ns))
-        # Lessons are untrusted, and text from a variant reaches this point without being validated.
-        fields = get_event_fields(type(first.body))
-        return _format_field_value(field, getattr(first.body, fields[field].name)) if field in fields else "…"
+            return _format_timeouts(argument.split("+"), timeouts_ms)
+        if kind in RUN_PLACEHOLDERS:
+            return _format_events(kind, argument, named_events)
+        return match[0]
 
     return PLACEHOLDER_PATTERN.sub(substitute, text)
+
+
+def _format_timeouts(names: list[str], timeouts_ms: Mapping[str, int]) -> str:
+    if any(name not in timeouts_ms for name in names):
+        return _UNKNOWN
+    return f"{sum(timeouts_ms[name] for name in names)} ms"
+
+
+def _format_events(kind: str, argument: str, named_events: Mapping[str, Event]) -> str:
+    """Return the text for a `span` or `value` placeholder."""
+    checks, _, field = argument.partition(".")
+    names = [name.strip() for name in checks.split(",")]
+    if any(name not in named_events for name in names):
+        return _UNKNOWN
+    first = named_events[names[0]]
+    last = named_events[names[-1]]
+    if kind == "span":
+        return format_duration(abs(last.time_ns - first.time_ns))
+    fields = get_event_fields(type(first.body))
+    if field not in fields:  # Text from a variant reaches this point without being validated.
+        return _UNKNOWN
+    return _format_field_value(field, getattr(first.body, fields[field].name))
 
 
 def _format_field_value(field: str, value: Any) -> str:

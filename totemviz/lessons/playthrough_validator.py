@@ -11,8 +11,9 @@ import msgspec
 from totemviz.events.events import Intervened
 from totemviz.lessons.learner_actions import LessonAction, StepBackAction, StepForwardAction, UndoAction, WaitAction
 from totemviz.lessons.pacing_validator import solve_and_validate_pacing
+from totemviz.lessons.phases import Phase
 from totemviz.lessons.quiz import Question
-from totemviz.lessons.runner import LessonRun, Phase
+from totemviz.lessons.runner import LessonRun
 from totemviz.lessons.schema import AnticipatedMistake, Lesson, LessonStep
 from totemviz.lessons.task_solver import choose_answers, complete_phase, perform_actions_job, wait_for_task_job
 from totemviz.model.steps.sizes import StepSize
@@ -28,6 +29,7 @@ IDLE_ACTION = WaitAction(Duration(20 * SECOND))
 """The delay of a slow learner. A task must still be solvable after this delay."""
 
 BROWSING_ACTIONS = (StepForwardAction(StepSize.HOP, 40), StepBackAction(StepSize.HOP))
+"""How a curious learner looks ahead and back before an intervention."""
 
 
 def validate_lesson(lesson: Lesson) -> Iterator[str]:
@@ -41,28 +43,32 @@ def validate_lesson(lesson: Lesson) -> Iterator[str]:
     The first pass also checks the pacing of each task (see `solve_and_validate_pacing`).
     """
     run = LessonRun.open(lesson)
-    while run.step is not None:
+    while not run.finished:
         before = run.progress_key
         yield from _validate_phase(run)
         if run.progress_key == before:
             return
-    # The lesson must not depend on its seed.
+    yield from _validate_as_slow_learner(lesson)
+
+
+def _validate_as_slow_learner(lesson: Lesson) -> Iterator[str]:
+    """Play a lesson with another seed, wrong predictions, and late starts, and yield a message if it gets stuck."""
     reseeded = msgspec.structs.replace(lesson.scenario, seed=lesson.scenario.seed + 1)
-    wrong_run = LessonRun.open(msgspec.structs.replace(lesson, scenario=reseeded))
-    while wrong_run.step is not None:
-        before = wrong_run.progress_key
-        if wrong_run.phase is Phase.TASK:
-            restore_before_delay = wrong_run.snapshot()
-            run_job(perform_actions_job(wrong_run, [IDLE_ACTION]))
+    run = LessonRun.open(msgspec.structs.replace(lesson, scenario=reseeded))
+    while not run.finished:
+        before = run.progress_key
+        if run.phase is Phase.TASK:
+            restore_before_delay = run.snapshot()
+            run_job(perform_actions_job(run, [IDLE_ACTION]))
             with suppress(ValueError):  # The next attempt fails in the same way, and is reported.
-                complete_phase(wrong_run)
-            if wrong_run.near_miss_text:  # The lesson tells the learner that they were too late, which is acceptable.
-                wrong_run = restore_before_delay()
+                complete_phase(run)
+            if run.guide.near_miss_text:  # The lesson tells the learner that they were too late, which is acceptable.
+                run = restore_before_delay()
         with suppress(ValueError):  # If an action of the solution is impossible, the step stays incomplete.
-            complete_phase(wrong_run, correct=False)
-        if wrong_run.progress_key == before:
+            complete_phase(run, correct=False)
+        if run.progress_key == before:
             yield (
-                f"{_format_step_label(wrong_run)}: The step can't be completed with wrong predictions, "
+                f"{_format_step_label(run)}: The step can't be completed with wrong predictions, "
                 f"another seed, and a delay of {IDLE_ACTION.duration}."
             )
             return
@@ -114,16 +120,16 @@ def _validate_task(run: LessonRun, step: LessonStep) -> Iterator[str]:
     index = run.index
     label = _format_step_label(run)
     begin_ns = run.session.cursor_time_ns
-    copy = run.snapshot()
+    copy_run = run.snapshot()
     for number, near_miss in enumerate(step.near, start=1):
-        yield from _validate_near_miss(copy(), near_miss, number)
+        yield from _validate_near_miss(copy_run(), near_miss, number)
     try:
         pacing_problems = solve_and_validate_pacing(run)
     except ValueError as error:
         yield f"{label}: The solution can't be performed: {error}"
         return
     if run.is_at_task(index):
-        feedback = f" The feedback is: {run.near_miss_text}" if run.near_miss_text else ""
+        feedback = f" The feedback is: {run.guide.near_miss_text}" if run.guide.near_miss_text else ""
         yield f"{label}: The solution does not complete the task.{feedback}"
         return
     yield from (f"{label}: {problem}" for problem in pacing_problems)
@@ -133,7 +139,7 @@ def _validate_task(run: LessonRun, step: LessonStep) -> Iterator[str]:
     # Limit the wait, because routine events could eventually complete the task by accident.
     timeout_ns = 2 * (run.session.cursor_time_ns - begin_ns) + 1
     for actions, description in _generate_alternatives(step.solution):
-        if problem := _find_dead_end(copy(), actions, timeout_ns):
+        if problem := _find_dead_end(copy_run(), actions, timeout_ns):
             yield f"{label}: If the learner {description}, {problem}"
 
 
@@ -149,11 +155,11 @@ def _generate_alternatives(solution: Sequence[LessonAction]) -> Iterator[tuple[l
         swapped[first], swapped[second] = swapped[second], swapped[first]
         yield list(chain(*swapped)), f"does “{names[second]}” before “{names[first]}”"
     if names:
-        with_browsing = [
-            part
-            for action in solution
-            for part in ((*BROWSING_ACTIONS, action) if isinstance(action, Intervention) else (action,))
-        ]
+        with_browsing: list[LessonAction] = []
+        for action in solution:
+            if isinstance(action, Intervention):
+                with_browsing += BROWSING_ACTIONS
+            with_browsing.append(action)
         yield with_browsing, "steps forward and back before each action"
 
 
@@ -170,20 +176,20 @@ def _find_dead_end(run: LessonRun, actions: Sequence[LessonAction], timeout_ns: 
     for _ in range(MAX_RETRIES):
         if not run.is_at_task(index):
             break
-        if run.has_failed:
+        if run.guide.has_failed:
             _try_actions(run, [UndoAction() for action in actions if isinstance(action, Intervention)], 0)
-        _try_actions(run, solution if run.near_miss_text else _find_remaining_actions(run, solution), timeout_ns)
+        _try_actions(run, solution if run.guide.near_miss_text else _find_remaining_actions(run, solution), timeout_ns)
     if run.index < index:
         return "the lesson returns to the previous step."
     if run.is_at_task(index):
-        return f"the task can't be completed. The feedback is: {run.near_miss_text or 'none'}"
+        return f"the task can't be completed. The feedback is: {run.guide.near_miss_text or 'none'}"
     return ""
 
 
 def _find_remaining_actions(run: LessonRun, solution: Sequence[LessonAction]) -> list[LessonAction]:
     """Return the actions of a solution that haven't yet completed a subtask."""
     done = []
-    for event in run.subtask_events:
+    for event in run.guide.subtask_events:
         for cause in run.session.timeline.trace_direct_causes(event.id):
             if isinstance(cause.body, Intervened):
                 done.append((cause.body.action, cause.body.arguments))
@@ -196,11 +202,11 @@ def _find_remaining_actions(run: LessonRun, solution: Sequence[LessonAction]) ->
 def _try_actions(run: LessonRun, actions: Sequence[LessonAction], timeout_ns: int) -> None:
     """Perform the actions that are possible, and wait for the task to complete or for new feedback."""
     index = run.index
-    previous_feedback = run.near_miss_text
+    previous_feedback = run.guide.near_miss_text
     for action in actions:
         with suppress(ValueError):  # An action that can't be repeated has already taken effect.
             run_job(perform_actions_job(run, [action]))
-    run_job(wait_for_task_job(run, index, timeout_ns, lambda: run.near_miss_text not in ("", previous_feedback)))
+    run_job(wait_for_task_job(run, index, timeout_ns, lambda: run.guide.near_miss_text not in ("", previous_feedback)))
 
 
 def _validate_near_miss(run: LessonRun, near_miss: AnticipatedMistake, number: int) -> Iterator[str]:
@@ -210,17 +216,17 @@ def _validate_near_miss(run: LessonRun, near_miss: AnticipatedMistake, number: i
     index = run.index
     try:
         run_job(perform_actions_job(run, near_miss.example))
-        run_job(wait_for_task_job(run, index, should_stop=lambda: bool(run.near_miss_text)))
+        run_job(wait_for_task_job(run, index, should_stop=lambda: bool(run.guide.near_miss_text)))
     except ValueError as error:
         yield f"{_format_step_label(run)}: The example of near miss {number} can't be performed: {error}"
     else:
         if not run.is_at_task(index):
             yield f"step {index + 1}: The example of near miss {number} completes the task."
-        elif not run.near_miss_text:
+        elif not run.guide.near_miss_text:
             yield f"{_format_step_label(run)}: The example of near miss {number} gets no feedback."
     for action in near_miss.example:
         if isinstance(action, Intervention):
             run_job(session.undo_job())
     run.update()
-    if run.index != index or run.near_miss_text:
+    if run.index != index or run.guide.near_miss_text:
         yield f"{_format_step_label(run)}: Undoing near miss {number} doesn't restore the task."

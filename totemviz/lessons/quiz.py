@@ -6,7 +6,6 @@ are graded against the learner's own run, so their answers always match the simu
 
 from __future__ import annotations
 
-import re
 from collections.abc import Mapping, Sequence
 from random import Random
 from typing import TypeAlias
@@ -17,7 +16,6 @@ from totemviz.events.events import Event
 from totemviz.formatting import format_duration
 from totemviz.lessons.event_patterns import LessonFieldError
 from totemviz.lessons.outage_variants import AnswerTopic, LessonVariant
-from totemviz.units import MS, SECOND, US
 
 CHOICE_KEYS = "abcdef"
 """The letters that label the choices of a question. This also limits the number of choices."""
@@ -104,7 +102,7 @@ class Question(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_def
         if len(events) < len(self.check_names):
             return None
         if self.span:
-            return abs(events[1].time_ns - events[0].time_ns)
+            return abs(events[-1].time_ns - events[0].time_ns)
         return tuple(sorted(range(len(events)), key=lambda index: events[index].id))
 
     def grade(self, answer: QuizAnswer, named_events: Mapping[str, Event]) -> bool | None:
@@ -145,8 +143,10 @@ class Question(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_def
         Multiple choice needs a choice index, starting at 0. An ordering question needs a tuple with each choice index
         once. A duration question needs a nonnegative number of nanoseconds.
         """
-        if isinstance(answer, tuple) or self.is_ordering:
-            return self.is_ordering and isinstance(answer, tuple) and sorted(answer) == [*range(len(self.choices))]
+        if isinstance(answer, tuple):
+            return self.is_ordering and sorted(answer) == list(range(len(self.choices)))
+        if self.is_ordering:
+            return False
         return answer >= 0 if self.span else 0 <= answer < len(self.choices)
 
     def for_variant(self, variant: LessonVariant, distractors: Sequence[LessonVariant]) -> Question:
@@ -160,9 +160,10 @@ class Question(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_def
             return self
         if self.of == "fix" and not variant.asks_fix:
             distractors = ()
-        wrong = {answer.text: answer.unless for answer in (other.get_answer(self.of) for other in distractors)}
         right = QuizChoice(variant.get_answer(self.of).text, right=True)
-        choices = (right, *(QuizChoice(text, unless) for text, unless in wrong.items() if text != right.text))
+        other_answers = (other.get_answer(self.of) for other in distractors)
+        feedback_by_text = {answer.text: answer.unless for answer in other_answers if answer.text != right.text}
+        choices = (right, *(QuizChoice(text, feedback) for text, feedback in feedback_by_text.items()))
         return msgspec.structs.replace(self, choices=choices)
 
     def with_shuffled_choices(self, rng: Random, correct_index: int) -> Question:
@@ -181,60 +182,6 @@ class Question(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_def
                 choices.remove(right)
                 choices.insert(correct_index % (len(choices) + 1), right)
         return msgspec.structs.replace(self, choices=tuple(choices))
-
-
-NUMBER_WORDS = {
-    "quarter": 0.25,
-    "half": 0.5,
-    "one": 1,
-    "two": 2,
-    "three": 3,
-    "four": 4,
-    "five": 5,
-    "six": 6,
-    "seven": 7,
-}
-NUMBER_WORDS |= {"eight": 8, "nine": 9, "ten": 10, "twenty": 20, "thirty": 30, "forty": 40, "fifty": 50, "sixty": 60}
-UNIT_WORDS = (
-    (3600 * SECOND, "h hr hrs hour hours"),
-    (60 * SECOND, "m min mins minute minutes"),
-    (SECOND, "s sec secs second seconds"),
-    (MS, "ms msec millisecond milliseconds"),
-    (US, "us µs microsecond microseconds"),
-)
-FILLER_WORDS = {"a", "about", "an", "and", "around", "ca", "of", "perhaps"}
-
-
-def parse_typed_duration(text: str) -> int:
-    """Parse an informal duration, such as `20ms` or `half a minute`, and return nanoseconds.
-
-    A number without a unit means seconds.
-
-    Raises:
-        ValueError: The text isn't a duration.
-    """
-    units = {word: unit_ns for unit_ns, words in UNIT_WORDS for word in words.split()}
-    words = re.findall(r"\d+(?:[.,]\d+)?|[^\W\d]+|[^\w\s.]", text.lower())
-    words = [word for word in words if word not in FILLER_WORDS]
-    if not words:
-        raise ValueError("Type a duration, such as 5 s or 20 ms.")
-    total_ns = 0.0
-    unit_ns = SECOND
-    numbers: list[float] = []
-    for word in words:
-        if word in units:
-            unit_ns = units[word]
-            total_ns += sum(numbers or [1]) * unit_ns
-            numbers = []
-        elif word in NUMBER_WORDS:
-            numbers.append(NUMBER_WORDS[word])
-        elif word[0].isdigit():
-            numbers.append(float(word.replace(",", ".")))
-        else:
-            raise ValueError(f"“{text.strip()}” isn't a duration. Type a value such as 5 s or 20 ms.")
-    # A fraction at the end, as in "a minute and a half", belongs to the unit before it.
-    last_unit_ns = unit_ns if words[-1] in ("half", "quarter") else SECOND
-    return round(total_ns + sum(numbers) * last_unit_ns)
 
 
 def validate_question(question: Question, is_observation: bool) -> None:

@@ -21,8 +21,8 @@ from totemviz.lessons.event_patterns import EventMatcher, EventPattern, LessonFi
 from totemviz.lessons.learner_actions import LessonAction, StepBackAction, StepForwardAction, WaitAction
 from totemviz.lessons.live_tasks import LiveSetup, validate_live_setup
 from totemviz.lessons.outage_variants import LessonVariant
-from totemviz.lessons.placeholders import find_placeholder_error
-from totemviz.lessons.quiz import Question, validate_question
+from totemviz.lessons.placeholders import find_placeholder_error, format_key_placeholder
+from totemviz.lessons.quiz import CHOICE_KEYS, Question, validate_question
 from totemviz.lessons.recordings import find_recording
 from totemviz.lessons.tracks import PUZZLE_TRACK
 from totemviz.model.debugger.conditions import ConditionError, compile_condition
@@ -30,11 +30,7 @@ from totemviz.model.debugger.speeds import SPEEDS
 from totemviz.protocols.corosync.conf import ConfError, CorosyncConf
 from totemviz.sim.host.threads import HostModel
 from totemviz.sim.interventions import AnyIntervention
-from totemviz.sim.scenario import (
-    Scenario,
-    ScenarioError,
-    resolve_scenario,
-)
+from totemviz.sim.scenario import Scenario, ScenarioError, resolve_scenario
 from totemviz.sim.strict_toml import find_line_number, parse_toml
 from totemviz.sim.world import build_node_infos
 from totemviz.units import SECOND, Duration
@@ -83,7 +79,7 @@ class TaskCheck(EventPattern, frozen=True):
 
 
 class AnticipatedMistake(EventPattern, frozen=True, kw_only=True):
-    """A likely mistake in a task, recognized by an event pattern.
+    """A likely mistake in a task, which is recognized by an event pattern. Making it is called a near miss.
 
     Attributes:
         say: The feedback for the learner.
@@ -162,7 +158,7 @@ class LessonStep(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_d
 
     def names_key(self, command_id: str) -> bool:
         """Return whether the task or one of its subtasks mentions a command's key."""
-        return any(f"{{key:{command_id}}}" in text for text in self.instructions)
+        return any(format_key_placeholder(command_id) in text for text in self.instructions)
 
 
 class _LessonFile(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True):
@@ -221,12 +217,12 @@ class Lesson(_LessonFile, frozen=True, kw_only=True):
         The position of the correct choice varies from one question to the next.
         """
         rng = Random(f"{self.name}/{seed}")
-        correct_index = rng.randrange(6)
+        correct_index = rng.randrange(len(CHOICE_KEYS))
 
         def shuffle_question(question: Question | None) -> Question | None:
             nonlocal correct_index
             correct_index += rng.choice((1, 2))
-            return question and question.with_shuffled_choices(rng, correct_index)
+            return question.with_shuffled_choices(rng, correct_index) if question else None
 
         steps = tuple(
             msgspec.structs.replace(step, predict=shuffle_question(step.predict), saw=shuffle_question(step.saw))
@@ -256,8 +252,8 @@ class Lesson(_LessonFile, frozen=True, kw_only=True):
         steps = tuple(
             msgspec.structs.replace(
                 step,
-                predict=step.predict and step.predict.for_variant(remapped, distractors),
-                saw=step.saw and step.saw.for_variant(remapped, distractors),
+                predict=step.predict.for_variant(remapped, distractors) if step.predict else None,
+                saw=step.saw.for_variant(remapped, distractors) if step.saw else None,
             )
             for step in self.steps
         )
@@ -275,6 +271,10 @@ class Lesson(_LessonFile, frozen=True, kw_only=True):
     def name(self) -> str:
         """The lesson's file name without the extension, as used on the command line."""
         return self.path.stem
+
+    def find_cause_question(self) -> int | None:
+        """Return the index of the first step that asks for the cause of the variant's outage, or None."""
+        return next((index for index, step in enumerate(self.steps) if step.saw and step.saw.of == "cause"), None)
 
     def get_shown_names(self, index: int) -> tuple[str, ...]:
         """Return the names of the UI parts, such as "write" or "disk", that are visible in the step at `index`.
@@ -339,6 +339,7 @@ def parse_lesson(text: str, path: Path) -> Lesson:
             raise LessonFieldError(
                 ("levels",), f"unknown level {unknown!r}; {suggest_names(PUZZLE_TRACK.lessons, unknown)}"
             )
+        # Questions get their choices from a variant, so validate them with the first one.
         sample = lesson.for_variant(msgspec.structs.replace(variants[0], asks_fix=True)) if variants else lesson
         _validate_steps(sample.steps, conf)
     except LessonFieldError as error:
@@ -373,7 +374,8 @@ def _check_run_times(value: object, key_path: tuple[str, ...] = ()) -> None:
     elif isinstance(value, msgspec.Struct):
         for key in value.__struct_fields__:
             item = getattr(value, key)
-            limit = _RUN_LIMITS.get(key) if key != "duration" or isinstance(value, WaitAction) else None
+            is_fault_duration = key == "duration" and not isinstance(value, WaitAction)
+            limit = None if is_fault_duration else _RUN_LIMITS.get(key)
             if limit is not None and isinstance(item, int) and item > limit:
                 raise LessonFieldError(
                     (*key_path, key), f"{key} = {item} takes too long to simulate. Use at most {limit}."
@@ -399,8 +401,9 @@ def _validate_steps(steps: tuple[LessonStep, ...], conf: CorosyncConf) -> None:
             else:
                 _validate_live_step(step, step.live, steps[index - 1].live if index else None)
             for name, question in (("predict", step.predict), ("saw", step.saw)):
-                with _error_location(name):
-                    validate_question(question, name == "saw") if question is not None else None
+                if question is not None:
+                    with _error_location(name):
+                        validate_question(question, is_observation=name == "saw")
             _validate_placeholders(step, event_kinds)
 
 
@@ -419,8 +422,8 @@ def _load_variants(path: Path) -> tuple[LessonVariant, ...]:
                 with _error_location("variants", number, "end", end_index):
                     EventMatcher(end)
             if unknown := next((name for name in variant.beside if name not in names), ""):
-                with _error_location("variants", number):
-                    raise LessonFieldError(("beside",), f"unknown variant {unknown!r}; {suggest_names(names, unknown)}")
+                message = f"unknown variant {unknown!r}; {suggest_names(names, unknown)}"
+                raise LessonFieldError(("variants", str(number), "beside"), message)
     except LessonFieldError as error:
         raise LessonError(f"{path}:{find_line_number(text, list(error.key_path))}: {error}") from None
     return variants
@@ -468,7 +471,8 @@ def _validate_task(step: LessonStep, conf: CorosyncConf) -> None:
         raise LessonFieldError(("predict", "about"), f"No check of this step has an event and is named {about!r}.")
     for number, intervention in enumerate(step.meanwhile):
         if problem := intervention.validate(conf):
-            raise LessonFieldError(("meanwhile", str(number), problem[0]), problem[1])
+            field, message = problem
+            raise LessonFieldError(("meanwhile", str(number), field), message)
 
 
 def _validate_checks_and_near_misses(step: LessonStep, conf: CorosyncConf) -> None:

@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
+
+from totemviz.events.events import Event
 from totemviz.lessons.quiz import Question, QuizAnswer
 from totemviz.lessons.schema import LessonStep
 
@@ -32,6 +35,13 @@ def format_verdict(question: Question, prediction: QuizAnswer, correct: QuizAnsw
         return f"{format_correct_answer(question, prediction)} {reason}".strip()
     # The reason refutes the wrong choice, so it must not seem to be about the correct one.
     return f"{asked} You chose “{chosen}.” {reason} The answer is “**{answer}.**”"
+
+
+def confirm_observation(question: Question, named_events: Mapping[str, Event]) -> str:
+    """Return the feedback on the accepted answer to the question after a task, or "" if that answer isn't known yet."""
+    # Only predictions are saved, but this question accepts only a correct answer.
+    answer = question.get_correct_answer(named_events)
+    return "" if answer is None else format_correct_answer(question, answer)
 
 
 def format_step_explanation(step: LessonStep, verdict: str) -> str:

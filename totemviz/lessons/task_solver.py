@@ -14,7 +14,8 @@ from totemviz.lessons.learner_actions import (
     get_command_id,
     perform_action,
 )
-from totemviz.lessons.runner import LessonRun, Phase
+from totemviz.lessons.phases import Phase
+from totemviz.lessons.runner import LessonRun
 from totemviz.session.jobs import Job, run_job
 from totemviz.sim.interventions import Intervention
 from totemviz.units import MS, SECOND
@@ -43,8 +44,8 @@ def solve_task_job(run: LessonRun) -> Job[None]:
         run.update()
         return
     timed_ids = [command_id for command_id in TIMED_COMMANDS if step.names_key(command_id)]
-    for action in run.remaining_solution:
-        is_done = get_command_id(action) in timed_ids and action != run.awaited_intervention
+    for action in run.guide.remaining_solution:
+        is_done = get_command_id(action) in timed_ids and action != run.guide.awaited_intervention
         if run.index == index and not is_done:
             yield from perform_actions_job(run, [action])
     yield from wait_for_task_job(run, index)
@@ -89,7 +90,7 @@ def perform_actions_job(run: LessonRun, actions: Sequence[LessonAction]) -> Job[
                 return
             session = run.session
             if isinstance(action, UndoAction | Intervention):
-                run.seek_for_intervention()
+                run.guide.seek_for_intervention()
             perform_action(run.stepper, action)
             if isinstance(action, WhatIfAction):
                 run.attach(session)

@@ -6,10 +6,14 @@ an action because they did something else first.
 
 from __future__ import annotations
 
+from collections.abc import Mapping
+from typing import NamedTuple
+
 from totemviz.events.events import BODY_BY_KIND, Event, NodeInfo
 from totemviz.lessons.event_patterns import EventMatcher
 from totemviz.lessons.learner_actions import TIMED_COMMANDS
-from totemviz.lessons.schema import AnticipatedMistake, LessonStep, TaskCheck
+from totemviz.lessons.placeholders import fill_placeholders
+from totemviz.lessons.schema import NEAR_MISS_EVENT_NAME, AnticipatedMistake, LessonStep, TaskCheck
 from totemviz.model.debugger.conditions import Condition, compile_condition
 from totemviz.model.state.cluster import ClusterState
 from totemviz.protocols.totem.states import COMMIT, RECOVERY
@@ -24,13 +28,32 @@ def is_membership_forming(state: ClusterState) -> bool:
     Tasks aren't completed during this phase, because its intermediate states last only microseconds.
     """
     nodes = [node for node in state.nodes.values() if node.corosync_alive]
-    counts = {(node.ring_id, node.votes) for node in nodes}
-    is_settled = len(counts) == len({node.ring_id for node in nodes})
-    return not is_settled or any(node.state in FORMING_STATES or node.quorum_ring_id != node.ring_id for node in nodes)
+    rings = {node.ring_id for node in nodes}
+    votes_by_ring = {(node.ring_id, node.votes) for node in nodes}
+    if len(votes_by_ring) > len(rings):
+        return True
+    return any(node.state in FORMING_STATES or node.quorum_ring_id != node.ring_id for node in nodes)
+
+
+class NearMiss(NamedTuple):
+    """An anticipated mistake that the learner has made, and the event that revealed it."""
+
+    mistake: AnticipatedMistake
+    event: Event
+
+    def format_feedback(self, named_events: Mapping[str, Event], timeouts_ms: Mapping[str, int]) -> str:
+        """Return the lesson's feedback on the mistake. For the arguments, see `fill_placeholders`."""
+        return fill_placeholders(self.mistake.say, {**named_events, NEAR_MISS_EVENT_NAME: self.event}, timeouts_ms)
 
 
 class _CheckState:
-    """A compiled check and the events that have matched it so far."""
+    """A compiled check and the events that have matched it so far.
+
+    Attributes:
+        after: The checks that must be completed before events count for this one.
+        forbidden: The matcher for `no_event`, or None. The time without such an event is called the quiet period.
+        completed_by: The earliest event that completed the check, or None if the check isn't complete.
+    """
 
     def __init__(self, check: TaskCheck, after: list[_CheckState], goal: Condition | None) -> None:
         self.check = check
@@ -40,7 +63,6 @@ class _CheckState:
         self.forbidden = EventMatcher(check.no_event) if check.no_event is not None else None
         self.matched_events: list[Event] = []
         self.completed_by: Event | None = None
-        """The earliest event that completed the check, or None if the check isn't complete."""
 
     @property
     def has_required_events(self) -> bool:
@@ -86,14 +108,14 @@ class TaskTracker:
         has_timed_task: Whether the step waits for a fault, or mentions the key of one of the `TIMED_COMMANDS`.
         completed_at: The ID of the event that completed the task. Until then, this is `start_event_id`.
         named_events: The event that met each named check, by check name. Empty until the task is complete.
-        near_miss: The anticipated mistake that the learner has made and the event that revealed it, or None.
+        near_miss: The learner's mistake that hasn't been corrected yet, or None.
     """
 
     def __init__(self, step: LessonStep, session: Session, start_event_id: int) -> None:
         self.timeline = session.timeline
         self.completed_at = start_event_id
         self.named_events: dict[str, Event] = {}
-        self.near_miss: tuple[AnticipatedMistake, Event] | None = None
+        self.near_miss: NearMiss | None = None
         self.done = False
         self.has_timed_task = step.waits_for_fault or any(map(step.names_key, TIMED_COMMANDS))
         nodes = self.timeline.start.nodes
@@ -105,6 +127,7 @@ class TaskTracker:
         self._near_miss_goals = {near.goal: compile_condition(near.goal, nodes) for near in step.near if near.goal}
         self._next_event_id = start_event_id + 1
         self._quiet_since_ns = self.timeline[start_event_id].time_ns if 0 <= start_event_id < len(self.timeline) else 0
+        self._quiet_period_ns = max((check.during for check in step.check), default=0)
         self._was_forming = False
         # A recording doesn't show the votes of each node, so its memberships never appear to be complete.
         self._can_end_while_forming = step.at_once or bool(session.example_name)
@@ -124,7 +147,7 @@ class TaskTracker:
                 break  # The task was already complete before this event.
             self._process_event(event, session)
             self._next_event_id += 1
-        if self.near_miss is not None and not self._still_applies(self.near_miss[0], session):
+        if self.near_miss is not None and not self._still_applies(self.near_miss.mistake, session):
             self.near_miss = None
         if not self.done and self.failed_at is None and self._has_quiet_period_passed(session.cursor_time_ns):
             self._evaluate_goals(session, position)
@@ -164,40 +187,40 @@ class TaskTracker:
     @property
     def failed_at(self) -> int | None:
         """The ID of the event that made the task impossible, or None. Playback pauses at that event."""
-        return self.near_miss[1].id if self.near_miss is not None and self.near_miss[0].spoils else None
+        return self.near_miss.event.id if self.near_miss is not None and self.near_miss.mistake.spoils else None
 
     def _has_quiet_period_passed(self, now_ns: int) -> bool:
         """Return whether all required events occurred, with no forbidden event for `during` afterward."""
-        return self._has_required_events and now_ns >= self._quiet_since_ns + max(
-            (tracked.check.during for tracked in self._checks), default=0
-        )
+        return self._has_required_events and now_ns >= self._quiet_since_ns + self._quiet_period_ns
 
     def _evaluate_goals(self, session: Session, position: int) -> None:
         """Complete the task if all goals hold and no membership is forming."""
         state = session.cursor.state
         now_ns = session.cursor_time_ns
         event = self.timeline[position] if position >= 0 else None
-        forming = is_membership_forming(state) and not self._can_end_while_forming
-        if not forming and all(goal.is_true(state, event, now_ns) for goal in self._goals):
-            self.completed_at = position if self._goals or self._was_forming else min(position, self._next_event_id - 1)
+        is_forming = is_membership_forming(state) and not self._can_end_while_forming
+        if not is_forming and all(goal.is_true(state, event, now_ns) for goal in self._goals):
+            waited_for_state = self._goals or self._was_forming
+            self.completed_at = position if waited_for_state else min(position, self.last_seen_id)
             self.done = True
             self._collect_named_events(position)
-        self._was_forming = forming
+        self._was_forming = is_forming
 
     def _process_event(self, event: Event, session: Session) -> None:
-        counts = False
+        """Record the checks that an event matches. If it counts toward none of them, it might reveal a near miss."""
+        is_expected = False
         for tracked in self._checks:
             if tracked.forbidden is not None and tracked.forbidden.matches(event):
                 self._quiet_since_ns = event.time_ns
             if tracked.matches(event):
                 self._record_match(tracked, event)
-                counts |= tracked.is_in_order(event)
-        if counts:
+                is_expected |= tracked.is_in_order(event)
+        if is_expected:
             return
         met = {tracked.check.name for tracked in self._checks if tracked.completed_by is not None} - {""}
         for near_miss, matcher in self._near_misses:
             if near_miss.before not in met and matcher.matches(event) and self._still_applies(near_miss, session):
-                self.near_miss = (near_miss, event)
+                self.near_miss = NearMiss(near_miss, event)
                 return
 
     def _still_applies(self, near_miss: AnticipatedMistake, session: Session) -> bool:
@@ -213,7 +236,7 @@ class TaskTracker:
             check.update()
         if sum(check.completed_by is not None for check in self._checks) > completed_before:
             self._quiet_since_ns = event.time_ns
-            if self.near_miss is not None and self._corrects_near_miss(matched, self.near_miss[0]):
+            if self.near_miss is not None and self._corrects_near_miss(matched, self.near_miss.mistake):
                 self.near_miss = None
 
     def _corrects_near_miss(self, matched: _CheckState, near_miss: AnticipatedMistake) -> bool:
@@ -227,18 +250,15 @@ class TaskTracker:
 
     def _collect_named_events(self, position: int) -> None:
         """Fill `named_events`. If the learner repeated an action, the latest matching events are used."""
-        selected: dict[int, Event] = {}
+        selected: dict[_CheckState, Event] = {}
         for tracked in reversed(self._checks):
-            later = [
-                selected[id(other)].id for other in self._checks if tracked in other.after and id(other) in selected
-            ]
-            limit = min(later, default=position + 1)
-            event = next(
-                (event for event in reversed(tracked.matched_events) if event.id < limit), tracked.completed_by
-            )
+            successor_ids = [event.id for other, event in selected.items() if tracked in other.after]
+            end_id = min(successor_ids, default=position + 1)
+            in_time = [event for event in tracked.matched_events if event.id < end_id]
+            event = in_time[-1] if in_time else tracked.completed_by
             if event is None and tracked.matcher is not None:  # The goal already held before the task began.
                 event = next(filter(tracked.matches, self.timeline.iter_before(position + 1)), None)
             if event is not None:
-                selected[id(tracked)] = event
+                selected[tracked] = event
                 if tracked.check.name:
                     self.named_events[tracked.check.name] = event

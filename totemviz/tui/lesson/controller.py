@@ -14,7 +14,9 @@ from totemviz.lessons.challenges import is_challenge
 from totemviz.lessons.learner_actions import WhatIfAction, get_command_id
 from totemviz.lessons.outage_variants import STARTUP_NS, LessonVariant
 from totemviz.lessons.paper_scenarios import PAPER_LESSON
-from totemviz.lessons.runner import LessonPage, LessonRun, Phase
+from totemviz.lessons.phases import Phase
+from totemviz.lessons.rereading import LessonPage
+from totemviz.lessons.runner import LessonRun
 from totemviz.lessons.schema import Lesson
 from totemviz.lessons.task_solver import solve_task_job, wait_for_task_job
 from totemviz.lessons.tracks import COURSE_ORDER, FIRST_TRACK, MERGED_LESSONS, find_track
@@ -140,8 +142,9 @@ class LessonController:
     def text(self) -> LessonText:
         """The content of the lesson panel."""
         run = self.run
-        key: tuple[object, ...] = (run, run.progress_key, run.hints_shown, run.near_miss_text, run.retry_feedback)
-        key += (run.tasks, run.partial_order, run.reread_page)
+        guide = run.guide
+        key: tuple[object, ...] = (run, run.progress_key, guide.hints_shown, guide.near_miss_text, run.retry_feedback)
+        key += (guide.checklist, run.partial_order, run.pages.shown)
         if self._text_cache is None or self._text_cache[0] != key:
             next_lesson = self.find_next_lesson() if run.finished else None
             self._text_cache = key, build_lesson_text(run, self.workspace.keymap, next_lesson)
@@ -154,8 +157,8 @@ class LessonController:
             return []
         if run.question is not None:
             return [run.retry_feedback, run.question.question]
-        open_tasks = [text for text, is_done in run.tasks if not is_done]
-        return [run.near_miss_text, *open_tasks, *run.step.hints, run.step.text]
+        open_tasks = [text for text, is_done in run.guide.checklist if not is_done]
+        return [run.guide.near_miss_text, *open_tasks, *run.step.hints, run.step.text]
 
     @property
     def step_size(self) -> StepSize:
@@ -170,7 +173,7 @@ class LessonController:
 
     def list_key_captions(self) -> dict[str, str]:
         """Return the footer captions of the commands whose meaning is temporarily different, keyed by command ID."""
-        if self.run.reread_page is not None:
+        if self.run.pages.shown is not None:
             return {"lesson.back": "earlier", "back": "current step"}
         return {"lesson.next": "skip"} if self.can_skip else {}
 
@@ -186,7 +189,7 @@ class LessonController:
         commands = filter(None, map(get_command_id, run.step.solution))
         needed = [each for each in commands if each in mentioned or not run.step.names_key(each)]
         useful = dict.fromkeys(("step.next", *needed, "lesson.hint", *mentioned, "play"))
-        return [each for each in useful if not run.is_too_early_for(each)]
+        return [each for each in useful if not run.guide.is_too_early_for(each)]
 
     # What the lesson allows
 
@@ -198,7 +201,7 @@ class LessonController:
     @property
     def can_skip(self) -> bool:
         """Whether playback is running and will complete the task without the user's help."""
-        return self.workspace.playback.motion is Motion.PLAYING and self.run.needs_only_time
+        return self.workspace.playback.motion is Motion.PLAYING and self.run.guide.needs_only_time
 
     @property
     def allows_what_if(self) -> bool:
@@ -214,7 +217,7 @@ class LessonController:
         between the start of the run and that point.
         """
         run = self.run
-        if direction == 1 and run.is_awaiting_intervention:
+        if direction == 1 and run.guide.is_awaiting_intervention:
             return "The simulation waits for you. Follow the instruction marked ▸."
         is_looking_back = direction == -1 or (direction == 1 and not run.is_at_pause_point)
         if not run.is_paused or is_looking_back:
@@ -251,8 +254,8 @@ class LessonController:
         """
         workspace = self.workspace
         run = self.run
-        if run.reread_page is not None:
-            self.show_page(next((page for page in run.list_earlier_pages() if page > run.reread_page), None))
+        if run.pages.shown is not None:
+            self.show_page(next((page for page in run.pages.list_earlier() if page > run.pages.shown), None))
             return
         if self.can_skip:
             self._skip_playback()
@@ -290,7 +293,7 @@ class LessonController:
         workspace = self.workspace
         run = self.run
         workspace.playback.pause()
-        job = wait_for_task_job(run, run.index, should_stop=lambda: not run.needs_only_time)
+        job = wait_for_task_job(run, run.index, should_stop=lambda: not run.guide.needs_only_time)
         workspace.run_job(job, lambda _: self._show_jump(), "Skipping ahead", on_cancel=self._show_jump)
 
     def _show_jump(self) -> None:
@@ -299,8 +302,8 @@ class LessonController:
         self.workspace.playback.seek_to_event(self.workspace.session.cursor.position, picked=False)
 
     def _find_previous_page(self) -> LessonPage | None:
-        shown = self.run.reread_page
-        return max((page for page in self.run.list_earlier_pages() if shown is None or page < shown), default=None)
+        shown = self.run.pages.shown
+        return max((page for page in self.run.pages.list_earlier() if shown is None or page < shown), default=None)
 
     def reread_previous_page(self) -> None:
         """Show the introduction or the explanation before the one on the screen, or a notice if there is none."""
@@ -316,7 +319,7 @@ class LessonController:
         workspace = self.workspace
         workspace.playback.pause()
         workspace.save_progress()
-        self.run.reread(page)
+        self.run.pages.show(page)
         self._show_jump()
 
     def _close_challenge(self, run: LessonRun) -> None:
@@ -346,7 +349,7 @@ class LessonController:
         run = self.run
         if run.finished or run.is_paused:
             workspace.show_notice(self.get_freeze_reason())
-        elif run.reveal_hint():
+        elif run.guide.reveal_hint():
             workspace.refresh()
         else:
             workspace.playback.pause()
@@ -374,7 +377,7 @@ class LessonController:
             run.end_free_play()
             workspace.show_notice("You are back in the lesson. Your experiments are kept as a branch.")
             return
-        if run.reread_page is not None:
+        if run.pages.shown is not None:
             self.show_page(None)
         run.start_free_play()
         workspace.save_progress()

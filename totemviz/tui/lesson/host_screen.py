@@ -10,8 +10,9 @@ from textual.binding import Binding, BindingType
 from textual.reactive import var
 from textual.screen import Screen
 
+from totemviz.lessons.phases import Phase
 from totemviz.lessons.quiz import CHOICE_KEYS
-from totemviz.lessons.runner import LessonRun, Phase
+from totemviz.lessons.runner import LessonRun
 from totemviz.lessons.schema import MAX_LIVE_CHOICES
 from totemviz.tui.base_app import BaseApp
 from totemviz.tui.commands.table import Keymap
@@ -95,7 +96,8 @@ class LessonHostScreen(Screen[_Result]):
         self.view.request_redraw()
 
     def _show_lesson(self, lessons: LessonController, lesson: LessonRun) -> None:
-        key = lesson.progress_key, lesson.hints_shown, lesson.near_miss_text, lesson.retry_feedback, lesson.tasks
+        guide = lesson.guide
+        key = lesson.progress_key, guide.hints_shown, guide.near_miss_text, lesson.retry_feedback, guide.checklist
         if key != self._shown_text_key:
             self._shown_text_key = key
             next_lesson = lessons.find_next_lesson() if lesson.finished else None

@@ -8,9 +8,10 @@ from typing import Literal, NamedTuple
 
 from totemviz.lessons.challenges import is_challenge
 from totemviz.lessons.paper_scenarios import PAPER_LESSON
+from totemviz.lessons.phases import Phase
 from totemviz.lessons.progress import GLYPH_FINISHED, GLYPH_NOT_STARTED, GLYPH_STARTED
 from totemviz.lessons.quiz import CHOICE_KEYS, Question
-from totemviz.lessons.runner import LessonRun, Phase
+from totemviz.lessons.runner import LessonRun
 from totemviz.lessons.schema import Lesson
 from totemviz.lessons.tracks import FIRST_TRACK, find_track
 from totemviz.tui.commands.table import Keymap
@@ -93,7 +94,7 @@ def _describe_position(run: LessonRun) -> str:
     if run.finished:
         return "finished"
     position = "step {} of {}".format(*run.step_counter)
-    return position if run.reread_page is None else f"rereading {position}"
+    return position if run.pages.shown is None else f"rereading {position}"
 
 
 def split_paragraph(paragraph: Paragraph) -> Iterator[Paragraph]:
@@ -116,12 +117,12 @@ def _iter_body(run: LessonRun) -> Iterator[Paragraph]:
     elif run.required_host_model is not None:
         model = list_model_labels(run.required_host_model.value)[0]
         yield Paragraph(f"The next step runs the same cluster again in the **{model}**.")
-    elif run.reread_page is not None and not run.reread_page.is_explanation:
+    elif run.pages.shown is not None and not run.pages.shown.is_explanation:
         yield Paragraph(step.text)
     elif run.phase is Phase.EXPLAIN:
         # A question after the task always ends with a correct answer.
         yield _mark_feedback(run.explanation, is_wrong=run.prediction_result is False and step.saw is None)
-    elif mistake := run.retry_feedback or run.near_miss_text:
+    elif mistake := run.retry_feedback or run.guide.near_miss_text:
         yield Paragraph(mistake, GLYPH_WRONG, "wrong")
         yield from _iter_hints(run)
     elif run.phase is Phase.OBSERVE and run.verdict:
@@ -133,7 +134,7 @@ def _iter_body(run: LessonRun) -> Iterator[Paragraph]:
 
 def _iter_hints(run: LessonRun) -> Iterator[Paragraph]:
     if run.phase is Phase.TASK:
-        yield from (Paragraph(f"**Hint:** {hint}", kind="hint") for hint in run.hints)
+        yield from (Paragraph(f"**Hint:** {hint}", kind="hint") for hint in run.guide.hints)
 
 
 def _mark_feedback(text: str, *, is_wrong: bool) -> Paragraph:
@@ -185,10 +186,10 @@ def _iter_prompt(run: LessonRun, next_lesson: Lesson | None) -> Iterator[Paragra
     elif run.question is not None:
         yield from iter_question(run.question, run.partial_order)
     else:
-        current = next(index for index, (_, is_done) in enumerate(run.tasks) if not is_done)
+        current = next(index for index, (_, is_done) in enumerate(run.guide.checklist) if not is_done)
         if run.index in run.predictions and current == 0:  # The first action can already show the result.
             yield TEST_PREDICTION
-        for index, (text, is_done) in enumerate(run.tasks):
+        for index, (text, is_done) in enumerate(run.guide.checklist):
             if is_done:
                 yield Paragraph(text, GLYPH_FINISHED, "done")
             elif index == current:

@@ -46,7 +46,7 @@ class BranchController:
         workspace = self.workspace
         workspace.playback.pause()
         if workspace.lesson is not None:
-            workspace.lesson.seek_for_intervention()
+            workspace.lesson.guide.seek_for_intervention()
         workspace.run_job(
             workspace.simulation.undo_job(),
             lambda undone: workspace.show_notice(f"Undone: {undone}."),

@@ -118,9 +118,9 @@ class ContextMenuController:
         if self._can_choose_fault:
             return {label: partial(apply, [each]) for label, each in interventions.items()}
         run = self._workspace.guiding_lesson
-        if run is None or not run.is_awaiting_intervention:
+        if run is None or not run.guide.is_awaiting_intervention:
             return {}
-        awaited = run.awaited_intervention
+        awaited = run.guide.awaited_intervention
         assert awaited is not None
         return {label: partial(apply, [each]) for label, each in interventions.items() if _fulfills(each, awaited)}
 

@@ -31,9 +31,9 @@ def describe_pause(workspace: WorkspaceApi) -> str:
     """Return a notice that explains why a lesson or a breakpoint paused the session, or "" if none is needed."""
     reason = workspace.session.pause_reason
     lesson = workspace.lesson
-    if reason is None or (lesson is not None and (lesson.is_paused or lesson.awaited_intervention)):
+    if reason is None or (lesson is not None and (lesson.is_paused or lesson.guide.awaited_intervention)):
         return ""
-    if lesson is not None and lesson.has_failed:
+    if lesson is not None and lesson.guide.has_failed:
         return "The task can't be completed from here. Follow the advice marked ✗."
     paused = f"Paused: {reason.text.removesuffix('.')}."
     return _offer_comparison(workspace, f"{paused} ") or paused

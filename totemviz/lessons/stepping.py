@@ -1,0 +1,43 @@
+"""Where the arrow keys and playback stop in a lesson step. Each `index` is that of a step, starting at 0."""
+
+from __future__ import annotations
+
+from totemviz.lessons.schema import Lesson
+from totemviz.lessons.tracks import LESSONS_AFTER_TIMEOUTS
+from totemviz.model.steps.focus import get_focus
+from totemviz.model.steps.layers import Layer, resolve_layers, resolve_step_layers
+from totemviz.session.session import Session
+from totemviz.session.stepper import TOKEN_LOSS_STATES, Stepper
+
+
+def get_step_layers(lesson: Lesson, index: int) -> frozenset[Layer]:
+    """Return the layers that determine the stops in a step."""
+    return resolve_step_layers(lesson.get_shown_names(index))
+
+
+def find_upcoming_layers(lesson: Lesson, index: int) -> frozenset[Layer]:
+    """Return the layers of a step, plus those that later steps add before any step removes a layer."""
+    layers = get_step_layers(lesson, index)
+    for later_index in range(index + 1, len(lesson.steps)):
+        later_layers = resolve_layers(lesson.get_shown_names(later_index))
+        if not later_layers >= layers:
+            break
+        layers = later_layers
+    return layers
+
+
+def create_stepper(lesson: Lesson, index: int, session: Session) -> Stepper:
+    """Return the stepper for a step. It skips the stops of a token timeout once the course has taught them."""
+    skips_token_loss = lesson.name in LESSONS_AFTER_TIMEOUTS and not _is_about_token_loss(lesson, index)
+    return Stepper(session, get_step_layers(lesson, index), is_guided=True, skips_token_loss=skips_token_loss)
+
+
+def _is_about_token_loss(lesson: Lesson, index: int) -> bool:
+    """Return whether a step shows the timers or the phases of a membership change, or waits for one of them."""
+    names = lesson.get_shown_names(index)
+    if "timers" in names or "phases" in names or get_focus(resolve_step_layers(names)).stops_at_phases:
+        return True
+    return any(
+        check.event in ("timer_expired", "state_entered") or check.where.get("state") in TOKEN_LOSS_STATES
+        for check in lesson.steps[index].check
+    )
