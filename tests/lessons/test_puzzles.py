@@ -24,10 +24,10 @@ from totemviz.lessons.puzzles.attack import RUNAWAY, PuzzleAttack
 from totemviz.lessons.puzzles.game import Game, Phase
 from totemviz.lessons.puzzles.goals import Goal
 from totemviz.lessons.puzzles.level import AllowedMoves, Level, LevelError, parse_level
+from totemviz.lessons.puzzles.moments import MomentKind
 from totemviz.lessons.puzzles.moves import Cue, CueKind, Move, Verb
 from totemviz.lessons.puzzles.sharing import decode_solution, encode_solution, split_solution
 from totemviz.lessons.puzzles.solver import check_level
-from totemviz.lessons.puzzles.story import MomentKind
 from totemviz.model.debugger.cursor import Cursor
 from totemviz.model.state.guarantees import Guarantee, GuaranteeStatus, check_guarantees
 from totemviz.sim import interventions as do
@@ -66,7 +66,7 @@ def test_the_rule_defeats_the_solution_at_a_moment_that_can_be_shown(name: str) 
     assert game.review.attack.moves == game.attack.moves
     assert not game.review.attack.is_won
     assert game.review.moment is game.decisive_moment is not None
-    assert all(moment.kind.rule != game.level.rule for moment in game.attack.story.moments)
+    assert all(moment.kind.rule != game.level.rule for moment in game.attack.moments)
 
 
 @pytest.mark.slow
@@ -137,7 +137,7 @@ def test_a_membership_change_repairs_the_files(name: str) -> None:
 def test_state_transfer_would_hide_the_damage(name: str) -> None:
     attack = PuzzleAttack.play(msgspec.structs.replace(LEVELS[name], also_without=()), SOLUTIONS[name])
     assert not attack.is_won
-    assert attack.story.moments[-1].kind is MomentKind.TRANSFERRED
+    assert attack.moments[-1].kind is MomentKind.TRANSFERRED
 
 
 def test_reconnecting_without_quorum_discards_one_acknowledged_write() -> None:
@@ -174,9 +174,12 @@ def test_undo_returns_to_the_same_turn_and_moves_replay_the_same_run(name: str, 
     while game.attack.turn is not None:
         history.append((game.attack.turn, game.review.session.cursor.position))
         game.select(data.draw(st.integers(0, 2)))
-        verb = data.draw(st.sampled_from([None, *(game.chosen.verbs if game.chosen else ())]))
-        game.make_move(verb) if verb else game.proceed()
-    assert PuzzleAttack.play(game.level, game.attack.moves).story.moments == game.attack.story.moments
+        verbs = game.chosen.verbs if game.chosen else ()
+        if verb := data.draw(st.sampled_from([None, *verbs])):
+            game.make_move(verb)
+        else:
+            game.proceed()
+    assert PuzzleAttack.play(game.level, game.attack.moves).moments == game.attack.moments
     for before in reversed(history):
         game.undo()
         assert (game.attack.turn, game.review.session.cursor.position) == before

@@ -272,7 +272,7 @@ def test_any_level_can_be_played_to_its_end(level: Level, random: Random) -> Non
             game.proceed()
         assert build_puzzle_text(game, Keymap()).actions
     assert len(game.attack.moves) <= MAX_MOVES
-    event_ids = [moment.event_id for moment in game.attack.story.moments]
+    event_ids = [moment.event_id for moment in game.attack.moments]
     assert event_ids == sorted(event_ids)
 
 

@@ -9,6 +9,7 @@ from typing import Literal
 from totemviz.events import events as ev
 from totemviz.lessons.puzzles.moves import INITIAL_VALUE, NODE_IDS, NODES, VALUES, Move, Node, Verb
 from totemviz.protocols.totem.effects import MembershipInstalled
+from totemviz.protocols.totem.state_machine import TotemStateMachine
 from totemviz.sim import interventions as do
 from totemviz.sim.scenario import Scenario, build_cluster_conf
 from totemviz.sim.world import World
@@ -76,7 +77,8 @@ class PuzzleCluster:
         self.writes: dict[Node, Write] = {}
         self.isolated: Node | None = None
         self.acknowledged_value = 0
-        self.has_new_membership = self.guest_ran_twice = False
+        self.has_new_membership = False
+        self.guest_ran_twice = False
         start_ns = START_WITH_HA_NS if self.world.has_ha else START_NS
         # The first change after a boot waits for the disk, which would distort the timing of the level's first write.
         self.world.run_until(start_ns - SECOND)
@@ -103,9 +105,13 @@ class PuzzleCluster:
         """The nodes on which VM 100 is running."""
         return [node for node, nodeid in NODE_IDS.items() if self.world.guests.is_running(f"vm:{VMID}", nodeid)]
 
+    def get_totem(self, node: Node) -> TotemStateMachine | None:
+        """Return a node's Totem state machine, or None if its corosync isn't running."""
+        return self.world.hosts[NODE_IDS[node]].totem
+
     def list_members(self, node: Node) -> list[Node]:
         """Return the members of a node's membership, or an empty list if its corosync isn't running."""
-        machine = self.world.hosts[NODE_IDS[node]].totem
+        machine = self.get_totem(node)
         return [NODES[nodeid] for nodeid in machine.members] if machine else []
 
     def allows(self, verb: Verb, node: Node) -> bool:
@@ -158,8 +164,12 @@ class PuzzleCluster:
         match event.body:
             case ev.WriteFinished(write=number, result=result) if number > 0:
                 write = self.writes[NODES[event.node]]
-                write.result = "aborted" if result is None else "ok" if result >= 0 else "refused"
-                if write.result == "ok":
+                if result is None:
+                    write.result = "aborted"
+                elif result < 0:
+                    write.result = "refused"
+                else:
+                    write.result = "ok"
                     self.acknowledged_value = write.value
                     return write
             case MembershipInstalled():

@@ -8,8 +8,8 @@ from typing import NamedTuple
 
 from totemviz.lessons.puzzles.attack import PuzzleAttack
 from totemviz.lessons.puzzles.level import Level
+from totemviz.lessons.puzzles.moments import DAMAGE_BY_RULE, NotableMoment
 from totemviz.lessons.puzzles.moves import Move, Target, Verb, list_playable
-from totemviz.lessons.puzzles.story import DAMAGE_BY_RULE, NotableMoment
 from totemviz.session.session import Session
 
 
@@ -51,12 +51,12 @@ class Review:
     @property
     def moment(self) -> NotableMoment | None:
         """The current moment, or None if the present is shown."""
-        moments = self.attack.story.moments
+        moments = self.attack.moments
         return moments[self.index] if self.index < len(moments) else None
 
     def go_to(self, index: int) -> None:
         """Show the moment with this index. An index past the last moment shows the present."""
-        self.index = max(0, min(index, len(self.attack.story.moments)))
+        self.index = max(0, min(index, len(self.attack.moments)))
         world = self.attack.cluster.world
         if self.moment is None:
             self.session.seek(world.event_count - 1, world.now_ns)
@@ -65,7 +65,7 @@ class Review:
 
     def go_to_present(self) -> None:
         """Show the current turn, or the result if the attack has ended."""
-        self.go_to(len(self.attack.story.moments))
+        self.go_to(len(self.attack.moments))
 
 
 class Outcomes(NamedTuple):
@@ -115,7 +115,7 @@ class Game:
     @property
     def damage(self) -> NotableMoment | None:
         """The moment at which a winning attack exploited the missing rule, or None if there is no such moment."""
-        moments = self.attack.story.moments if self.attack.is_won else []
+        moments = self.attack.moments if self.attack.is_won else []
         kind = DAMAGE_BY_RULE[self.level.rule].kind
         return next((moment for moment in reversed(moments) if moment.kind is kind), None)
 
@@ -127,13 +127,13 @@ class Game:
     @property
     def decisive_moment(self) -> NotableMoment | None:
         """The first moment of the replay at which the level's rule acts, or None if there is none."""
-        moments = self.outcomes.with_rule.attack.story.moments if self.outcomes else []
+        moments = self.outcomes.with_rule.attack.moments if self.outcomes else []
         return next((moment for moment in moments if moment.kind.rule == self.level.rule), None)
 
     @property
     def defense(self) -> NotableMoment | None:
         """The moment that saved the cluster from a failed attack, or None if the attack was harmless."""
-        return self.level.goal.find_defense(self.attack.story.moments)
+        return self.level.goal.find_defense(self.attack.moments)
 
     def proceed(self) -> None:
         """Do what comes next without a move: start, pass, try again, replay with the rule on, or explain."""
@@ -198,7 +198,7 @@ class Game:
             self.review = self.outcomes.with_rule
         moment = self.defense if self.phase is Phase.FAILED else self.decisive_moment
         if moment is not None:
-            self.review.go_to(self.review.attack.story.moments.index(moment))
+            self.review.go_to(self.review.attack.moments.index(moment))
 
     def _decide(self, move: Move | None) -> None:
         self._decisions.append(move)
@@ -220,10 +220,14 @@ class Game:
             self.attack = attack
             self.review = Review(attack)
         self.review.go_to_present()
-        self.phase = Phase.TURN if attack.turn else Phase.WON if attack.is_won else Phase.FAILED
-        self.selected = self.level.preselect(attack.turn) if attack.turn else None
+        if attack.turn is not None:
+            self.phase = Phase.TURN
+            self.selected = self.level.preselect(attack.turn)
+        else:
+            self.phase = Phase.WON if attack.is_won else Phase.FAILED
+            self.selected = None
         if self.damage is not None:
-            self.review.go_to(attack.story.moments.index(self.damage))
+            self.review.go_to(attack.moments.index(self.damage))
 
     def _replay_with_rule(self) -> None:
         replay = Review(PuzzleAttack.play(self.level, self.attack.moves, has_rule=True))

@@ -9,8 +9,8 @@ from typing import NamedTuple
 
 from totemviz.formatting import join_with_and, pluralize
 from totemviz.lessons.puzzles.cluster import VMID, PuzzleCluster
+from totemviz.lessons.puzzles.moments import MomentKind, NotableMoment
 from totemviz.lessons.puzzles.moves import Node
-from totemviz.lessons.puzzles.story import MomentKind, NotableMoment
 
 MAJORITY = 2
 
@@ -41,11 +41,11 @@ class Goal(StrEnum):
 
     def check(self, cluster: PuzzleCluster) -> Verdict:
         """Return whether the cluster has suffered this damage."""
-        return _RULEBOOK[self][0](cluster)
+        return _CHECKS[self](cluster)
 
     def find_defense(self, moments: Sequence[NotableMoment]) -> NotableMoment | None:
         """Return the moment that did the most to prevent this damage, or None if the attack never threatened it."""
-        return next((moment for kind in _RULEBOOK[self][1] for moment in moments if moment.kind is kind), None)
+        return next((moment for kind in _DEFENSES[self] for moment in moments if moment.kind is kind), None)
 
 
 class Verdict(NamedTuple):
@@ -64,15 +64,18 @@ def _describe_values(values: dict[Node, int]) -> str:
     groups = {value: [node for node in values if values[node] == value] for value in values.values()}
     first, *others = sorted(groups, key=lambda value: len(groups[value]))
     clause = _format_holders(groups[first], f"memory: {first}")
-    return f"{clause}, but {join_with_and(_format_holders(groups[v], v) for v in others)}" if others else clause
+    if not others:
+        return clause
+    return f"{clause}, but {join_with_and(_format_holders(groups[value], value) for value in others)}"
 
 
 def _check_files_differ(cluster: PuzzleCluster) -> Verdict:
     values = cluster.values
     if len(values) < MAJORITY:
         return Verdict(False, "Fewer than two nodes are running, so no two nodes can disagree.")
-    if any(values[node] != values.get(other, values[node]) for node in values for other in cluster.list_members(node)):
-        return Verdict(True, f"{_describe_values(values)}.")
+    for node, value in values.items():
+        if any(values[member] != value for member in cluster.list_members(node) if member in values):
+            return Verdict(True, f"{_describe_values(values)}.")
     if len(set(values.values())) > 1:
         return Verdict(False, "The nodes that differ aren't in the same membership.")
     return Verdict(False, f"The nodes agree in the end: {_describe_values(values)}.")
@@ -96,7 +99,8 @@ def _check_write_hangs(cluster: PuzzleCluster) -> Verdict:
 def _check_both_sides_write(cluster: PuzzleCluster) -> Verdict:
     accepted = [write for write in cluster.writes.values() if write.isolated and write.result == "ok"]
     for alone, other in permutations(accepted, 2):
-        if alone.node == alone.isolated == other.isolated != other.node:
+        is_same_split = alone.isolated == other.isolated
+        if is_same_split and alone.node == alone.isolated:
             first, second = (f"{write.node} accepted memory: {write.value}" for write in (alone, other))
             return Verdict(True, f"{first}, while {second}.")
     if accepted:
@@ -123,15 +127,24 @@ def _check_acknowledged_write_lost(cluster: PuzzleCluster) -> Verdict:
     return Verdict(True, f"The admin got an OK for {value}, but {_describe_values(values)}.")
 
 
+_CHECKS: dict[Goal, Callable[[PuzzleCluster], Verdict]] = {
+    Goal.FILES_DIFFER: _check_files_differ,
+    Goal.NEW_MEMBERSHIP: _check_new_membership,
+    Goal.WRITE_HANGS: _check_write_hangs,
+    Goal.BOTH_SIDES_WRITE: _check_both_sides_write,
+    Goal.GUEST_RUNS_TWICE: _check_guest_runs_twice,
+    Goal.ACKNOWLEDGED_WRITE_LOST: _check_acknowledged_write_lost,
+}
+
 _REPAIRS = (MomentKind.TRANSFERRED, MomentKind.RECOVERED, MomentKind.REQUESTED, MomentKind.HELD)
 _HARMLESS = (MomentKind.DUPLICATE, MomentKind.LATE)
 
-_RULEBOOK: dict[Goal, tuple[Callable[[PuzzleCluster], Verdict], tuple[MomentKind, ...]]] = {
-    Goal.FILES_DIFFER: (_check_files_differ, (MomentKind.WARNED, *_REPAIRS, MomentKind.REFUSED, *_HARMLESS)),
-    Goal.NEW_MEMBERSHIP: (_check_new_membership, (MomentKind.TOKEN_RESENT, MomentKind.REQUESTED, *_HARMLESS)),
-    Goal.WRITE_HANGS: (_check_write_hangs, (MomentKind.TIMED_OUT, MomentKind.TOKEN_RESENT, MomentKind.REQUESTED)),
-    Goal.BOTH_SIDES_WRITE: (_check_both_sides_write, (MomentKind.REFUSED,)),
-    Goal.GUEST_RUNS_TWICE: (_check_guest_runs_twice, (MomentKind.FENCED,)),
-    Goal.ACKNOWLEDGED_WRITE_LOST: (_check_acknowledged_write_lost, (*_REPAIRS, *_HARMLESS)),
+_DEFENSES: dict[Goal, tuple[MomentKind, ...]] = {
+    Goal.FILES_DIFFER: (MomentKind.WARNED, *_REPAIRS, MomentKind.REFUSED, *_HARMLESS),
+    Goal.NEW_MEMBERSHIP: (MomentKind.TOKEN_RESENT, MomentKind.REQUESTED, *_HARMLESS),
+    Goal.WRITE_HANGS: (MomentKind.TIMED_OUT, MomentKind.TOKEN_RESENT, MomentKind.REQUESTED),
+    Goal.BOTH_SIDES_WRITE: (MomentKind.REFUSED,),
+    Goal.GUEST_RUNS_TWICE: (MomentKind.FENCED,),
+    Goal.ACKNOWLEDGED_WRITE_LOST: (*_REPAIRS, *_HARMLESS),
 }
-"""For each goal, its check and the kinds of moments that can prevent it, with the most decisive kind first."""
+"""The kinds of moments that can prevent each goal, with the most decisive kind first."""

@@ -144,13 +144,16 @@ class Level(_LevelFile, frozen=True, kw_only=True):
 
     def build_scenario(self, *, has_rule: bool) -> Scenario:
         """Return the cluster for the attack or, with `has_rule`, for the replay."""
-        missing = {*self.also_without, *(() if has_rule else (self.rule,))} - {SAFE_DELIVERY}
+        missing = set(self.also_without)
+        if not has_rule and self.rule != SAFE_DELIVERY:
+            missing.add(self.rule)
+        has_safe_delivery = has_rule and self.rule == SAFE_DELIVERY
         return Scenario(
             title=self.title,
             ha=HaSpec(guests={VMID: GUEST_NODE_ID}, managed=self.goal is Goal.GUEST_RUNS_TWICE),
             watch=WatchSpec(f"{VMID}.conf"),
             rules=Rules(**dict.fromkeys(missing, False)),
-            quirks=Quirks(only_agreed_delivery=not (has_rule and self.rule == SAFE_DELIVERY)),
+            quirks=Quirks(only_agreed_delivery=not has_safe_delivery),
         )
 
 
@@ -167,8 +170,8 @@ def parse_level(text: str, path: Path) -> Level:
     file = parse_toml(
         text, path, _LevelFile, LevelError, lambda _: ". The guide “Write a level” describes all fields.", _clean_texts
     )
-    if problem := next(_iter_errors(file), None):
-        raise LevelError(f"{path}:{find_line_number(text, [problem[0]])}: {problem[1]}")
+    for key, message in _iter_errors(file):
+        raise LevelError(f"{path}:{find_line_number(text, [key])}: {message}")
     return Level(**msgspec.structs.asdict(file), path=path)
 
 
@@ -197,5 +200,7 @@ def _iter_errors(file: _LevelFile) -> Iterator[tuple[str, str]]:
         yield "settle", f"settle is out of range; use more than 0s and at most {Duration(MAX_SETTLE_NS)}"
     if not 0 <= file.wait <= MAX_WAIT_NS:
         yield "wait", f"wait is out of range; use at most {Duration(MAX_WAIT_NS)}"
-    if not file.moves.quiet and not (writers and any(file.moves.list_verbs(kind) for kind in CueKind)):
+    allows_a_move = any(file.moves.list_verbs(kind) for kind in CueKind)
+    has_turn = file.moves.quiet or (writers and allows_a_move)
+    if not has_turn:
         yield "moves", "the learner never gets a turn; allow a move at quiet, or allow another move and set opening"

@@ -107,16 +107,16 @@ class Target(NamedTuple):
     Attributes:
         cue: The moment.
         node: The node, or the recipient of the packet.
-        verbs: What the learner can do to the target.
         source: The sender of the packet, or the node itself.
         sent_event: The ID of the event that sent the packet, or 0.
+        verbs: What the learner can do to the target.
     """
 
     cue: Cue
     node: Node
-    verbs: tuple[Verb, ...]
     source: Node
     sent_event: int = 0
+    verbs: tuple[Verb, ...] = ()
 
     def make_move(self, verb: Verb) -> Move:
         """Return the move that applies `verb` to this target."""

@@ -43,7 +43,9 @@ class PacketNamer:
         self.packets: dict[int, Packet] = {}
         self._transmissions: Counter[tuple[CueKind, int]] = Counter()
         self._just_sent: dict[Node, int] = {}
+        """The value of the write that each node has multicast since it last sent the token."""
         self._token_values: dict[bytes, int] = {}
+        """The value of the write that each token follows. The key is the datagram, which is the same in a resend."""
 
     def name(self, event_id: int, sent: ev.DatagramSent) -> Packet | None:
         """Return the packet that an event sent, or None if it is other traffic. Pass every sent packet, in order."""
@@ -56,7 +58,8 @@ class PacketNamer:
                 self.packets[event_id] = Packet(cue, source, (NODES[sent.target],), event_id)
         elif sent.kind == "mcast" and parse_value(sent.data):
             message = _decode_mcast(sent.data)
-            if is_recovery := message.encapsulated == wire.ENCAPSULATED:
+            is_recovery = message.encapsulated == wire.ENCAPSULATED
+            if is_recovery:
                 message = _decode_mcast(message.payload)
             if value := _find_written_value(message):
                 cue = self._count(CueKind.MESSAGE, value)

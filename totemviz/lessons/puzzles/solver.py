@@ -63,7 +63,8 @@ def iter_attacks(
     Raises:
         LevelError: The level has too many sequences, or one of them never settles.
     """
-    queue: deque[tuple[tuple[Move, ...], int]] = deque([((), -1)])
+    # Each entry has the moves to try, and the number of the turn at which the last of them is made.
+    queue: deque[tuple[tuple[Move, ...], int | None]] = deque([((), None)])
     event_count = 0
     next_collection = _EVENTS_PER_COLLECTION
     while queue:
@@ -94,6 +95,7 @@ def check_level(level: Level, on_progress: Callable[[float], object] = lambda _:
     """
 
     def find_win(*, has_rule: bool) -> tuple[tuple[Move, ...] | None, int]:
+        """Return the moves of the first win or None, and the number of attacks that failed before it."""
         failures = 0
         for attack, remaining in iter_attacks(level, has_rule=has_rule):
             on_progress(failures / (failures + remaining + 1) if has_rule else 0.0)

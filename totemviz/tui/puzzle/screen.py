@@ -16,9 +16,9 @@ from totemviz.lessons.catalog import find_level, load_all_levels
 from totemviz.lessons.puzzles.game import Game, Phase
 from totemviz.lessons.puzzles.goals import Goal
 from totemviz.lessons.puzzles.level import SAFE_DELIVERY, Level
+from totemviz.lessons.puzzles.moments import MomentKind
 from totemviz.lessons.puzzles.moves import NODE_IDS, CueKind, Target, Verb
 from totemviz.lessons.puzzles.sharing import encode_solution
-from totemviz.lessons.puzzles.story import MomentKind
 from totemviz.lessons.tracks import PUZZLE_TRACK
 from totemviz.model.steps.layers import Layer, resolve_layers
 from totemviz.session.simulation import Simulation
@@ -145,7 +145,7 @@ class PuzzleScreen(Screen[None]):
         has_effect = {
             "step.back": review.index > 0,
             "step.next": review.moment is not None,
-            "play": len(review.attack.story.moments) > 1,
+            "play": len(review.attack.moments) > 1,
             "share": self.game.attack.is_won,
             "menu": True,
             "palette": True,
@@ -213,7 +213,7 @@ class PuzzleScreen(Screen[None]):
         hints = [KeyHint("undo")] if game.can_undo and game.outcomes is None else []
         if game.phase in (Phase.SETUP, Phase.TURN, Phase.FAILED):
             hints.append(KeyHint("lesson.hint"))
-        if game.review.attack.story.moments:
+        if game.review.attack.moments:
             hints.append(KeyHint("step.next", "step" if game.outcomes else "look back"))
         return *hints, KeyHint("back")
 
@@ -268,7 +268,7 @@ class PuzzleScreen(Screen[None]):
             case "step.next" | "step.back":
                 review.go_to(review.index + (1 if command_id == "step.next" else -1))
             case "play":
-                self._play(review.index + 1 if review.moment else 0, len(review.attack.story.moments))
+                self._play(review.index + 1 if review.moment else 0, len(review.attack.moments))
             case "up" | "down" | "tab.next":
                 game.select_next(-1 if command_id == "up" else 1)
             case "share":
@@ -294,7 +294,7 @@ class PuzzleScreen(Screen[None]):
         if game.phase is Phase.TURN and game.review.moment is not None:
             game.review.go_to_present()
         elif game.phase in (Phase.WON, Phase.REPLAY) and game.review.moment is not None:
-            self._play(game.review.index + 1, len(game.review.attack.story.moments))
+            self._play(game.review.index + 1, len(game.review.attack.moments))
         elif game.phase is not Phase.EXPLANATION:
             self._advance(game.proceed)
         elif self._next_level is not None:
@@ -310,7 +310,7 @@ class PuzzleScreen(Screen[None]):
         game = self.game
         phase = game.phase
         review = game.review
-        seen_count = len(game.review.attack.story.moments)
+        seen_count = len(game.review.attack.moments)
         decide()
         if game.phase is Phase.WON and game.level.number and not game.shared_moves:
             self._save_progress()

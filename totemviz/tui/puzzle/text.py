@@ -10,8 +10,8 @@ from totemviz.formatting import format_count, join_with_and
 from totemviz.lessons.progress import GLYPH_FINISHED, GLYPH_NOT_STARTED
 from totemviz.lessons.puzzles.game import Game, Phase, Review
 from totemviz.lessons.puzzles.level import MAX_MOVES, PUZZLE_RULE_NAMES, SAFE_DELIVERY, Level
+from totemviz.lessons.puzzles.moments import DAMAGE_BY_RULE, NotableMoment
 from totemviz.lessons.puzzles.moves import CueKind, Target, Verb, list_playable
-from totemviz.lessons.puzzles.story import DAMAGE_BY_RULE, NotableMoment
 from totemviz.model.narration.formatting import format_sentence
 from totemviz.tui.commands.table import Keymap
 
@@ -99,7 +99,7 @@ def build_puzzle_text(game: Game, keymap: Keymap, *, is_playing: bool = False, n
     text = text._replace(has_hint=_shows_hint(game))
     if game.phase in (Phase.SETUP, Phase.EXPLANATION):
         return text
-    earlier = game.review.attack.story.moments[: game.review.index]
+    earlier = game.review.attack.moments[: game.review.index]
     return text._replace(captions=tuple(Caption(moment.text, _choose_mood(game, moment)) for moment in earlier))
 
 
@@ -161,7 +161,7 @@ class _TextBuilder:
         if moment is game.decisive_moment:
             detail = f"This is where {self._level.rule_name} defeats your attack."
             return text._replace(headline=moment.text, detail=detail, mood="safe")
-        detail = f"This is step {game.review.index + 1} of {len(game.review.attack.story.moments)}."
+        detail = f"This is step {game.review.index + 1} of {len(game.review.attack.moments)}."
         text = text._replace(headline=moment.text, detail=detail, mood="plain")
         if game.phase is Phase.TURN:
             return text._replace(

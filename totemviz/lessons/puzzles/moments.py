@@ -9,7 +9,7 @@ from typing import NamedTuple
 from totemviz.events import events as ev
 from totemviz.formatting import join_with_and
 from totemviz.lessons.puzzles.cluster import PuzzleCluster, parse_value
-from totemviz.lessons.puzzles.moves import NODE_IDS, NODES, VALUES, CueKind, Move, Node, Verb
+from totemviz.lessons.puzzles.moves import NODES, VALUES, CueKind, Move, Node, Verb
 from totemviz.lessons.puzzles.packets import Packet
 from totemviz.protocols.corosync.effects import QuorumChanged
 from totemviz.protocols.pmxcfs.effects import ChangeApplied, ChangeCommitted
@@ -87,12 +87,10 @@ _SHARED_KINDS = (MomentKind.APPLIED, MomentKind.HELD_UNTIL_SAFE, MomentKind.NO_Q
 """The kinds whose sentence can name several nodes, so that consecutive moments can become one."""
 
 _TOKEN_TYPES = (totem.TokenReceived, totem.TokenPassed)
-_NOTABLE_TYPES = frozenset(
-    (
-        *(totem.StateEntered, totem.MembershipInstalled, QuorumChanged, ChangeApplied, ChangeCommitted),
-        *(ev.WriteFinished, ev.WatchdogExpired, ev.NodeFenced, ev.GuestStarted),
-    )
-)
+_RING_TYPES = (totem.StateEntered, totem.MembershipInstalled, QuorumChanged)
+_FILE_TYPES = (ChangeApplied, ChangeCommitted, ev.WriteFinished)
+_HA_TYPES = (ev.WatchdogExpired, ev.NodeFenced, ev.GuestStarted)
+_NOTABLE_TYPES = frozenset(_RING_TYPES + _FILE_TYPES + _HA_TYPES)
 
 
 class NotableMoment(NamedTuple):
@@ -118,8 +116,8 @@ class NotableMoment(NamedTuple):
         return self.kind.template.format(nodes=join_with_and(self.nodes), value=self.value, detail=self.detail)
 
 
-class Story:
-    """The moments of one attack, in order. Call `observe` with each event, as soon as its scheduler step has run.
+class MomentRecorder:
+    """Collects the `moments` of one attack. Call `observe` with each event, as soon as its scheduler step has run.
 
     Args:
         cluster: The cluster under attack.
@@ -132,33 +130,34 @@ class Story:
         self._cluster = cluster
         self._packets = packets
         self._follows_aru = follows_aru
-        self._messages: dict[int, Mcast] = {}
-        self._verbs: dict[tuple[int, Node], Verb] = {}
-        self._dropped: set[tuple[int, Node]] = set()
-        self._applied: dict[Node, Mcast] = {}
-        self._arrived: set[tuple[int, Node]] = set()
+        self._messages_by_value: dict[int, Mcast] = {}
+        self._last_applied: dict[Node, Mcast] = {}
+        self._dropped_values: set[tuple[int, Node]] = set()
+        # A packet on its way to one node is identified by the ID of the event that sent it, and by that node.
+        self._verbs_by_packet: dict[tuple[int, Node], Verb] = {}
+        self._arrived_packets: set[tuple[int, Node]] = set()
         self._reported: set[tuple[MomentKind, Node, int]] = set()
+
+    @property
+    def _last_event_id(self) -> int:
+        return self._cluster.world.event_count - 1
 
     def note_move(self, move: Move, sent_event: int) -> None:
         """Add a move that has just been made. `sent_event` identifies the packet that it applied to, if any."""
-        self._verbs[sent_event, move.node] = move.verb
+        self._verbs_by_packet[sent_event, move.node] = move.verb
         if move.verb is Verb.DROP and move.cue.kind is CueKind.MESSAGE:
-            self._dropped.add((move.cue.value, move.node))
-        self._add(
-            NotableMoment(MomentKind.MOVE, self._cluster.world.event_count - 1, (move.node,), detail=move.describe())
-        )
+            self._dropped_values.add((move.cue.value, move.node))
+        self._add(NotableMoment(MomentKind.MOVE, self._last_event_id, (move.node,), detail=move.describe()))
 
     def note_write(self, node: Node) -> None:
         """Add a write that the level has just started."""
-        self._add(NotableMoment(MomentKind.WRITE, self._cluster.world.event_count - 1, (node,), VALUES[node]))
+        self._add(NotableMoment(MomentKind.WRITE, self._last_event_id, (node,), VALUES[node]))
 
     def note_end(self) -> None:
         """Add the writes that have no answer when the attack ends."""
         for node, write in self._cluster.writes.items():
             if write.result == "waiting":
-                self._add(
-                    NotableMoment(MomentKind.UNANSWERED, self._cluster.world.event_count - 1, (node,), write.value)
-                )
+                self._add(NotableMoment(MomentKind.UNANSWERED, self._last_event_id, (node,), write.value))
 
     def observe(self, event: ev.Event) -> None:
         """Add the moments that an event marks, if any."""
@@ -173,15 +172,22 @@ class Story:
         if type(body) is ev.DatagramReceived:
             return body.sent in self._packets
         if type(body) is totem.RetransmitChecked:
-            return bool(body.requested or self._dropped)
+            return bool(body.requested or self._dropped_values)
         return event.id in self._packets or (self._follows_aru and type(body) in _TOKEN_TYPES)
 
     def _add(self, moment: NotableMoment) -> None:
-        last = self.moments[-1] if self.moments else None
-        if last and moment.kind in _SHARED_KINDS and (last.kind, last.value) == (moment.kind, moment.value):
-            moment = moment._replace(nodes=tuple(sorted({*self.moments.pop().nodes, *moment.nodes})))
-        if not (last and last.kind is moment.kind is MomentKind.TIMED_OUT):
-            self.moments.append(moment._replace(event_id=max(moment.event_id, last.event_id if last else 0)))
+        """Append a moment, or merge it with the last one if they say the same about different nodes."""
+        if not self.moments:
+            self.moments.append(moment)
+            return
+        last = self.moments[-1]
+        if last.kind is MomentKind.TIMED_OUT and moment.kind is MomentKind.TIMED_OUT:
+            return  # Only the first node's timeout matters.
+        moment = moment._replace(event_id=max(moment.event_id, last.event_id))
+        if moment.kind in _SHARED_KINDS and (last.kind, last.value) == (moment.kind, moment.value):
+            self.moments[-1] = moment._replace(nodes=tuple(sorted({*last.nodes, *moment.nodes})))
+        else:
+            self.moments.append(moment)
 
     def _read_ring_event(self, event: ev.Event, node: Node) -> Iterator[NotableMoment]:
         match event.body:
@@ -212,27 +218,26 @@ class Story:
             case ev.WatchdogExpired() if not cluster.world.scenario.rules.fencing:
                 yield NotableMoment(MomentKind.WATCHDOG_IGNORED, event.id, (node,))
             case ev.NodeFenced():
-                yield NotableMoment(MomentKind.FENCED, cluster.world.event_count - 1, (node,))
+                yield NotableMoment(MomentKind.FENCED, self._last_event_id, (node,))
             case ev.GuestStarted(twice=twice):
-                yield NotableMoment(
-                    MomentKind.GUEST_STARTED_TWICE if twice else MomentKind.GUEST_STARTED, event.id, (node,)
-                )
+                kind = MomentKind.GUEST_STARTED_TWICE if twice else MomentKind.GUEST_STARTED
+                yield NotableMoment(kind, event.id, (node,))
 
     def _read_requests(self, event: ev.Event, node: Node, requested: Collection[int]) -> Iterator[NotableMoment]:
         can_request = self._cluster.world.scenario.rules.retransmit_list
         for value, message in self._list_messages(node):
             if message.seq in requested:
                 yield NotableMoment(MomentKind.REQUESTED, event.id, (node,), value)
-            elif not can_request and (value, node) in self._dropped:
+            elif not can_request and (value, node) in self._dropped_values:
                 yield from self._report_once(NotableMoment(MomentKind.NOT_REQUESTED, event.id, (node,), value))
 
     def _read_application(self, event: ev.Event, node: Node, value: int) -> NotableMoment:
         kind = MomentKind.APPLIED
-        if message := self._messages.get(value):
-            previous = self._applied.get(node, message)
+        if message := self._messages_by_value.get(value):
+            previous = self._last_applied.get(node, message)
             if previous.ring_id == message.ring_id and previous.seq > message.seq:
                 kind = MomentKind.OVERWRITTEN
-            self._applied[node] = message
+            self._last_applied[node] = message
         return NotableMoment(kind, event.id, (node,), value)
 
     def _classify_answer(self, node: Node, result: int) -> MomentKind:
@@ -243,38 +248,34 @@ class Story:
     def _read_transmission(self, packet: Packet) -> Iterator[NotableMoment]:
         cue = packet.cue
         nodes = (packet.source,)
-        step_end = self._cluster.world.event_count - 1
         if packet.message is None:
             if cue.transmission > 1:
-                yield NotableMoment(MomentKind.TOKEN_RESENT, step_end, nodes)
+                yield NotableMoment(MomentKind.TOKEN_RESENT, self._last_event_id, nodes)
         elif cue.transmission == 1:
-            self._messages[cue.value] = packet.message
-            yield NotableMoment(MomentKind.SENT, step_end, nodes, cue.value, packet.message.seq)
+            self._messages_by_value[cue.value] = packet.message
+            yield NotableMoment(MomentKind.SENT, self._last_event_id, nodes, cue.value, packet.message.seq)
         else:
-            yield NotableMoment(
-                MomentKind.RECOVERED if packet.is_recovery else MomentKind.RESENT, step_end, nodes, cue.value
-            )
+            kind = MomentKind.RECOVERED if packet.is_recovery else MomentKind.RESENT
+            yield NotableMoment(kind, self._last_event_id, nodes, cue.value)
 
     def _read_arrival(self, packet: Packet, node: Node) -> Iterator[NotableMoment]:
-        world = self._cluster.world
         copy = (packet.sent_event, node)
-        machine = world.hosts[NODE_IDS[node]].totem
-        step_end = world.event_count - 1
-        if copy in self._arrived:
-            yield NotableMoment(MomentKind.DUPLICATE, step_end, (node,))
+        machine = self._cluster.get_totem(node)
+        if copy in self._arrived_packets:
+            yield NotableMoment(MomentKind.DUPLICATE, self._last_event_id, (node,))
             return
-        self._arrived.add(copy)
-        if self._verbs.get(copy) is Verb.DELAY:
-            yield NotableMoment(MomentKind.LATE, step_end, (node,))
+        self._arrived_packets.add(copy)
+        if self._verbs_by_packet.get(copy) is Verb.DELAY:
+            yield NotableMoment(MomentKind.LATE, self._last_event_id, (node,))
         if packet.message is None or packet.is_recovery or machine is None:
             return
         if machine.high_delivered < packet.message.seq and machine.config.rules.total_order:
             kind = MomentKind.HELD if machine.config.quirks.only_agreed_delivery else MomentKind.HELD_UNTIL_SAFE
-            yield from self._report_once(NotableMoment(kind, step_end, (node,), packet.cue.value))
+            yield from self._report_once(NotableMoment(kind, self._last_event_id, (node,), packet.cue.value))
 
     def _read_aru(self, event: ev.Event, node: Node, aru: int) -> Iterator[NotableMoment]:
         """Yield what a node did with aru while some node lacked a write."""
-        machines = {each: self._cluster.world.hosts[NODE_IDS[each]].totem for each in self._cluster.running}
+        machines = {each: self._cluster.get_totem(each) for each in self._cluster.running}
         for value, message in self._list_messages(node):
             lacking = [each for each, machine in machines.items() if machine and machine.aru < message.seq]
             if isinstance(event.body, totem.TokenPassed):
@@ -292,8 +293,10 @@ class Story:
 
     def _list_messages(self, node: Node) -> list[tuple[int, Mcast]]:
         """Return (value, message) for each write that was sent in the node's current ring."""
-        machine = self._cluster.world.hosts[NODE_IDS[node]].totem
-        return [(value, sent) for value, sent in self._messages.items() if machine and sent.ring_id == machine.ring_id]
+        machine = self._cluster.get_totem(node)
+        if machine is None:
+            return []
+        return [(value, sent) for value, sent in self._messages_by_value.items() if sent.ring_id == machine.ring_id]
 
     def _report_once(self, moment: NotableMoment) -> Iterator[NotableMoment]:
         if (key := (moment.kind, moment.nodes[0], moment.value)) not in self._reported:
