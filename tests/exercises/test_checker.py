@@ -49,7 +49,9 @@ def draw(run: Run, frame: Frame, size: tuple[int, int] = (70, 30)) -> str:
     return "\n".join(map(canvas.get_text, range(canvas.height)))
 
 
-@pytest.mark.parametrize("name", [pytest.param(name, marks=[pytest.mark.slow] * (name in COSTLY)) for name in WRONG])
+@pytest.mark.parametrize(
+    "name", [pytest.param(name, marks=pytest.mark.slow) if name in COSTLY else name for name in WRONG]
+)
 def test_wrong_answer_fails_with_a_short_run(name: str) -> None:
     sample = WRONG[name]
     run = fail(name)
@@ -227,7 +229,7 @@ def test_goal_hides_the_variables_of_the_solution() -> None:
 def test_run_of_a_lost_packet() -> None:
     storyboard = Storyboard(shows_variables=False)
     assert AttackTrial(SOLUTION, DISCARD, EXERCISES[DISCARD].example, storyboard).run() is None
-    assert [frame.headline for frame in storyboard.tell_success("Done")][2:14] == [
+    assert [frame.headline for frame in storyboard.finish_with_success("Done")][2:14] == [
         "A multicasts message 42.",
         "The network drops message 42 on the way to C.",
         "A receives message 42 and delivers it.",
@@ -257,7 +259,7 @@ def attacks(draw: st.DrawFn) -> Attack:
 def test_solution_delivers_the_sentence_under_any_attack(attack: Attack) -> None:
     storyboard = Storyboard()
     assert AttackTrial(SOLUTION, DISCARD, attack, storyboard).run() is None
-    run = Run(DISCARD, attack, storyboard.tell_success(""))
+    run = Run(DISCARD, attack, storyboard.finish_with_success(""))
     last = run.frames[-1]
     assert {(node.delivered, node.copies) for node in last.nodes} == {(tuple(WORDS[: len(attack.sends)]), ())}
     for frame in run.frames:

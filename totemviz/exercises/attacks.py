@@ -19,8 +19,10 @@ For comparison, corosync waits 5 laps before it requests a retransmission.
 _LONG_LAPS = PATIENCE_LAPS + 5
 """The length of a long outage or a steady load. It exceeds `PATIENCE_LAPS`, so code can't pass by waiting it out."""
 
-_RINGS = ("ABC", "AB", "ABCD", "ABCDE", "BC", "ACE")
-_START_SEQS = (41, 0, 8, 254)
+_DEFAULT_RING = "ABC"
+_RINGS = (_DEFAULT_RING, "AB", "ABCD", "ABCDE", "BC", "ACE")
+_DEFAULT_START_SEQ = 41
+_START_SEQS = (_DEFAULT_START_SEQ, 0, 8, 254)
 
 
 class FaultKind(StrEnum):
@@ -57,10 +59,10 @@ class Attack(msgspec.Struct, frozen=True):
         start_seq: The last sequence number that was used before the test.
     """
 
-    members: str = _RINGS[0]
+    members: str = _DEFAULT_RING
     sends: tuple[int, ...] = ()
     faults: tuple[Fault, ...] = ()
-    start_seq: int = _START_SEQS[0]
+    start_seq: int = _DEFAULT_START_SEQ
 
     def list_packets(self) -> list[tuple[int, str]]:
         """Return a (message, target) pair for each packet that a fault can affect."""
@@ -89,7 +91,10 @@ def iter_long_attacks(kinds: Sequence[FaultKind], members: str, target: str, bur
     Each load is tested without faults, and then with faults that affect the packets for `target`.
     """
     long_visits = _LONG_LAPS * len(members)
-    for sends in (0, long_visits), (0,) * burst_size, tuple(range(long_visits)):
+    idle_period = (0, long_visits)
+    burst = (0,) * burst_size
+    steady_load = tuple(range(long_visits))
+    for sends in idle_period, burst, steady_load:
         load = Attack(members, sends)
         yield load
         for kind in kinds:
@@ -118,21 +123,34 @@ def iter_random_attacks(kinds: Sequence[FaultKind], seeds: range) -> Iterator[At
 def iter_simpler_attacks(attack: Attack) -> Iterator[Attack]:
     """Yield variants of an attack that have fewer messages, faults, nodes, or laps. Larger reductions come first."""
     faults = attack.faults
-    sends = attack.sends
     for part in _iter_parts(len(faults)):
         yield replace(attack, faults=faults[: part.start] + faults[part.stop :])
-    for part in _iter_parts(len(sends)):
+    for part in _iter_parts(len(attack.sends)):
         yield _remove_messages(attack, part)
-    if len(attack.members) > len(_RINGS[0]):
+    if len(attack.members) > len(_DEFAULT_RING):
         yield from (_remove_member(attack, name) for name in reversed(attack.members))
+    yield from _iter_earlier_sends(attack)
+    yield from _iter_shorter_faults(attack)
+    if attack.start_seq != _DEFAULT_START_SEQ:
+        yield replace(attack, start_seq=_DEFAULT_START_SEQ)
+
+
+def _iter_earlier_sends(attack: Attack) -> Iterator[Attack]:
+    """Yield variants in which a message and all later ones are sent one lap or one visit earlier."""
+    sends = attack.sends
     for index, distance in product(range(len(sends)), (len(attack.members), 1)):
-        if sends[index] - distance >= (sends[index - 1] if index else 0):
-            yield replace(attack, sends=(*sends[:index], *(visit - distance for visit in sends[index:])))
+        previous_visit = sends[index - 1] if index else 0
+        if sends[index] - distance >= previous_visit:
+            moved = tuple(visit - distance for visit in sends[index:])
+            yield replace(attack, sends=sends[:index] + moved)
+
+
+def _iter_shorter_faults(attack: Attack) -> Iterator[Attack]:
+    """Yield variants in which one fault lasts half as long, or one visit less."""
+    faults = attack.faults
     for index, fault in enumerate(faults):
         for visits in sorted({fault.visits // 2, fault.visits - 1} - {0}):
             yield replace(attack, faults=(*faults[:index], replace(fault, visits=visits), *faults[index + 1 :]))
-    if attack.start_seq != _START_SEQS[0]:
-        yield replace(attack, start_seq=_START_SEQS[0])
 
 
 def _iter_parts(length: int) -> Iterator[range]:
@@ -155,8 +173,9 @@ def _remove_member(attack: Attack, name: str) -> Attack:
     The next node in the ring sends the removed node's messages, and the remaining nodes are renamed, starting at A.
     """
     size = len(attack.members)
-    place = attack.members.index(name)
+    first_visit = attack.members.index(name)
     names = dict(zip(attack.members.replace(name, ""), "ABCD", strict=False))
-    sends = tuple(visit - len(range(place, visit, size)) for visit in attack.sends)
+    # Each message moves forward by the number of earlier visits to the removed node.
+    sends = tuple(visit - len(range(first_visit, visit, size)) for visit in attack.sends)
     faults = tuple(replace(fault, target=names[fault.target]) for fault in attack.faults if fault.target != name)
     return replace(attack, members="".join(names.values()), sends=sends, faults=faults)

@@ -99,19 +99,18 @@ class Checker:
         report = self._search_quickly(code, definitions, first)
         yield Progress(self.test_count)
         yield report
-        exercise = report.passed
-        if report.success and (attack := self._find_failure(code, exercise, _iter_further_attacks(exercise))):
-            while (
-                exercise > first and _belongs_to(exercise - 1, attack) and AttackTrial(code, exercise - 1, attack).run()
-            ):
-                exercise -= 1
-            yield Report(exercise - 1, definitions, failure=self._record_failure(code, exercise, attack))
+        if report.success:
+            attack = self._find_failure(code, report.passed, _iter_further_attacks(report.passed))
+            if attack is not None:
+                exercise = _find_earliest_failing_exercise(code, attack, first, report.passed)
+                yield Report(exercise - 1, definitions, failure=self._record_failure(code, exercise, attack))
         yield Progress(self.test_count, is_done=True)
 
     def _search_quickly(self, code: CodeType, definitions: list[Definition], first: int) -> Report:
         request = self._request
         passed = DISCARD
-        failed_attack = success = None
+        failed_attack = None
+        success = None
         # Search backward, because each exercise includes the earlier ones and failures are found quickly. This way,
         # only one exercise has to run all of its quick tests.
         while passed >= first:
@@ -169,24 +168,43 @@ class Checker:
         mistake = AttackTrial(code, exercise, attack, storyboard).run()
         if is_failure != (mistake is not None):
             raise _UnrepeatableError
-        frames = (
-            storyboard.tell_failure(mistake.text) if mistake else storyboard.tell_success(EXERCISES[exercise].success)
-        )
+        if mistake:
+            frames = storyboard.finish_with_failure(mistake.text)
+        else:
+            frames = storyboard.finish_with_success(EXERCISES[exercise].success)
         return Run(exercise, attack, frames, mistake)
+
+
+def _find_earliest_failing_exercise(code: CodeType, attack: Attack, first: int, failed: int) -> int:
+    """Return the exercise to blame for an attack that fails in the exercise `failed`. It is at least `first`."""
+    while failed > first and _belongs_to(failed - 1, attack) and AttackTrial(code, failed - 1, attack).run():
+        failed -= 1
+    return failed
 
 
 def _list_definitions(source: str) -> list[Definition]:
     """Return the functions and methods of a file, in order."""
-    blocks = (each.body if isinstance(each, ast.ClassDef) else [each] for each in ast.parse(source).body)
-    return [_describe_function(each) for each in chain.from_iterable(blocks) if isinstance(each, ast.FunctionDef)]
+    statements: list[ast.stmt] = []
+    for statement in ast.parse(source).body:
+        if isinstance(statement, ast.ClassDef):
+            statements += statement.body
+        else:
+            statements.append(statement)
+    return [_describe_function(each) for each in statements if isinstance(each, ast.FunctionDef)]
 
 
 def _describe_function(function: ast.FunctionDef) -> Definition:
     parts = [part for statement in function.body for part in ast.walk(statement)]
     names = {part.attr for part in parts if isinstance(part, ast.Attribute)}
     names |= {part.id for part in parts if isinstance(part, ast.Name)}
-    lines = function.lineno, function.body[0].lineno, function.end_lineno or function.lineno
-    return Definition(function.name, *lines, frozenset(names), crc32(ast.dump(function).encode()))
+    return Definition(
+        name=function.name,
+        first_line=function.lineno,
+        body_line=function.body[0].lineno,
+        last_line=function.end_lineno or function.lineno,
+        names=frozenset(names),
+        checksum=crc32(ast.dump(function).encode()),
+    )
 
 
 def _find_unwritten_exercise(definitions: list[Definition]) -> int:

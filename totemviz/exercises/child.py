@@ -29,7 +29,10 @@ MAX_SILENCE_S = 30
 
 This catches operations that block all threads, such as a huge multiplication.
 """
-MAX_MEMORY_BYTES = 2 << 30
+MAX_MEMORY_BYTES = 2 * 1024**3
+
+_STDOUT_FD = 1
+_STDERR_FD = 2
 
 
 class _Channel:
@@ -48,7 +51,7 @@ class _Channel:
                 self._pipe.flush()
             except OSError:
                 os._exit(0)
-            faulthandler.dump_traceback_later(MAX_SILENCE_S, exit=True, file=2)
+            faulthandler.dump_traceback_later(MAX_SILENCE_S, exit=True, file=_STDERR_FD)
 
 
 def _watch(checker: Checker, channel: _Channel, thread_id: int) -> None:
@@ -60,7 +63,8 @@ def _watch(checker: Checker, channel: _Channel, thread_id: int) -> None:
     while True:
         time.sleep(SAMPLE_INTERVAL_S)
         line = find_line(sys._current_frames().get(thread_id))
-        samples[checker.run_count] += line > 0
+        if line:  # Only the time in the learner's code counts.
+            samples[checker.run_count] += 1
         if samples[checker.run_count] * SAMPLE_INTERVAL_S >= MAX_TEST_S:
             text = f"Your code has spent {MAX_TEST_S} s on one test. Look for a sleep or an endless loop."
             channel.send(Abort(Mistake(text, line)))
@@ -79,8 +83,8 @@ def _limit_memory() -> None:
 def main() -> None:
     """Serve one request."""
     checker = Checker(msgspec.json.decode(sys.stdin.buffer.read(), type=Request))
-    channel = _Channel(os.fdopen(os.dup(1), "wb"))
-    os.dup2(2, 1)  # The learner's output must not get into the channel.
+    channel = _Channel(os.fdopen(os.dup(_STDOUT_FD), "wb"))
+    os.dup2(_STDERR_FD, _STDOUT_FD)  # The learner's output must not get into the channel.
     _limit_memory()
     gc.freeze()  # This speeds up the garbage collections that `rules` triggers.
     channel.send(Progress())

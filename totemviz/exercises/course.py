@@ -140,10 +140,10 @@ class Course:
         if isinstance(update, Abort):
             self.progress = Progress(is_done=True)
             self._show(Phase.ERROR, [slides.create_error_slide(SourceFile(self.path.name, source), update.mistake)])
-        elif (
-            self.phase is Phase.ERROR or not self.report or (source, update.passed) != (self._file.source, self.passed)
-        ):
-            # The slides are kept if an unchanged file is checked again, for example after a lesson.
+            return
+        # The slides are kept if an unchanged file is checked again, for example after a lesson.
+        is_unchanged = self.report is not None and source == self._file.source and update.passed == self.passed
+        if self.phase is Phase.ERROR or not is_unchanged:
             self._apply_report(update, SourceFile(self.path.name, source, tuple(update.definitions)))
 
     def _apply_report(self, report: Report, file: SourceFile) -> None:
@@ -151,11 +151,12 @@ class Course:
         self._file = file
         previous = self.report
         self.report = report
-        is_ahead = report.passed < DISCARD and self._file.is_started(report.passed + 1)
+        has_started_next = report.passed < DISCARD and self._file.is_started(report.passed + 1)
         if previous is None:
             shows_success = report.passed == DISCARD
         else:
-            shows_success = report.passed > previous.passed or (report.passed == self.exercise and not is_ahead)
+            still_passes = report.passed == self.exercise and not has_started_next
+            shows_success = report.passed > previous.passed or still_passes
         if report.success and shows_success:
             self.exercise = report.passed
             self.help_level = 0
@@ -165,6 +166,7 @@ class Course:
             self._open_next_exercise(is_attempt=is_attempt and is_same_exercise)
 
     def _open_next_exercise(self, *, is_attempt: bool) -> None:
+        """Show the first exercise that hasn't passed. After an attempt at it, show the failure instead of the goal."""
         report = self.report
         assert report is not None
         if self.exercise != report.passed + 1:

@@ -104,7 +104,7 @@ def build_editor_command(path: Path, line: int) -> list[str]:
         absolute_path = path.absolute()
     except OSError:
         raise UserError(f"The directory of {path} no longer exists. Quit, and start in another directory.") from None
-    default = next(filter(shutil.which, _DEFAULT_EDITORS), _DEFAULT_EDITORS[1])
+    default = next(filter(shutil.which, _DEFAULT_EDITORS), "nano")
     editor = os.environ.get("VISUAL") or os.environ.get("EDITOR") or default
     with suppress(ValueError):  # The variable is blank, or has an unclosed quotation mark.
         name, *options = [editor] if shutil.which(editor) else shlex.split(editor, posix=os.name == "posix")

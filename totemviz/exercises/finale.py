@@ -8,8 +8,8 @@ from __future__ import annotations
 
 import random
 from collections.abc import Callable, Iterator
-from itertools import islice
 from types import CodeType
+from typing import NamedTuple
 
 from msgspec import Raw
 from msgspec.structs import replace
@@ -37,18 +37,26 @@ _MAX_FAILURE_FRAMES = 16
 _MAX_CALLS = 60_000
 
 
+class _RecordedCall(NamedTuple):
+    """A call to the learner's code, with its frame and the ID of the last event that it caused."""
+
+    event_id: EventId
+    call: Call
+    frame: Frame
+
+
 class _Cluster(World):
     """Three nodes that run the learner's code.
 
     Attributes:
         storyboard: The recorder of the frames for the current membership.
-        calls: The calls so far, each with its frame and the ID of the last event that it caused.
+        calls: The calls so far.
     """
 
     def __init__(self, code: CodeType) -> None:
         self.totem_type = create_totem_type(code)
         self.storyboard = Storyboard()
-        self.calls: list[tuple[EventId, Call, Frame]] = []
+        self.calls: list[_RecordedCall] = []
         self._members = ""
         super().__init__(_SCENARIO, build_cluster_conf(_SCENARIO))
 
@@ -60,14 +68,14 @@ class _Cluster(World):
             self._members = body.members
             self.storyboard = Storyboard()
             self.storyboard.begin(call.snapshots[:1])
-        self.calls.append((self.event_count - 1, call, self.storyboard.add_call(call)))
+        self.calls.append(_RecordedCall(self.event_count - 1, call, self.storyboard.add_call(call)))
         if call.mistake:
             raise MistakeError(call.mistake)
         if len(self.calls) > _MAX_CALLS:
             raise MistakeError(Mistake("The ring never becomes idle."))
         return cause
 
-    def act(self, intervention: do.AnyIntervention, duration_ns: int) -> None:
+    def intervene_and_run(self, intervention: do.AnyIntervention, duration_ns: int) -> None:
         self.intervene(intervention)
         self.run_until(self.now_ns + duration_ns)
 
@@ -96,25 +104,24 @@ class _Cluster(World):
         events = self.timeline.iter_range(start, self.event_count)
         return next(event.id for event in events if event.node == node and isinstance(event.body, kind))
 
-    def show_call(self, name: str, start: EventId, is_wanted: Callable[[Call], object]) -> list[Highlight]:
-        """Return a list with a highlight for the first call that matches `is_wanted`.
+    def highlight_call(self, name: str, start: EventId, is_wanted: Callable[[Call], object]) -> Iterator[Highlight]:
+        """Yield a highlight for the first call since the event `start` that matches `is_wanted`, if there is one."""
+        for event_id, call, frame in self.calls:
+            if event_id >= start and is_wanted(call):
+                yield Highlight(name, event_id, frame)
+                return
 
-        The search begins at the event `start`. The list is empty if no call matches.
-        """
-        calls = ((event, frame) for event, call, frame in self.calls if event >= start and is_wanted(call))
-        return [Highlight(name, event, frame) for event, frame in islice(calls, 1)]
-
-    def show_next_pass(self, name: str) -> Iterator[Highlight]:
+    def highlight_next_pass(self, name: str) -> Iterator[Highlight]:
         """Simulate one second, and yield a highlight in which node B passes the token.
 
         The highlight shows node B because its successor depends on whether node C is a member.
         """
         start = self.event_count
         self.run_until(self.now_ns + SECOND)
-        for highlight in self.show_call(name, start, lambda call: call.node == "B" and call.successor):
+        for highlight in self.highlight_call(name, start, lambda call: call.node == "B" and call.successor):
             yield replace(highlight, event_id=self.find_event(highlight.event_id, _BYSTANDER, DatagramSent))
 
-    def show_result(self, name: str, result: EventId) -> Highlight:
+    def highlight_result(self, name: str, result: EventId) -> Highlight:
         """Return a highlight for the pmxcfs event `result`.
 
         The highlight shows the last call that delivered a message on the same node before that event.
@@ -133,19 +140,19 @@ def run_finale(code: CodeType) -> Finale | Run:
     random.seed(0)
     cluster = _Cluster(code)
     try:
-        return _run_acts(cluster)
+        return _run_scenario(cluster)
     except MistakeError as error:
-        frames = cluster.storyboard.tell_failure(error.mistake.text)[-_MAX_FAILURE_FRAMES:]
+        frames = cluster.storyboard.finish_with_failure(error.mistake.text)[-_MAX_FAILURE_FRAMES:]
         return Run(FINALE, None, frames, error.mistake)
     finally:
         cluster.close_disks()
 
 
-def _run_acts(cluster: _Cluster) -> Finale:
+def _run_scenario(cluster: _Cluster) -> Finale:
     cluster.run_until(2 * SECOND)
     # The first write after startup syncs the header of the write-ahead log, which would delay the OK until the lost
     # packet has been resent. A warm-up write avoids this.
-    cluster.act(do.MakeDirectory(node=_WRITER, path="sdn"), 500 * MS)
+    cluster.intervene_and_run(do.MakeDirectory(node=_WRITER, path="sdn"), 500 * MS)
     highlights = [*_lose_packet(cluster), *_cut_power(cluster), *_restart_node(cluster)]
     events = [Raw(encode_event(event).rstrip()) for event in cluster.timeline]
     return Finale(events, sorted(highlights, key=lambda highlight: highlight.event_id))
@@ -155,30 +162,30 @@ def _lose_packet(cluster: _Cluster) -> Iterator[Highlight]:
     start = cluster.event_count
     cluster.write(4096, loses_packet=True)
     yield Highlight("opening", cluster.find_event(start, _WRITER, ChangeQueued))
-    yield from cluster.show_call("multicast", start, lambda call: call.sent)
-    yield from cluster.show_call("request", start, lambda call: call.snapshots[-1].token.rtr)
-    yield from cluster.show_call("resend", start, lambda call: call.resent)
-    yield cluster.show_result("repair", cluster.find_event(start, _VICTIM, ChangeApplied))
+    yield from cluster.highlight_call("multicast", start, lambda call: call.sent)
+    yield from cluster.highlight_call("request", start, lambda call: call.snapshots[-1].token.rtr)
+    yield from cluster.highlight_call("resend", start, lambda call: call.resent)
+    yield cluster.highlight_result("repair", cluster.find_event(start, _VICTIM, ChangeApplied))
 
     # A correct solution might postpone the delivery, which also delays the OK.
     ok = cluster.find_event(start, _WRITER, WriteFinished)
     has_arrived = any(start <= event < ok and call.node == "C" and call.seq for event, call, _ in cluster.calls)
-    yield cluster.show_result("late_ok" if has_arrived else "ok", ok)
+    yield cluster.highlight_result("late_ok" if has_arrived else "ok", ok)
 
 
 def _cut_power(cluster: _Cluster) -> Iterator[Highlight]:
-    cluster.act(do.CutPower(node=_VICTIM), 8 * SECOND)
-    yield from cluster.show_next_pass("failure")
+    cluster.intervene_and_run(do.CutPower(node=_VICTIM), 8 * SECOND)
+    yield from cluster.highlight_next_pass("failure")
 
     start = cluster.event_count
     cluster.write(6144)
-    yield cluster.show_result("second_write", cluster.find_event(start, _BYSTANDER, ChangeApplied))
+    yield cluster.highlight_result("second_write", cluster.find_event(start, _BYSTANDER, ChangeApplied))
 
 
 def _restart_node(cluster: _Cluster) -> Iterator[Highlight]:
     start = cluster.event_count
-    cluster.act(do.StartNode(node=_VICTIM), 4 * SECOND)
-    yield from cluster.show_next_pass("restart")
+    cluster.intervene_and_run(do.StartNode(node=_VICTIM), 4 * SECOND)
+    yield from cluster.highlight_next_pass("restart")
     cluster.run_until(cluster.now_ns + 2 * SECOND)
     cluster.check_file(6144)
-    yield cluster.show_result("resync", cluster.find_event(start, _VICTIM, ChangeCommitted))
+    yield cluster.highlight_result("resync", cluster.find_event(start, _VICTIM, ChangeCommitted))

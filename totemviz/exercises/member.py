@@ -152,7 +152,8 @@ class Member:
             call.snapshots.append(self.take_snapshot())
             self._fields = self._copy_fields()
         call.mistake = self._program.call(call.function, self.node, *arguments)
-        for name, kind, value in iter_invalid_fields(self.node, self.token, self.members):
+        if invalid := next(iter_invalid_fields(self.node, self.token, self.members), None):
+            name, kind, value = invalid
             call.mistake = call.mistake or call.blame(name, f"{name} must be {kind}, not {format_value(value)}.")
             return call
         if self._is_recorded:
@@ -165,7 +166,7 @@ class Member:
         if self.token.seq != self._last_seq:
             text = f"{name} leaves token.seq at {self.token.seq}, but the last number used is {self._last_seq}."
             yield call.blame("token.seq", text)
-        if self.unsent and self.unsent[0]() is None:
+        if self.unsent and self._get_oldest_unsent() is None:
             yield call.blame("node.queue", f"{name} has removed a message from node.queue without sending it.")
         for seq in call.sent:
             if self.referenced.get(seq) in self.node.queue:
@@ -196,7 +197,7 @@ class Member:
             self._resend(seq, message)
             return
         self._require_function("multicast", "send a new message")
-        if not self.unsent or message is not self.unsent[0]():
+        if message is not self._get_oldest_unsent():
             self._refuse(f"send “{message.text},” which isn't its oldest unsent message")
         if seq <= self._last_seq:
             self._refuse(f"use the number {seq}, but the next unused number is {self._last_seq + 1}")
@@ -233,6 +234,10 @@ class Member:
         self._delivered_words.append(message.text)
         self._call.delivered.append(seq)
 
+    def _get_oldest_unsent(self) -> Message | None:
+        """Return the next message to send, or None if there is none or the learner's code has lost it."""
+        return self.unsent[0]() if self.unsent else None
+
     def _assign_number(self, message: Message, seq: int) -> None:
         self.referenced[seq] = message
         self.words[seq] = message.text
@@ -253,7 +258,8 @@ class Member:
         own = {f"node.{name}": value for name, value in vars(node).items() if name not in NODE_FIELDS}
         variables = {name: format_value(value) for name, value in (own | self._program.variables).items()}
         queue = tuple(each.text if isinstance(each, Message) else format_value(each) for each in node.queue)
-        state = NodeState(self.name, node.aru, tuple(sorted(node.copies)), queue, (*self._delivered_words,), variables)
+        delivered = tuple(self._delivered_words)
+        state = NodeState(self.name, node.aru, tuple(sorted(node.copies)), queue, delivered, variables)
         return Snapshot(state, freeze_token(self.token))
 
     def _note_line(self, line: int) -> None:

@@ -25,10 +25,11 @@ _MAX_NODE_WIDTH = 26
 _MAX_HEIGHT = 30
 _MAX_WIDTH = 84
 _PACKET_SHARE = 0.6
+"""How far along its route a packet is drawn."""
 _SHIFTS = sorted(product(range(-12, 13), range(-3, 4)), key=lambda shift: abs(shift[0]) + 3 * abs(shift[1]))
 """The (column, row) offsets at which to try placing a label, ordered from nearest to farthest."""
 
-_FATES = {
+_FAULT_STYLES = {
     None: ("", Tone.DATA),
     FaultKind.LOSS: (" lost", Tone.PROBLEM),
     FaultKind.DELAY: (" delayed", Tone.DIM),
@@ -52,20 +53,27 @@ class RingPicture:
         height = min(_MAX_HEIGHT, canvas.height) - 1
         self._area = Region((canvas.width - width) // 2, (canvas.height - height + 1) // 2, width, height)
         variable_count = max(len(node.variables) for each in run.frames for node in each.nodes)
-        self._lay_out(row_count=(3 if run.exercise >= ORDER else 2) + variable_count)
+        fixed_row_count = 3 if run.exercise >= ORDER else 2
+        self._lay_out(fixed_row_count + variable_count)
 
     def _lay_out(self, row_count: int) -> None:
         area = self._area
         count = len(self._places)
         width = min(_MAX_NODE_WIDTH, area.width * 9 // 20)
-        height = max(1, min(row_count, (area.height - 2) // (4 if count > 4 else 3)))
-        overhang = (height - 1) / 2 * (count % 2)  # With an odd count, a node is at the very bottom.
+        boxes_per_column = 4 if count > 4 else 3
+        height = max(1, min(row_count, (area.height - 2) // boxes_per_column))
+        overhang = (height - 1) / 2 if count % 2 else 0  # With an odd count, a node is at the very bottom.
         center = Point(area.x + area.width / 2, area.y + (area.height - overhang) / 2)
         circle = Circle(center, area.width * 0.42, (area.height - 1 - overhang) / 2 - 0.01, count)
         self._boxes = {}
         for place in range(count):
             x, y = circle.locate(place)
-            left = center.x - width / 2 + (area.width - width) / 2 * ((x > center.x + 1) - (x < center.x - 1))
+            if x < center.x - 1:
+                left: float = area.x
+            elif x > center.x + 1:
+                left = area.right - width
+            else:
+                left = center.x - width / 2
             self._boxes[place] = Region(round(left), round(y - height / 2), width, height).translate_inside(area)
         self._tracks = RingTracks(self._canvas, area, circle, self._boxes)
 
@@ -77,7 +85,7 @@ class RingPicture:
             self._tracks.draw_hop(hop, RING_COLOR)
         for first, *_ in bundles:
             share = _PACKET_SHARE if first.fault is FaultKind.LOSS else 1
-            _, tone = _FATES[first.fault]
+            _, tone = _FAULT_STYLES[first.fault]
             self._tracks.draw_route(self._places[first.source], self._places[first.target], tone, share)
         for node in self._frame.nodes:
             self._draw_node(node, self._boxes[self._places[node.name]])
@@ -91,16 +99,17 @@ class RingPicture:
 
     def _draw_token(self, hops: dict[int, Curve]) -> None:
         holder = self._places[self._frame.holder]
-        seats = {place: Offset(box.x + 4, box.y) for place, box in self._boxes.items()}
-        cell = seats[holder]
+        node_cells = {place: Offset(box.x + 4, box.y) for place, box in self._boxes.items()}
+        cell = node_cells[holder]
         with self._canvas.track_covered() as covered:
             if self._frame.is_passed:
                 cell = self._put_near(find_point(hops[holder], 0.5), "◆", Tone.TOKEN).middle
             else:
                 self._canvas.put_chip(cell.x - 1, cell.y, "◆", Tone.TOKEN)
         positions = ((frame.holder, frame.is_passed) for frame in self._run.frames[: self._index + 1])
+        # A new lap begins whenever the token's position wraps around to an earlier letter.
         lap = sum(later < earlier for earlier, later in pairwise(positions))
-        sprite = self._tracks.create_token_sprite(seats, holder, cell, lap)
+        sprite = self._tracks.create_token_sprite(node_cells, holder, cell, lap)
         self._canvas.sprites["token"] = sprite._replace(covered=covered)
 
     def _draw_fields(self) -> None:
@@ -110,7 +119,9 @@ class RingPicture:
             return
         text = f"seq {token.seq}"
         if self._exercise >= ARU:
-            text += f"  aru {token.aru}" + (f" lowered by {token.lowered_by}" if token.lowered_by else "")
+            text += f"  aru {token.aru}"
+            if token.lowered_by:
+                text += f" lowered by {token.lowered_by}"
         if self._exercise >= RESEND:
             text += f"  rtr {list(token.rtr)}"
         short = text.replace("lowered by", "by")
@@ -185,9 +196,9 @@ class RingPicture:
     def _draw_packets(self, packets: Sequence[Packet]) -> None:
         """Draw one label for a group of packets. The label names the target, because two routes can overlap."""
         first = packets[0]
-        fate, tone = _FATES[first.fault]
+        suffix, tone = _FAULT_STYLES[first.fault]
         if len(packets) == 1:
-            content = str(first.seq) if fate else f"{first.seq} {first.word}"
+            content = str(first.seq) if first.fault else f"{first.seq} {first.word}"
         elif len(packets) <= 3:
             content = " ".join(str(packet.seq) for packet in packets)
         else:
@@ -196,7 +207,7 @@ class RingPicture:
         target = self._places[first.target]
         point = find_point(self._tracks.trace_route(source, target), _PACKET_SHARE)
         with self._canvas.track_covered() as covered:
-            self._put_near(point, f"{content} → {first.target}{fate}", tone)
+            self._put_near(point, f"{content} → {first.target}{suffix}", tone)
         # Use the label's intended position, so that a label that was displaced by others doesn't appear to move.
         sprite = self._tracks.create_packet_sprite(source, target, point.cell, self._boxes[target])._replace(
             tone=tone,
@@ -215,8 +226,11 @@ class RingPicture:
         is_summary = self._frame is frames[-1] and not self._is_faulty  # A summary omits the packets in flight.
         if since != self._index - 1 or is_summary:
             return {}
-        struck = {replace(each, fault=None) for each in self._frame.packets if each.fault is not FaultKind.DUPLICATE}
-        return dict.fromkeys(set(frames[since].packets).difference(struck, self._frame.packets), since)
+        # A packet that has just been lost or delayed has disappeared too, but hasn't arrived.
+        packets = self._frame.packets
+        without_faults = {replace(each, fault=None) for each in packets if each.fault is not FaultKind.DUPLICATE}
+        arrived = set(frames[since].packets).difference(without_faults, packets)
+        return dict.fromkeys(arrived, since)
 
 
 def _fit_end(label: str, spans: Line, width: int) -> Line:

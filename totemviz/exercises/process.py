@@ -16,7 +16,7 @@ import msgspec
 import totemviz
 from totemviz.exercises.reports import Abort, Mistake, Progress, Request, Update
 
-_MAX_UPDATE_BYTES = 1 << 28
+_MAX_UPDATE_BYTES = 256 * 1024**2
 _CRASH = Abort(Mistake("The check ended without a result. Does your code exit, or start a huge calculation?"))
 
 

@@ -156,6 +156,7 @@ class Program:
         raise _Stop
 
     def _find_function(self, name: str) -> Any:
+        """Return one of the learner's functions. The optional `start` comes first, so it also executes the file."""
         if name == "start":
             self._globals["start"] = lambda _: None
             exec(self._code, self._globals)
@@ -165,8 +166,9 @@ class Program:
 
     def _find_first_line(self, name: str) -> int:
         function = self._globals.get(name)
-        is_own = isinstance(function, FunctionType) and function.__code__.co_filename == FILENAME
-        return self._globals[name].__code__.co_firstlineno if is_own else 0
+        if isinstance(function, FunctionType) and function.__code__.co_filename == FILENAME:
+            return function.__code__.co_firstlineno
+        return 0
 
     def _count_step(self) -> bool:
         self._steps_left -= 1
@@ -215,6 +217,7 @@ def _describe_error(error: BaseException, default_line: int) -> Mistake:
 def _suggest_fix(owner: object, missing_name: str) -> str:
     names = [name for name in dir(owner) if not name.startswith("_")]
     # The token has a fixed set of fields, so even a weak match is probably the intended name.
-    for name in get_close_matches(missing_name, names, n=1, cutoff=0.5 if isinstance(owner, Token) else 0.6):
-        return f" Did you mean {name}?"
+    cutoff = 0.5 if isinstance(owner, Token) else 0.6
+    if matches := get_close_matches(missing_name, names, n=1, cutoff=cutoff):
+        return f" Did you mean {matches[0]}?"
     return " Set your own variables in start." if isinstance(owner, Node) else ""

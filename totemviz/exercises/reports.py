@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from typing import NamedTuple
+
 from msgspec import Raw, Struct
 
 from totemviz.exercises.attacks import Attack, FaultKind
@@ -73,6 +75,14 @@ class Packet(Struct, frozen=True):
     fault: FaultKind | None = None
 
 
+class FrameValue(NamedTuple):
+    """An argument, a changed value, or a printed line of a call. `old` is the value before the call, or ""."""
+
+    name: str
+    new: str
+    old: str = ""
+
+
 class Frame(Struct, frozen=True, omit_defaults=True):
     """One step of a run, with the state after that step.
 
@@ -82,7 +92,7 @@ class Frame(Struct, frozen=True, omit_defaults=True):
         node: The node whose code runs in this step, or "" if no code runs.
         function: The function that is called, or "".
         lines: The numbers of the lines that ran.
-        values: A (name, new, old) triple for each argument, changed value, and printed line. `old` can be "".
+        values: What is shown below the code.
         refused_word: The text of a message whose delivery was rejected, or "".
     """
 
@@ -95,7 +105,7 @@ class Frame(Struct, frozen=True, omit_defaults=True):
     node: str = ""
     function: str = ""
     lines: tuple[int, ...] = ()
-    values: tuple[tuple[str, str, str], ...] = ()
+    values: tuple[FrameValue, ...] = ()
     refused_word: str = ""
 
 

@@ -17,6 +17,7 @@ from totemviz.exercises.member import Call, Member
 from totemviz.exercises.reports import Mistake, TokenState
 
 _MAX_LEFTOVERS = 10
+"""The number of old messages that the learner's own variables can keep without breaking the rule to discard them."""
 
 
 class Duty(NamedTuple):
@@ -35,6 +36,13 @@ class Duty(NamedTuple):
     progress: int = 0
 
 
+class _Gap(NamedTuple):
+    """A message that a node lacks."""
+
+    node: str
+    seq: int
+
+
 class Referee:
     """Checks the rules during one test of an exercise. `members` maps names to nodes, in ring order."""
 
@@ -49,8 +57,8 @@ class Referee:
         """The requests that have been left in the token after a resend."""
         self._resend_counts = Counter[int]()
         self._send_counts = Counter[str]()
-        self._reported_gap: tuple[str, int] | None = None
-        """The node that has lowered the token's aru, and the sequence number of the message that it lacks."""
+        self._reported_gap: _Gap | None = None
+        """The gap for which a node has lowered the token's aru."""
         self._stored_elsewhere: dict[str, set[int]] = {name: set() for name in members}
         """The copies that each node has kept in its own variables instead of in `node.copies`."""
         self._waited_laps = Counter[Duty]()
@@ -70,7 +78,8 @@ class Referee:
             self._lacking[seq] = list(self._members)
         for seq in call.resent:
             self._requests.discard(seq)
-            self._resend_counts[seq] += seq in self._lacking
+            if seq in self._lacking:
+                self._resend_counts[seq] += 1
         if call.function == "retransmit":
             self._answered = self._answered.union(call.resent).intersection(self._members[call.node].token.rtr)
         if call.node in self._lacking.get(call.seq, ()):
@@ -120,11 +129,11 @@ class Referee:
         if gap and token.aru >= gap:
             text = f"{name} passes a token with aru {token.aru}, but hasn't received message {gap}."
             yield call.blame("token.aru", text)
-        if self._reported_gap and self._members[self._reported_gap[0]].has_received(self._reported_gap[1]):
+        if self._reported_gap and self._members[self._reported_gap.node].has_received(self._reported_gap.seq):
             self._reported_gap = None
         holds_aru_down = token.aru < member.arrived_token.aru or member.arrived_token.lowered_by == name
         if holds_aru_down and gap:
-            self._reported_gap = name, gap
+            self._reported_gap = _Gap(name, gap)
         if self._reported_gap is None:
             return
         reporter, gap = self._reported_gap
@@ -165,7 +174,8 @@ class Referee:
             again = " again" if self._resend_counts[seq] else ""
             return Duty(name, "retransmit", f"{name} lacks message {seq}, but doesn't request it{again}.", progress)
         before, _, after = "".join(self._members).partition(name)
-        helper = next(other for other in after + before if other not in self._lacking[seq])
+        successors = after + before
+        helper = next(other for other in successors if other not in self._lacking[seq])
         return Duty(helper, "retransmit", f"Message {seq} has been requested, but no node resends it.", progress)
 
     def _iter_token_duties(self, token: TokenState) -> Iterator[Duty]:

@@ -91,11 +91,11 @@ class SourceFile:
 
         If `faulty_line` is outside these functions, return the lines around it instead.
         """
-        spans = [
-            range(each.first_line, each.last_line + 1)
-            for each in self.definitions
-            if each is self.find(function) or lines.intersection(range(each.body_line, each.last_line + 1))
-        ]
+        spans = []
+        for definition in self.definitions:
+            has_run = not lines.isdisjoint(range(definition.body_line, definition.last_line + 1))
+            if has_run or definition is self.find(function):
+                spans.append(range(definition.first_line, definition.last_line + 1))
         if faulty_line and not any(faulty_line in span for span in spans):
             spans = [range(max(1, faulty_line - _CONTEXT_LINES), faulty_line + _CONTEXT_LINES // 2)]
         all_lines = self.source.split("\n")

@@ -12,7 +12,7 @@ from msgspec.structs import replace
 from totemviz.exercises.attacks import FaultKind
 from totemviz.exercises.catalog import STAGES
 from totemviz.exercises.member import Call, Snapshot
-from totemviz.exercises.reports import Frame, NodeState, Packet, TokenState
+from totemviz.exercises.reports import Frame, FrameValue, NodeState, Packet, TokenState
 from totemviz.formatting import format_count, join_with_and, pluralize
 from totemviz.sanitize import escape_controls
 
@@ -43,7 +43,8 @@ class _Entry(NamedTuple):
 class Storyboard:
     """Records the frames of one run.
 
-    Call `begin`, add the visits, calls, and faults, and then get the frames from `tell_failure` or `tell_success`.
+    Call `begin`, and add the visits, calls, and faults. Then get the frames from `finish_with_failure` or
+    `finish_with_success`.
 
     Args:
         shows_variables: Whether the frames include the variables that the code has added.
@@ -70,19 +71,22 @@ class Storyboard:
 
     def begin_visit(self, snapshot: Snapshot, queued_words: Sequence[str]) -> None:
         """Move the token to a node. `queued_words` contains the texts of the messages that the node has just queued."""
-        name = self._holder = snapshot.node.name
+        name = snapshot.node.name
+        self._holder = name
         self._is_passed = False
         if not self._lap:
             self._add(f"{join_with_and(self._nodes)} form a ring, and {name} has the token.")
-        self._lap += name == next(iter(self._nodes))
-        self._nodes[name] = self._filter(snapshot).node
+        first_node = next(iter(self._nodes))
+        if name == first_node:
+            self._lap += 1
+        self._nodes[name] = self._filter_variables(snapshot).node
         if queued_words:
             self._add(f"{name} has {format_count(len(queued_words), 'new message')} to send.")
 
     def add_call(self, call: Call) -> Frame:
         """Add a recorded call, and return its frame."""
-        before = self._filter(call.snapshots[0])
-        after = self._filter(call.snapshots[-1])
+        before = self._filter_variables(call.snapshots[0])
+        after = self._filter_variables(call.snapshots[-1])
         self._nodes[call.node] = after.node
         if call.function in STAGES:
             self._token = after.token
@@ -91,8 +95,8 @@ class Storyboard:
         work = [*_describe_messages(call, before, after), *_describe_aru(before.token, after.token)]
         passing = [f"passes the token to {call.successor}"] if call.successor else []
         values = tuple(_iter_values(call, before, after))
-        clauses = work + passing or _describe_variables(before.node, after.node)
-        is_visible = call.printed or (call.function != "start" and (clauses or values))
+        clauses = [*work, *passing] or _describe_variables(before.node, after.node)
+        has_changes = bool(clauses or values)
         frame = replace(
             self._create_frame(f"{call.node} {join_with_and(clauses, if_empty=f'runs {call.function}')}."),
             node=call.node,
@@ -101,7 +105,12 @@ class Storyboard:
             values=values,
             refused_word=call.refused_word,
         )
-        effect = _Effect.WORK if work else _Effect.ROUTINE if is_visible else _Effect.NONE
+        if work:
+            effect = _Effect.WORK
+        elif call.printed or (has_changes and call.function != "start"):
+            effect = _Effect.ROUTINE
+        else:
+            effect = _Effect.NONE
         self._entries.append(_Entry(frame, self._lap, effect))
         return frame
 
@@ -124,7 +133,7 @@ class Storyboard:
         self._remove_packets((packet, *lost))
 
     def end_after_waiting(self, node: str, function: str, waited_laps: int) -> None:
-        """After a timeout, end the story at the last call to `function` on `node`.
+        """After a timeout, end the run at the last call to `function` on `node`.
 
         The first few of the `waited_laps` are kept, and the rest are collapsed into one frame.
         """
@@ -138,23 +147,25 @@ class Storyboard:
             summary = _summarize(entries[-2].frame, f"The token completes {lap_count} more laps.")
             entries[start:-1] = [_Entry(summary, first_lap, _Effect.WORK)]
 
-    def tell_failure(self, headline: str) -> list[Frame]:
+    def finish_with_failure(self, headline: str) -> list[Frame]:
         """Return the frames of a failed run. The last frame shows the faulty call, with `headline` as its headline."""
         *earlier, faulty = self._entries
-        frames = list(_fold(earlier))
+        frames = list(_merge_repeated_laps(earlier))
         if len(frames) > _MAX_COMPLETE_FRAMES:
             frames = [frame for frame in frames if not _changes_nothing(frame)]
         return [*frames, replace(faulty.frame, headline=headline)]
 
-    def tell_success(self, headline: str) -> list[Frame]:
+    def finish_with_success(self, headline: str) -> list[Frame]:
         """Return the frames without the idle laps at the end, followed by the final state with `headline`."""
         entries = self._entries
         while entries[-1].effect < _Effect.WORK and entries[-1].lap > 1:
             entries.pop()
-        return [*_fold(entries), _summarize(replace(entries[-1].frame, packets=()), headline)]
+        return [*_merge_repeated_laps(entries), _summarize(replace(entries[-1].frame, packets=()), headline)]
 
-    def _filter(self, snapshot: Snapshot) -> Snapshot:
-        return snapshot if self._shows_variables else snapshot._replace(node=replace(snapshot.node, variables={}))
+    def _filter_variables(self, snapshot: Snapshot) -> Snapshot:
+        if self._shows_variables:
+            return snapshot
+        return snapshot._replace(node=replace(snapshot.node, variables={}))
 
     def _remove_packets(self, packets: Iterable[Packet]) -> None:
         removed = set(packets)
@@ -190,7 +201,8 @@ def _describe_messages(call: Call, before: Snapshot, after: Snapshot) -> Iterato
     previous: list[int] = []
     for verb, seqs in seqs_by_verb.items():
         if seqs:
-            yield f"{verb} {'it' if seqs == previous and len(seqs) == 1 else _name_messages(seqs)}"
+            is_same_message = seqs == previous and len(seqs) == 1
+            yield f"{verb} it" if is_same_message else f"{verb} {_name_messages(seqs)}"
             previous = seqs
 
 
@@ -224,30 +236,31 @@ def _abbreviate(items: Sequence[object]) -> str:
     return ", ".join(map(str, shown))
 
 
-def _iter_values(call: Call, before: Snapshot, after: Snapshot) -> Iterator[tuple[str, str, str]]:
+def _iter_values(call: Call, before: Snapshot, after: Snapshot) -> Iterator[FrameValue]:
     if call.seq:
-        yield "seq", str(call.seq), ""
+        yield FrameValue("seq", str(call.seq))
     if before != after:
         old = _format_fields(before)
-        yield from (
-            (name, new, old.get(name, "")) for name, new in _format_fields(after).items() if new != old.get(name)
-        )
+        for name, new in _format_fields(after).items():
+            if new != old.get(name):
+                yield FrameValue(name, new, old.get(name, ""))
     lines = call.printed.splitlines()
-    yield from (("print", escape_controls(line[:_MAX_PRINTED_CHARS]), "") for line in lines[:_MAX_PRINTED_LINES])
+    for line in lines[:_MAX_PRINTED_LINES]:
+        yield FrameValue("print", escape_controls(line[:_MAX_PRINTED_CHARS]))
     if len(lines) > _MAX_PRINTED_LINES:
-        yield "print", f"({format_count(len(lines) - _MAX_PRINTED_LINES, 'more line')})", ""
+        yield FrameValue("print", f"({format_count(len(lines) - _MAX_PRINTED_LINES, 'more line')})")
 
 
-# Folding
+# Merging repetitive frames
 
 
 def _identify(frame: Frame) -> tuple[object, ...]:
     """Return a key to detect repeated frames, in which a node runs the same lines and changes the same variables."""
-    return frame.node, frame.function, frame.lines, [name for name, _, _ in frame.values]
+    return frame.node, frame.function, frame.lines, [value.name for value in frame.values]
 
 
 def _changes_nothing(frame: Frame) -> bool:
-    return frame.function in ("update_and_pass", "on_message") and all(name == "seq" for name, _, _ in frame.values)
+    return frame.function in ("update_and_pass", "on_message") and all(value.name == "seq" for value in frame.values)
 
 
 def _summarize(frame: Frame, headline: str) -> Frame:
@@ -255,7 +268,7 @@ def _summarize(frame: Frame, headline: str) -> Frame:
     return replace(frame, headline=headline, node="", function="", lines=(), values=())
 
 
-def _fold(entries: Sequence[_Entry]) -> Iterator[Frame]:
+def _merge_repeated_laps(entries: Sequence[_Entry]) -> Iterator[Frame]:
     """Yield the frames in which something happens. Consecutive laps that repeat a recent lap become one frame."""
     visible = (entry for entry in entries if entry.effect > _Effect.NONE)
     laps = [[entry.frame for entry in lap] for _, lap in groupby(visible, lambda entry: entry.lap)]
@@ -269,14 +282,11 @@ def _fold(entries: Sequence[_Entry]) -> Iterator[Frame]:
         if are_repeats and len(group) > 1:
             yield _summarize(group[-1][-1], f"The same steps repeat for {len(group)} more laps.")
         else:
-            yield from _fold_arrivals([frame for lap in group for frame in lap])
+            yield from _merge_bursts([frame for lap in group for frame in lap])
 
 
-def _fold_arrivals(frames: Sequence[Frame]) -> Iterator[Frame]:
-    """Yield the frames.
-
-    If a node handles a burst of messages identically, all but the first are merged into one frame.
-    """
+def _merge_bursts(frames: Sequence[Frame]) -> Iterator[Frame]:
+    """Yield the frames. If a node handles several messages in the same way, all but the first become one frame."""
     for _, group in groupby(frames, _identify):
         first, *others = group
         yield first

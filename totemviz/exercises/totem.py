@@ -25,6 +25,7 @@ from totemviz.protocols.totem.states import OPERATIONAL
 NODE_NAMES = dict(enumerate(ascii_uppercase, 1))
 _NODE_IDS = {name: nodeid for nodeid, name in NODE_NAMES.items()}
 _WORD = "data"
+"""The text of every message that the learner's code sees. The real payloads stay in the built-in code."""
 _MAX_STEPS = 1_000_000
 
 
@@ -48,6 +49,8 @@ def create_totem_type(learner_code: CodeType) -> type[TotemStateMachine]:
 
 
 class _LearnerTotem(TotemStateMachine):
+    """A state machine that passes the tokens and messages of an operational ring to the learner's `code`."""
+
     code: ClassVar[CodeType]
     _member: Member
     _member_ring_id: totem.RingId | None = None
@@ -55,7 +58,7 @@ class _LearnerTotem(TotemStateMachine):
     def _dispatch_message(self, message: wire.TotemMessage, datagram: bytes) -> None:
         # The exercises don't cover single-node rings, so the built-in code handles them.
         is_active = self.state is OPERATIONAL and len(self.members) > 1
-        if not (is_active and isinstance(message, wire.Token | wire.Mcast) and message.ring_id == self.ring_id):
+        if not is_active or not isinstance(message, wire.Token | wire.Mcast) or message.ring_id != self.ring_id:
             super()._dispatch_message(message, datagram)
             return
         with suppress(MistakeError):
@@ -72,7 +75,8 @@ class _LearnerTotem(TotemStateMachine):
         members = "".join(NODE_NAMES[nodeid] for nodeid in self.members)
         start_seq = self.high_delivered
         name = NODE_NAMES[self.nodeid]
-        member = self._member = Member(self.code, name, members, start_seq, max_steps=_MAX_STEPS, is_recorded=True)
+        member = Member(self.code, name, members, start_seq, max_steps=_MAX_STEPS, is_recorded=True)
+        self._member = member
         self._finish(member.start())
         for seq, stored in sorted(self.regular.slots.items()):
             if seq > start_seq:

@@ -56,6 +56,7 @@ class AttackTrial:
         self._sends = Counter(attack.sends)
         first_seq = attack.start_seq + 1
         self._faults = {(each.kind, first_seq + each.message, each.target): each.visits for each in attack.faults}
+        """The length of each fault in visits, by its kind, the message's sequence number, and the target."""
         self._origins: dict[int, tuple[str, int]] = {}
         """The original sender of each message and the visit in which it was sent, by sequence number."""
         self._arrivals: dict[int, list[Packet]] = {}
@@ -80,11 +81,10 @@ class AttackTrial:
             for member in self._members.values():
                 self._run_visit(member)
             duties = self._referee.end_lap(self._token)
-            for duty in filter(self._referee.is_overdue, duties):
-                mistake = Mistake(f"{duty.text} The test waited for {PATIENCE_LAPS} laps.")
+            if duty := next(filter(self._referee.is_overdue, duties), None):
                 if self._storyboard:
                     self._storyboard.end_after_waiting(duty.node, duty.function, PATIENCE_LAPS)
-                raise MistakeError(mistake)
+                raise MistakeError(Mistake(f"{duty.text} The test waited for {PATIENCE_LAPS} laps."))
             if duties or self._arrivals or self._sends:
                 last_busy_lap = lap
             if lap - last_busy_lap >= _QUIET_LAPS:
@@ -131,15 +131,17 @@ class AttackTrial:
         key = packet.seq, packet.target
         sender, first_visit = self._origins[packet.seq]
         is_sender = packet.target == sender
-        if self._visit < first_visit + self._faults.get((FaultKind.LOSS, *key), 0) and not is_sender:
+        loss_end_visit = first_visit + self._faults.get((FaultKind.LOSS, *key), 0)
+        if self._visit < loss_end_visit and not is_sender:
             return [replace(packet, fault=FaultKind.LOSS)]
         delay = self._faults.pop((FaultKind.DELAY, *key), 0)
-        copies = {delay: replace(packet, fault=FaultKind.DELAY) if delay else packet}
-        if gap := self._faults.pop((FaultKind.DUPLICATE, *key), 0):
-            copies[delay + gap] = replace(packet, fault=FaultKind.DUPLICATE)
-        for visits, copy in copies.items():
+        first_copy = replace(packet, fault=FaultKind.DELAY) if delay else packet
+        copies_by_delay = {delay: first_copy}
+        if duplicate_delay := self._faults.pop((FaultKind.DUPLICATE, *key), 0):
+            copies_by_delay[delay + duplicate_delay] = replace(packet, fault=FaultKind.DUPLICATE)
+        for visits, copy in copies_by_delay.items():
             self._arrivals.setdefault(self._visit + visits, []).append(copy)
-        return list(copies.values())
+        return list(copies_by_delay.values())
 
     def _receive(self, packet: Packet) -> None:
         if self._storyboard:
