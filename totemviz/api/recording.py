@@ -104,7 +104,8 @@ class Recording:
         check_event_kind(event)
         event_id = find_last_event(timeline, event, 0 if node is None else self._find_nodeid(node))
         if event_id is None:
-            raise UserError(f"This run has no {event} event{'' if node is None else f' on node {node}'}.")
+            on_node = "" if node is None else f" on node {node}"
+            raise UserError(f"This run has no {event} event{on_node}.")
         return "\n".join(explain_event(timeline, event_id))
 
     def chain(self) -> tuple[ChainStep, ...]:
@@ -151,7 +152,10 @@ class Recording:
         types = {ev.BODY_BY_KIND[kind] for kind in kinds}
         cursor = Cursor(timeline)
         for event in timeline:
-            if nodeid in (None, event.node) and (type(event.body) in types if types else is_milestone(event)):
+            if nodeid not in (None, event.node):
+                continue
+            is_listed = type(event.body) in types if types else is_milestone(event)
+            if is_listed:
                 cursor.move_to(event.id)
                 yield self._describe_event(cursor)
 
