@@ -60,7 +60,8 @@ def list_course_texts() -> list[tuple[str, int, str]]:
         for index, step in enumerate(lesson.steps):
             texts = [step.text, *_list_question_texts(step.predict), *(check.task for check in step.check), step.task]
             texts += [*_list_question_texts(step.saw), step.why]
-            texts += [lesson.answer, lesson.home] if index == len(lesson.steps) - 1 else []
+            if index == len(lesson.steps) - 1:
+                texts += [lesson.answer, lesson.home]
             for marked_text in texts:
                 text = COLORED_TERM.sub(r"\g<words>", marked_text)
                 plain = re.sub(r"\{see:([^}]*)\}", r"\1", re.sub(r"“\{see:[^}]*\}”", "", text))

@@ -53,7 +53,7 @@ def test_first_lesson_tolerates_extra_steps_and_undo(steps: int) -> None:
     run = LessonRun.open(find_lesson("the-problem"))
     while run.step is not None:
         if run.phase is Phase.TASK:
-            run_job(perform_actions_job(run, [StepForwardAction("hop", steps)] * bool(steps)))
+            run_job(perform_actions_job(run, [StepForwardAction("hop", steps)]))
         if run.phase is Phase.TASK:
             with suppress(ValueError):
                 run_job(perform_actions_job(run, [UndoAction()]))

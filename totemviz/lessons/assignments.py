@@ -6,6 +6,7 @@ The format is described in `assets/docs/guides/teaching.md`.
 
 from __future__ import annotations
 
+import re
 import textwrap
 from collections.abc import Iterator
 from pathlib import Path
@@ -116,7 +117,7 @@ class _RequirementTest:
 def list_assignment_paths() -> dict[str, Path]:
     """Return the files of the bundled assignments by name, from the easiest to the hardest."""
     paths = sorted((find_lessons_dir() / "assignments").glob("*.toml"))
-    return {path.stem.partition("-")[2]: path for path in paths}
+    return {re.sub(r"^\d+-", "", path.stem): path for path in paths}  # The number in a file's name sets the order.
 
 
 def find_assignment_path(name: str) -> Path:
@@ -141,8 +142,9 @@ def load_assignment(path: Path) -> Assignment:
     """
     text = read_small_text(path)
     assignment = parse_toml(text, path, Assignment, UserError, lambda _: '; see "Write an assignment" in the manual')
-    if problem := next(_iter_assignment_errors(assignment, resolve_scenario(assignment.scenario, str(path))[1]), None):
-        raise UserError(f"{path}:{find_line_number(text, problem[0])}: {problem[1]}")
+    _, conf = resolve_scenario(assignment.scenario, str(path))
+    for key_path, message in _iter_assignment_errors(assignment, conf):
+        raise UserError(f"{path}:{find_line_number(text, key_path)}: {message}")
     return assignment
 
 

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import re
-from contextlib import suppress
 from pathlib import Path
 
 from totemviz.errors import UserError, suggest_names
@@ -60,10 +59,14 @@ def find_level(name: str) -> Level | None:
     """
     if name in PUZZLE_TRACK.lessons:
         return load_level(find_lessons_dir() / f"{name}.toml")
-    is_level = False
-    with suppress(OSError, UserError):  # `find_lesson` reports a file that can't be read.
-        is_level = name.endswith(".toml") and bool(re.search(LEVEL_PATTERN, read_small_text(name).encode()))
-    return load_level(Path(name)) if is_level else None
+    return load_level(Path(name)) if _is_level_file(name) else None
+
+
+def _is_level_file(name: str) -> bool:
+    try:
+        return name.endswith(".toml") and bool(re.search(LEVEL_PATTERN, read_small_text(name).encode()))
+    except (OSError, UserError):  # `find_lesson` reports a file that can't be read.
+        return False
 
 
 def list_demo_paths() -> list[Path]:

@@ -63,10 +63,11 @@ class Challenge(NamedTuple):
 
     @property
     def _node_order(self) -> list[int]:
-        """A permutation of the node IDs, so that the outage doesn't always hit the same node (the second one)."""
+        """A permutation of the node IDs, so that the outage doesn't always hit the same node."""
         nodeids = range(1, self._variant.node_count + 1)
         order = sorted(nodeids, key=lambda nodeid: Random(f"{self.name}/{nodeid}").random())
-        return [*order[1:], order[0]] if order[1] == HA_MASTER else order
+        victim = order[1]  # Variants are written so that their outage hits node 2.
+        return [*order[1:], order[0]] if victim == HA_MASTER else order
 
 
 def list_challenges(base: Lesson) -> list[Challenge]:

@@ -24,10 +24,13 @@ def format_first_track_summary(width: int) -> list[str]:
     summary = _TEXTS["first_track"]
     claim_width = width * 9 // 20
     finding_width = width - claim_width - 2
+    claim_heading, finding_heading = summary["headings"]
+    rows = [(wrap(claim_heading, claim_width), finding_heading)]
+    for number, (claim, finding) in enumerate(summary["claims"], start=1):
+        rows.append((_wrap_item(claim, number, claim_width), finding))
     lines = []
-    for number, (claim, finding) in enumerate([summary["headings"], *summary["claims"]]):
-        left = _wrap_item(claim, number, claim_width) if number else wrap(claim, claim_width)
-        for claim_line, finding_line in zip_longest(left, wrap(finding, finding_width), fillvalue=""):
+    for claim_lines, finding in rows:
+        for claim_line, finding_line in zip_longest(claim_lines, wrap(finding, finding_width), fillvalue=""):
             lines.append(f"{claim_line:{claim_width}}  {finding_line}")
     lines += ["", summary["next_heading"]]
     for number, advice in enumerate(summary["next"], start=1):
@@ -47,11 +50,12 @@ def build_course_summary(conf: CorosyncConf, is_own_cluster: bool) -> Report:
         is_own_cluster: Whether `conf` describes the learner's real cluster. If so, the report also says which node
             failures that cluster tolerates.
     """
-    verdict_lines = (
-        describe_fault_tolerance(conf)
-        if is_own_cluster
-        else ["To see which failures your own cluster tolerates, open its corosync.conf from the start screen."]
-    )
+    if is_own_cluster:
+        heading = f"Your cluster {conf.cluster_name}".rstrip()
+        cluster_section = make_bullet_section(heading, describe_fault_tolerance(conf))
+    else:
+        advice = "To see which failures your own cluster tolerates, open its corosync.conf from the start screen."
+        cluster_section = make_bullet_section("Your cluster", [advice])
     totem = conf.totem
     votes = calculate_votes(conf)
     values = {
@@ -66,7 +70,7 @@ def build_course_summary(conf: CorosyncConf, is_own_cluster: bool) -> Report:
         headline="You have completed the course.",
         sections=(
             make_bullet_section("Key facts", (text.format_map(values) for text in _TEXTS["known"])),
-            make_bullet_section(f"Your cluster {conf.cluster_name if is_own_cluster else ''}".rstrip(), verdict_lines),
+            cluster_section,
             ReportSection(
                 "Commands to try on your own cluster",
                 table=tuple(f"{command}\n      {purpose}" for command, purpose in commands.items()),

@@ -77,11 +77,11 @@ class EventMatcher:
             raise LessonFieldError(("event",), f"unknown event {pattern.event!r}; {hint}")
         self.body_type = BODY_BY_KIND[pattern.event]
         self.node = pattern.node
-        self.conditions = [
-            _compile_comparison(pattern.event, field, comparison, value)
-            for field, expected in pattern.where.items()
-            for comparison, value in (expected if isinstance(expected, dict) else {"is": expected}).items()
-        ]
+        self.conditions = []
+        for field, expected in pattern.where.items():
+            comparisons = expected if isinstance(expected, dict) else {"is": expected}
+            for comparison, value in comparisons.items():
+                self.conditions.append(_compile_comparison(pattern.event, field, comparison, value))
 
     def matches(self, event: Event) -> bool:
         """Return whether an event has the kind, the node, and all field values that the pattern requires."""

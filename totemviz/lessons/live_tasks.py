@@ -24,6 +24,7 @@ from totemviz.units import SECOND
 DISK_DIAL = "system-disk"
 SLOW_DISK = "40 fsyncs/s and 5 MB/s"
 CLOSE_CALL_NS = 10 * SECOND
+"""A release counts as a close call if the countdown has less time left than this."""
 
 TOO_EARLY = "You released the disk too early. Try again."
 NOT_FENCED = "That disk didn't get its node fenced. Try a lower write speed."
@@ -93,8 +94,9 @@ def _continues_without_victim(cluster: StallCluster) -> bool:
 
 def _has_survived_timeout(cluster: StallCluster) -> bool:
     rescue = cluster.rescue
-    timeout_ns = rescue.countdown.token_timeout_ns if rescue else None
-    return rescue is not None and timeout_ns is not None and rescue.time_ns > timeout_ns and _has_timed_out(cluster)
+    if rescue is None or rescue.countdown.token_timeout_ns is None:
+        return False
+    return rescue.time_ns > rescue.countdown.token_timeout_ns and _has_timed_out(cluster)
 
 
 def _has_timed_out(cluster: StallCluster) -> bool:
@@ -125,6 +127,7 @@ class _Rule(NamedTuple):
     """The rule of a goal. Each test applies to the first cluster, which must have the host model `model`.
 
     Attributes:
+        is_met: Whether the goal is reached.
         is_due: Whether it is time to release the disk.
         is_missed: Whether the task can't be completed without a new start.
     """
@@ -137,10 +140,10 @@ class _Rule(NamedTuple):
 
 _RULES = {
     Goal.STUCK: _Rule(HostModel.ARTICLE, _has_waited_for_token),
-    Goal.RESCUED: _Rule(HostModel.ARTICLE, _has_survived_timeout, _has_timed_out, _was_removed),
+    Goal.RESCUED: _Rule(HostModel.ARTICLE, _has_survived_timeout, is_due=_has_timed_out, is_missed=_was_removed),
     Goal.REMOVED: _Rule(HostModel.ARTICLE, _continues_without_victim),
-    Goal.REJOINED: _Rule(HostModel.ARTICLE, _has_rejoined, _was_removed),
-    Goal.CLOSE_CALL: _Rule(HostModel.MEASURED, _had_close_call, _is_near_expiry),
+    Goal.REJOINED: _Rule(HostModel.ARTICLE, _has_rejoined, is_due=_was_removed),
+    Goal.CLOSE_CALL: _Rule(HostModel.MEASURED, _had_close_call, is_due=_is_near_expiry),
 }
 
 
@@ -150,8 +153,9 @@ def validate_live_setup(setup: LiveSetup, previous: LiveSetup | None) -> None:
         raise LessonFieldError(("until",), 'The goals "raced" and "fenced" are the only ones for show = "disks".')
     if setup.show == "disks" and setup.ha:
         raise LessonFieldError(("ha",), "The race always has HA. Remove ha from this table.")
-    if setup.until in _RULES and setup.models[0] is not (model := _RULES[setup.until].model):
-        raise LessonFieldError(("show",), f'The goal "{setup.until}" needs show = "{model.value}".')
+    rule = _RULES.get(setup.until)
+    if rule is not None and setup.models[0] is not rule.model:
+        raise LessonFieldError(("show",), f'The goal "{setup.until}" needs show = "{rule.model.value}".')
     if setup.until is Goal.CLOSE_CALL and not setup.ha:
         raise LessonFieldError(("until",), 'The goal "close-call" needs a watchdog. Add ha = true.')
     if setup.continues and (previous is None or (previous.show, previous.ha) != (setup.show, setup.ha)):
@@ -180,7 +184,9 @@ class StallTask:
     @property
     def is_subtask_done(self) -> bool:
         """Whether the learner has followed `LiveSetup.subtask`. A stall counts until the cluster has recovered."""
-        return not self.run.is_stalled if self._setup.until is Goal.REJOINED else not self.run.is_healthy
+        if self._setup.until is Goal.REJOINED:
+            return not self.run.is_stalled
+        return not self.run.is_healthy
 
     @property
     def feedback(self) -> str:
@@ -247,6 +253,7 @@ class RaceTask:
 
     @property
     def _own_chains(self) -> list[Chain]:
+        """The results for the disk that the learner has added, if any."""
         return self.experiment.list_all_chains()[len(self.experiment.dial.positions) :]
 
     def solve_job(self) -> Job[None]:

@@ -9,7 +9,6 @@ from __future__ import annotations
 
 import re
 from collections.abc import Sequence
-from itertools import islice
 from typing import Any, Literal, TypeAlias
 
 import msgspec
@@ -100,11 +99,11 @@ class LessonVariant(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omi
         NAME is `call`, `why`, `fix`, `because`, or `chain`. The chain is built from the events in `timeline`.
         """
         texts = {"call": self.call, "why": self.why, "fix": self.fix.text, "because": self.because}
+        if "{variant:chain}" in text:
+            texts["chain"] = self.format_causal_chain(timeline)
         for name, replacement in texts.items():
             text = text.replace(f"{{variant:{name}}}", replacement)
-        return (
-            text.replace("{variant:chain}", self.format_causal_chain(timeline)) if "{variant:chain}" in text else text
-        )
+        return text
 
     def format_causal_chain(self, timeline: Timeline) -> str:
         """Return a bullet list of the faults and major events that led to this variant's outage, one per line.
@@ -120,7 +119,7 @@ class LessonVariant(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omi
         for topic in self._list_topics(history):
             for reason in explain(history, cursor, topic):
                 if reason.event is not None and (reason.tile is not None or reason.event is topic):
-                    time = format_wall_time(cursor.state, reason.event.time_ns)[:8]
+                    time = format_wall_time(cursor.state, reason.event.time_ns)[: len("HH:MM:SS")]
                     lines[reason.event.id] = f"- {time} {format_sentence(reason.text, history.names.values())}"
         return "\n".join(line for _, line in sorted(lines.items()))
 
@@ -132,8 +131,13 @@ class LessonVariant(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omi
         remaining = history.timeline.iter_range(interventions[0].id, len(history.timeline))
         ends: list[Event] = []
         for pattern in self.end:
-            ends += islice(filter(EventMatcher(pattern).matches, remaining), 1)
-        earlier = [event for event in interventions if ends and event.id < ends[-1].id]
+            # Each search continues after the previous match, because `remaining` is an iterator.
+            event = next(filter(EventMatcher(pattern).matches, remaining), None)
+            if event is not None:
+                ends.append(event)
+        if not ends:
+            return []
+        earlier = [event for event in interventions if event.id < ends[-1].id]
         return [find_topic(history, event) for event in (*earlier, *ends)]
 
     def remap_nodes(self, order: Sequence[int]) -> LessonVariant:

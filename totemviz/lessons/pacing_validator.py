@@ -11,6 +11,7 @@ from totemviz.events.timeline import Timeline
 from totemviz.grouping import group_by
 from totemviz.lessons.event_patterns import EventMatcher
 from totemviz.lessons.learner_actions import LessonAction, get_command_id
+from totemviz.lessons.placeholders import format_key_placeholder
 from totemviz.lessons.runner import LessonRun
 from totemviz.lessons.schema import LessonStep, TaskCheck
 from totemviz.lessons.task_solver import perform_actions_job, wait_for_task_job
@@ -31,8 +32,8 @@ from totemviz.session.stepper import MoveResult, Stepper
 from totemviz.sim.interventions import Intervention
 from totemviz.units import MS, SECOND
 
-# How long playback takes to complete a task, in real seconds.
-MIN_WAIT_S = 1.0
+# These limits are in real seconds.
+MIN_PLAYBACK_S = 1.0
 IDEAL_WAIT_S = 5.0
 MAX_WAIT_S = 11.0
 """The maximum total time that playback can spend between steps."""
@@ -70,6 +71,7 @@ def solve_and_validate_pacing(run: LessonRun) -> list[str]:
 
     for number, action in enumerate(step.solution, start=1):
         if is_open():
+            # The job yields at each position at which the learner would see the screen.
             stops += [session.cursor.position for _ in perform_actions_job(run, [action])]
         if is_open() and isinstance(action, Intervention):
             session.advance(action.settle_ns)
@@ -88,7 +90,7 @@ def solve_and_validate_pacing(run: LessonRun) -> list[str]:
 def _get_key(action: LessonAction) -> str:
     """Return the placeholder of the key that performs an intervention, or "" for any other action."""
     command_id = get_command_id(action)
-    return command_id and f"{{key:{command_id}}}"
+    return format_key_placeholder(command_id) if command_id else ""
 
 
 def _report_unchecked_task(run: LessonRun, key: str, remaining: Sequence[LessonAction]) -> Iterator[str]:
@@ -105,7 +107,10 @@ def _find_predicted_check(step: LessonStep) -> TaskCheck | None:
     """Return the check whose event answers the step's prediction, or None if no single event does."""
     if step.predict is None:
         return None
-    if name := step.predict.about or step.predict.span.partition(",")[2].strip():
+    name = step.predict.about
+    if not name and step.predict.span:
+        name = step.predict.check_names[-1]
+    if name:
         return next((check for check in step.check if check.name == name), None)
     if step.predict.is_ordering or step.goal or any(check.during for check in step.check):
         return None
@@ -147,7 +152,8 @@ def _report_unsettled_end(state: ClusterState, layers: frozenset[Layer]) -> Iter
     if Layer.FILE not in layers:
         return
     values = {nodeid: format_value(read_watched_value(state, nodeid)) for nodeid in nodes}
-    memberships = group_by(filter(values.get, nodes), lambda nodeid: nodes[nodeid].ring_id)
+    nodeids_with_value = [nodeid for nodeid in nodes if values[nodeid]]
+    memberships = group_by(nodeids_with_value, lambda nodeid: nodes[nodeid].ring_id)
     for members in memberships.values():
         if len({values[nodeid] for nodeid in members}) > 1:
             yield f"The task ends with different values on {format_nodes(state, members)}. {advice}"
@@ -159,14 +165,14 @@ def _report_wrong_pace(step: LessonStep, stepper: Stepper, start: Moment) -> Ite
     if duration_ns <= 0 or STEP_KEY.search(step.task):
         return
     reading_s, wait_s = measure_playback_s(stepper, start, step.speed)
-    better = round_speed(duration_ns / SECOND / IDEAL_WAIT_S)
+    better_speed = round_speed(duration_ns / SECOND / IDEAL_WAIT_S)
     asks_to_play = any(PLAY_KEY in text for text in (step.task, *step.hints))
     if wait_s > MAX_WAIT_S:
-        yield f"Playback waits for more than {MAX_WAIT_S:.0f} s. Set speed = {better:g} in this step."
+        yield f"Playback waits for more than {MAX_WAIT_S:.0f} s. Set speed = {better_speed:g} in this step."
     elif reading_s + wait_s > MAX_PLAYBACK_S:
         yield f"Playback takes more than {MAX_PLAYBACK_S:.0f} s. Show fewer layers, or end the task earlier."
-    elif reading_s + wait_s < MIN_WAIT_S and better < (step.speed or 1) and asks_to_play:
-        yield f"Playback is over in less than a second. Set speed = {better:g} in this step."
+    elif reading_s + wait_s < MIN_PLAYBACK_S and better_speed < (step.speed or 1) and asks_to_play:
+        yield f"Playback is over in less than a second. Set speed = {better_speed:g} in this step."
 
 
 def measure_playback_s(stepper: Stepper, start: Moment, speed: float | None) -> tuple[float, float]:

@@ -31,7 +31,10 @@ def load_quirk_scenarios() -> dict[str, Scenario]:
     Each scenario has one breakpoint, which is reached only if the quirk is on. Its description has two paragraphs, one
     about the paper and one about the simulation.
     """
-    return {quirk: load_scenario(_get_path(quirk))[0] for quirk in Quirks.__struct_fields__}
+    scenarios = {}
+    for quirk in Quirks.__struct_fields__:
+        scenarios[quirk], _ = load_scenario(_get_path(quirk))
+    return scenarios
 
 
 def find_scenario_path(name: str) -> Path:
@@ -42,7 +45,7 @@ def find_scenario_path(name: str) -> Path:
     """
     quirk = name.removeprefix(PAPER_PREFIX)
     path = Path(name)
-    if quirk == name or path.suffix or path.exists():
+    if not name.startswith(PAPER_PREFIX) or path.suffix or path.exists():
         return path
     if quirk not in Quirks.__struct_fields__:
         names = [PAPER_PREFIX + each for each in Quirks.__struct_fields__]

@@ -144,7 +144,7 @@ class ProgressStore:
         if _make_record(run, previous) != previous:
             self.reload()
             previous = self.records.get(name, _NOT_STARTED)
-            self._unsaved[name] = self.records[name] = _make_record(run, previous)
+            self._set_record(name, _make_record(run, previous))
         self._write_unsaved()
 
     def get_fewest_moves(self, name: str) -> int:
@@ -155,8 +155,13 @@ class ProgressStore:
         """Record that the learner has solved a level. A write error sets `warning`, as it does in `save`."""
         self.reload()
         fewest = min(move_count, self.get_fewest_moves(name) or move_count)
-        self._unsaved[name] = self.records[name] = ProgressRecord(1, 1, ever_finished=True, fewest_moves=fewest)
+        record = ProgressRecord(completed_steps=1, total_steps=1, ever_finished=True, fewest_moves=fewest)
+        self._set_record(name, record)
         self._write_unsaved()
+
+    def _set_record(self, name: str, record: ProgressRecord) -> None:
+        self.records[name] = record
+        self._unsaved[name] = record
 
     def _write_unsaved(self) -> None:
         previous_error = self.save_error
@@ -191,8 +196,8 @@ class ProgressStore:
         """
         if (record := self.records.get(lesson.name)) is not None:
             self._unsaved[lesson.name] = ProgressRecord(
-                0,
-                0,
+                completed_steps=0,
+                total_steps=0,
                 ever_finished=record.ever_finished,
                 times_finished=record.times_finished,
                 revision=lesson.revision,
@@ -214,8 +219,9 @@ class ProgressStore:
         record = self.records.get(lesson.name, _NOT_STARTED)
         lesson = lesson.for_attempt(record.times_finished)
         run = None
-        reached_titles = record.step_titles[: record.completed_steps + 1]
-        if not record.finished and reached_titles == _list_step_titles(lesson)[: record.completed_steps + 1]:
+        reached_count = record.completed_steps + 1
+        has_same_steps = record.step_titles[:reached_count] == _list_step_titles(lesson)[:reached_count]
+        if has_same_steps and not record.finished:
             if record.revision == lesson.revision:
                 run = _restore_run(lesson, record)
             else:
@@ -261,17 +267,20 @@ def _list_step_titles(lesson: Lesson) -> tuple[str, ...]:
 def _make_record(run: LessonRun, previous: ProgressRecord) -> ProgressRecord:
     """Build the progress record for a run. `previous` is the lesson's last saved record, or `_NOT_STARTED`."""
     scenario, position = run.export_scenario()
+    times_finished = previous.times_finished
+    if run.finished and not previous.finished:
+        times_finished += 1
     return ProgressRecord(
-        run.index,
-        len(run.lesson.steps),
-        run.finished or previous.ever_finished,
-        dict(run.predictions),
-        dict(run.completed_at),
-        dict(run.named_events),
-        run.start_event_id,
-        dump_scenario(scenario) if scenario is not None else "",
-        position,
-        times_finished=previous.times_finished + (run.finished and not previous.finished),
+        completed_steps=run.index,
+        total_steps=len(run.lesson.steps),
+        ever_finished=run.finished or previous.ever_finished,
+        predictions=dict(run.predictions),
+        completed_at=dict(run.completed_at),
+        named_events=dict(run.named_events),
+        start_event_id=run.start_event_id,
+        scenario=dump_scenario(scenario) if scenario is not None else "",
+        position=position,
+        times_finished=times_finished,
         step_titles=_list_step_titles(run.lesson),
         revision=run.lesson.revision,
         also_finished=previous.also_finished,
@@ -291,14 +300,21 @@ def _play_until(lesson: Lesson, index: int) -> Job[LessonRun | None]:
     return run
 
 
-def _restore_run(lesson: Lesson, record: ProgressRecord) -> LessonRun | None:
-    """Rebuild a run from its record, or return None if the record doesn't fit the lesson."""
+def _has_valid_predictions(lesson: Lesson, record: ProgressRecord) -> bool:
+    """Return whether a record answers the questions before its tasks. Only the current step's can still be open."""
     for index, step in enumerate(lesson.steps[: record.completed_steps + 1]):
         answer = record.predictions.get(index)
         if step.predict is None or (answer is None and index == record.completed_steps):
             continue
         if answer is None or not step.predict.is_valid_answer(answer):
-            return None
+            return False
+    return True
+
+
+def _restore_run(lesson: Lesson, record: ProgressRecord) -> LessonRun | None:
+    """Rebuild a run from its record, or return None if the record doesn't fit the lesson."""
+    if not _has_valid_predictions(lesson, record):
+        return None
     source: Scenario | str = lesson.get_recording_name(record.completed_steps)
     if record.scenario or not source:
         try:

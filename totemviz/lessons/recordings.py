@@ -89,7 +89,9 @@ class ExampleRecording:
         """Return the packet in the recording's `timeline` with which its first write begins, if that is its fault."""
         from totemviz.events.multicast_dissector import extract_file_path  # noqa: PLC0415 - Listing must stay fast.
 
-        for event in timeline if self.starts_with_write else ():
+        if not self.starts_with_write:
+            return None
+        for event in timeline:
             if isinstance(event.body, DatagramSent) and extract_file_path(event.body.data):
                 return event
         return None
@@ -98,10 +100,11 @@ class ExampleRecording:
 def list_recordings() -> list[ExampleRecording]:
     """Return the example recordings in menu order, without reading their files."""
     catalog = tomllib.loads((find_lessons_dir() / "recordings" / "catalog.toml").read_text(encoding="utf-8"))
-    return [
-        ExampleRecording(name, **entry | {"limitations": (*entry["limitations"], *catalog["limitations"])})
-        for name, entry in catalog["recordings"].items()
-    ]
+    recordings = []
+    for name, entry in catalog["recordings"].items():
+        entry["limitations"] = (*entry["limitations"], *catalog["limitations"])
+        recordings.append(ExampleRecording(name, **entry))
+    return recordings
 
 
 def find_recording(name: str) -> ExampleRecording:

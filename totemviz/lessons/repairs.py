@@ -60,10 +60,11 @@ class Repair(StrEnum):
             case Repair.NEW_DISKS:
                 faults = tuple(fault for fault in faults if not isinstance(fault, do.InjectDiskFault))
                 return replace(scenario, disks={"default": "ssd-plp"}, interventions=faults)
-        faults = tuple(
-            replace(each, policy="migrate") if isinstance(each, do.ShutDownNode) else each for each in faults
-        )
-        return replace(scenario, interventions=faults)
+            case Repair.MIGRATE_POLICY:
+                faults = tuple(
+                    replace(each, policy="migrate") if isinstance(each, do.ShutDownNode) else each for each in faults
+                )
+                return replace(scenario, interventions=faults)
 
 
 class Damage(NamedTuple):
@@ -78,7 +79,7 @@ class Damage(NamedTuple):
     without_quorum_ns: int
 
     def is_less_than(self, other: Damage) -> bool:
-        """Return whether this damage is clearly smaller: in downtime, or else by half of the time without quorum."""
+        """Return whether the downtime is clearly shorter. If it is similar, the time without quorum must be halved."""
         if abs(self.downtime_ns - other.downtime_ns) >= MIN_GAIN_NS:
             return self.downtime_ns < other.downtime_ns
         return 2 * self.without_quorum_ns + MIN_GAIN_NS <= other.without_quorum_ns

@@ -85,7 +85,8 @@ def perform_actions_job(run: LessonRun, actions: Sequence[LessonAction]) -> Job[
     """
     index = run.index
     for action in actions:
-        for _ in range(action.times if isinstance(action, StepForwardAction | StepBackAction) else 1):
+        repetitions = action.times if isinstance(action, StepForwardAction | StepBackAction) else 1
+        for _ in range(repetitions):
             if not run.is_at_task(index):
                 return
             session = run.session
@@ -132,10 +133,12 @@ def choose_answers(run: LessonRun, correct: bool) -> Sequence[int]:
     named_events = run.named_events
     assert question is not None
     if not question.check_names:
-        return [next((i for i, choice in enumerate(question.choices) if choice.right is correct), 0)]
+        return [next((index for index, choice in enumerate(question.choices) if choice.right is correct), 0)]
     if run.phase is Phase.PREDICT:  # The answer depends on future events, so solve the task in a copy of the run.
-        ahead = run.snapshot()()
-        for number in range(len(question.choices) or 1):
+        copy_run = run.snapshot()
+        ahead = copy_run()
+        any_answer = [0] if question.span else range(len(question.choices))
+        for number in any_answer:
             ahead.answer(number)
         run_job(solve_task_job(ahead))
         named_events = ahead.named_events

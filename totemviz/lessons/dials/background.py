@@ -24,7 +24,7 @@ class BackgroundRuns:
 
     def __init__(self, experiment: DialExperiment) -> None:
         self._experiment = experiment
-        self._size = min(MAX_PROCESSES, count_cpus() - 1)
+        self._process_count = min(MAX_PROCESSES, count_cpus() - 1)
         self._resources = ExitStack()
         self._pool: Executor | None = None
         self._futures: dict[Chain, Future[DialRun]] = {}
@@ -42,7 +42,7 @@ class BackgroundRuns:
                 self._collect(chain)
             self._delegate()
         except (BrokenExecutor, OSError, NotImplementedError):  # A child process died or couldn't be started.
-            self._size = 0
+            self._process_count = 0
             self.close()
         return bool(finished)
 
@@ -62,10 +62,11 @@ class BackgroundRuns:
             chain.error = str(error)
 
     def _delegate(self) -> None:
-        idle_count = self._size - len(self._futures)
-        unstarted = [chain for chain in self._experiment.list_waiting_chains()[1:] if not chain.progress]
+        idle_count = self._process_count - len(self._futures)
+        waiting = self._experiment.list_waiting_chains()[1:]  # The caller computes the first one.
+        unstarted = [chain for chain in waiting if not chain.progress]
         for chain in unstarted[:idle_count]:
             if self._pool is None:
-                self._pool = self._resources.enter_context(open_process_pool(self._size))
+                self._pool = self._resources.enter_context(open_process_pool(self._process_count))
             self._futures[chain] = self._pool.submit(run_trial, chain.create_trial(len(chain.runs)))
             chain.is_delegated = True

@@ -159,7 +159,8 @@ class Dial:
             return get_profile(str(value)).short_title
         if isinstance(value, bool):
             return "on" if value else "off"
-        return re.sub(r"(?<=\d)(?=[a-z]+$)", " ", str(value)) + self.file.unit
+        with_space_before_unit = re.sub(r"(?<=\d)(?=[a-z]+$)", " ", str(value))
+        return with_space_before_unit + self.file.unit
 
 
 def find_first_fault(scenario: Scenario) -> AnyIntervention:
@@ -273,7 +274,8 @@ def _validate_scenario(scenario: Scenario) -> CorosyncConf:
     try:
         conf = build_cluster_conf(scenario)
     except ScenarioError as error:
-        raise LessonFieldError(["cluster"], str(error).partition(": ")[2]) from None
+        _, _, without_place = str(error).partition(": ")
+        raise LessonFieldError(["cluster"], without_place) from None
     for key_path, message in iter_scenario_errors(scenario, conf):
         raise LessonFieldError(key_path, message)
     if not any(action.at for action in scenario.interventions):
@@ -317,24 +319,24 @@ def _move_to_cluster(scenario: Scenario, old: CorosyncConf, new: CorosyncConf) -
     """Adapt a scenario to another cluster. Nodes are mapped in order, and any extra nodes map to the last node."""
     new_ids = sorted(node.nodeid for node in new.nodes)
     old_ids = sorted(node.nodeid for node in old.nodes)
-    matches = {nodeid: new_ids[min(index, len(new_ids) - 1)] for index, nodeid in enumerate(old_ids)}
-    disk_keys = {str(old_id): str(new_id) for old_id, new_id in matches.items()}
-    guests = {name: matches[nodeid] for name, nodeid in scenario.ha.guests.items()}
+    id_map = {nodeid: new_ids[min(index, len(new_ids) - 1)] for index, nodeid in enumerate(old_ids)}
+    disk_keys = {str(old_id): str(new_id) for old_id, new_id in id_map.items()}
+    guests = {name: id_map[nodeid] for name, nodeid in scenario.ha.guests.items()}
     other_ids = tuple(nodeid for nodeid in new_ids if nodeid not in guests.values())
     guest_nodes = other_ids if scenario.ha.get_placement(old) else ()
     return msgspec.structs.replace(
         embed_conf(scenario, new),
         ha=HaSpec(guest_nodes, scenario.ha.boot_time, guests, managed=scenario.ha.managed),
         disks={disk_keys.get(key, key): disk for key, disk in scenario.disks.items()},
-        interventions=tuple(_replace_nodes(action, matches) for action in scenario.interventions),
+        interventions=tuple(_replace_nodes(action, id_map) for action in scenario.interventions),
     )
 
 
-def _replace_nodes(action: AnyIntervention, matches: dict[int, int]) -> AnyIntervention:
+def _replace_nodes(action: AnyIntervention, id_map: dict[int, int]) -> AnyIntervention:
     fields = msgspec.structs.asdict(action)
-    changes: dict[str, object] = {name: matches[fields[name]] for name in _NODE_FIELDS if fields.get(name) in matches}
+    changes: dict[str, object] = {name: id_map[fields[name]] for name in _NODE_FIELDS if fields.get(name) in id_map}
     if "nodes" in fields:
-        changes["nodes"] = tuple(dict.fromkeys(matches.get(node, node) for node in fields["nodes"]))
+        changes["nodes"] = tuple(dict.fromkeys(id_map.get(node, node) for node in fields["nodes"]))
     return msgspec.structs.replace(action, **changes)
 
 

@@ -65,7 +65,9 @@ def get_disk(chain: Chain) -> DiskProfile:
 def find_slowest_write_ns(chain: Chain) -> int | None:
     """Return the slowest write in the finished runs, or None if there are none or if a write didn't succeed."""
     times_ns = [run.slowest_write_ns for run in chain.runs]
-    return None if None in times_ns else max(filter(None, times_ns), default=None)
+    if None in times_ns:
+        return None
+    return max(filter(None, times_ns), default=None)
 
 
 def is_fenced(chain: Chain) -> bool:
@@ -103,13 +105,15 @@ def describe_verdict(chain: Chain) -> str:
         return ""
     disk = get_disk(chain)
     subject = f"This {disk.title}" if disk.name in DISK_PROFILES else "Your disk"
+    sentence = f"{subject} {_PREDICATES[verdict]}."
     if disk.is_speed_guessed:
-        return f"{subject} {_PREDICATES[verdict]}."
-    write_ns = find_slowest_write_ns(chain)
+        return sentence
     if is_fenced(chain):
-        return f"{subject} {_PREDICATES[verdict]}. Its node was fenced."
-    reason = "Some writes didn't succeed" if write_ns is None else f"A write took up to {format_duration(write_ns)}"
-    return f"{subject} {_PREDICATES[verdict]}. {reason}."
+        return f"{sentence} Its node was fenced."
+    write_ns = find_slowest_write_ns(chain)
+    if write_ns is None:
+        return f"{sentence} Some writes didn't succeed."
+    return f"{sentence} A write took up to {format_duration(write_ns)}."
 
 
 def format_fsync_time(disk: DiskProfile) -> str:

@@ -78,7 +78,9 @@ class DialRun(NamedTuple):
     def slowest_write_ns(self) -> int | None:
         """The duration of the slowest of the scenario's writes, or None unless there are some and all succeeded."""
         writes = self.outcome.writes
-        if writes is None or writes.by_ha or writes.failed or writes.hanging or writes.longest_s is None:
+        if writes is None or writes.by_ha:
+            return None
+        if writes.failed or writes.hanging or writes.longest_s is None:
             return None
         return round(writes.longest_s * SECOND)
 

@@ -2,18 +2,19 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from functools import partial
 
 from totemviz.events.state_table import get_rank, get_row
 from totemviz.events.status import State
 from totemviz.events.wordings import fill
 from totemviz.formatting import format_duration, join_clauses
+from totemviz.grouping import group_by
 from totemviz.lessons.dials.disks import describe_verdict, iter_assumptions
 from totemviz.lessons.dials.dominoes import FENCING_STATES, DialRun, Domino
 from totemviz.lessons.dials.experiment import Chain, DialExperiment
-from totemviz.model.analysis.endings import Ending, classify_ending, describe_ending, format_share
-from totemviz.model.analysis.outcome import Outcome, is_close_call
+from totemviz.model.analysis.endings import classify_ending, describe_ending, format_share
+from totemviz.model.analysis.outcome import is_close_call
 from totemviz.model.narration.formatting import format_sentence
 from totemviz.units import SECOND
 
@@ -27,14 +28,22 @@ def name_domino(domino: Domino, target: str) -> list[str]:
     The wording matches the state's tile in the Timeline view. `target` is the label of the node that the fault affects,
     or "". This label is omitted before the names of that node's components.
     """
-    part, _, condition = domino.state.value.replace("_", " ").rpartition(" ")
-    subject, verb = get_row(domino.state).tile or (part or "{who}", condition)
+    subject, verb = _get_templates(domino.state)
     who = domino.nodes or target or "nodes"
     fill_line = partial(fill, is_plural=" " in who or who == "nodes")
     values = _GENERAL_WORDS | {"who": who}
-    is_obvious = who == target or not target
-    subject = (is_obvious and fill_line(subject, _GENERAL_WORDS)) or fill_line(subject, values)
-    return [f"node {subject}" if len(subject) == 1 else subject, fill_line(verb, values)]
+    is_node_obvious = who == target or not target
+    # A template that needs the node yields "" without it.
+    without_node = fill_line(subject, _GENERAL_WORDS) if is_node_obvious else ""
+    first_line = without_node or fill_line(subject, values)
+    is_only_a_letter = len(first_line) == 1
+    return [f"node {first_line}" if is_only_a_letter else first_line, fill_line(verb, values)]
+
+
+def _get_templates(state: State) -> Sequence[str]:
+    """Return the templates of a label's two lines. For a state without a tile, they come from the state's name."""
+    part, _, condition = state.value.replace("_", " ").rpartition(" ")
+    return get_row(state).tile or (part or "{who}", condition)
 
 
 def format_domino(domino: Domino, target: str) -> str:
@@ -57,8 +66,10 @@ def format_time_left(domino: Domino) -> str:
     assert domino.margin_ns is not None
     if domino.is_close_call:
         return "close call"
-    is_short = domino.margin_ns < SECOND
-    return f"{format_duration(domino.margin_ns if is_short else round(domino.margin_ns, -8))} left"
+    margin_ns = domino.margin_ns
+    if margin_ns >= SECOND:
+        margin_ns = round(margin_ns, -8)  # Tenths of a second
+    return f"{format_duration(margin_ns)} left"
 
 
 def format_margin(domino: Domino) -> str:
@@ -110,9 +121,7 @@ def describe_position(experiment: DialExperiment) -> str:
 
 def iter_warnings(chain: Chain) -> Iterator[str]:
     """Yield warnings about other outcomes and close calls, which the worst run's dominoes don't show."""
-    groups: dict[Ending, list[Outcome]] = {}
-    for run in chain.runs:
-        groups.setdefault(classify_ending(run.outcome), []).append(run.outcome)
+    groups = group_by((run.outcome for run in chain.runs), classify_ending)
     has_different_victims = len({run.outcome.fenced for run in chain.runs}) > 1
     if len(groups) > 1 or has_different_victims or any(_exceeds_dominoes(chain, run) for run in chain.runs):
         for _, outcomes in sorted(groups.items(), reverse=True):
@@ -120,8 +129,8 @@ def iter_warnings(chain: Chain) -> Iterator[str]:
             yield format_sentence(f"in {format_share(len(outcomes), len(chain.runs))}, {join_clauses(clauses)}")
     worst = chain.worst_run
     limit = chain.next_limit
-    has_caption = limit is not None and limit.state in FENCING_STATES
-    if worst is not None and is_close_call(worst.outcome) and not has_caption:
+    is_shown_by_domino = limit is not None and limit.state in FENCING_STATES
+    if worst is not None and is_close_call(worst.outcome) and not is_shown_by_domino:
         victims = "more nodes" if worst.outcome.fenced else "a node"
         yield f"This was a close call. With other timing, {victims} might be fenced."
 

@@ -128,7 +128,7 @@ class StallCluster:
     def create_scenario(self) -> Scenario:
         """Return a scenario with the stalls so far, and with only those writes during which pmxcfs blocked.
 
-        The simulator follows each write step by step, so the routine writes would bury the story.
+        The simulator follows each write step by step, so the routine writes would distract from the stall.
         """
         scenario = self.simulation.to_scenario().without_positions()
         blocked_at_ns = [

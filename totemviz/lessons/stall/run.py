@@ -1,4 +1,4 @@
-"""The clock of the stall screen, which runs its clusters in step and decides when to speed up and when to stop."""
+"""The clock of the stall screen, which keeps its clusters in sync and decides when to speed up and when to stop."""
 
 from __future__ import annotations
 
@@ -28,6 +28,7 @@ MAX_FRAME_S = 0.25
 """After a longer delay between frames, the clock falls behind, so that the user doesn't miss a deadline."""
 LAP_S = 2.0
 """The duration of one lap of the drawn token. The real token is much faster."""
+FAST_LAP_S = 1.0
 
 _LAG_MEMORY_S = 2.0
 _WAITING_STAGES = (Stage.REMOVED, Stage.EXPIRED, Stage.OVERDUE, Stage.BLOCKED)
@@ -52,10 +53,13 @@ class StallRun:
         self.token_laps = 0.2
         self.is_paused = False
         self.should_stop: Callable[[], bool] = lambda: False
-        self._calm_s = 0.0
+        self._unchanged_s = 0.0
+        """The real time since the last key or change."""
         self._due_ns = 0
-        self._lags_s: list[float] = []
+        """The simulated time that is due, but is still less than a tick."""
         self._real_time_s = 0.0
+        self._late_frames_s: list[float] = []
+        """The recent values of `_real_time_s` at which a frame came too late."""
 
     # The state
 
@@ -114,7 +118,7 @@ class StallRun:
             return None
         limits_ns = [chain.watchdog.end_ns - LAST_CHANCE_NS for chain in chains if chain.watchdog]
         left_ns = min(limits_ns, default=self._longest_stall_end_ns) - self.now_ns
-        reading_s = max(0.0, READING_TIME_S - self._calm_s)
+        reading_s = max(0.0, READING_TIME_S - self._unchanged_s)
         return reading_s if left_ns > reading_s * SECOND else None
 
     @property
@@ -125,7 +129,7 @@ class StallRun:
     @property
     def is_lagging(self) -> bool:
         """Whether the computer has repeatedly been too slow for `speed` in the last few seconds."""
-        return len(self._lags_s) > 1
+        return len(self._late_frames_s) > 1
 
     # Commands
 
@@ -138,32 +142,34 @@ class StallRun:
             self.released_ns = None
         for cluster in self.clusters:
             cluster.set_disk(is_stalled=self.is_stalled)
-        self._calm_s = 0.0
+        self._unchanged_s = 0.0
 
     def set_paused(self, is_paused: bool) -> None:
         """Stop or start the clock. It always starts in real time."""
         self.is_paused = is_paused
-        self._calm_s = 0.0
-        self._lags_s.clear()
+        self._unchanged_s = 0.0
+        self._late_frames_s.clear()
 
     def play(self, elapsed_s: float) -> None:
         """Continue for `elapsed_s` real seconds, but not beyond the next change, so that each change gets a frame."""
         if self.is_paused or self.is_stopped:
             return
         self._real_time_s += elapsed_s
-        self._lags_s = [at_s for at_s in self._lags_s if self._real_time_s - at_s < _LAG_MEMORY_S + elapsed_s]
+        memory_s = _LAG_MEMORY_S + elapsed_s
+        self._late_frames_s = [at_s for at_s in self._late_frames_s if self._real_time_s - at_s < memory_s]
         if elapsed_s > MAX_FRAME_S:
-            self._lags_s.append(self._real_time_s)
+            self._late_frames_s.append(self._real_time_s)
             elapsed_s = MAX_FRAME_S
         speed = self.speed
-        self.token_laps += elapsed_s / LAP_S * (2 if speed > 1 else 1)
+        lap_s = FAST_LAP_S if speed == FAST_SPEED else LAP_S
+        self.token_laps += elapsed_s / lap_s
         self._due_ns += round(elapsed_s * speed * SECOND)
-        self._calm_s += elapsed_s
+        self._unchanged_s += elapsed_s
         while self._due_ns >= TICK_NS:
             self._due_ns -= TICK_NS
             if self.tick():
                 self._due_ns = 0
-        if self._calm_s > IDLE_PAUSE_S:
+        if self._unchanged_s > IDLE_PAUSE_S:
             self.set_paused(True)
 
     def skip_job(self) -> Job[None]:
@@ -173,7 +179,7 @@ class StallRun:
         """
         start_ns = self.now_ns
         limit_ns = SECOND if self.is_healthy else LONGEST_STALL_NS
-        self._calm_s = 0.0
+        self._unchanged_s = 0.0
         while not self.is_stopped and self.now_ns - start_ns < limit_ns and not self.tick():
             yield (self.now_ns - start_ns) / limit_ns
 
@@ -185,5 +191,5 @@ class StallRun:
             cluster.run_until(self.now_ns)
         has_changed = self._situation != before or self.is_stopped
         if has_changed:
-            self._calm_s = 0.0
+            self._unchanged_s = 0.0
         return has_changed
