@@ -35,3 +35,16 @@ def test_a_local_build_invents_no_address(monkeypatch):
     monkeypatch.delenv("GITHUB_REPOSITORY", raising=False)
     metadata = build_metadata()
     assert (metadata["Version"], metadata["Project-URL"]) == (totemviz.__version__, None)
+
+
+def test_metadata_claims_only_the_platforms_that_the_readme_calls_tested():
+    metadata = build_metadata()
+    tested = re.search(r"tested on (\w+) with Python 3\.(\d+) to 3\.(\d+)", metadata.get_payload())
+    system, oldest, newest = tested.groups()
+    versions = [f"Programming Language :: Python :: 3.{minor}" for minor in range(int(oldest), int(newest) + 1)]
+    claimed = [each for each in metadata.get_all("Classifier") if each.startswith(("Operating", "Programming"))]
+    assert claimed == [f"Operating System :: POSIX :: {system}", *versions]
+
+
+def test_web_extra_installs_pip_for_the_website_build():
+    assert any(re.fullmatch(r"pip\W.*extra == .web.", each) for each in build_metadata().get_all("Requires-Dist"))

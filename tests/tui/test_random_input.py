@@ -45,6 +45,7 @@ KEYS = [
     *["enter", "escape", "down", "right"] * 4,
     *("backspace", "shift+tab", "ctrl+c", "a", "b", "c", "d", "r", "5", "#", "["),
 ]
+FORM_KEYS = [*"0125-x ", "up", "down", "down", "tab", "left", "right", "backspace"]
 SIZES = [(80, 24), (120, 40), (200, 60), (45, 30), (100, 32), (60, 16), (12, 4), (1, 1)]
 TINY_LENGTHS = range(1, 11) if IS_NIGHTLY else (1, 2, 6)
 TINY_SIZES = [size for length in TINY_LENGTHS for size in ((length, 40), (120, length), (length, length))]
@@ -116,6 +117,18 @@ async def test_random_input_does_not_crash_the_app(name: str, seed: int) -> None
         await send_random_bursts(user, Random(f"{name}/{seed}"), INPUT_COUNT, SIZES)
 
 
+@pytest.mark.usefixtures("ready_for_any_input")
+@pytest.mark.parametrize("seed", range(SEED_COUNT))
+@pytest.mark.slow
+async def test_random_input_in_the_cluster_dialog_does_not_crash_the_app(seed: int) -> None:
+    random = Random(seed)
+    async with drive(TotemvizApp(started()), (80, 24)) as user:
+        for _ in range(INPUT_COUNT // 10):
+            await user.command("cluster")
+            user.send_keys(*random.choices(FORM_KEYS, k=12), "enter")
+            await send_random_bursts(user, random, 3, SIZES)
+
+
 async def show_outcome(user: User, _: Path) -> None:
     await user.press("m", *["right"] * 6)
     assert user.workspace.playback.step.kind is StepKind.OUTCOME
@@ -134,6 +147,11 @@ async def show_dial(user: User, _: Path) -> None:
 async def show_stall(user: User, _: Path) -> None:
     await user.command("dial.stall")
     await user.press("x", "right")
+
+
+async def show_cluster_dialog(user: User, _: Path) -> None:
+    await user.command("cluster")
+    await user.press("0", "enter")
 
 
 async def show_end_of_lesson(user: User, _: Path) -> None:
@@ -156,7 +174,17 @@ async def show_exercise(user: User, directory: Path) -> None:
 
 @pytest.mark.usefixtures("ready_for_any_input")
 @pytest.mark.parametrize(
-    "show", [show_outcome, show_rack, show_dial, show_stall, show_end_of_lesson, show_puzzle, show_exercise]
+    "show",
+    [
+        show_outcome,
+        show_rack,
+        show_dial,
+        show_stall,
+        show_cluster_dialog,
+        show_end_of_lesson,
+        show_puzzle,
+        show_exercise,
+    ],
 )
 @pytest.mark.parametrize("seed", range(SEED_COUNT))
 @pytest.mark.slow

@@ -65,6 +65,7 @@ def test_site_works_in_chromium(site: Path, tmp_path: Path, sent_bytes: list[int
         check_lesson_on_a_phone(user)
         check_experiments_on_a_phone(user)
         check_form_on_a_phone(user)
+        check_cluster_dialog_on_a_phone(user)
         check_log_scrolls_on_a_phone(user)
         check_puzzle_on_a_phone(user)
         user.page.set_viewport_size({"width": 1280, "height": 800})
@@ -314,6 +315,20 @@ def check_form_on_a_phone(user: BrowserUser) -> None:
     user.check_accessibility()
     page.tap("#dialog >> text=cancel")
     page.wait_for_selector("#dialog", state="hidden")
+
+
+def check_cluster_dialog_on_a_phone(user: BrowserUser) -> None:
+    page = user.page
+    user.tap_terminal_text("measured")
+    page.get_by_label("Nodes").fill("0")
+    page.tap("#dialog >> text=start")
+    page.wait_for_selector("#dialog >> text=out of range")
+    user.check_accessibility()
+    page.get_by_label("Nodes").fill("2")
+    page.get_by_label("QDevice").select_option("On")
+    page.tap("#dialog >> text=start")
+    page.wait_for_selector("#dialog", state="hidden")
+    wait_until(lambda: "QDevice" in user.visible_text and "pve3" not in user.visible_text, "the cluster didn't change")
 
 
 def check_log_scrolls_on_a_phone(user: BrowserUser) -> None:

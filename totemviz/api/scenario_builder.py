@@ -51,6 +51,7 @@ class ClusterOptions(NamedTuple):
     The fields have the names of the command-line options, and `totemviz.simulate` describes their meaning.
 
     Attributes:
+        nodes: The number of nodes. Text gets the same error as a number that is out of range.
         disk: Disk types, each for all nodes (`usb-stick`) or for one node (`3=usb-stick`).
         totem: Keys of the totem section with their values, such as `token=10000`.
         prefix: The text before the name of an option in an error message, which is `--` on the command line.
@@ -58,7 +59,7 @@ class ClusterOptions(NamedTuple):
 
     scenario: str | None = None
     conf: str | None = None
-    nodes: int | None = None
+    nodes: int | str | None = None
     qdevice: bool = False
     totem: tuple[str, ...] = ()
     ha: bool | None = None
@@ -184,7 +185,7 @@ def _configure_corosync(
             if message := find_totem_key_error(key):
                 raise UserError(message)
             if not value.isdecimal() or len(value) > 10:
-                raise UserError("Use a whole number as in corosync.conf, where times are in ms, such as token=10000.")
+                raise UserError("Use a whole number, such as 10000. As in corosync.conf, times are in ms.")
             totem[key] = int(value)
             conf = copy_with_totem_key(conf, key, totem[key])
     if options.qdevice:

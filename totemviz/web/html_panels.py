@@ -32,6 +32,7 @@ from totemviz.tui.lesson.text import LessonText, Paragraph
 from totemviz.tui.puzzle.screen import PuzzleScreen
 from totemviz.tui.stall.screen import BUTTONS, StallScreen
 from totemviz.tui.start_screen import StartScreen
+from totemviz.tui.widgets.choice_field import ChoiceField
 from totemviz.tui.widgets.context_menu import ContextMenu
 from totemviz.tui.widgets.dialogs import Dialog, KeyButton
 from totemviz.tui.widgets.footer import KeyFooter
@@ -200,11 +201,13 @@ def _render_widget(widget: Widget) -> Iterator[str]:
     elif isinstance(widget, Input):
         attributes = f'value="{escape(widget.value)}" placeholder="{escape(widget.placeholder)}"'
         yield f'<input id="field-{widget.id or ""}" {attributes} autocapitalize="off" spellcheck="false">'
+    elif isinstance(widget, ChoiceField):
+        yield _render_choice_field(widget)
     elif isinstance(widget, OptionList):
         for index, option in enumerate(widget.options):
             html = _render_text(option.prompt)
             yield f"<h3>{html}</h3>" if option.disabled else _render_option(index, html, widget)
-    elif isinstance(widget, Label) and (field := _find_labeled_input(widget)) is not None:
+    elif isinstance(widget, Label) and (field := _find_labeled_field(widget)) is not None:
         yield f'<label for="field-{field.id}">{_render_text(widget.visual)}</label>'
     elif isinstance(widget, Static):
         tag = "h2" if widget.has_class("heading") else "span"
@@ -220,14 +223,23 @@ def _render_container(widget: Widget) -> str:
     if isinstance(widget, VerticalScroll):  # Its text is already wrapped to the width of the terminal.
         css_class = "docked" if widget.screen.has_class("docked") else ""
         return f'<pre tabindex="0" class="{css_class}">{html}</pre>'
-    css_class = "buttons" if widget.has_class("buttons") else ""
+    css_class = " ".join(sorted(widget.classes & {"buttons", "form"}))
     return f'<div class="{css_class}">{html}</div>'
 
 
-def _find_labeled_input(label: Label) -> Input | None:
-    """Return the text field that directly follows a label, or None. The heading of a dialog labels no field."""
+def _render_choice_field(field: ChoiceField) -> str:
+    options = "".join(
+        f'<option value="{escape(value)}"{" selected" if value == field.value else ""}>{escape(label)}</option>'
+        for value, label in field.choices.items()
+    )
+    return f'<select id="field-{field.id}">{options}</select>'
+
+
+def _find_labeled_field(label: Label) -> Widget | None:
+    """Return the field that directly follows a label, or None. The heading of a dialog labels no field."""
     siblings = [*label.parent.children] if label.parent is not None and not label.has_class("heading") else []
-    return next((after for each, after in pairwise(siblings) if each is label and isinstance(after, Input)), None)
+    following = dict(pairwise(siblings)).get(label)
+    return following if isinstance(following, Input | ChoiceField) else None
 
 
 def _render_option(index: int, html: str, menu: OptionList) -> str:

@@ -25,6 +25,7 @@ from textual.keys import key_to_character
 from textual.widgets import Input, OptionList
 
 from totemviz.tui.faults.menu import NodeButton
+from totemviz.tui.widgets.choice_field import ChoiceField
 from totemviz.tui.widgets.messages import CommandRequested
 from totemviz.views.drawing.theme import DARK, LIGHT
 from totemviz.web.html_panels import render_page_state
@@ -174,11 +175,12 @@ class BrowserDriver(Driver):
         self.app.post_message(CommandRequested(command_id))
 
     def fill_field(self, field_id: str, text: str) -> None:
-        """Set the text of an `Input` on the current screen, if it exists, and focus it.
+        """Set the value of an `Input` or a `ChoiceField` on the current screen, if it exists, and focus it.
 
         An empty `field_id` selects the field that has no ID.
         """
-        for field in self.app.screen.query(Input):
+        fields: list[Input | ChoiceField] = [*self.app.screen.query(Input), *self.app.screen.query(ChoiceField)]
+        for field in fields:
             if (field.id or "") == field_id:
                 field.value = text
                 field.focus()

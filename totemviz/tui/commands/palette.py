@@ -1,13 +1,34 @@
-"""The command palette, which finds every command and fault by name."""
+"""The command palette, which finds every command and fault by its name or its keywords."""
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable, Sequence
+from enum import IntEnum, auto
 from typing import Any, NamedTuple
 
 from textual.await_complete import AwaitComplete
 from textual.command import CommandPalette, DiscoveryHit, Hit, Hits, Provider
 from textual.content import Content
+
+
+class Match(IntEnum):
+    """Where an entry contains the terms of a search, from the worst match to the best.
+
+    Whole words outrank parts of words, so that "HA" doesn't find "Change" and "Share" first.
+    """
+
+    OTHER_PARTS = auto()
+    PARTS_OF_TITLE = auto()
+    START_OF_TITLE = auto()
+    OTHER_WORDS = auto()
+    WORDS_OF_TITLE = auto()
+    WHOLE_TITLE = auto()
+
+
+def _has_words(text: str, terms: Sequence[str]) -> bool:
+    """Return whether each term is a whole word of `text`. A hyphen doesn't end a word."""
+    return all(re.search(rf"(?<![\w-]){re.escape(term)}(?![\w-])", text) for term in terms)
 
 
 class PaletteEntry(NamedTuple):
@@ -18,12 +39,31 @@ class PaletteEntry(NamedTuple):
         run: Called when the user selects the row.
         description: The dimmed text after the title, which is also searched.
         key: The label of the command's key, or "".
+        keywords: More words that find the entry, separated by spaces.
     """
 
     title: str
     run: Callable[[], object]
     description: str = ""
     key: str = ""
+    keywords: str = ""
+
+    def rank(self, query: str) -> Match | None:
+        """Return how well the entry matches what the user has typed, or None if one of the words doesn't occur."""
+        terms = query.lower().split()
+        title = self.title.lower()
+        text = f"{title} {self.description} {self.keywords}".lower()
+        if not all(term in text for term in terms):
+            return None
+        if title.split() == terms:
+            return Match.WHOLE_TITLE
+        if _has_words(title, terms):
+            return Match.WORDS_OF_TITLE
+        if _has_words(text, terms):
+            return Match.OTHER_WORDS
+        if title.startswith(" ".join(terms)):
+            return Match.START_OF_TITLE
+        return Match.PARTS_OF_TITLE if all(term in title for term in terms) else Match.OTHER_PARTS
 
     def draw(self, title: Content) -> Content:
         """Return the styled row, which consists of `title` (this entry's title as content), key, and description."""
@@ -43,13 +83,11 @@ class PaletteEntryProvider(Provider):
             yield DiscoveryHit(entry.draw(Content(entry.title)), entry.run, entry.title)
 
     async def search(self, query: str) -> Hits:
-        """Yield the entries that contain every word of the query, ranking matches in the title first."""
-        words = query.lower().split()
+        """Yield the entries that contain every word of the query. Equally good matches keep their order."""
         for index, entry in enumerate(self.entries):
-            title = entry.title.lower()
-            if all(word in f"{title} {entry.description.lower()}" for word in words):
-                rank = (title == " ".join(words)) + title.startswith(" ".join(words)) + all(w in title for w in words)
-                yield Hit((rank + 1 / (index + 2)) / 4, entry.draw(Content(entry.title)), entry.run, entry.title)
+            if match := entry.rank(query):
+                score = (match - index / len(self.entries)) / max(Match)  # Textual expects a score from 0 to 1.
+                yield Hit(score, entry.draw(Content(entry.title)), entry.run, entry.title)
 
 
 class SearchPalette(CommandPalette):

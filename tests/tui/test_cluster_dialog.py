@@ -1,0 +1,116 @@
+"""Tests of the dialog that starts another cluster."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+import pytest
+from syrupy.assertion import SnapshotAssertion
+
+from tests.tui.harness import User, drive, open_sandbox
+from tests.tui.snapshots import matches
+from totemviz.api.scenario_builder import ClusterOptions, build_scenario
+from totemviz.errors import UserError
+from totemviz.lessons.recordings import find_recording
+from totemviz.session.autosave import list_autosaves
+from totemviz.session.simulation import Simulation
+from totemviz.tui.app import TotemvizApp
+from totemviz.tui.files.cluster_dialog import ClusterDialog
+
+pytestmark = pytest.mark.slow
+
+
+async def start_cluster(user: User, keys: Sequence[str]) -> None:
+    await user.command("cluster")
+    await user.press(*keys, "enter")
+    await user.wait_until(lambda: not user.workspace.playback.is_booting)
+
+
+@pytest.mark.parametrize(
+    ("keys", "options"),
+    [
+        ((), ClusterOptions()),
+        (("2", "down", "down", "right"), ClusterOptions(nodes=2, qdevice=True)),
+        (("tab", "space"), ClusterOptions(ha=False)),
+        (("up", *"10000", "up", "left", "left"), ClusterOptions(disk=("sd-card",), totem=("token=10000",))),
+    ],
+)
+async def test_cluster_is_that_of_the_command_line(keys: Sequence[str], options: ClusterOptions) -> None:
+    async with drive(open_sandbox(), (80, 24)) as user:
+        previous = user.workspace.session
+        await start_cluster(user, keys)
+        simulation = user.workspace.simulation
+        assert simulation is not previous
+        assert user.app.screen is user.simulator
+        assert (simulation.scenario, simulation.conf) == build_scenario(options)
+
+
+async def test_fields_begin_with_the_options_of_the_current_cluster() -> None:
+    options = ClusterOptions(nodes=4, qdevice=True, ha=False, disk=("250 fsyncs/s",), totem=("token=5000",))
+    async with drive(TotemvizApp(Simulation(*build_scenario(options)))) as user:
+        await start_cluster(user, ())
+        assert user.workspace.simulation.scenario == build_scenario(options)[0]
+
+
+@pytest.mark.parametrize(
+    ("keys", "options"),
+    [
+        ("65", ClusterOptions(nodes=65)),
+        ("two", ClusterOptions(nodes="two")),
+        (("up", *"3s"), ClusterOptions(totem=("token=3s",))),
+        (("up", *"9999999999"), ClusterOptions(totem=("token=9999999999",))),
+    ],
+)
+async def test_error_is_that_of_the_command_line(keys: Sequence[str], options: ClusterOptions) -> None:
+    with pytest.raises(UserError) as error:
+        build_scenario(options)
+    async with drive(open_sandbox(), (80, 24)) as user:
+        previous = user.workspace.session
+        await start_cluster(user, keys)
+        assert str(error.value).lower() in str(user.app.screen.query_one("#error").visual).lower()
+        await user.press("escape")
+        assert user.workspace.session is previous
+
+
+@pytest.mark.parametrize("keys", [("m", "right"), ("right",), ()])
+async def test_previous_run_can_be_resumed(keys: Sequence[str]) -> None:
+    async with drive(open_sandbox()) as user:
+        await user.press(*keys)
+        previous = user.workspace.simulation
+        await start_cluster(user, "2")
+        await user.command("resume")
+        await user.press("enter")
+        await user.wait_until(lambda: len(user.workspace.state.nodes) == 3)
+        resumed = user.workspace.simulation
+        assert len(resumed.world.applied) == len(previous.world.applied)
+        assert resumed.cursor.position == previous.cursor.position
+
+
+async def test_identical_unchanged_runs_share_one_autosave() -> None:
+    async with drive(open_sandbox()) as user:
+        for _ in range(3):
+            await start_cluster(user, ())
+        assert len(list_autosaves()) == 1
+
+
+@pytest.mark.parametrize("size", [(80, 24), (120, 40), (200, 60)], ids=lambda size: f"{size[0]}x{size[1]}")
+async def test_mouse_opens_and_fills_the_dialog(size: tuple[int, int], snapshot: SnapshotAssertion) -> None:
+    async with drive(open_sandbox(), size) as user:
+        await user.click_text("measured")
+        await user.click_text("Off")
+        await user.click_text("◂ NVMe")
+        assert matches(user, snapshot, "dialog")
+        await user.click_text("enter start")
+        simulation = user.workspace.simulation
+        assert simulation.conf.quorum.device
+        assert simulation.scenario.default_disk_profile.name == "network"
+
+
+async def test_header_of_a_recording_or_a_lesson_opens_no_dialog() -> None:
+    async with drive(TotemvizApp(find_recording("corosync-paused").open_session())) as user:
+        await user.click_text("recording")
+        assert not isinstance(user.app.screen, ClusterDialog)
+        user.app.call_later(user.app.action_open_lesson, "four-stages")
+        await user.settle()
+        await user.click(user.app.size.width - 5, 0)
+        assert not isinstance(user.app.screen, ClusterDialog)
