@@ -2,7 +2,6 @@
 
 import pytest
 
-from tests.paths import ROOT
 from tests.tui.harness import drive
 from totemviz.errors import UserError
 from totemviz.lessons.recordings import ExampleRecording, find_recording
@@ -11,10 +10,17 @@ from totemviz.recording.input_files import InputOpener
 from totemviz.session.input_loading import open_session
 from totemviz.session.session import Session
 from totemviz.tui.app import TotemvizApp
+from totemviz.tui.settings import Settings
 from totemviz.tui.simulator.link_status import format_link_status
 from totemviz.tui.widgets.report_dialog import ReportDialog
 from totemviz.units import MS
 from totemviz.views.names import Page
+
+
+def open_logs(name: str) -> Session:
+    """Open the logs of an example recording as if they were the user's own."""
+    with InputOpener() as opener:
+        return open_session(opener.open_inputs(map(str, find_recording(name).directory.glob("*.log"))))
 
 
 @pytest.mark.slow
@@ -38,19 +44,30 @@ async def test_recording_is_two_selections_from_the_start_screen() -> None:
 @pytest.mark.slow
 @pytest.mark.parametrize("is_example", [True, False])
 async def test_keys_of_the_capture_guide_lead_to_the_cluster(is_example: bool) -> None:
-    guide = (ROOT / "assets" / "docs" / "guides" / "capture.md").read_text(encoding="utf-8")
-    assert "If a diagnosis is open, press `Esc`" in guide
-    session = find_recording("hung-disk").open_session()
-    if not is_example:
-        with InputOpener() as opener:
-            session = open_session(opener.open_inputs(map(str, find_recording("hung-disk").directory.glob("*.log"))))
+    session = find_recording("hung-disk").open_session() if is_example else open_logs("hung-disk")
     async with drive(TotemvizApp(on_start=lambda app: app.session_opener.open_session(session))) as user:
         assert isinstance(user.app.screen, ReportDialog) is not is_example
-        if not is_example:
-            await user.press("escape")
         await user.press("1")
         assert user.app.screen is user.simulator
         assert user.simulator.page is Page.CLUSTER
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("key", ["right", "left", "l", "1", "2", "3", "4"])
+async def test_key_closes_the_diagnosis_and_acts_as_it_would_without_it(key: str) -> None:
+    settings = Settings(keys={"step.next": "right,l"})
+    results = []
+    for keys in ((key,), ("escape", key)):
+        session = open_logs("hung-disk")
+        async with drive(TotemvizApp(session, settings)) as user:
+            user.app.call_later(user.app.session_opener.open_session, session)
+            await user.settle()
+            assert isinstance(user.app.screen, ReportDialog)
+            await user.press(*keys)
+            await user.wait_until(lambda user=user: not user.workspace.playback.is_moving)
+            assert user.app.screen is user.simulator
+            results.append((user.simulator.page, session.moment))
+    assert results[0] == results[1]
 
 
 @pytest.mark.slow

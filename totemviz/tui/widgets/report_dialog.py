@@ -13,7 +13,10 @@ from textual.widgets import Static
 
 from totemviz.report.document import Report
 from totemviz.report.renderers import ReportLineType, render_lines_with_roles
+from totemviz.tui.commands.table import COMMANDS
 from totemviz.tui.widgets.dialogs import Dialog, TextDialog
+from totemviz.tui.widgets.messages import CommandRequested
+from totemviz.views.names import VIEWS
 
 _LINE_STYLES = {
     ReportLineType.HEADLINE: "bold",
@@ -21,10 +24,11 @@ _LINE_STYLES = {
     ReportLineType.EVIDENCE: "$frame-title",
 }
 _EVIDENCE_INDENT = " " * 8
+_CLOSING_COMMAND_IDS = ("step.next", "step.back", *(f"view.{view}" for view in VIEWS))
 
 
 class ReportDialog(Dialog[None]):
-    """A dialog with the report of `totemviz explain`.
+    """A dialog with the report of `totemviz explain`. The keys that step or switch views close it, and then act.
 
     Args:
         report: The report to show.
@@ -33,12 +37,15 @@ class ReportDialog(Dialog[None]):
 
     AUTO_FOCUS = "VerticalScroll"
 
-    def action_toggle_size(self) -> None:
-        self.toggle_class("docked")
-
     BINDINGS: ClassVar[list[BindingType]] = [
         Binding("enter,space", "cancel", "Close", show=False),
         Binding("z", "toggle_size", "Resize", show=False),
+        # With the IDs of the simulator's commands, the user's own keys work here too.
+        *(
+            Binding(command.keys, f"close_and_run({command.id!r})", command.title, show=False, id=command.id)
+            for command in COMMANDS
+            if command.id in _CLOSING_COMMAND_IDS
+        ),
     ]
 
     def __init__(self, report: Report, *, docked: bool = False) -> None:
@@ -52,6 +59,13 @@ class ReportDialog(Dialog[None]):
 
     def on_resize(self) -> None:
         self.query_one("#report", Static).update(self._wrap(self.size.width))
+
+    def action_toggle_size(self) -> None:
+        self.toggle_class("docked")
+
+    def action_close_and_run(self, command_id: str) -> None:
+        self.dismiss(None)
+        self.app.post_message(CommandRequested(command_id))
 
     def _wrap(self, screen_width: int) -> Content:
         lines = []
