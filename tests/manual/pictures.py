@@ -24,17 +24,17 @@ from tests.manual.figures.catalog import FIGURES, IMAGES, record_steps, render_f
 from tests.tui.key_recorder import KeyRecorder, record_keys
 from totemviz.api.scenario_builder import READY_TIME, ClusterOptions, build_scenario
 from totemviz.events.events import Event
-from totemviz.events.status import State
 from totemviz.exercises.catalog import ARU, DISCARD, EXERCISES, assemble_solution
 from totemviz.lessons.catalog import find_lesson
 from totemviz.lessons.dials.dial import find_dial
 from totemviz.lessons.dials.experiment import DialExperiment
 from totemviz.lessons.recordings import find_recording
 from totemviz.lessons.schema import Lesson
+from totemviz.lessons.stall.cluster import START_NS
+from totemviz.lessons.stall.run import MAX_FRAME_S
 from totemviz.model.debugger.conditions import compile_condition
 from totemviz.model.steps.sizes import StepSize
-from totemviz.model.steps.step import StepKind
-from totemviz.protocols.totem.effects import MessagesMulticast, PacketDelivered, RetransmitChecked, TokenPassed
+from totemviz.protocols.totem.effects import PacketDelivered, RetransmitChecked, TokenPassed
 from totemviz.session.session import Session
 from totemviz.session.simulation import Simulation
 from totemviz.session.stepper import Stepper
@@ -43,7 +43,7 @@ from totemviz.sim.scenario import HaSpec, Scenario, build_cluster_conf
 from totemviz.sim.world import build_node_infos
 from totemviz.tui.animated_canvas import FRAME_COUNT, AnimatedCanvas
 from totemviz.tui.files.frame_capture import STEP_DURATION_S
-from totemviz.tui.pages.cluster import ClusterView
+from totemviz.tui.headless.idle_wait import wait_until_settled
 from totemviz.units import SECOND
 from totemviz.views.drawing.canvas import Canvas
 from totemviz.views.drawing.transition import Still, Transition
@@ -53,6 +53,11 @@ from totemviz.web.manual import NARROW_SUFFIX
 PHONE_SIZE = (46, 34)
 MOTION_S = 0.64
 """The duration of a transition. It is longer than in the app, because the reader doesn't know when a step begins."""
+
+STALL_AT_NS = START_NS + 3 * SECOND
+STALL_TIME_LAPSE = 2
+"""How many times faster than the live screen its recording plays."""
+VERDICT_S = 8
 
 MAX_STEPS = 40
 """The number of key presses after which a recording gives up."""
@@ -196,33 +201,22 @@ async def show_disks(recorder: KeyRecorder) -> None:
     await recorder.refresh()
 
 
-def is_highlighted(recorder: KeyRecorder, state: State) -> bool:
-    """Return whether the rack marks a state as the change of the current step."""
-    scene = recorder.app.simulator.query_one(ClusterView).scene
-    assert scene is not None
-    return any(node.highlight.kind == state for node in scene.nodes.values())
-
-
-async def show_dominoes(recorder: KeyRecorder) -> None:
-    """Turn the dial until the token times out, open that run, and follow the stall from the disk to the timeout."""
-    experiment = finish_dial("fsync-stall")
-    experiment.select(experiment.dial.file.values.index("1s"))
-    recorder.app.call_later(recorder.app.dials.show, experiment)
-    await recorder.refresh()
-    recorder.capture(1.2)
-    await recorder.step(duration_s=1.2)
-    await recorder.step(duration_s=3.5)
-    await recorder.step("enter", duration_s=2)
-    for _ in range(MAX_STEPS):
-        await recorder.press("right")
-        step = recorder.app.workspace.playback.step
-        assert step is not None
-        # The multicast leads to the fsync, but the other stages of the write would distract from the stall.
-        if step.kind is StepKind.BEGINS or isinstance(get_simulation(recorder).cursor.event.body, MessagesMulticast):
-            recorder.capture(2.2)
-        if is_highlighted(recorder, State.TOKEN_TIMEOUT):
-            return
-    raise AssertionError("The token doesn't time out")
+async def show_stall(recorder: KeyRecorder) -> None:
+    """Stall the disk on the live screen, and let the clock run until the verdict appears."""
+    # The recording advances the run itself, so the screen's own clock must stand still.
+    with patch("totemviz.tui.stall.screen.monotonic", lambda: 0.0):
+        recorder.app.call_later(recorder.app.action_open_stall)
+        await recorder.refresh()
+        run = recorder.app.screen.run
+        run.set_paused(False)
+        while not run.has_ended:
+            if not run.is_stalled and run.now_ns >= STALL_AT_NS:
+                await recorder.press("x")
+            for _ in range(STALL_TIME_LAPSE):
+                run.play(MAX_FRAME_S)
+            recorder.app.screen.redraw()
+            await wait_until_settled(recorder.app)
+            recorder.capture(VERDICT_S if run.has_ended else MAX_FRAME_S)
 
 
 async def show_build(recorder: KeyRecorder) -> None:
@@ -280,8 +274,8 @@ class Picture(NamedTuple):
 
 README_PICTURES = {
     "overview": Picture("A message is sent, dropped, and resent", start_sandbox, show_overview, (92, 28), 3),
+    "stall": Picture("A disk stalls in two clusters", lambda: None, show_stall, (92, 30)),
     "write-path": Picture("A write travels from the client to every disk", start_sandbox, show_write_path, (92, 30), 3),
-    "dominoes": Picture("A disk stall becomes a token timeout", lambda: None, show_dominoes, (92, 30), -3),
     "lesson": Picture(
         "A question about copies that disagree", lambda: find_lesson("the-problem"), show_lesson, (92, 28)
     ),

@@ -9,8 +9,6 @@ import pytest
 from tests.manual.pictures import start_sandbox
 from tests.paths import ROOT
 from tests.tui.harness import drive
-from totemviz.lessons.dials.dial import find_dial
-from totemviz.lessons.dials.experiment import DialExperiment
 from totemviz.lessons.recordings import find_recording
 from totemviz.model.steps.layers import Picture
 from totemviz.protocols.totem.effects import RetransmitChecked
@@ -18,7 +16,6 @@ from totemviz.sim import interventions as do
 from totemviz.tui.app import TotemvizApp
 from totemviz.tui.help_screen import HelpDialog
 from totemviz.tui.widgets.context_menu import ContextMenu
-from totemviz.units import MS
 from totemviz.views.names import Page
 
 SIZE = (80, 24)
@@ -95,14 +92,8 @@ async def test_recording_is_compared_with_a_simulation() -> None:
         assert [run.history.is_simulation for run in runs] == [False, True]
 
 
-async def test_arrows_vary_the_stall_and_enter_opens_its_run() -> None:
-    experiment = DialExperiment(find_dial("fsync-stall"), run_count=1)
-    async with drive(TotemvizApp(on_start=lambda app: app.dials.show(experiment)), SIZE) as user:
-        for key, value in ("right", "100s"), ("left", "1ms"):
-            await user.press(*[key] * len(experiment.results))
-            assert experiment.chain.position.value == value
-        await user.wait_until(lambda: experiment.chain.runs)
-        await user.press("enter")
-        await user.wait_until(lambda: not user.workspace.playback.is_booting)
-        assert user.app.screen is user.simulator
-        assert user.workspace.simulation.world.applied[0].duration == MS
+async def test_x_stalls_the_disk_of_the_live_screen() -> None:
+    async with drive(TotemvizApp(on_start=TotemvizApp.action_open_stall), SIZE) as user:
+        await user.press("x")
+        for cluster in user.app.screen.run.clusters:
+            assert len(cluster.list_stalls()) == 1

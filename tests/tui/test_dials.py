@@ -17,7 +17,7 @@ from totemviz.lessons.dials.text import format_time_left
 from totemviz.sim.host.threads import HostModel
 from totemviz.tui.app import TotemvizApp
 from totemviz.tui.start_screen import StartScreen
-from totemviz.units import SECOND
+from totemviz.units import MS, SECOND
 from totemviz.views.dial.picture import draw_dial
 from totemviz.views.drawing.palette import Tone
 
@@ -150,3 +150,16 @@ async def test_run_of_the_fsync_dial_changes_a_file_and_shows_the_token_leaving(
         assert user.workspace.state.token.status == "held"
         assert user.find("◆")[1] > user.find("create ")[1]
         assert all("cores: 2" in box for box in read_boxes(user, "pmxcfs"))
+
+
+async def test_arrows_vary_the_stall_and_enter_opens_its_run() -> None:
+    experiment = DialExperiment(find_dial("fsync-stall"), run_count=1)
+    async with drive(TotemvizApp(on_start=lambda app: app.dials.show(experiment)), (80, 24)) as user:
+        for key, value in ("right", "100s"), ("left", "1ms"):
+            await user.press(*[key] * len(experiment.results))
+            assert experiment.chain.position.value == value
+        await user.wait_until(lambda: experiment.chain.runs)
+        await user.press("enter")
+        await user.wait_until(lambda: not user.workspace.playback.is_booting)
+        assert user.app.screen is user.simulator
+        assert user.workspace.simulation.world.applied[0].duration == MS
