@@ -101,7 +101,7 @@ def test_events_can_be_listed_and_explained(isolated: totemviz.Run) -> None:
         (lambda run: run.why("node_fenced"), "has no node_fenced event"),
         (lambda run: run.picture("ring"), "no view 'ring'"),
         (lambda run: totemviz.repeat(run, 0), "from 1 to"),
-        (lambda _: totemviz.simulate(totem={"token": "10s"}), "token=10000"),
+        (lambda _: totemviz.simulate(totem={"token": "10s"}), "such as 10000"),
         (lambda _: totemviz.simulate(shift=5), "with a unit"),
         (lambda _: totemviz.simulate(seed="one"), "not a seed"),
         (lambda _: totemviz.simulate(nodes=5, conf=CONF), "^nodes can't be combined with conf"),

@@ -130,4 +130,4 @@ async def test_demo_qualifies_its_title_after_an_intervention_and_can_go_past_it
 async def test_explanation_of_the_article_model_does_not_replace_the_name_of_the_run() -> None:
     session = simulate(1, host_model=HostModel.ARTICLE, title="SD card, during a backup")
     async with drive(TotemvizApp(session), (120, 40)) as user:
-        assert "SD card, during a backup  article model" in user.lines[0]
+        assert "SD card, during a backup ▾  article model" in user.lines[0]
