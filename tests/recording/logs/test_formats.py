@@ -52,6 +52,14 @@ def test_every_format_gives_the_same_entry(form):
     assert abs(entry.time_ns - TIME_NS) < seconds_of_year * SECOND
 
 
+def test_journal_export_can_have_a_binary_message():
+    """The journal exports a message that has control characters, such as color codes, as a binary field."""
+    message = f"\x1b[1m{TEXT}\x1b[0m".encode()
+    fields = f"__REALTIME_TIMESTAMP={TIME_NS // 1000}\n_HOSTNAME=pve1\nSYSLOG_IDENTIFIER=corosync\nMESSAGE\n"
+    [entry] = open_logs(fields.encode() + len(message).to_bytes(8, "little") + message + b"\n\n").logs.iter_lines()
+    assert entry.values == EXPECTED_VALUES
+
+
 @pytest.mark.parametrize("line", [TEXT, f"corosync[2815]: {TEXT}", f"[2815] pve1 corosyncnotice  {TEXT}"])
 def test_fragments_have_no_time(line):
     [entry] = parse_logs(line)

@@ -103,7 +103,7 @@ def read_journal_export(lines: NumberedLines) -> Iterator[tuple[int, SplitLogLin
             continue
         name, equals, value = line.removeprefix("    ").partition("=")
         if binary_field:
-            fields.setdefault(binary_field, line[_BINARY_LENGTH_BYTES:] if equals else value)
+            fields.setdefault(binary_field, line[_BINARY_LENGTH_BYTES:])
             binary_field = ""
         elif equals:
             fields.setdefault(name, value)
