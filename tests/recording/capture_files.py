@@ -24,6 +24,17 @@ EPOCH_S = 1_700_000_000
 Frame: TypeAlias = tuple[float, bytes]
 
 
+def get_udp_payload(frame: bytes) -> bytes:
+    """Return the UDP payload of an Ethernet frame."""
+    return bytes(dpkt.ethernet.Ethernet(frame).data.data.data)
+
+
+def get_node_ids(frame: bytes) -> tuple[int, int]:
+    """Return the (source, target) of an Ethernet frame. A node's ID is the last byte of its IP address."""
+    packet = dpkt.ethernet.Ethernet(frame).data
+    return packet.src[-1], packet.dst[-1]
+
+
 def write_node_capture(timeline: Timeline, node: int, path: Path) -> Path:
     """Write the capture that tcpdump would make on one node of a simulated UDPU cluster.
 

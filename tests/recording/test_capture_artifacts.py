@@ -13,12 +13,12 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from tests.recording.capture_files import Frame, read_frames, write_frames
+from tests.recording.capture_files import Frame, get_node_ids, get_udp_payload, read_frames, write_frames
 from tests.recording.recordings import COLDBOOT, DATA, KNET
 from totemviz.events.timeline import CompressedTimeline, Timeline, TimelineError
 from totemviz.fileio.input_streams import InputWarning
 from totemviz.protocols.totem.effects import TokenIgnored
-from totemviz.protocols.totem.wire import Join
+from totemviz.protocols.totem.wire import ORF_TOKEN, Join, peek_type
 from totemviz.recording.capture_loader import CaptureSummary, Recording, load_recording
 
 ETHERNET_HEADER_SIZE = 14
@@ -87,7 +87,8 @@ def test_real_network_duplicates_are_preserved(tmp_path: Path) -> None:
     expected = 0
     for number, (time_s, frame) in enumerate(read_frames(COLDBOOT[1])):
         frames.append((time_s, frame))
-        if number % 10 == 0 and frame[42 + 3 : 42 + 4] == b"\0" and frame[33] == 2:  # A token to pve2.
+        _, target = get_node_ids(frame)
+        if number % 10 == 0 and peek_type(get_udp_payload(frame)) == ORF_TOKEN and target == 2:
             frames.append((time_s + 2e-6, frame))
             expected += 1
     recording = load_recording([write_frames(tmp_path / "a", frames)])

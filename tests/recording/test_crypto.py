@@ -11,7 +11,14 @@ import lzallright
 import pytest
 import zstandard
 
-from tests.recording.capture_files import KEY, read_frames, write_encrypted_capture, write_frames
+from tests.recording.capture_files import (
+    KEY,
+    get_node_ids,
+    get_udp_payload,
+    read_frames,
+    write_encrypted_capture,
+    write_frames,
+)
 from tests.recording.recordings import COLDBOOT, DATA, KNET, LAB
 from tests.tiers import mark_all_but
 from totemviz.errors import UserError
@@ -156,14 +163,18 @@ def test_invalid_key_file_is_rejected(tmp_path: Path) -> None:
             Keyring.load([path])
 
 
+def is_heartbeat(frame: bytes) -> bool:
+    return knet.peek_type(get_udp_payload(frame)) in knet.HEARTBEAT_TYPES
+
+
 def test_an_address_that_only_answers_pings_belongs_to_its_node(tmp_path: Path) -> None:
     """Node 1 switches to a second link to node 2, while node 2 keeps the first. Both links carry pings."""
     frames = []
     original = read_frames(KNET)
     for number, (time_s, frame) in enumerate(original):
         moved = frame[:28] + b"\x01" + frame[29:32] + b"\x01" + frame[33:]
-        is_ping = frame[43] in (0x81, 0x82)
-        to_second = is_ping or (number > len(original) // 2 and (frame[29], frame[33]) == (1, 2))
+        is_ping = is_heartbeat(frame)
+        to_second = is_ping or (number > len(original) // 2 and get_node_ids(frame) == (1, 2))
         if is_ping or not to_second:
             frames.append((time_s, frame))
         if to_second:
@@ -185,8 +196,8 @@ def test_split_capture_files_are_merged(tmp_path: Path) -> None:
 
     pings = tmp_path / "pings"
     others = tmp_path / "others"
-    write_frames(pings, [frame for frame in read_frames(KNET) if frame[1][43] in (0x81, 0x82)])
-    write_frames(others, [frame for frame in read_frames(KNET) if frame[1][43] not in (0x81, 0x82)])
+    write_frames(pings, [(time_s, frame) for time_s, frame in read_frames(KNET) if is_heartbeat(frame)])
+    write_frames(others, [(time_s, frame) for time_s, frame in read_frames(KNET) if not is_heartbeat(frame)])
     assert encode_events(load_recording([pings, others])) == encode_events(load_recording([KNET]))
 
 

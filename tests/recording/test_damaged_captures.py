@@ -48,7 +48,8 @@ def find_accusations(capture: Path, key: Path) -> set[tuple[State, int]]:
 def test_one_missing_frame_accuses_no_healthy_node(capture: Path, sample, tmp_path: Path, exhaustive: bool) -> None:
     frames = read_frames(capture)
     expected = find_accusations(capture, PAUSED_KEY)
-    for index in range(len(frames)) if exhaustive else sample:
+    indexes = range(len(frames)) if exhaustive else sample
+    for index in indexes:
         path = write_frames(tmp_path / "capture", frames[:index] + frames[index + 1 :])
         assert find_accusations(path, PAUSED_KEY) <= expected, index
 
@@ -66,7 +67,8 @@ def test_every_flipped_bit_is_reported(cipher: str, tmp_path: Path, exhaustive: 
     )
     for index, (time_s, frame) in enumerate(frames):
         bits = range(8 * PAYLOAD_OFFSET, 8 * len(frame))
-        for bit in bits if exhaustive else generator.sample(bits, 6):
+        chosen_bits = bits if exhaustive else generator.sample(bits, 6)
+        for bit in chosen_bits:
             flipped = bytearray(frame)
             flipped[bit // 8] ^= 1 << bit % 8
             path = write_frames(tmp_path / "a", [*frames[:index], (time_s, bytes(flipped)), *frames[index + 1 :]])

@@ -168,7 +168,7 @@ def test_clock_skew_between_captures_is_corrected(wrong: int, ahead_s: tuple[flo
 def test_clock_set_back_during_capture_keeps_frame_order(tmp_path: Path) -> None:
     frames = read_frames(KNET)
     half = len(frames) // 2
-    set_back = [(time_s - 3 * (number >= half), frame) for number, (time_s, frame) in enumerate(frames)]
+    set_back = frames[:half] + [(time_s - 3, frame) for time_s, frame in frames[half:]]
     skewed = load_recording([write_frames(tmp_path / "back", set_back)])
     reference = load_recording([KNET])
     assert list_memberships(skewed, 2) == list_memberships(reference, 2)

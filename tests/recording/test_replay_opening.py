@@ -81,7 +81,9 @@ def test_healthy_capture_opens_on_the_ring_before_its_first_message(node: int) -
 @pytest.mark.parametrize("has_conf", [True, False])
 def test_outcome_names_the_longest_stall_and_only_a_known_timeout(has_conf: bool) -> None:
     directory = SHIPPED / "packet-loss"
-    paths = [directory / "pve3.pcap.gz", directory / "authkey", *[directory / "corosync.conf"] * has_conf]
+    paths = [directory / "pve3.pcap.gz", directory / "authkey"]
+    if has_conf:
+        paths.append(directory / "corosync.conf")
     report = json.loads(run_totemviz("explain", "--json", *paths).stdout)
     for summary in report["summary"], report["outcome"]["summary"]:
         assert "2979 ms" in summary
