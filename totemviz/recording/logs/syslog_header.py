@@ -24,7 +24,7 @@ from __future__ import annotations
 
 import re
 from functools import lru_cache
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
 from totemviz.events.logcatalog.matcher import COROSYNC, PMXCFS, PROGRAMS, might_be_library_message
 from totemviz.recording.logs.timestamps import TIMESTAMP_PATTERN
@@ -57,6 +57,9 @@ class SplitLogLine(NamedTuple):
     text: str = ""
     channel: str = ""
 
+
+_STAMP_FIELD_COUNT: Final = 2
+"""The number of fields at the start of a `SplitLogLine` that describe its timestamp."""
 
 # The headers, and the parts from which they are built
 _LEVELS = "emerg|alert|crit|critical|error|err|warning|warn|notice|info|debug|trace"
@@ -139,8 +142,7 @@ def split_log_line(line: str) -> SplitLogLine | None:
     stamp_format = start.lastgroup or ""
     stamp = start[stamp_format]
     rest = line[start.end() :]
-    _, _, *fields_after_stamp = _split_after_timestamp(rest)
-    parsed = SplitLogLine(stamp_format, stamp, *fields_after_stamp)
+    parsed = SplitLogLine(stamp_format, stamp, *_split_after_timestamp(rest)[_STAMP_FIELD_COUNT:])
     is_from_dmesg = stamp_format in ("boot", "ctime") and not parsed.pid and parsed.process not in PROGRAMS
     if is_from_dmesg:
         return SplitLogLine(stamp_format, stamp, process="kernel", tag="kernel", text=rest, channel="syslog")

@@ -58,8 +58,15 @@ class MessageTable:
 
     def keep(self, rows: Sequence[int]) -> None:
         """Keep only these rows, in this order."""
-        column: MutableSequence[Any]
-        for column in (self.times_ns, self.flow_numbers, self.types, self.data, self.knet_seqs, self.is_duplicate):
+        columns: list[MutableSequence[Any]] = [
+            self.times_ns,
+            self.flow_numbers,
+            self.types,
+            self.data,
+            self.knet_seqs,
+            self.is_duplicate,
+        ]
+        for column in columns:
             values = column[:]
             del column[:]
             column.extend(map(values.__getitem__, rows))
