@@ -190,6 +190,7 @@ def test_real_daemons_have_predicted_quorum(tmp_path: Path) -> None:
         line.split(" ", 1) for line in run_in_namespaces("tests.interop.quorum_probe", tmp_path).splitlines()
     )
     for number, (name, after) in enumerate(cases.values()):
-        trials = {trial.isolated: trial.others_quorate for trial in simulate_failures(after)}
+        results = simulate_failures(after)
+        trials = {trial.isolated: trial.others_quorate for trial in results if not trial.is_qdevice_offline}
         predicted = [trials[gone] for gone in ((), (after.nodes[-1].nodeid,)) if gone in trials]
         assert answers[str(number)] == " ".join(map(str, predicted)), name

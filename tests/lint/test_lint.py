@@ -11,7 +11,8 @@ from tests.lint.lint_cases import DATA, WARNING_CASES, make_conf_text
 from totemviz.lint import fault_tolerance
 from totemviz.lint.fault_tolerance import describe_fault_tolerance
 from totemviz.lint.quorum_rules import calculate_votes
-from totemviz.lint.report import build_lint_report, lint_conf, list_timeouts
+from totemviz.lint.report import build_lint_report, lint_conf
+from totemviz.lint.timeouts import list_timeouts
 from totemviz.protocols.corosync.conf import ConfError, CorosyncConf, parse, parse_leniently, read_text
 from totemviz.report.renderers import render_text
 from totemviz.sim.interventions import CutPower
@@ -63,8 +64,9 @@ def test_report_matches_golden_file(name: str, monkeypatch: pytest.MonkeyPatch, 
     ],
 )
 def test_timeout_value_and_formula(totem: str, name: str, value: int, formula: str) -> None:
-    (actual,) = [timeout[1:] for timeout in list_timeouts(make_conf([1, 1, 1], totem)) if timeout[0] == name]
-    assert (actual[0], actual[1].partition(" (line")[0]) == (value, formula)
+    (actual,) = [timeout for timeout in list_timeouts(make_conf([1, 1, 1], totem)) if timeout.name == name]
+    calculation, _, _ = actual.calculation.partition(" (line")
+    assert (actual.value_ms, calculation) == (value, formula)
 
 
 @pytest.mark.parametrize(
@@ -197,7 +199,8 @@ def test_reported_fault_tolerance_matches_power_cuts() -> None:
         quorate = [is_quorate(conf, *(node.nodeid for node in order[:failed])) for failed in range(len(votes))]
         may_fail = (*quorate, False).index(False) - 1
         arithmetic = calculate_votes(conf)
-        assert arithmetic.may_fail - (arithmetic.total < arithmetic.quorum) == may_fail, (votes, quorum)
+        assert (arithmetic.total >= arithmetic.quorum) == quorate[0], (votes, quorum)
+        assert arithmetic.may_fail == max(may_fail, 0), (votes, quorum)
         text = " ".join(describe_fault_tolerance(conf))
         assert (f"any {'one' if may_fail == 1 else may_fail} of" in text) == (
             may_fail > 0 and "is isolated" not in text

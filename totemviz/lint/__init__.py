@@ -1,7 +1,9 @@
 """The corosync.conf linter.
 
-- `report`: builds the report, including effective timeouts and votes.
+- `report`: builds the report.
+- `timeouts`: calculates the effective timeouts.
 - `general_rules`, `quorum_rules`, and `link_rules`: each rule checks for one common mistake.
+- `conf_queries`: what several rules need to know about the file.
 - `warning`: the result of a rule.
 - `fixes`: suggested edits, which can be both described and applied.
 - `fault_tolerance`: simulates the cluster to find out which failures it survives.

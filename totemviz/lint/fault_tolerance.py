@@ -10,7 +10,7 @@ from collections.abc import Iterable, Iterator, Sequence
 
 import msgspec
 
-from totemviz.lint.general_rules import is_proxmox
+from totemviz.lint.conf_queries import is_proxmox
 from totemviz.lint.quorum_rules import calculate_votes
 from totemviz.protocols.corosync.conf import CorosyncConf
 from totemviz.protocols.corosync.conf_schema import format_alternatives
@@ -19,9 +19,6 @@ from totemviz.sim.interventions import CutLinks, RestoreLinks, SetQdevicePower
 from totemviz.sim.scenario import Scenario, StartSpec
 from totemviz.sim.world import World
 from totemviz.units import MS, SECOND, Duration
-
-QDEVICE_ID = 0
-"""The ID that represents the QDevice in `NodeFailureTrialResult.isolated`."""
 
 MAX_SIMULATION_COST = 30_000
 """The cost above which a simulation would take too long.
@@ -46,20 +43,26 @@ class _BudgetExceededError(Exception):
     """The simulation needs more events than its budget allows."""
 
 
-class NodeFailureTrialResult(msgspec.Struct, frozen=True):
+class TrialResult(msgspec.Struct, frozen=True):
     """The result of a simulation in which some nodes were isolated from the rest: which side had quorum.
 
     Attributes:
-        isolated: The IDs of the isolated nodes, and `QDEVICE_ID` if the QDevice was offline. It is empty for the
-            baseline with all nodes online.
+        isolated: The IDs of the isolated nodes, if any.
         isolated_quorate: Whether the isolated nodes had quorum.
         others_quorate: Whether the remaining nodes had quorum, which would be the same if the isolated nodes had
             failed.
+        is_qdevice_offline: Whether the QDevice was offline too.
     """
 
     isolated: tuple[int, ...]
     isolated_quorate: bool
     others_quorate: bool
+    is_qdevice_offline: bool = False
+
+    @property
+    def is_single_failure(self) -> bool:
+        """Whether one node was isolated, and nothing else failed."""
+        return len(self.isolated) == 1 and not self.is_qdevice_offline
 
 
 def describe_fault_tolerance(conf: CorosyncConf) -> Iterator[str]:
@@ -69,10 +72,10 @@ def describe_fault_tolerance(conf: CorosyncConf) -> Iterator[str]:
     """
     trials = simulate_failures(conf)
     if not conf.has_quorum:
+        read_only = " /etc/pve stays read-only." if is_proxmox(conf) else ""
         yield (
             "The file has no quorum provider, so corosync runs without quorum and every partition continues "
-            f"independently.{' /etc/pve stays read-only.' if is_proxmox(conf) else ''} To enable quorum, add a quorum "
-            "section with 'provider: corosync_votequorum'."
+            f"independently.{read_only} To enable quorum, add a quorum section with 'provider: corosync_votequorum'."
         )
     elif not trials:
         yield from _describe_from_votes(conf)
@@ -95,8 +98,8 @@ def _describe_failure(failed: int, total: int) -> str:
     return f"any one of its {total} nodes fails" if failed == 1 else f"any {failed} of its {total} nodes fail"
 
 
-def _describe_from_trials(names: dict[int, str], trials: Sequence[NodeFailureTrialResult]) -> Iterator[str]:
-    baseline = next(trial for trial in trials if not trial.isolated)
+def _describe_from_trials(names: dict[int, str], trials: Sequence[TrialResult]) -> Iterator[str]:
+    baseline = trials[0]
     if not baseline.others_quorate:
         yield "The cluster is never quorate, because the nodes don't have enough votes even if all are online."
         return
@@ -110,20 +113,19 @@ def _describe_from_trials(names: dict[int, str], trials: Sequence[NodeFailureTri
     yield from _describe_qdevice_failure(trials)
 
 
-def _describe_split_brain(names: dict[int, str], trials: Sequence[NodeFailureTrialResult]) -> str:
-    single_nodes = [names[trial.isolated[0]] for trial in trials if len(trial.isolated) == 1]
+def _describe_split_brain(names: dict[int, str], trials: Sequence[TrialResult]) -> str:
+    single_nodes = [names[trial.isolated[0]] for trial in trials if trial.is_single_failure]
     isolated = format_alternatives(single_nodes) or "half of the cluster"
     return f"If {isolated} is isolated, both partitions are quorate and continue independently (split brain)."
 
 
-def _describe_qdevice_failure(trials: Sequence[NodeFailureTrialResult]) -> Iterator[str]:
-    device = next((trial for trial in trials if trial.isolated == (QDEVICE_ID,)), None)
-    if device and not device.others_quorate:
+def _describe_qdevice_failure(trials: Sequence[TrialResult]) -> Iterator[str]:
+    if any(trial.is_qdevice_offline and not trial.isolated and not trial.others_quorate for trial in trials):
         yield "If the QDevice is offline, the cluster loses quorum even though all nodes are online."
 
 
-def _describe_tolerated_failures(names: dict[int, str], trials: Sequence[NodeFailureTrialResult]) -> Iterator[str]:
-    single = [trial for trial in trials if len(trial.isolated) == 1 and QDEVICE_ID not in trial.isolated]
+def _describe_tolerated_failures(names: dict[int, str], trials: Sequence[TrialResult]) -> Iterator[str]:
+    single = [trial for trial in trials if trial.is_single_failure]
     fatal = [names[trial.isolated[0]] for trial in single if not trial.others_quorate]
     harmless = [names[trial.isolated[0]] for trial in single if trial.others_quorate]
     if not harmless:
@@ -139,17 +141,18 @@ def _describe_tolerated_failures(names: dict[int, str], trials: Sequence[NodeFai
     yield from _describe_even_split(names, trials)
 
 
-def _describe_max_failures(node_count: int, trials: Sequence[NodeFailureTrialResult]) -> str:
-    max_failures = max(
-        len(trial.isolated) for trial in trials if trial.others_quorate and QDEVICE_ID not in trial.isolated
-    )
-    needs_qdevice = any(QDEVICE_ID in trial.isolated[:-1] and not trial.others_quorate for trial in trials)
+def _describe_max_failures(node_count: int, trials: Sequence[TrialResult]) -> str:
+    survived = [trial for trial in trials if trial.others_quorate and not trial.is_qdevice_offline]
+    max_failures = max(len(trial.isolated) for trial in survived)
+    needs_qdevice = any(trial.is_qdevice_offline and trial.isolated and not trial.others_quorate for trial in trials)
     condition = ", as long as the QDevice is online" if needs_qdevice else ""
     return f"The cluster stays quorate if {_describe_failure(max_failures, node_count)}{condition}."
 
 
-def _describe_even_split(names: dict[int, str], trials: Sequence[NodeFailureTrialResult]) -> Iterator[str]:
-    half = next((trial for trial in trials if 2 * len(trial.isolated) == len(names) > 2), None)
+def _describe_even_split(names: dict[int, str], trials: Sequence[TrialResult]) -> Iterator[str]:
+    if len(names) <= 2:
+        return
+    half = next((trial for trial in trials if 2 * len(trial.isolated) == len(names)), None)
     if half and not half.others_quorate:
         if half.isolated_quorate:
             yield f"If the cluster splits in half, the partition with {names[half.isolated[0]]} stays quorate."
@@ -157,7 +160,7 @@ def _describe_even_split(names: dict[int, str], trials: Sequence[NodeFailureTria
             yield "If the cluster splits in half, neither partition is quorate."
 
 
-def simulate_failures(conf: CorosyncConf) -> tuple[NodeFailureTrialResult, ...]:
+def simulate_failures(conf: CorosyncConf) -> tuple[TrialResult, ...]:
     """Simulate the loss of each node, of growing groups of nodes, and of the QDevice.
 
     Each trial says which side had quorum. The first trial is a baseline with all nodes online. The result is
@@ -166,9 +169,8 @@ def simulate_failures(conf: CorosyncConf) -> tuple[NodeFailureTrialResult, ...]:
     # This speeds up the simulation and doesn't affect which side wins.
     fast_quorum = msgspec.structs.replace(conf.quorum, device_timeout_ms=1000)
     conf = msgspec.structs.replace(conf, quorum=fast_quorum)
-    if calculate_votes(conf).total >= _MAX_VOTES:
-        return ()
-    if not conf.has_quorum or len(conf.nodes) ** 3 * _estimate_settle_time_ns(conf) / SECOND > MAX_SIMULATION_COST:
+    cost = len(conf.nodes) ** 3 * _estimate_settle_time_ns(conf) / SECOND
+    if not conf.has_quorum or cost > MAX_SIMULATION_COST or calculate_votes(conf).total >= _MAX_VOTES:
         return ()
     scenario = Scenario(start=StartSpec(pmxcfs_delay=_NEVER))
     try:
@@ -187,51 +189,47 @@ def _estimate_settle_time_ns(conf: CorosyncConf) -> int:
 
 
 class _FailureSimulator:
+    """Runs the trials in a simulated cluster. `settle_ns` is how long it waits after each change."""
+
     def __init__(self, world: World) -> None:
         self.world = world
         self.conf = world.conf
         self.settle_ns = _estimate_settle_time_ns(self.conf)
 
-    def run_trials(self) -> Iterator[NodeFailureTrialResult]:
+    def run_trials(self) -> Iterator[TrialResult]:
         """Yield the result of each trial. All trials run one after another in the same simulation."""
         all_nodes = tuple(self.world.hosts)
         self._wait()
-        yield NodeFailureTrialResult((), False, self._has_quorum(all_nodes))
-        # Only a cluster with a QDevice can survive the loss of more than half of its nodes.
+        yield TrialResult((), False, self._has_quorum(all_nodes))
         order = self._sort_by_importance()
-        group_sizes = range(2, len(order) if self.conf.quorum.device else len(order) // 2 + 1)
-        single_nodes = ((node,) for node in all_nodes if len(order) > 1)
-        trials = [self._isolate(isolated) for isolated in (*single_nodes, *(order[:count] for count in group_sizes))]
+        has_qdevice = bool(self.conf.quorum.device)
+        # Only a cluster with a QDevice can survive the loss of more than half of its nodes.
+        max_group_size = len(order) - 1 if has_qdevice else len(order) // 2
+        groups: list[tuple[int, ...]] = [(node,) for node in all_nodes] if len(all_nodes) > 1 else []
+        groups += [order[:size] for size in range(2, max_group_size + 1)]
+        trials = [self._isolate(group) for group in groups]
         yield from trials
-        if self.conf.quorum.device:
+        if has_qdevice:
             self.world.intervene(SetQdevicePower())
             self._wait()
-            yield NodeFailureTrialResult((QDEVICE_ID,), False, self._has_quorum(all_nodes))
+            yield TrialResult((), False, self._has_quorum(all_nodes), is_qdevice_offline=True)
             max_failures = max((len(trial.isolated) for trial in trials if trial.others_quorate), default=1)
-            yield msgspec.structs.replace(
-                self._isolate(order[:max_failures]), isolated=(QDEVICE_ID, *order[:max_failures])
-            )
+            yield msgspec.structs.replace(self._isolate(order[:max_failures]), is_qdevice_offline=True)
 
     def _sort_by_importance(self) -> tuple[int, ...]:
+        """Return the node IDs, starting with the most votes, and then in the order in which they break a tie."""
         tie_breaker = self.conf.quorum.auto_tie_breaker_node
-        sign = -1 if tie_breaker == "highest" else 1
-        tie_breaker_rank = {int(nodeid): rank for rank, nodeid in enumerate(tie_breaker.split()) if nodeid.isdecimal()}
-        order = sorted(
-            self.conf.nodes,
-            key=lambda node: (
-                -node.votes,
-                tie_breaker_rank.get(node.nodeid, len(tie_breaker_rank)),
-                sign * node.nodeid,
-            ),
-        )
-        return tuple(node.nodeid for node in order)
+        ranks = {int(nodeid): rank for rank, nodeid in enumerate(tie_breaker.split()) if nodeid.isdecimal()}
+        nodes = sorted(self.conf.nodes, key=lambda node: node.nodeid, reverse=tie_breaker == "highest")
+        nodes.sort(key=lambda node: (-node.votes, ranks.get(node.nodeid, len(ranks))))
+        return tuple(node.nodeid for node in nodes)
 
-    def _isolate(self, isolated: tuple[int, ...]) -> NodeFailureTrialResult:
+    def _isolate(self, isolated: tuple[int, ...]) -> TrialResult:
         world = self.world
         others = [node for node in self.world.hosts if node not in isolated]
         world.intervene(CutLinks(nodes=isolated))  # The QDevice stays connected to the remaining nodes.
         self._wait()
-        trial = NodeFailureTrialResult(isolated, self._has_quorum(isolated), self._has_quorum(others))
+        trial = TrialResult(isolated, self._has_quorum(isolated), self._has_quorum(others))
         world.intervene(RestoreLinks())
         self._wait()
         return trial

@@ -30,13 +30,28 @@ class ConfEdit(msgspec.Struct, frozen=True):
     value: str = ""
     replaces: str = ""
 
+    @property
+    def name(self) -> str:
+        """The last part of the key's path, such as `token`."""
+        return self.key.rpartition(".")[2]
+
+
+def suggest_node_id_edits(conf: CorosyncConf) -> list[ConfEdit]:
+    """Return an edit for each node that has no `nodeid`, which sets the ID that was generated for the node."""
+    return [
+        ConfEdit(f"nodelist.node.{index}.nodeid", str(node.nodeid))
+        for index, node in enumerate(conf.nodes)
+        if node.nodeid_generated
+    ]
+
 
 def flatten_edits(edits: Iterable[ConfEdit]) -> dict[str, str]:
     """Return the new value of each key that the edits affect, by its dotted path. A removed key has the value ""."""
     values: dict[str, str] = {}
     for edit in edits:
         if edit.replaces:
-            values[f"{edit.key.rpartition('.')[0]}.{edit.replaces}"] = ""
+            old_key = edit.key.removesuffix(edit.name) + edit.replaces
+            values[old_key] = ""
         values[edit.key] = edit.value
     return values
 
@@ -68,26 +83,28 @@ def can_apply_edits(conf: CorosyncConf, *edits: ConfEdit) -> bool:
 
 def describe_edits(conf: CorosyncConf, edits: Sequence[ConfEdit]) -> str:
     """Describe edits as instructions, such as "Remove `two_node`. Set `quorum_votes: 1` for pve4"."""
-    removed = dict.fromkeys(_describe_key(edit.key) for edit in edits if not edit.value)
+    removed = dict.fromkeys(_describe_key(edit) for edit in edits if not edit.value)
     sentences = [f"Remove {join_with_and(removed)}."] if removed else []
     targets_by_action: defaultdict[str, list[str]] = defaultdict(list)
     for edit in edits:
-        name = edit.key.rpartition(".")[2]
         if edit.replaces:
-            targets_by_action[f"Replace `{edit.replaces}` with `{name}`"] += []
+            targets_by_action.setdefault(f"Replace `{edit.replaces}` with `{edit.name}`", [])
         elif edit.value:
-            targets_by_action[f"Set `{name}: {edit.value}`"] += _describe_target(conf, edit.key)
+            targets_by_action[f"Set `{edit.name}: {edit.value}`"] += _describe_target(conf, edit.key)
     for action, targets in targets_by_action.items():
-        target_text = "every node" if len(targets) == len(conf.nodes) > 1 else join_with_and(targets)
-        sentences.append(f"{action} for {target_text}." if targets else f"{action}.")
+        if not targets:
+            sentences.append(f"{action}.")
+        elif len(targets) > 1 and len(targets) == len(conf.nodes):
+            sentences.append(f"{action} for every node.")
+        else:
+            sentences.append(f"{action} for {join_with_and(targets)}.")
     return " ".join(sentences)
 
 
-def _describe_key(key: str) -> str:
-    name = key.rpartition(".")[2]
-    if name.isdecimal():
+def _describe_key(edit: ConfEdit) -> str:
+    if edit.name.isdecimal():
         return "the interface section for the link that isn't in the nodelist"
-    return "the QDevice" if key == QDEVICE_SECTION else f"`{name}`"
+    return "the QDevice" if edit.key == QDEVICE_SECTION else f"`{edit.name}`"
 
 
 def _describe_target(conf: CorosyncConf, key: str) -> Iterable[str]:

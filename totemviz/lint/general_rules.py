@@ -12,25 +12,16 @@ from collections import Counter
 from collections.abc import Iterator
 from difflib import get_close_matches
 
-from totemviz.lint.fixes import ConfEdit, apply_edits, can_apply_edits, describe_edits
+from totemviz.lint.conf_queries import is_proxmox, list_sections
+from totemviz.lint.fixes import ConfEdit, apply_edits, can_apply_edits, describe_edits, suggest_node_id_edits
+from totemviz.lint.timeouts import WATCHDOG_MS
 from totemviz.lint.warning import LintWarning, make_warning
 from totemviz.protocols.corosync.conf import CONF_SCHEMA, CorosyncConf
 from totemviz.protocols.corosync.conf_parser import ConfSection
-from totemviz.protocols.ha.watchdog_mux import CLIENT_TIMEOUT_S
 from totemviz.protocols.totem.config import DEFAULT_TOKEN_COEFFICIENTS_MS, Transport, get_default_consensus_ms
 
-WATCHDOG_MS = 1000 * CLIENT_TIMEOUT_S
-"""How long a node with active HA resources can fail to renew its lock before it is fenced."""
-
-
-def is_proxmox(conf: CorosyncConf) -> bool:
-    """Return whether Proxmox VE probably wrote the file. Few other tools set `config_version`."""
-    return conf.config_version > 0
-
-
-def list_sections(conf: CorosyncConf, parent: str, name: str) -> list[ConfSection]:
-    """Return the sections called `name` in all top-level sections called `parent`."""
-    return [section for outer in conf.tree.find_sections(parent) for section in outer.find_sections(name)]
+_MIN_SAFE_TOKEN_MS = 3000
+_MIN_TYPO_SIMILARITY = 0.8
 
 
 def check_general_rules(conf: CorosyncConf) -> Iterator[LintWarning]:
@@ -44,38 +35,39 @@ def check_general_rules(conf: CorosyncConf) -> Iterator[LintWarning]:
 
 def _check_watchdog_margin(conf: CorosyncConf) -> LintWarning | None:
     """Check that a new membership forms before the watchdog expires. Until then, no HA lock is renewed."""
-    out_ms = conf.totem.failure_detection_ms
+    removal_ms = conf.totem.failure_detection_ms
     token_ms = conf.totem.token_ms
-    if not is_proxmox(conf) or out_ms + token_ms < WATCHDOG_MS:
+    if not is_proxmox(conf) or _allows_second_attempt(conf):
         return None
-    name = "watchdog" if out_ms >= WATCHDOG_MS else "watchdog.second_try"
     return make_warning(
         conf,
-        name,
-        _find_totem_line(conf, *_TIMEOUT_KEYS),
+        "watchdog" if removal_ms >= WATCHDOG_MS else "watchdog.second_try",
+        _find_totem_line(conf, "token", "token_coefficient", "consensus"),
         *_shorten_timeouts(conf),
-        out=_format_seconds(out_ms),
+        out=_format_seconds(removal_ms),
         token=_format_seconds(token_ms),
     )
 
 
-_TIMEOUT_KEYS = "token", "token_coefficient", "consensus"
+def _allows_second_attempt(conf: CorosyncConf) -> bool:
+    """Return whether a new membership forms before the watchdog expires, even after one more token timeout."""
+    return conf.totem.failure_detection_ms + conf.totem.token_ms < WATCHDOG_MS
 
 
 def _list_timeout_removals(conf: CorosyncConf) -> list[ConfEdit]:
     return [ConfEdit(f"totem.{key}") for key in ("token", "consensus") if conf.tree.get_effective_entry("totem", key)]
 
 
-def _shorten_timeouts(conf: CorosyncConf) -> tuple[ConfEdit, ...]:
+def _shorten_timeouts(conf: CorosyncConf) -> list[ConfEdit]:
     """Return the fewest edits that restore default timeouts so that a second attempt beats the watchdog."""
-    resets = _list_timeout_removals(conf)
-    resets.insert(0, ConfEdit("totem.token_coefficient", str(DEFAULT_TOKEN_COEFFICIENTS_MS.pvecm)))
-    for edits in (*([edit] for edit in resets), resets[1:], resets):
-        if can_apply_edits(conf, *edits):
-            totem = apply_edits(conf, edits, []).totem
-            if totem.failure_detection_ms + totem.token_ms < WATCHDOG_MS:
-                break
-    return tuple(edits)
+    _, proxmox_coefficient_ms = DEFAULT_TOKEN_COEFFICIENTS_MS
+    removals = _list_timeout_removals(conf)
+    all_edits = [ConfEdit("totem.token_coefficient", str(proxmox_coefficient_ms)), *removals]
+    single_edits = [[edit] for edit in all_edits]
+    for edits in (*single_edits, removals):
+        if can_apply_edits(conf, *edits) and _allows_second_attempt(apply_edits(conf, edits, errors=[])):
+            return edits
+    return all_edits
 
 
 def _check_effective_token_timeout(conf: CorosyncConf) -> LintWarning | None:
@@ -91,7 +83,7 @@ def _check_effective_token_timeout(conf: CorosyncConf) -> LintWarning | None:
 
 def _check_short_token(conf: CorosyncConf) -> LintWarning | None:
     token_ms = conf.totem.token_ms
-    if token_ms >= 3000:
+    if token_ms >= _MIN_SAFE_TOKEN_MS:
         return None
     removals = _list_timeout_removals(conf)
     return make_warning(
@@ -117,7 +109,7 @@ def _check_fixed_consensus(conf: CorosyncConf) -> LintWarning | None:
 def _check_redundant_link(conf: CorosyncConf) -> LintWarning | None:
     if len(conf.nodes) < 2 or len(conf.links) > 1:
         return None
-    spare = int(conf.links[0] == 0)
+    spare = 1 if conf.links[0] == 0 else 0
     edits: tuple[ConfEdit, ...] = ()
     fix = "Only the knet transport supports more than one link."
     if conf.transport is Transport.KNET:
@@ -142,11 +134,10 @@ def _add_interface_sections(conf: CorosyncConf, *new_links: int) -> tuple[ConfEd
     If the file has any interface section, `pvecm` requires one for each link (`PVE/Corosync.pm`).
     """
     interfaces = list_sections(conf, "totem", "interface")
-    missing = {*conf.links, *new_links} - {
-        section.get_int("linknumber", section.get_int("ringnumber")) for section in interfaces
-    }
     if not interfaces or not is_proxmox(conf):
         return ()
+    existing = {section.get_int("linknumber", section.get_int("ringnumber")) for section in interfaces}
+    missing = {*conf.links, *new_links} - existing
     numbered = enumerate(sorted(missing), len(interfaces))
     return tuple(ConfEdit(f"totem.interface.{index}.linknumber", str(link)) for index, link in numbered)
 
@@ -167,16 +158,14 @@ def _check_encryption(conf: CorosyncConf) -> LintWarning | None:
     if is_knet and digest != "none":
         return make_warning(conf, "encryption.signed", line, ConfEdit("totem.crypto_cipher", "aes256"), digest=digest)
     reason = _explain_missing_encryption(conf.transport, configured.get("secauth", "off"))
-    key = "Encryption needs the same /etc/corosync/authkey on every node."
-    conflicting = ("crypto_cipher", "crypto_hash") if is_knet else ("crypto_cipher", "crypto_hash", "transport")
-    to_remove = [key for key in conflicting if key in configured]
-    edits = [
-        *(ConfEdit(f"totem.{key}") for key in to_remove),
-        ConfEdit("totem.secauth", "on"),
-        *suggest_node_id_edits(conf),
-    ]
+    edits = [ConfEdit(f"totem.{key}") for key in ("crypto_cipher", "crypto_hash") if key in configured]
+    if not is_knet and "transport" in configured:
+        edits.append(ConfEdit("totem.transport"))
+    edits.append(ConfEdit("totem.secauth", "on"))
+    edits += suggest_node_id_edits(conf)
     name = "encryption.without_knet" if is_proxmox(conf) and not is_knet else "encryption"
-    return make_warning(conf, name, line, *edits, reason=reason, key="" if is_proxmox(conf) else key)
+    key_advice = "" if is_proxmox(conf) else "Encryption needs the same /etc/corosync/authkey on every node."
+    return make_warning(conf, name, line, *edits, reason=reason, key=key_advice)
 
 
 def _explain_missing_encryption(transport: Transport, secauth: str) -> str:
@@ -190,15 +179,7 @@ def _explain_missing_encryption(transport: Transport, secauth: str) -> str:
     return ""
 
 
-def suggest_node_id_edits(conf: CorosyncConf) -> tuple[ConfEdit, ...]:
-    """Return edits that set an explicit `nodeid` for each node that has none.
-
-    Each edit sets the ID that was generated for the node. The tuple is empty if all nodes have an ID.
-    """
-    nodes = enumerate(conf.nodes)
-    return tuple(
-        ConfEdit(f"nodelist.node.{index}.nodeid", str(node.nodeid)) for index, node in nodes if node.nodeid_generated
-    )
+# Misspelled keys
 
 
 def _check_misspelled_keys(conf: CorosyncConf) -> Iterator[LintWarning]:
@@ -211,11 +192,11 @@ def _check_misspelled_keys(conf: CorosyncConf) -> Iterator[LintWarning]:
         for entry in section.entries:
             if entry.key in known or entry.key.startswith("ring"):
                 continue
-            if close := get_close_matches(entry.key, known, 1, 0.8):
-                edit = ConfEdit(f"{path}.{close[0]}", entry.value, entry.key)
-                is_needed = path != "quorum" or close[0] == "provider" or not is_proxmox(conf)
-                if not (is_needed and can_apply_edits(conf, edit)):
-                    edit = ConfEdit(f"{path}.{entry.key}")
+            for intended in get_close_matches(entry.key, known, n=1, cutoff=_MIN_TYPO_SIMILARITY):
+                correction = ConfEdit(f"{path}.{intended}", entry.value, replaces=entry.key)
+                removal = ConfEdit(f"{path}.{entry.key}")
+                is_needed = path != "quorum" or intended == "provider" or not is_proxmox(conf)
+                edit = correction if is_needed and can_apply_edits(conf, correction) else removal
                 name = "misspelt.two_node" if edit.key == "quorum.two_node" else "misspelt"
                 yield make_warning(conf, name, entry.line, edit, key=entry.key)
 
@@ -228,8 +209,11 @@ def _iter_key_sections(conf: CorosyncConf) -> Iterator[tuple[str, ConfSection]]:
             yield name, section
             for inner in section.sections:
                 path = f"{name}.{inner.name}"
-                yield f"{path}.{counts[path]}" if inner.name in ("node", "interface") else path, inner
-                counts[path] += 1
+                if inner.name in ("node", "interface"):
+                    yield f"{path}.{counts[path]}", inner
+                    counts[path] += 1
+                else:
+                    yield path, inner
 
 
 GENERAL_RULES = (

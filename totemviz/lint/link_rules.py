@@ -8,8 +8,8 @@ from ipaddress import IPv4Address, IPv6Address, ip_address, ip_network
 import msgspec
 
 from totemviz.grouping import group_by
-from totemviz.lint.fixes import ConfEdit
-from totemviz.lint.general_rules import is_proxmox, list_sections, suggest_node_id_edits
+from totemviz.lint.conf_queries import is_proxmox, list_sections
+from totemviz.lint.fixes import ConfEdit, suggest_node_id_edits
 from totemviz.lint.warning import LintWarning, make_warning
 from totemviz.protocols.corosync.conf import CorosyncConf, count_address_only_nodes
 from totemviz.protocols.corosync.log_messages import PORT
@@ -79,8 +79,9 @@ def _check_link_priority(conf: CorosyncConf, links: tuple[LinkSettings, ...]) ->
     priorities = {settings.priority for settings in links}
     active = next(settings for settings in links if settings.is_active)
     if len(priorities) > 1 and not all(settings.is_active for settings in links):
-        line = conf.get_interface_section(active.link).get("knet_link_priority")
-        yield make_warning(conf, "link_priority", line.line if line else 0, link=active.link, priority=active.priority)
+        entry = conf.get_interface_section(active.link).get("knet_link_priority")
+        line = entry.line if entry else 0
+        yield make_warning(conf, "link_priority", line, link=active.link, priority=active.priority)
 
 
 def _check_link_numbers(conf: CorosyncConf, links: tuple[LinkSettings, ...]) -> Iterator[LintWarning]:
@@ -139,9 +140,11 @@ def _check_addresses(conf: CorosyncConf, links: tuple[LinkSettings, ...]) -> Ite
 def _check_shared_addresses(conf: CorosyncConf) -> Iterator[LintWarning]:
     owners: dict[str, str] = {}
     for node in conf.nodes:
-        if taken := [address for address in node.addresses if owners.setdefault(address, node.name) != node.name]:
-            other = owners[taken[0]]
-            yield make_warning(conf, "shared_address", node.line, node=node.name, other=other, address=taken[0])
+        for address in node.addresses:
+            owners.setdefault(address, node.name)
+        shared = next((address for address in node.addresses if owners[address] != node.name), None)
+        if shared is not None:
+            yield make_warning(conf, "shared_address", node.line, node=node.name, other=owners[shared], address=shared)
 
 
 def _check_loopback(conf: CorosyncConf) -> Iterator[LintWarning]:
@@ -175,8 +178,13 @@ def _find_network_outlier(conf: CorosyncConf, link: int) -> tuple[str, str] | No
     """Return (name, address) of the only node that is in a different network than all others, or None."""
     index = conf.links.index(link)
     by_network = group_by(conf.nodes, lambda node: _guess_network(node.addresses[index]))
-    fewest, *rest = sorted(by_network.values(), key=len)
-    return (fewest[0].name, fewest[0].addresses[index]) if len(fewest) == len(rest) == 1 < len(rest[0]) else None
+    if len(by_network) != 2:
+        return None
+    minority, majority = sorted(by_network.values(), key=len)
+    if len(minority) != 1 or len(majority) == 1:
+        return None
+    [node] = minority
+    return node.name, node.addresses[index]
 
 
 def _check_names_as_addresses(conf: CorosyncConf) -> Iterator[LintWarning]:
@@ -197,27 +205,23 @@ def _check_duplicate_names(conf: CorosyncConf) -> Iterator[LintWarning]:
 
 def _check_missing_ids(conf: CorosyncConf) -> Iterator[LintWarning]:
     without_id = [node for node in conf.nodes if node.nodeid_generated]
-    if without_id:
-        known = [
-            f"{node.name} gets {int(literal)}"
-            for node in without_id
-            if (literal := _parse_ip_address(node.addresses[0]))
-        ]
-        ids = f" ({', '.join(known)})" if known else ""
-        twice = count_address_only_nodes(conf.tree)
-        values = {"token_ms": conf.totem.token_ms, "count": len(conf.nodes) + twice}
-        name = "nodeid_missing.counted_twice" if twice else "nodeid_missing"
-        yield make_warning(conf, name, without_id[0].line, *suggest_node_id_edits(conf), ids=ids, **values)
+    if not without_id:
+        return
+    addresses = [(node.name, _parse_ip_address(node.addresses[0])) for node in without_id]
+    generated = [f"{name} gets {int(address)}" for name, address in addresses if address]
+    ids = f" ({', '.join(generated)})" if generated else ""
+    counted_twice = count_address_only_nodes(conf.tree)
+    values = {"token_ms": conf.totem.token_ms, "count": len(conf.nodes) + counted_twice}
+    name = "nodeid_missing.counted_twice" if counted_twice else "nodeid_missing"
+    yield make_warning(conf, name, without_id[0].line, *suggest_node_id_edits(conf), ids=ids, **values)
 
 
 def _check_sctp(conf: CorosyncConf, links: tuple[LinkSettings, ...]) -> Iterator[LintWarning]:
-    entries = (
-        conf.get_interface_section(settings.link).get("knet_transport")
-        for settings in links
-        if settings.protocol == "SCTP"
-    )
-    if entry := next(entries, None):
-        yield make_warning(conf, "sctp", entry.line)
+    for settings in links:
+        entry = conf.get_interface_section(settings.link).get("knet_transport")
+        if entry and settings.protocol == "SCTP":
+            yield make_warning(conf, "sctp", entry.line)
+            return
 
 
 def _check_corosync_2_keys(conf: CorosyncConf) -> Iterator[LintWarning]:

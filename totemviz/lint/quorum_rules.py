@@ -3,16 +3,26 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from itertools import takewhile
 
 import msgspec
 
+from totemviz.lint.conf_queries import is_proxmox, list_sections
 from totemviz.lint.fixes import QDEVICE_SECTION, ConfEdit, can_apply_edits, describe_edits
-from totemviz.lint.general_rules import is_proxmox, list_sections
 from totemviz.lint.warning import LintWarning, make_warning
 from totemviz.protocols.corosync.conf import CorosyncConf
 from totemviz.protocols.corosync.conf_parser import ConfSection
 from totemviz.protocols.corosync.vote_table import compute_majority
+
+_REMOVE_TWO_NODE = ConfEdit("quorum.two_node")
+_REMOVE_EXPECTED_VOTES = ConfEdit("quorum.expected_votes")
+_KEYS_INCOMPATIBLE_WITH_QDEVICE = (
+    "two_node",
+    "last_man_standing",
+    "auto_tie_breaker",
+    "allow_downscale",
+    "expected_votes",
+)
+"""Keys to remove when adding a QDevice. `expected_votes` is included because it wouldn't count the new vote."""
 
 
 class VoteSummary(msgspec.Struct, frozen=True):
@@ -37,26 +47,30 @@ class VoteSummary(msgspec.Struct, frozen=True):
 def calculate_votes(conf: CorosyncConf) -> VoteSummary:
     """Calculate the votes and quorum with all nodes online (`votequorum.c: calculate_quorum`)."""
     node_votes = sorted((node.votes for node in conf.nodes), reverse=True)
-    device = conf.quorum.device or 0
-    votes = [*node_votes, 0 if conf.qdevice_fixes else device]
+    device_votes = conf.quorum.device or 0
+    expected = max(conf.expected_votes, sum(node_votes) + device_votes)
+    # A QDevice whose settings need a fix adds to the expected votes, but doesn't vote.
+    votes = node_votes if conf.qdevice_fixes else [*node_votes, device_votes]
     total = sum(votes)
-    expected = max(conf.expected_votes, sum(node_votes) + device)
-    two_node_limit = 2 if conf.quorum.two_node else 0  # With at most this many nodes, one vote is enough.
-    quorum = 1 if len(conf.nodes) <= two_node_limit else compute_majority(expected)
-    remaining_votes = (
-        total if len(node_votes) - failed <= two_node_limit else total - sum(node_votes[:failed])
-        for failed in range(1, len(node_votes))
-    )
+    quorum = 1 if conf.quorum.two_node and len(conf.nodes) <= 2 else compute_majority(expected)
+
+    may_fail = 0
+    for failed in range(1, len(node_votes)):
+        # With `two_node`, the last two nodes need only one vote, so the votes of the failed nodes don't matter.
+        needs_one_vote = conf.quorum.two_node and len(node_votes) - failed <= 2
+        lost_votes = 0 if needs_one_vote else sum(node_votes[:failed])
+        if total - lost_votes < quorum:
+            break
+        may_fail = failed
+    return VoteSummary(total, expected, quorum, may_fail, splits_in_half=_can_split_in_half(votes))
+
+
+def _can_split_in_half(votes: list[int]) -> bool:
     subset_sums = {0}
     for count in votes:
         subset_sums |= {subtotal + count for subtotal in subset_sums}
-    return VoteSummary(
-        total=total,
-        expected=expected,
-        quorum=quorum,
-        may_fail=len([*takewhile(lambda rest: rest >= quorum, remaining_votes)]),
-        splits_in_half=total % 2 == 0 and total // 2 in subset_sums,
-    )
+    half, remainder = divmod(sum(votes), 2)
+    return remainder == 0 and half in subset_sums
 
 
 def check_quorum(conf: CorosyncConf) -> Iterator[LintWarning]:
@@ -70,7 +84,8 @@ def check_quorum(conf: CorosyncConf) -> Iterator[LintWarning]:
 
 def _check_two_node_cluster(conf: CorosyncConf) -> LintWarning | None:
     options = conf.quorum
-    if len(conf.nodes) != 2 or options.device is not None or options.two_node or options.auto_tie_breaker:
+    has_tie_breaker = options.device is not None or options.two_node or options.auto_tie_breaker
+    if len(conf.nodes) != 2 or has_tie_breaker:
         return None
     votes = calculate_votes(conf)
     critical = [node.name for node in conf.nodes if votes.total >= votes.quorum > votes.total - node.votes]
@@ -99,8 +114,9 @@ def _check_two_node_option(conf: CorosyncConf) -> LintWarning | None:
     if not options.two_node or entry is None or len(conf.nodes) < 2:
         return None
     if len(conf.nodes) > 2:
-        waits = "two_node also enables wait_for_all, so a node that boots waits until all nodes are online."
-        waits = waits if options.wait_for_all_implied else ""
+        waits = ""
+        if options.wait_for_all_implied:
+            waits = "two_node also enables wait_for_all, so a node that boots waits until all nodes are online."
         return make_warning(
             conf, "two_node.many", entry.line, _REMOVE_TWO_NODE, count=len(conf.nodes), wait_for_all=waits
         )
@@ -123,18 +139,6 @@ def _check_pair(conf: CorosyncConf, line: int) -> LintWarning:
     return make_warning(conf, "two_node", line, better=better)
 
 
-_REMOVE_TWO_NODE = ConfEdit("quorum.two_node")
-_REMOVE_EXPECTED_VOTES = ConfEdit("quorum.expected_votes")
-_KEYS_INCOMPATIBLE_WITH_QDEVICE = (
-    "two_node",
-    "last_man_standing",
-    "auto_tie_breaker",
-    "allow_downscale",
-    "expected_votes",
-)
-"""Keys to remove when adding a QDevice. `expected_votes` is included because it wouldn't count the new vote."""
-
-
 def _add_qdevice(conf: CorosyncConf) -> tuple[ConfEdit, ...]:
     """Return the edits that add a QDevice as `pvecm qdevice setup` does for an even number of nodes."""
     written = {"model": "net", "votes": "1", "net.host": "ADDRESS", "net.algorithm": "ffsplit"}
@@ -154,13 +158,16 @@ def _reset_node_votes(conf: CorosyncConf) -> tuple[ConfEdit, ...]:
 def _check_even_votes(conf: CorosyncConf) -> LintWarning | None:
     votes = calculate_votes(conf)
     options = conf.quorum
-    if len(conf.nodes) < 3 or not votes.splits_in_half or options.auto_tie_breaker or conf.qdevice_fixes:
-        return None
     nodes = len(conf.nodes)
-    uneven = _reset_node_votes(conf)
-    edits: tuple[ConfEdit, ...] = uneven
-    if uneven and (nodes + (options.device or 0)) % 2:
-        fix = describe_edits(conf, uneven)
+    if nodes < 3 or not votes.splits_in_half:
+        return None
+    if options.auto_tie_breaker or conf.qdevice_fixes:
+        return None
+    vote_resets = _reset_node_votes(conf)
+    total_after_reset = nodes + (options.device or 0)
+    if vote_resets and total_after_reset % 2:
+        edits = vote_resets
+        fix = describe_edits(conf, edits)
         if not (options.device or options.expected_votes):
             fix += f" Any {nodes // 2} of the {nodes} nodes can then fail."
     elif options.device is None:
@@ -182,9 +189,8 @@ def _check_expected_votes(conf: CorosyncConf) -> LintWarning | None:
     values = {"given": int(entry.value), "votes": votes.total, "quorum": votes.quorum}
     if int(entry.value) < votes.total:
         return make_warning(conf, "expected_votes.below", entry.line, _REMOVE_EXPECTED_VOTES, **values)
-    return make_warning(
-        conf, "expected_votes.never" if votes.quorum > votes.total else "expected_votes", entry.line, **values
-    )
+    name = "expected_votes.never" if votes.quorum > votes.total else "expected_votes"
+    return make_warning(conf, name, entry.line, **values)
 
 
 def _check_wait_for_all(conf: CorosyncConf) -> LintWarning | None:
@@ -199,9 +205,8 @@ def _check_last_man_standing(conf: CorosyncConf) -> LintWarning | None:
     if entry is None or not conf.quorum.last_man_standing:
         return None
     if all(node.votes == 1 for node in conf.nodes):
-        return make_warning(
-            conf, "last_man_standing", entry.line, window=f"{conf.quorum.last_man_standing_window_ms / 1000:g}"
-        )
+        window_s = conf.quorum.last_man_standing_window_ms / 1000
+        return make_warning(conf, "last_man_standing", entry.line, window=f"{window_s:g}")
     edits = _reset_node_votes(conf)
     # corosync rejects `auto_tie_breaker` with an odd total unless `wait_for_all` is set.
     if not can_apply_edits(conf, *edits):
@@ -210,25 +215,25 @@ def _check_last_man_standing(conf: CorosyncConf) -> LintWarning | None:
 
 
 def _check_qdevice(conf: CorosyncConf) -> LintWarning | None:
-    device = conf.quorum.device
+    device_votes = conf.quorum.device
     nodes = len(conf.nodes)
     line = _find_qdevice_section(conf).line
-    if device is None and line:
-        return make_warning(conf, "device.without_model", line, *_add_qdevice(conf))
-    if device is None or (nodes == 2 and device == 1):  # This is the setup that a QDevice is designed for.
+    if device_votes is None:
+        has_section = line > 0
+        return make_warning(conf, "device.without_model", line, *_add_qdevice(conf)) if has_section else None
+    if nodes == 2 and device_votes == 1:  # This is the setup that a QDevice is designed for.
         return None
+    removal = ConfEdit(QDEVICE_SECTION)
     one_vote = ConfEdit(f"{QDEVICE_SECTION}.votes", "1")
-    if device == 0:
-        return make_warning(conf, "device.no_vote", line, ConfEdit(QDEVICE_SECTION) if nodes % 2 else one_vote)
+    if device_votes == 0:
+        return make_warning(conf, "device.no_vote", line, removal if nodes % 2 else one_vote)
     votes = calculate_votes(conf)
     if nodes == 1:
-        return make_warning(
-            conf, "device.one_node", line, ConfEdit(QDEVICE_SECTION), votes=votes.total, quorum=votes.quorum
-        )
-    if votes.total - device >= votes.quorum:
-        return _check_optional_qdevice(conf, device, line)
+        return make_warning(conf, "device.one_node", line, removal, votes=votes.total, quorum=votes.quorum)
+    if votes.total - device_votes >= votes.quorum:
+        return _check_optional_qdevice(conf, device_votes, line)
     # With one vote, the real problem is that `expected_votes` is too high.
-    return None if device == 1 else make_warning(conf, "device.decides", line, one_vote)
+    return None if device_votes == 1 else make_warning(conf, "device.decides", line, one_vote)
 
 
 def _check_optional_qdevice(conf: CorosyncConf, device_votes: int, line: int) -> LintWarning | None:
@@ -255,6 +260,7 @@ def _check_qdevice_algorithm(conf: CorosyncConf) -> LintWarning | None:
 
 
 def _find_qdevice_section(conf: CorosyncConf) -> ConfSection:
+    """Return the first `device` section, or an empty one at line 0 if there is none."""
     sections = list_sections(conf, "quorum", "device")
     return sections[0] if sections else ConfSection("device", 0)
 

@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator, Sequence
-from contextlib import suppress
 
 import msgspec
 
@@ -16,32 +15,23 @@ from totemviz.fileio.filetypes import detect_encoding
 from totemviz.fileio.input_streams import InputSource
 from totemviz.formatting import format_count
 from totemviz.grouping import group_by
+from totemviz.lint.conf_queries import is_proxmox
 from totemviz.lint.fault_tolerance import describe_fault_tolerance
 from totemviz.lint.fixes import flatten_edits
-from totemviz.lint.general_rules import WATCHDOG_MS, check_general_rules, is_proxmox
+from totemviz.lint.general_rules import check_general_rules
 from totemviz.lint.link_rules import check_links, list_link_settings
 from totemviz.lint.quorum_rules import VoteSummary, calculate_votes, check_quorum
+from totemviz.lint.timeouts import WATCHDOG_MS, Timeout, calculate_recovery_times_ms, list_timeouts
 from totemviz.lint.warning import LintSeverity, LintWarning
-from totemviz.protocols.corosync.conf import ConfError, CorosyncConf, count_address_only_nodes, parse_leniently
-from totemviz.protocols.totem.config import DEFAULT_TOKEN_COEFFICIENTS_MS, TOTEM_KEYS, TotemConfig, Transport
+from totemviz.protocols.corosync.conf import ConfError, CorosyncConf, parse_leniently
+from totemviz.protocols.totem.config import DEFAULT_TOKEN_COEFFICIENTS_MS
 from totemviz.recording.inputs import read_conf_text
 from totemviz.report.document import Report, ReportItem, ReportSection, make_bullet_section
 from totemviz.report.pve_manual import cite_manual
 
-DEFAULT_PONG_COUNT = 2
 MAX_FORUM_WARNINGS = 4
 """Maximum number of warnings in the abridged report."""
 TABLE_CLUSTER_SIZES = (3, 5, 8, 12, 16, 20, 24, 32)
-_OVERFLOW_NOTE = ", which overflows"
-_FORMULA_INPUT_KEYS = ("token", "token_warning")
-"""Keys whose configured value is an input to a formula rather than the effective value."""
-
-
-def lint_conf(conf: CorosyncConf) -> list[LintWarning]:
-    """Run all lint rules on a configuration and return their warnings, most severe first."""
-    warnings = [*check_general_rules(conf), *check_quorum(conf), *check_links(conf)]
-    return sorted(warnings, key=lambda warning: list(LintSeverity).index(warning.severity))
-
 
 _SECTION_START = re.compile(r"^[ \t\ufeff]*\w+[ \t]*\{", re.MULTILINE)
 _UNCOMMENTED_TEXT = re.compile(r"^[ \t]*[^#\s]", re.MULTILINE)
@@ -49,6 +39,13 @@ _FRAGMENT_NOTE = (
     "The text has no nodelist, so it seems to quote only a part of corosync.conf. The timeouts and the votes depend on "
     "the nodes. To check them, run `totemviz lint FILE` on the whole file."
 )
+_SIMULATION_HINT = "To simulate failures in this cluster, run `totemviz run --conf FILE`."
+
+
+def lint_conf(conf: CorosyncConf) -> list[LintWarning]:
+    """Run all lint rules on a configuration and return their warnings, most severe first."""
+    warnings = [*check_general_rules(conf), *check_quorum(conf), *check_links(conf)]
+    return sorted(warnings, key=lambda warning: list(LintSeverity).index(warning.severity))
 
 
 def lint_file(source: InputSource) -> Report:
@@ -90,10 +87,6 @@ def lint_post(source: InputSource) -> Report:
     return msgspec.structs.replace(report, warnings=(*map(str, source.warnings), note))
 
 
-def _make_finding(kind: str, place: str, text: str) -> dict[str, object]:
-    return {"kind": kind, "nodes": [], "at": place, "text": text}
-
-
 def build_lint_report(conf: CorosyncConf, errors: Sequence[ConfError] = ()) -> Report:
     """Build the report on a corosync.conf.
 
@@ -102,50 +95,37 @@ def build_lint_report(conf: CorosyncConf, errors: Sequence[ConfError] = ()) -> R
         errors: The errors for which corosync would refuse to start.
     """
     warnings = lint_conf(conf)
-    rejections = tuple(_group_errors(errors))
-    votes = calculate_votes(conf)
-    timeouts = tuple(list_timeouts(conf))
-    sizes = {coefficient: _calculate_recovery_times(conf, coefficient) for coefficient in DEFAULT_TOKEN_COEFFICIENTS_MS}
-    answers = [*_summarize_failures(conf)]
-    if rejections:
+    verdicts = list(_summarize_failures(conf))
+    if errors:
         headline = _describe_rejection(warnings)
         warnings = _drop_distracting_warnings(warnings)
     else:
-        headline = " ".join(answers)
+        headline = " ".join(verdicts)
 
-    recommendations = tuple(map(_make_recommendation, warnings))
-    error_section = make_bullet_section("Errors", rejections)
-    if warnings or rejections:
-        edit_section = _make_edit_section(conf, has_errors=bool(rejections))
+    error_section = make_bullet_section("Errors", _group_errors(errors))
+    sections = []
+    if errors:
+        sections += [error_section, make_bullet_section("After you fix the errors", verdicts)]
+    if warnings or errors:
+        recommendations = tuple(map(_make_recommendation, warnings))
+        sections.append(ReportSection("Recommendations", recommendations))
+        sections.append(_make_edit_section(conf, has_errors=bool(errors)))
     else:
-        edit_section = ReportSection("")
         recommendations = (ReportItem("No risky settings were found."),)
+        sections.append(ReportSection("Recommendations", recommendations))
+    if not errors:
+        sections.append(make_bullet_section("Try it", [_SIMULATION_HINT]))
+
+    votes = calculate_votes(conf)
+    timeouts = list(list_timeouts(conf))
+    recovery_times_ms = {
+        coefficient_ms: calculate_recovery_times_ms(conf, coefficient_ms)
+        for coefficient_ms in DEFAULT_TOKEN_COEFFICIENTS_MS
+    }
+    sections += _iter_detail_sections(conf, votes, timeouts, recovery_times_ms)
     return Report(
         headline=headline,
-        sections=(
-            error_section,
-            make_bullet_section("After you fix the errors", answers if rejections else ()),
-            ReportSection("Recommendations", recommendations),
-            edit_section,
-            make_bullet_section(
-                "Try it",
-                () if rejections else ("To simulate failures in this cluster, run `totemviz run --conf FILE`.",),
-            ),
-            make_bullet_section(
-                "Lines that corosync ignores or might misread",
-                (f"line {warning.removeprefix(f'{conf.path}:')}" for warning in conf.warnings),
-            ),
-            ReportSection("Overview", table=tuple(_format_overview(conf))),
-            ReportSection("Links", table=tuple(_format_link_table(conf))),
-            ReportSection("Votes", table=tuple(_format_vote_table(conf, votes)) if conf.has_quorum else ()),
-            ReportSection(
-                "Effective timeouts",
-                table=tuple(f"{key:<22}{ms:>7} ms  {explanation}" for key, ms, explanation in timeouts),
-            ),
-            ReportSection(
-                "Time to remove a failed node, in seconds, by cluster size", table=tuple(_format_recovery_table(sizes))
-            ),
-        ),
+        sections=tuple(sections),
         short_sections=(
             error_section,
             ReportSection("Recommendations", recommendations[:MAX_FORUM_WARNINGS]),
@@ -153,10 +133,10 @@ def build_lint_report(conf: CorosyncConf, errors: Sequence[ConfError] = ()) -> R
         json_fields={
             "headline": headline,
             "findings": _list_findings(errors, warnings),
-            "verdicts": answers,
-            "timeouts_ms": {name: ms for name, ms, _ in timeouts},
+            "verdicts": verdicts,
+            "timeouts_ms": {timeout.name: timeout.value_ms for timeout in timeouts},
             "dead_node_out_ms": conf.totem.failure_detection_ms,
-            "dead_node_out_ms_by_coefficient_and_size": sizes,
+            "dead_node_out_ms_by_coefficient_and_size": recovery_times_ms,
             "quorum": msgspec.to_builtins(votes),
         },
         host_names=tuple(node.name for node in conf.nodes),
@@ -182,6 +162,10 @@ def _drop_distracting_warnings(warnings: Sequence[LintWarning]) -> list[LintWarn
 def _make_recommendation(warning: LintWarning) -> ReportItem:
     text = f"line {warning.line}: {warning.text}" if warning.line else warning.text
     return ReportItem(text, f"{warning.severity}:")
+
+
+def _make_finding(kind: str, place: str, text: str) -> dict[str, object]:
+    return {"kind": kind, "nodes": [], "at": place, "text": text}
 
 
 def _list_findings(errors: Sequence[ConfError], warnings: Sequence[LintWarning]) -> list[dict[str, object]]:
@@ -232,76 +216,28 @@ def _group_errors(errors: Sequence[ConfError]) -> Iterator[str]:
             yield f"lines {', '.join(str(error.line) for error in group)}: {reason}"
 
 
-def list_timeouts(conf: CorosyncConf) -> Iterator[tuple[str, int, str]]:
-    """Yield each timeout that results from a corosync.conf, in the order in which corosync calculates them.
-
-    Yields:
-        A tuple of (name, milliseconds, calculation), such as `("consensus", 3600, "1.2 x 3000")`.
-    """
-    totem = conf.totem
-    nodes = len(conf.nodes) + count_address_only_nodes(conf.tree)
-    token = totem.token_ms
-    explanation = f"{totem.token_base_ms} + ({nodes} - 2) x {totem.token_coefficient_ms}"
-    explanation = explanation if nodes > 2 else "no coefficient with 1 or 2 nodes"
-    if totem.has_token_overflow:
-        explanation += _OVERFLOW_NOTE
-    warning_note = _OVERFLOW_NOTE if totem.token_warning_ms < token * totem.token_warning_percent // 100 else ""
-    consensus_note = _OVERFLOW_NOTE if totem.consensus_ms < int(token * 1.2) else ""
-    computed = {
-        "token": (token, explanation if 0 in conf.links else "no coefficient without ring0_addr"),
-        "token_warning": (totem.token_warning_ms, f"{totem.token_warning_percent} % of {token}{warning_note}"),
-        "token_retransmit": (
-            totem.token_retransmit_ms,
-            f"{token} / ({totem.token_retransmits_before_loss_const} + 0.2)",
-        ),
-        "hold": (totem.hold_ms, f"0.8 x {totem.token_retransmit_ms} - 10"),
-        "join": (totem.join_ms, "default"),
-        "consensus": (totem.consensus_ms, f"1.2 x {token}{consensus_note}"),
-    }
-    for key, (ms, formula) in computed.items():
-        entry = conf.tree.get_effective_entry("totem", key)
-        if entry is None or (int(entry.value) == 0 and TOTEM_KEYS[key].zero_is_default):
-            yield key, ms, formula
-        else:
-            yield key, ms, f"{formula if key in _FORMULA_INPUT_KEYS else 'as set'} (line {entry.line})"
-    if conf.transport is Transport.KNET:
-        yield from _iter_link_timeouts(conf)
-    watchdog = f"; the watchdog expires at {WATCHDOG_MS}" if is_proxmox(conf) else ""
-    yield "failed node removed", totem.failure_detection_ms, f"{token} + {totem.consensus_ms}{watchdog}"
+def _iter_detail_sections(
+    conf: CorosyncConf, votes: VoteSummary, timeouts: list[Timeout], recovery_times_ms: dict[int, dict[int, int]]
+) -> Iterator[ReportSection]:
+    """Yield the sections that follow the advice. `recovery_times_ms` is by token coefficient, and then by size."""
+    ignored_lines = ("line " + warning.removeprefix(f"{conf.path}:") for warning in conf.warnings)
+    yield make_bullet_section("Lines that corosync ignores or might misread", ignored_lines)
+    yield ReportSection("Overview", table=tuple(_format_overview(conf)))
+    yield ReportSection("Links", table=tuple(_format_link_table(conf)))
+    if conf.has_quorum:
+        yield ReportSection("Votes", table=tuple(_format_vote_table(conf, votes)))
+    timeout_table = tuple(f"{name:<22}{value_ms:>7} ms  {calculation}" for name, value_ms, calculation in timeouts)
+    yield ReportSection("Effective timeouts", table=timeout_table)
+    recovery_table = tuple(_format_recovery_table(recovery_times_ms))
+    yield ReportSection("Time to remove a failed node, in seconds, by cluster size", table=recovery_table)
 
 
-def _iter_link_timeouts(conf: CorosyncConf) -> Iterator[tuple[str, int, str]]:
-    token = conf.totem.token_ms
-    for link in conf.links:
-        keys = {entry.key: entry for entry in conf.get_interface_section(link).entries if entry.value.strip("+0")}
-        pongs = int(keys["knet_pong_count"].value) if "knet_pong_count" in keys else DEFAULT_PONG_COUNT
-        if entry := keys.get("knet_ping_timeout"):
-            yield f"link {link} is down after", int(entry.value), f"as set (line {entry.line})"
-        else:
-            yield f"link {link} is down after", token // pongs, f"{token} / {pongs}"
-
-
-def _calculate_recovery_times(conf: CorosyncConf, coefficient: int) -> dict[int, int]:
-    """Return token plus consensus in milliseconds for 3 to 32 nodes, by node count.
-
-    All other settings come from the file. Sizes that corosync would reject are left out.
-    """
-    configured = {key: int(entry.value) for key in TOTEM_KEYS if (entry := conf.tree.get_effective_entry("totem", key))}
-    times_ms = {}
-    for nodes in range(3, 33):
-        with suppress(ValueError):
-            times_ms[nodes] = TotemConfig.derive(
-                nodes, configured | {"token_coefficient": coefficient}
-            ).failure_detection_ms
-    return times_ms
-
-
-def _format_recovery_table(sizes: dict[int, dict[int, int]]) -> Iterator[str]:
+def _format_recovery_table(recovery_times_ms: dict[int, dict[int, int]]) -> Iterator[str]:
     yield f"{'nodes':<22}" + "".join(f"{nodes:>6}" for nodes in TABLE_CLUSTER_SIZES)
-    for coefficient, times_ms in sizes.items():
+    for coefficient, times_ms in recovery_times_ms.items():
         times = (f"{times_ms[nodes] / 1000:.1f}" if nodes in times_ms else "-" for nodes in TABLE_CLUSTER_SIZES)
         yield f"token_coefficient {coefficient:<4}" + "".join(f" {time:>5}" for time in times)
-    if any(ms >= WATCHDOG_MS for times_ms in sizes.values() for ms in times_ms.values()):
+    if any(ms >= WATCHDOG_MS for times_ms in recovery_times_ms.values() for ms in times_ms.values()):
         yield f"At {WATCHDOG_MS // 1000} s or more, nodes with active HA are fenced before the cluster recovers."
 
 
@@ -326,11 +262,12 @@ def _format_link_table(conf: CorosyncConf) -> Iterator[str]:
 
 
 def _format_vote_table(conf: CorosyncConf, votes: VoteSummary) -> Iterator[str]:
-    device = [("-", "QDevice", conf.quorum.device)] if conf.quorum.device is not None else []
-    voters = [
-        *((f"node {'?' if node.nodeid_generated else node.nodeid}", node.name, node.votes) for node in conf.nodes),
-        *device,
-    ]
+    voters = []
+    for node in conf.nodes:
+        nodeid = "?" if node.nodeid_generated else node.nodeid
+        voters.append((f"node {nodeid}", node.name, node.votes))
+    if conf.quorum.device is not None:
+        voters.append(("-", "QDevice", conf.quorum.device))
     width = max(len(name) for _, name, _ in voters)
     for label, name, count in voters:
         yield f"{label:<11} {name:<{width}}{count:>5}"

@@ -1,0 +1,102 @@
+"""The timeouts that result from a corosync.conf, with the calculations that corosync uses."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import suppress
+from typing import NamedTuple
+
+from totemviz.lint.conf_queries import is_proxmox
+from totemviz.protocols.corosync.conf import CorosyncConf, count_address_only_nodes
+from totemviz.protocols.ha.watchdog_mux import CLIENT_TIMEOUT_S
+from totemviz.protocols.totem.config import TOTEM_KEYS, TotemConfig, Transport
+
+WATCHDOG_MS = 1000 * CLIENT_TIMEOUT_S
+"""How long a node with active HA resources can fail to renew its lock before it is fenced."""
+
+DEFAULT_PONG_COUNT = 2
+_OVERFLOW_NOTE = ", which overflows"
+_FORMULA_INPUT_KEYS = ("token", "token_warning")
+"""Keys whose configured value is an input to a formula rather than the effective value."""
+
+
+class Timeout(NamedTuple):
+    """An effective timeout and its calculation, such as `Timeout("consensus", 3600, "1.2 x 3000")`."""
+
+    name: str
+    value_ms: int
+    calculation: str
+
+
+def list_timeouts(conf: CorosyncConf) -> Iterator[Timeout]:
+    """Yield each timeout that results from a corosync.conf, in the order in which corosync calculates them."""
+    for timeout in _iter_totem_timeouts(conf):
+        entry = conf.tree.get_effective_entry("totem", timeout.name)
+        if entry is None or (int(entry.value) == 0 and TOTEM_KEYS[timeout.name].zero_is_default):
+            yield timeout
+        else:
+            calculation = timeout.calculation if timeout.name in _FORMULA_INPUT_KEYS else "as set"
+            yield timeout._replace(calculation=f"{calculation} (line {entry.line})")
+    if conf.transport is Transport.KNET:
+        yield from _iter_link_timeouts(conf)
+    totem = conf.totem
+    watchdog = f"; the watchdog expires at {WATCHDOG_MS}" if is_proxmox(conf) else ""
+    calculation = f"{totem.token_ms} + {totem.consensus_ms}{watchdog}"
+    yield Timeout("failed node removed", totem.failure_detection_ms, calculation)
+
+
+def _iter_totem_timeouts(conf: CorosyncConf) -> Iterator[Timeout]:
+    """Yield the timeouts of the totem section, each with the formula that applies unless the file sets it."""
+    totem = conf.totem
+    token_ms = totem.token_ms
+    yield Timeout("token", token_ms, _explain_token(conf))
+
+    percent = totem.token_warning_percent
+    overflow = _OVERFLOW_NOTE if totem.token_warning_ms < token_ms * percent // 100 else ""
+    yield Timeout("token_warning", totem.token_warning_ms, f"{percent} % of {token_ms}{overflow}")
+
+    retransmits = totem.token_retransmits_before_loss_const
+    yield Timeout("token_retransmit", totem.token_retransmit_ms, f"{token_ms} / ({retransmits} + 0.2)")
+    yield Timeout("hold", totem.hold_ms, f"0.8 x {totem.token_retransmit_ms} - 10")
+    yield Timeout("join", totem.join_ms, "default")
+
+    overflow = _OVERFLOW_NOTE if totem.consensus_ms < int(token_ms * 1.2) else ""
+    yield Timeout("consensus", totem.consensus_ms, f"1.2 x {token_ms}{overflow}")
+
+
+def _explain_token(conf: CorosyncConf) -> str:
+    totem = conf.totem
+    if 0 not in conf.links:
+        return "no coefficient without ring0_addr"
+    nodes = len(conf.nodes) + count_address_only_nodes(conf.tree)
+    overflow = _OVERFLOW_NOTE if totem.has_token_overflow else ""
+    if nodes <= 2:
+        return f"no coefficient with 1 or 2 nodes{overflow}"
+    return f"{totem.token_base_ms} + ({nodes} - 2) x {totem.token_coefficient_ms}{overflow}"
+
+
+def _iter_link_timeouts(conf: CorosyncConf) -> Iterator[Timeout]:
+    token_ms = conf.totem.token_ms
+    for link in conf.links:
+        name = f"link {link} is down after"
+        # A value of 0 selects the default.
+        entries = {entry.key: entry for entry in conf.get_interface_section(link).entries if entry.value.strip("+0")}
+        pongs = int(entries["knet_pong_count"].value) if "knet_pong_count" in entries else DEFAULT_PONG_COUNT
+        if entry := entries.get("knet_ping_timeout"):
+            yield Timeout(name, int(entry.value), f"as set (line {entry.line})")
+        else:
+            yield Timeout(name, token_ms // pongs, f"{token_ms} / {pongs}")
+
+
+def calculate_recovery_times_ms(conf: CorosyncConf, coefficient_ms: int) -> dict[int, int]:
+    """Return token plus consensus for 3 to 32 nodes, by node count.
+
+    All other settings come from the file. Sizes that corosync would reject are left out.
+    """
+    settings = {key: int(entry.value) for key in TOTEM_KEYS if (entry := conf.tree.get_effective_entry("totem", key))}
+    settings["token_coefficient"] = coefficient_ms
+    times_ms = {}
+    for nodes in range(3, 33):
+        with suppress(ValueError):
+            times_ms[nodes] = TotemConfig.derive(nodes, settings).failure_detection_ms
+    return times_ms
