@@ -22,7 +22,7 @@ def format_elapsed(time_ns: int) -> str:
 
     Times on the screen have one decimal place, so 40.99 s counts as 41 s. Otherwise, the time is rounded down.
     """
-    return f"{round(time_ns, -8) // SECOND} s"
+    return format_seconds(round(time_ns, -8))  # This rounds to a tenth of a second.
 
 
 def format_duration(time_ns: int) -> str:
@@ -69,8 +69,9 @@ def format_time_ago(time_ns: int) -> str:
 
 def format_virtual_time(time_ns: int) -> str:
     """Format a virtual time as seconds with microsecond precision, such as `12.345 678`."""
-    micros = time_ns // 1000
-    return f"{micros // 1_000_000}.{micros // 1000 % 1000:03} {micros % 1000:03}"
+    seconds, fraction_us = divmod(time_ns // US, 1_000_000)
+    milliseconds, microseconds = divmod(fraction_us, 1000)
+    return f"{seconds}.{milliseconds:03} {microseconds:03}"
 
 
 def format_time_of_day(at_ns: int) -> str:
@@ -80,11 +81,10 @@ def format_time_of_day(at_ns: int) -> str:
 
 def format_clock_skew(ahead_ns: int) -> str:
     """Describe how far a wall clock is off, such as `is 5 min ahead`, `is 2 s behind` (negative), or `is correct`."""
-    return (
-        f"is {format_round_duration(abs(ahead_ns))} {'ahead' if ahead_ns > 0 else 'behind'}"
-        if ahead_ns
-        else "is correct"
-    )
+    if not ahead_ns:
+        return "is correct"
+    direction = "ahead" if ahead_ns > 0 else "behind"
+    return f"is {format_round_duration(abs(ahead_ns))} {direction}"
 
 
 def format_round_duration(time_ns: int) -> str:

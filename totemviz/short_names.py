@@ -15,6 +15,7 @@ def shorten_names(names: Collection[str], width: int) -> dict[str, str]:
     if max(map(len, names), default=0) <= width:
         return dict(zip(names, names, strict=True))
     stems = _remove_common_ending(names, width)
+    # Try to keep the end of each name, then the start, and then some of both.
     for head in (0, width - 1, (width - 1) // 2):
         forms = {name: name if len(name) <= width else _cut(stems[name], width, head) for name in names}
         if len(set(forms.values())) == len(forms):
@@ -26,10 +27,12 @@ def _remove_common_ending(names: Collection[str], width: int) -> dict[str, str]:
     """Map each name to a form without the suffix that all long names share, such as their domain."""
     long_names = [name for name in names if len(name) > width]
     ending = _find_common_ending(long_names)
-    words = re.search(r"\.(?![\d.]*$).*", ending)  # Don't treat the end of an IP address as a domain.
-    if words is None and len(long_names) > 1:
-        words = re.search(r"[-_]\D*$", ending)
-    return {name: name.removesuffix(words[0]) or name if words else name for name in names}
+    suffix = re.search(r"\.(?![\d.]*$).*", ending)  # Don't treat the end of an IP address as a domain.
+    if suffix is None and len(long_names) > 1:
+        suffix = re.search(r"[-_]\D*$", ending)
+    if suffix is None:
+        return {name: name for name in names}
+    return {name: name.removesuffix(suffix[0]) or name for name in names}
 
 
 def _find_common_ending(names: Collection[str]) -> str:

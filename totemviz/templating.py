@@ -103,8 +103,11 @@ class TemplateEngine:
     def _environment(self) -> Environment:
         from jinja2 import Environment, FunctionLoader, StrictUndefined, pass_context  # noqa: PLC0415
 
-        environment = Environment(undefined=StrictUndefined, finalize=self.finalize and pass_context(self.finalize))
-        environment.loader = self.load_include and FunctionLoader(self.load_include)
+        environment = Environment(undefined=StrictUndefined)
+        if self.finalize is not None:
+            environment.finalize = pass_context(self.finalize)
+        if self.load_include is not None:
+            environment.loader = FunctionLoader(self.load_include)
         environment.filters.update(self.filters)
         environment.filters.update({name: pass_context(function) for name, function in self.context_filters.items()})
         environment.globals = dict(self.globals)

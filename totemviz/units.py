@@ -1,4 +1,4 @@
-"""Parsing and formatting of durations such as `50us`, `250ms`, `6s`, and `2min`.
+"""Parsing and formatting of durations such as `50us`, `250ms`, `6s`, and `2min`, and parsing of times of day.
 
 All durations are stored as integer nanoseconds.
 """
@@ -63,8 +63,9 @@ def parse_time_of_day(text: str) -> int:
 
     The text isn't validated, so match it against `TIME_OF_DAY_PATTERN` first.
     """
-    hours, minutes, seconds = (*text.split(":"), "0")[:3]
-    return (int(hours) * 60 + int(minutes)) * 60 * SECOND + round(float(seconds) * SECOND)
+    hours, _, rest = text.partition(":")
+    minutes, _, seconds = rest.partition(":")
+    return (int(hours) * 60 + int(minutes)) * 60 * SECOND + round(float(seconds or 0) * SECOND)
 
 
 class SignedDuration(Duration):
@@ -77,6 +78,7 @@ class SignedDuration(Duration):
         Raises:
             ValueError: The text isn't a duration. The message shows the expected format.
         """
-        sign, digits = re.fullmatch(r"\s*([+-]?)(.*)", text, re.DOTALL).groups()  # type: ignore[union-attr] # always matches
-        length = Duration.parse(digits)
-        return cls(-length if sign == "-" else length)
+        text = text.lstrip()
+        if text.startswith("-"):
+            return cls(-Duration.parse(text.removeprefix("-")))
+        return cls(Duration.parse(text.removeprefix("+")))

@@ -1,9 +1,10 @@
-"""Atomic file writes."""
+"""Atomic file writes, and early checks that an output file can be written."""
 
 from __future__ import annotations
 
 import errno
 import os
+import stat
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
@@ -40,20 +41,23 @@ def write_atomic(path: Path, content: str | bytes | Iterable[bytes], *, private:
     Raises:
         OSError: The write failed. The error names `path`, and the old file is unchanged.
     """
-    chunks = [content.encode()] if isinstance(content, str) else [content] if isinstance(content, bytes) else content
+    if isinstance(content, str):
+        content = content.encode()
+    chunks = [content] if isinstance(content, bytes) else content
     if path.exists() and not path.is_file():
         with add_path_to_errors(path), path.open("wb") as file:
             file.writelines(chunks)
         return
     target = Path(os.path.realpath(path))
     temporary = target.with_name(f".{os.urandom(8).hex()}{PARTIAL_SUFFIX}")
+    permissions = 0o600 if private else 0o666
     try:
-        with open(os.open(temporary, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600 if private else 0o666), "wb") as file:
+        with open(os.open(temporary, os.O_WRONLY | os.O_CREAT | os.O_EXCL, permissions), "wb") as file:
             file.writelines(chunks)
             file.flush()
             os.fsync(file.fileno())
         if target.exists() and not private:
-            temporary.chmod(target.stat().st_mode & 0o7777)
+            temporary.chmod(stat.S_IMODE(target.stat().st_mode))
         temporary.replace(target)
     except BaseException as error:
         with suppress(OSError):

@@ -28,6 +28,8 @@ _CODEC_BY_MAGIC = {
     b"(\xb5/\xfd": "zstandard",
     b'\x04"M\x18': "lz4.frame",
 }
+_BUFFER_BYTES = 64 * 1024
+_MAX_READ_BYTES = 1024 * 1024
 # No event is this long. The limit keeps a decompression bomb from using all memory.
 _MAX_LINE_BYTES = 128 * 1024 * 1024
 
@@ -99,13 +101,15 @@ class _ZstdReader:
     def read1(self, size: int) -> bytes:
         """Return up to `size` decompressed bytes, or raise `EOFError` if the input ends inside a frame."""
         while not (data := self._output.read(size)):
-            chunk = (self._frame.eof and self._frame.unused_data) or self._compressed.read1(self._CHUNK_BYTES)
-            if self._frame.eof:
+            if self._frame.eof:  # Another frame might follow.
+                chunk = self._frame.unused_data or self._compressed.read1(self._CHUNK_BYTES)
                 if not chunk:
                     break
                 self._frame = self._decompressor.decompressobj()
-            elif not chunk:
-                raise EOFError("the compressed data is truncated")
+            else:
+                chunk = self._compressed.read1(self._CHUNK_BYTES)
+                if not chunk:
+                    raise EOFError("the compressed data is truncated")
             self._output = io.BytesIO(self._frame.decompress(chunk))
         return data
 
@@ -206,11 +210,12 @@ class InputSource:
             self._raw = io.BytesIO(self.content)
         else:
             self._raw = io.FileIO(os.dup(0) if self.path == STDIN else self.path)
-        file: io.BufferedReader[Any] = io.BufferedReader(self._raw, 1 << 16)
-        if codec := next((codec for magic, codec in _CODEC_BY_MAGIC.items() if file.peek().startswith(magic)), None):
-            # Some codecs are optional. Without them, the file is detected as `FileType.COMPRESSED`.
-            with suppress(ModuleNotFoundError):
-                return io.BufferedReader(_DecompressingReader(file, codec), 1 << 16)
+        file: io.BufferedReader[Any] = io.BufferedReader(self._raw, _BUFFER_BYTES)
+        for magic, codec in _CODEC_BY_MAGIC.items():
+            if file.peek().startswith(magic):
+                # Some codecs are optional. Without them, the file is detected as `FileType.COMPRESSED`.
+                with suppress(ModuleNotFoundError):
+                    return io.BufferedReader(_DecompressingReader(file, codec), _BUFFER_BYTES)
         return file
 
     def __enter__(self) -> InputSource:
@@ -240,7 +245,7 @@ class InputSource:
         chunks = []
         remaining = size
         try:
-            while remaining > 0 and (chunk := self.file.read1(min(remaining, 1 << 20))):
+            while remaining > 0 and (chunk := self.file.read1(min(remaining, _MAX_READ_BYTES))):
                 chunks.append(chunk)
                 remaining -= len(chunk)
         except DecompressionError:
@@ -249,7 +254,7 @@ class InputSource:
         if self._can_reopen:
             self.close()
         else:
-            self.file = io.BufferedReader(_PrefixedReader(start, self.file), 1 << 16)
+            self.file = io.BufferedReader(_PrefixedReader(start, self.file), _BUFFER_BYTES)
         return start
 
     def record_decompression_error(self) -> None:
@@ -283,4 +288,4 @@ class InputSource:
         if self._raw is not None:
             self._raw.close()
             self._raw = None
-            vars(self).pop("file", None)
+            vars(self).pop("file", None)  # This clears the cached property, so the next access reopens the file.

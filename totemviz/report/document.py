@@ -70,8 +70,8 @@ class Report(msgspec.Struct, frozen=True, kw_only=True):
         If `short` is true and the report has `short_sections`, those are used instead of `sections`.
         """
         warnings = ReportSection("", tuple(ReportItem(f"Warning: {text}") for text in self.warnings))
-        sections = (warnings, *((short and self.short_sections) or self.sections))
-        return (section for section in sections if section.items or section.table)
+        sections = self.short_sections if short and self.short_sections else self.sections
+        return (section for section in (warnings, *sections) if section.items or section.table)
 
 
 def make_bullet_section(title: str, texts: Iterable[str], key: str = "") -> ReportSection:

@@ -10,7 +10,7 @@ from textwrap import TextWrapper
 from typing import Any
 
 from totemviz.formatting import wrap_around
-from totemviz.report.document import Report, ReportSection
+from totemviz.report.document import Report, ReportItem, ReportSection
 
 DEFAULT_WIDTH = 80
 _UNBREAKABLE = re.compile(r"`[^`]+`|← [\d, ]+")
@@ -43,11 +43,17 @@ def render_lines_with_roles(report: Report, width: int = DEFAULT_WIDTH) -> Itera
         if section.title:
             yield ReportLineType.TITLE, section.title
         for item in section.items:
-            prefix = "" if section.is_prose else f"  {item.prefix} " if item.prefix else "  "
+            prefix = _format_text_prefix(section, item)
             yield from ((ReportLineType.BODY, line) for line in _wrap_item(item.text, width, prefix))
             yield from ((ReportLineType.EVIDENCE, f"      {line}") for line in item.lines)
         role = ReportLineType.EVIDENCE if section.is_evidence else ReportLineType.BODY
         yield from ((role, f"  {line}") for line in section.table)
+
+
+def _format_text_prefix(section: ReportSection, item: ReportItem) -> str:
+    if section.is_prose:
+        return ""
+    return f"  {item.prefix} " if item.prefix else "  "
 
 
 def _wrap_item(text: str, width: int, prefix: str) -> Iterator[str]:
@@ -55,7 +61,9 @@ def _wrap_item(text: str, width: int, prefix: str) -> Iterator[str]:
     indent = "    " if prefix.endswith(": ") else " " * len(prefix)  # Severities differ in length.
     for index, block in enumerate(text.split("\n")):
         number = _STEP_NUMBER.match(block)
-        yield from _wrap_text(block, width, indent if index else prefix, indent + " " * (number.end() if number else 0))
+        number_width = number.end() if number else 0
+        first_indent = prefix if index == 0 else indent
+        yield from _wrap_text(block, width, first_indent, indent + " " * number_width)
 
 
 def _wrap_text(text: str, width: int, prefix: str = "", indent: str = "") -> list[str]:
@@ -71,28 +79,38 @@ def render_markdown(report: Report) -> Iterator[str]:
     """
     yield report.headline if report.short_sections else f"**{report.headline}**"
     for section in report.iter_sections(short=True):
-        yield from ("", f"**{section.title}**", "") if section.title else ("",)
-        follows_block = False
+        yield ""
+        if section.title:
+            yield f"**{section.title}**"
+            yield ""
+        follows_code_block = False
         for item in section.items:
-            if follows_block:
+            if follows_code_block:
                 yield ""
-            bullet = "" if section.is_prose else f"- {item.prefix} " if item.prefix.strip("-") else "- "
-            yield from _render_markdown_item(item.text, bullet)
-            if follows_block := bool(item.lines):
+            yield from _render_markdown_item(item.text, _format_markdown_bullet(section, item))
+            if item.lines:
                 yield ""
                 yield from _render_code_block(item.lines, "  ")
+            follows_code_block = bool(item.lines)
         if section.table:
             yield from _render_code_block(section.table, "")
+
+
+def _format_markdown_bullet(section: ReportSection, item: ReportItem) -> str:
+    if section.is_prose:
+        return ""
+    return "- " if item.prefix in ("", "-") else f"- {item.prefix} "
 
 
 def _render_markdown_item(text: str, bullet: str) -> Iterator[str]:
     """Yield the paragraphs and steps of an item, with a blank line between any two that aren't both steps."""
     blocks = text.split("\n")
+    indent = "  " if bullet else ""
     yield f"{bullet}{blocks[0]}"
     for previous, block in pairwise(blocks):
         if not (_STEP_NUMBER.match(previous) and _STEP_NUMBER.match(block)):
             yield ""
-        yield f"{'  ' if bullet else ''}{block}"
+        yield f"{indent}{block}"
 
 
 def _render_code_block(lines: Iterable[str], indent: str) -> Iterator[str]:
@@ -111,4 +129,5 @@ def render_json(report: Report) -> dict[str, Any]:
 
 
 def _list_texts(section: ReportSection) -> list[str]:
-    return [*("\n".join((item.text, *item.lines)) for item in section.items), *section.table]
+    item_texts = ["\n".join((item.text, *item.lines)) for item in section.items]
+    return [*item_texts, *section.table]
