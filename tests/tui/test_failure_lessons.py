@@ -157,7 +157,7 @@ async def test_hint_suggests_an_undo_if_an_extra_write_has_made_the_task_impossi
             pass
         await user.press("h")
         assert run.is_at_task(1)
-        assert "undo" in user.text
+        assert "undo that action." in " ".join(user.text.split())
 
 
 @pytest.mark.slow

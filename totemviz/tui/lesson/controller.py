@@ -361,7 +361,7 @@ class LessonController:
     def _report_solution(self, index: int) -> None:
         """Suggest an undo if the solution didn't complete the task of the step at `index`."""
         undo = self.workspace.keymap.describe("undo")
-        notice = f"An earlier action might prevent this task from completing. Press {undo} to undo it."
+        notice = f"An earlier action might prevent this task from completing. Press {undo} to undo that action."
         self.workspace.show_notice(notice if self.run.is_at_task(index) else "")
 
     def toggle_free_play(self) -> None:
