@@ -190,6 +190,13 @@ class BrowserUser:
             if done_text not in self.page.inner_text("#lesson"):
                 self._activate_and_wait(button)
 
+    def advance_lesson_to(self, target: Any) -> None:
+        """Press the button of each open task until the locator `target` is visible. No question may come first."""
+        deadline_s = time.monotonic() + LESSON_TIMEOUT_S
+        while not target.is_visible():
+            assert time.monotonic() < deadline_s, self.visible_text
+            self._activate_and_wait(self.page.locator(f"{OPEN_TASK_SELECTOR} [data-key]").first)
+
     def _activate_and_wait(self, button: Any) -> None:
         """Press a button and wait until the page has changed and settled. Speed up playback if the task offers that."""
         from playwright.sync_api import Error

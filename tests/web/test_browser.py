@@ -51,6 +51,11 @@ WATCH_TOKEN_JS = f"""() => {{
         for (const {{ index }} of line.matchAll(/◆(?! token)/g)) tokenPlaces.add(`${{index}} ${{row}}`);
     }}));
 }}"""
+MEASURE_TAP_HEIGHT_JS = """button => {
+    const { x, width } = button.getBoundingClientRect();
+    const rows = Array.from({ length: innerHeight }, (_, y) => document.elementFromPoint(x + width / 2, y));
+    return rows.filter(element => element === button).length;
+}"""
 FETCH_CACHED_RELEASE_JS = """async () => {
     const [release] = (await (await caches.match(".")).text()).match(/totemviz-\\w+/);
     return (await fetch(`${release}/pyodide.asm.wasm`)).ok;
@@ -175,9 +180,24 @@ def test_small_phone_has_buttons_to_drop_a_packet_and_to_switch_the_picture(site
         page.tap("#toolbar >> text=Ring/rack")
         page.tap("#toolbar >> text=Send message")
         user.wait_for_text("Step or Play/pause")
-        page.tap("#toolbar >> text=Drop packet")
+        page.tap("#toolbar >> text=Packet")
         page.tap("#dialog >> text=Drop it")
         user.wait_for_text("✕")
+
+
+def test_three_tasks_leave_room_for_the_buttons_below_them_on_a_small_phone(site: Path) -> None:
+    with open_site(site, (390, 664)) as user:
+        page = user.page
+        page.goto("#lesson=the-problem")
+        page.wait_for_selector(".running")
+        packet_button = page.locator("#lesson .task [data-key=d]")
+        user.advance_lesson_to(packet_button)
+        panel = page.locator("#lesson").bounding_box()
+        row = page.locator("#lesson > p:last-child").bounding_box()
+        assert row["y"] + row["height"] <= panel["y"] + panel["height"]
+        check_buttons_fit_a_finger(user, "#lesson > p:last-child")
+        assert packet_button.inner_text() == "Packet"
+        assert packet_button.evaluate(MEASURE_TAP_HEIGHT_JS) >= MIN_TAP_SIZE_PX
 
 
 def test_start_screen_links_to_the_exercises(site: Path) -> None:

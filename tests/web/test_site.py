@@ -154,7 +154,7 @@ async def test_texts_name_buttons_and_taps_on_a_touch_screen(monkeypatch: pytest
         await user.settle()
         lesson = render_page_state(app)["lesson"]
         assert "Tap that packet" in lesson
-        assert '<button data-key="d">Drop packet</button>' in lesson
+        assert '<button data-key="d">Packet</button>' in lesson
 
 
 @pytest.mark.slow

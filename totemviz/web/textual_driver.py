@@ -49,7 +49,7 @@ TOUCH_BUTTONS = {
     "step.next": "Step",
     "play": "Play/pause",
     "send": "Send message",
-    "packets": "Drop packet",
+    "packets": "Packet",
     "subject": "Ring/rack",
     "write": "Write file",
     "fault": "Inject fault",
