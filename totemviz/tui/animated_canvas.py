@@ -14,18 +14,22 @@ from totemviz.views.drawing.transition import Still, Transition
 
 TRANSITION_S = 0.4
 FRAME_COUNT = 16
+"""The number of frames between two finished pictures."""
 
 MIN_STEP_INTERVAL_S = 0.15
 """The minimum time between animated steps. Faster steps, such as those from a held key, aren't animated."""
 
 
 class AnimatedCanvas(CanvasWidget):
-    """A picture whose sprites slide to their new places when its run moves forward. Subclasses implement `draw_still`.
+    """A picture whose sprites slide to their new places when its run moves forward.
+
+    Subclasses implement `draw_still`, which draws only the finished picture. This class compares that picture with the
+    previous one, and draws the frames in between. Any key or click ends the animation.
 
     Attributes:
-        still: The final picture of the animation.
+        still: The latest finished picture, at which the animation ends.
         transition: The animation that is running, or None.
-        frame: The progress of that animation, from 0 to `FRAME_COUNT`.
+        frame: The progress of that animation, which Textual's animator moves from 0 to `FRAME_COUNT`.
     """
 
     app: BaseApp
@@ -51,7 +55,12 @@ class AnimatedCanvas(CanvasWidget):
         self.still = Still(Canvas(0, 0))
 
     def request_redraw(self) -> None:
+        """Draw a new finished picture, because what the widget shows has changed."""
         self._is_still_current = False
+        super().request_redraw()
+
+    def _request_frame(self) -> None:
+        """Draw the next frame of the animation, but keep the finished picture."""
         super().request_redraw()
 
     def _finish_transition(self, event: events.Event) -> None:
@@ -64,36 +73,46 @@ class AnimatedCanvas(CanvasWidget):
     def watch_frame(self, old: float, new: float) -> None:
         if new == FRAME_COUNT:
             self.transition = None
-            super().request_redraw()
+            self._request_frame()
         elif int(new) > int(old) and self.app.throttle.admit_optional_frame():
-            super().request_redraw()
+            self._request_frame()
 
     def create_canvas(self, width: int, height: int) -> Canvas:
         before = self.still
-        if not self._is_still_current or (before.canvas.width, before.canvas.height) != (width, height):
+        is_resized = (before.canvas.width, before.canvas.height) != (width, height)
+        if is_resized or not self._is_still_current:
             self._is_still_current = True
             self.still = self.draw_still(width, height)
             self._update_transition(before, self.still)
-        if self.transition:
-            return self.transition.draw(self.still.canvas, (int(self.frame) + 1) / (FRAME_COUNT + 1))
-        return self.still.canvas
+        if not self.transition:
+            return self.still.canvas
+        # The fraction is never 0 or 1, because those are the two finished pictures.
+        fraction = (int(self.frame) + 1) / (FRAME_COUNT + 1)
+        return self.transition.draw(self.still.canvas, fraction)
 
     def _update_transition(self, before: Still, after: Still) -> None:
+        """Start, keep, or cancel the animation after a new finished picture has been drawn."""
         if not after.follows(before):
             self.transition = None
-        elif after.event_id == before.event_id or self.app.animation_level != "full":
             return
-        elif not after.is_time_lapse:
-            interval_s = monotonic() - self._stepped_at_s
-            self._stepped_at_s += interval_s
-            self._start_transition(before, interval_s)
-        elif not self.transition:  # During a time lapse, let the current transition finish first.
-            self._start_transition(before, monotonic() - self._stepped_at_s)
+        if after.event_id == before.event_id or self.app.animation_level != "full":
+            return
+        if after.is_time_lapse and self.transition:
+            return  # A time lapse changes the picture all the time, so each animation is allowed to finish.
 
-    def _start_transition(self, before: Still, interval_s: float) -> None:
-        """Start a new transition. It lasts at most `interval_s`, which is how long the previous step lasted."""
-        self.transition = Transition(before, self.still) if interval_s >= MIN_STEP_INTERVAL_S else None
-        if self.transition:
+        now_s = monotonic()
+        since_last_step_s = now_s - self._stepped_at_s
+        if not after.is_time_lapse:
+            self._stepped_at_s = now_s
+        if since_last_step_s < MIN_STEP_INTERVAL_S:
+            self.transition = None
+        else:
+            # If the user keeps this pace, the animation ends before the next step.
+            self._start_transition(Transition(before, after), min(TRANSITION_S, since_last_step_s))
+
+    def _start_transition(self, transition: Transition, duration_s: float) -> None:
+        self.transition = transition
+        if transition:  # It is false if no sprite has moved.
             self.frame = 0
             self.app.throttle.measure_round_trip()
-            self.animate("frame", FRAME_COUNT, duration=min(TRANSITION_S, interval_s), easing="linear")
+            self.animate("frame", FRAME_COUNT, duration=duration_s, easing="linear")

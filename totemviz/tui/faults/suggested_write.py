@@ -12,6 +12,8 @@ from totemviz.protocols.pmxcfs.vmlist import parse_guest_path
 from totemviz.sim.interventions import WriteFile, WriteInPlace
 
 MAX_CONTENT_BYTES = 200
+"""The size of the largest file that is changed."""
+
 FIRST_VMID = 100
 
 _INCREMENTS = {"cores": 2, "memory": 2048}
@@ -24,23 +26,46 @@ def suggest_write(state: ClusterState, nodeid: int) -> WriteInPlace | WriteFile:
     If the watched file has no such value, another guest's file is changed. If no guest exists, the write creates one.
     If `nodeid` is 0, the first node on which pmxcfs is running is used.
     """
-    nodeid = nodeid or min(state.files.replicas or state.nodes)
-    source = nodeid if nodeid in state.files.replicas else min(state.files.replicas, default=0)
-    entries = state.files.replicas[source].entries if source else {}
+    replicas = state.files.replicas  # Only the nodes on which pmxcfs is running have one.
+    nodeid = nodeid or min(replicas or state.nodes)
+    if not replicas:
+        return _create_guest(state, nodeid, guest_paths=[])
+
+    source_nodeid = nodeid if nodeid in replicas else min(replicas)
+    entries = replicas[source_nodeid].entries
+    guest_paths = sorted(path for path in entries if parse_guest_path(path))
+    watched_path = find_watched_path(state, source_nodeid)
+    candidates = [watched_path, *guest_paths] if watched_path else guest_paths
+    for path in candidates:
+        content = entries[path].data.decode(errors="replace")
+        if _is_short_text(content) and (changed := _increase_setting(state, content)):
+            return WriteInPlace(node=nodeid, path=path, content=changed)
+    return _create_guest(state, nodeid, guest_paths)
+
+
+def _is_short_text(content: str) -> bool:
+    return len(content) <= MAX_CONTENT_BYTES and content.isascii() and content.replace("\n", "").isprintable()
+
+
+def _increase_setting(state: ClusterState, content: str) -> str | None:
+    """Return a file's content with a higher value for the watched setting, or None if the file lacks that setting."""
     watched = find_watched_line(state)
     key = watched.key if watched and watched.key in _INCREMENTS else FIRST_KEY
-    line = re.compile(rf"^{key}: (\d{{1,9}})$", re.MULTILINE)
-    guest_paths = sorted(filter(parse_guest_path, entries))
-    for path in filter(None, (find_watched_path(state, source), *guest_paths)):
-        content = entries[path].data.decode(errors="replace")
-        is_plain = len(content) <= MAX_CONTENT_BYTES and content.isascii() and content.replace("\n", "").isprintable()
-        if is_plain and line.search(content):
-            # A pending or lost write might have used a higher value, which this write must not repeat.
-            earlier = (write.content.decode(errors="replace") for write in state.writes.values())
-            highest = max(map(int, line.findall("\n".join((content, *earlier)))))
-            changed = line.sub(f"{key}: {highest + _INCREMENTS[key]}", content, count=1)
-            return WriteInPlace(node=nodeid, path=path, content=changed)
-    used_names = {basename(path) for path in (*guest_paths, *(write.path for write in state.writes.values()))}
-    name = next(f"{vmid}.conf" for vmid in count(FIRST_VMID) if f"{vmid}.conf" not in used_names)
+    setting = re.compile(rf"^{key}: (\d{{1,9}})$", re.MULTILINE)
+    used_values = setting.findall(content)
+    if not used_values:
+        return None
+    # A pending or lost write might have used a higher value, which this write must not repeat.
+    for write in state.writes.values():
+        used_values += setting.findall(write.content.decode(errors="replace"))
+    new_value = max(map(int, used_values)) + _INCREMENTS[key]
+    return setting.sub(f"{key}: {new_value}", content, count=1)
+
+
+def _create_guest(state: ClusterState, nodeid: int, guest_paths: list[str]) -> WriteFile:
+    """Return a write that creates a VM with the lowest VMID that no guest and no earlier write has used."""
+    written_paths = [write.path for write in state.writes.values()]
+    used_names = {basename(path) for path in guest_paths + written_paths}
+    vmid = next(vmid for vmid in count(FIRST_VMID) if f"{vmid}.conf" not in used_names)
     cores = _INCREMENTS["cores"] * (len(state.writes) + 1)
-    return WriteFile(node=nodeid, path=f"qemu-server/{name}", content=f"cores: {cores}\nmemory: 2048\n")
+    return WriteFile(node=nodeid, path=f"qemu-server/{vmid}.conf", content=f"cores: {cores}\nmemory: 2048\n")
