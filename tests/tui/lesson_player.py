@@ -48,10 +48,12 @@ async def answer_question(user: User) -> None:
     """Guess a prediction, or give the right answer to a question that must be answered correctly."""
     run = user.workspace.lesson
     question = run.question
-    if run.phase is Phase.PREDICT:
-        numbers = range(len(question.choices)) if question.is_ordering else [0 if question.choices else 10**9]
-    else:
+    if run.phase is not Phase.PREDICT:
         numbers = choose_answers(run, True)
+    elif question.is_ordering:
+        numbers = range(len(question.choices))
+    else:
+        numbers = [0] if question.choices else [10**9]
     if question.choices:
         await user.press(*(CHOICE_KEYS[number] for number in numbers))
     else:

@@ -17,7 +17,10 @@ from totemviz.protocols.totem.states import GATHER, OPERATIONAL
 from totemviz.tui.app import TotemvizApp
 from totemviz.units import SECOND
 
-A, B, C, D = 1, 2, 3, 4
+A = 1
+B = 2
+C = 3
+D = 4
 SIZES = pytest.mark.parametrize("size", [(80, 24), (120, 40)], ids="{0[0]}x{0[1]}".format)
 
 

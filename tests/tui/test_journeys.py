@@ -124,7 +124,7 @@ def list_journeys():
 
 @pytest.mark.parametrize("path", list(list_journeys()))
 async def test_journey(path: Path, update_snapshots: bool, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(playback, "MAX_UNPLAYED_WAIT_NS", 3600 * SECOND)
+    monkeypatch.setattr(playback, "MAX_SKIPPED_WAIT_NS", 3600 * SECOND)
     lines = parse_story(path.read_text(encoding="utf-8"))
     source, *commands = (line for line in lines if line.words)
     faults = list(takewhile(lambda line: line.words[0] == "fault", commands))

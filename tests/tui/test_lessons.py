@@ -130,7 +130,8 @@ async def test_first_track_needs_no_hints_mentions_only_what_is_visible_and_fits
             else:
                 await finish_phase(user)
         clock.read()
-        clock.other_s += SUMMARY_S if name == FIRST_TRACK[-1] else 0
+        if name == FIRST_TRACK[-1]:
+            clock.other_s += SUMMARY_S
         assert clock.minutes <= run.lesson.minutes
         assert len(run.lesson.steps) <= MAX_STEPS
 
@@ -149,7 +150,8 @@ async def test_every_summary_fits_without_scrolling(size: tuple[int, int]) -> No
             user.simulator._place_step_heading(panel)
             await user.settle()
             assert lesson.summary[:20] in user.text
-            too_long += [lesson.name] if panel.can_scroll else []
+            if panel.can_scroll:
+                too_long.append(lesson.name)
         assert too_long == []
 
 

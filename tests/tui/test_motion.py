@@ -126,7 +126,8 @@ async def test_last_frame_is_the_still_picture_during_a_fault(viewer: Viewer, fa
         slides = 0
         for _ in range(12):
             *earlier, last = await viewer.watch("right")
-            slides += bool(earlier)
+            if earlier:
+                slides += 1
             assert not picture.transition
             picture.request_redraw()
             await user.settle()

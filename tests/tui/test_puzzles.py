@@ -26,7 +26,7 @@ from totemviz.tui.app import TotemvizApp
 from totemviz.tui.commands.table import Keymap
 from totemviz.tui.pages.cluster import ClusterView
 from totemviz.tui.puzzle import screen as puzzle_screen
-from totemviz.tui.puzzle.text import VERB_KEYS, build_puzzle_text
+from totemviz.tui.puzzle.text import VERB_BUTTONS, build_puzzle_text
 from totemviz.units import SECOND, US, Duration
 from totemviz.web.html_panels import render_page_state
 
@@ -45,7 +45,7 @@ async def solve(user: User, name: str, start_key: str = "enter") -> None:
             await user.press("enter")
             continue
         number = [(target.cue, target.node) for target in game.targets].index((move.cue, move.node)) + 1
-        await user.press(str(number) if move.cue.is_packet else move.node.lower(), VERB_KEYS[move.verb][0])
+        await user.press(str(number) if move.cue.is_packet else move.node.lower(), VERB_BUTTONS[move.verb].key)
     assert game.review.moment is game.damage
     await user.press("enter")
     assert game.attack.verdict.text in user.text

@@ -71,7 +71,8 @@ async def test_simulator(size: tuple[int, int], snapshot: SnapshotAssertion) -> 
     async with drive(TotemvizApp(session), size) as user:
         for name, keys in {"cluster": "1", "sequence": "3", "details": "4", "faults": "xx", "help": "?"}.items():
             await user.press(*keys)
-            changed += [] if matches(user, snapshot, name) else [user.text]
+            if not matches(user, snapshot, name):
+                changed.append(user.text)
             await user.press(*["escape"] * (len(user.app.screen_stack) - 1), "1")
     assert not changed, "\n".join(changed)
 

@@ -84,7 +84,7 @@ async def test_down_key_of_the_timeline_simulates_the_next_step() -> None:
 
 
 async def test_lap_that_includes_a_wait_ends_where_it_began(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(playback, "MAX_UNPLAYED_WAIT_NS", MS)
+    monkeypatch.setattr(playback, "MAX_SKIPPED_WAIT_NS", MS)
     async with drive(open_sandbox(), (80, 24)) as user:
         user.workspace.playback.step_size = StepSize.LAP
         node = user.workspace.state.visit.node

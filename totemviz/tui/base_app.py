@@ -45,6 +45,10 @@ class BaseApp(App[None]):
 
     It delivers input in order, escapes control characters in all output, and skips frames if the terminal can't keep
     up. The constructor takes the user's `Settings`.
+
+    Attributes:
+        terminal: Textual's driver for the terminal, or None until the app has started.
+        input_signal: Published just before a key or a click is handled.
     """
 
     # Textual's text selection crashes on a click at a widget that has just been removed, such as an expired
@@ -58,7 +62,6 @@ class BaseApp(App[None]):
         self.throttle = FrameThrottle(self, self._write_to_terminal)
         self.input_queue = InputQueue(self)
         self.input_signal: Signal[events.Event] = Signal(self, "input")
-        """Published just before a key or a click is handled."""
         if not settings.animations:
             self.animation_level = "none"
         self.error_console = create_error_console()
@@ -169,7 +172,8 @@ class BaseApp(App[None]):
             self.input_signal.publish(event)
             if isinstance(event, events.Paste):
                 screen = self.screen
-                if isinstance(screen, PromptDialog) and screen.accepts_multiline and len(event.text.splitlines()) > 1:
+                is_multiline = len(event.text.splitlines()) > 1
+                if is_multiline and isinstance(screen, PromptDialog) and screen.accepts_multiline:
                     screen.submit(event.text)
                     return
                 event = events.Paste(self._limit_paste(event.text))

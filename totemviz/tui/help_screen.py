@@ -52,6 +52,8 @@ SYMBOLS = (
 KEY_COLUMN_WIDTH = 36
 MIN_TERM_WIDTH = 6
 MAX_WIDTH = 84
+CHROME_WIDTH = 7
+"""The columns of the dialog that its text can't use."""
 
 
 class HelpSection(NamedTuple):
@@ -72,10 +74,22 @@ def describe_screen(screen: Screen[Any]) -> HelpSection | None:
     return HelpSection("This screen", [("Overview", screen.HELP), *keys])
 
 
+def _list_key_sections(keymap: Keymap) -> list[HelpSection]:
+    """Return a section for each group of commands that has keys."""
+    sections = []
+    for group in CommandGroup:
+        entries = [(each.key_label, each.title) for each in keymap.values() if each.keys and each.group is group]
+        entries += [(key.lower(), title) for key, title in keymap.list_other_keys(group)]
+        if entries:
+            sections.append(HelpSection(group.value, entries))
+    return sections
+
+
 def _draw_section(section: HelpSection, width: int) -> Iterator[Content]:
     """Yield the lines of a section. The terms form a column, or headings if the screen is narrow."""
     yield Content.styled(section.heading, "bold $accent")
-    indent = min(max(MIN_TERM_WIDTH, *(cell_len(term) for term, _ in section.entries)), width // 4) + 2
+    term_width = max(MIN_TERM_WIDTH, *(cell_len(term) for term, _ in section.entries))
+    indent = min(term_width, width // 4) + 2
     for term, text in section.entries:
         label = Content.styled(term, "bold")
         if cell_len(term) >= indent:
@@ -89,6 +103,15 @@ def _draw_section(section: HelpSection, width: int) -> Iterator[Content]:
 
 def _draw_sections(sections: Sequence[HelpSection], width: int) -> list[Content]:
     return [line for section in sections for line in _draw_section(section, width)]
+
+
+def _draw_two_columns(key_sections: Sequence[HelpSection]) -> list[Content]:
+    """Return the lines of the key sections in two columns, which begin with the first two sections."""
+    first, second, *others = key_sections
+    left_lines = _draw_sections([first, *others[:2]], KEY_COLUMN_WIDTH)
+    right_lines = _draw_sections([second, *others[2:]], KEY_COLUMN_WIDTH)
+    pairs = zip_longest(left_lines, right_lines, fillvalue=Content())
+    return [left.pad_right(KEY_COLUMN_WIDTH + 1 - left.cell_length) + right for left, right in pairs]
 
 
 class HelpDialog(Dialog[None]):
@@ -111,23 +134,16 @@ class HelpDialog(Dialog[None]):
         screen_help: HelpSection | None = None,
     ) -> None:
         super().__init__("Help and glossary", {"down": "scroll", "escape": "close"})
-        self._key_sections: list[HelpSection] = []
-        for group in CommandGroup:
-            entries = [(each.key_label, each.title) for each in keymap.values() if each.keys and each.group is group]
-            entries += [(key.lower(), title) for key, title in keymap.list_other_keys(group)]
-            if entries:
-                self._key_sections.append(HelpSection(group.value, entries))
-        self._text_sections = [
-            *([HelpSection("This view", [view_help])] if view_help else []),
-            HelpSection("Mouse", MOUSE_ACTIONS),
-            HelpSection("Legend", SYMBOLS),
-        ]
         if screen_help:
             self._key_sections = []
             self._text_sections = [screen_help]
-        self._text_sections.append(
-            HelpSection("Glossary", sorted(GLOSSARY.items(), key=lambda entry: entry[0].lower()))
-        )
+        else:
+            self._key_sections = _list_key_sections(keymap)
+            self._text_sections = [HelpSection("Mouse", MOUSE_ACTIONS), HelpSection("Legend", SYMBOLS)]
+            if view_help:
+                self._text_sections.insert(0, HelpSection("This view", [view_help]))
+        glossary = [(term, GLOSSARY[term]) for term in sorted(GLOSSARY, key=str.lower)]
+        self._text_sections.append(HelpSection("Glossary", glossary))
         self._search = search.lower()
         self._text = Static()
 
@@ -155,23 +171,25 @@ class HelpDialog(Dialog[None]):
         found = []
         for heading, entries in sections:
             matches = [entry for entry in entries if self._search in " ".join(entry).lower()]
-            matches.sort(key=lambda entry: (entry[0].lower() != self._search, self._search not in entry[0].lower()))
-            found += [HelpSection(heading, matches)] if matches else []
+            if matches:
+                found.append(HelpSection(heading, sorted(matches, key=self._rank_entry)))
         return found
 
+    def _rank_entry(self, entry: tuple[str, str]) -> tuple[bool, bool]:
+        """Return a sort key that puts the exact term first, and then the terms that contain the search text."""
+        term, _ = entry
+        return term.lower() != self._search, self._search not in term.lower()
+
     def _draw(self) -> None:
-        width = min(MAX_WIDTH, self.size.width) - 7
+        width = min(MAX_WIDTH, self.size.width) - CHROME_WIDTH
         keys = self._filter(self._key_sections)
         texts = self._filter(self._text_sections)
-        if self._search or not keys or width < 2 * KEY_COLUMN_WIDTH:
-            sections = [*reversed(texts), *keys] if self._search else [*keys, *texts]
-            lines = _draw_sections(sections, width)
+        if self._search:  # The glossary comes first.
+            lines = _draw_sections([*reversed(texts), *keys], width)
+        elif keys and width >= 2 * KEY_COLUMN_WIDTH:
+            lines = _draw_two_columns(keys) + _draw_sections(texts, width)
         else:
-            left = _draw_sections([keys[0], *keys[2:4]], KEY_COLUMN_WIDTH)
-            right = _draw_sections([keys[1], *keys[4:]], KEY_COLUMN_WIDTH)
-            pairs = zip_longest(left, right, fillvalue=Content())
-            lines = [first.pad_right(KEY_COLUMN_WIDTH + 1 - first.cell_length) + second for first, second in pairs]
-            lines += _draw_sections(texts, width)
+            lines = _draw_sections([*keys, *texts], width)
         self._text.update(Content("\n").join(lines) if lines else "Nothing matches your search.")
 
     def action_scroll_text(self, lines: int) -> None:

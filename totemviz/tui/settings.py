@@ -104,7 +104,10 @@ def _read_custom_keys(file: dict[str, Any], path: Path, ignored: list[str]) -> d
     """Return the valid keys of the file by command ID. Problems are appended to `ignored`."""
     keys: dict[str, Any] = {}
     for name, value in _as_table(file.get("keys")).items():  # TOML parses an unquoted step.next as a nested table.
-        keys |= {f"{name}.{suffix}": key for suffix, key in _as_table(value).items()} or {name: value}
+        if nested := _as_table(value):
+            keys |= {f"{name}.{suffix}": key for suffix, key in nested.items()}
+        else:
+            keys[name] = value
     # `totemviz settings` writes "" for a command without a key, and a later version can give that command a key.
     keys = {name: key for name, key in keys.items() if key != ""}
     for name in [*keys]:
@@ -152,14 +155,15 @@ def _check_custom_key(keys: Mapping[str, Any], command_id: str) -> str:
     defaults = {command.id: command.keys for command in COMMANDS}
     if command_id not in defaults:
         return f"There is no command {command_id!r}. Run `totemviz settings` to list the commands."
-    in_use = {
-        name.strip(): other
-        for other, default in defaults.items()
-        if other != command_id
-        for name in str(keys.get(other, default)).split(",")
-    }
-    conflict = next((name for name in keys[command_id].split(",") if name in in_use), "")
-    return f"{conflict!r} is already the key of {in_use[conflict]!r}. Change one of the two keys." if conflict else ""
+    owners = {}
+    for other_id, default in defaults.items():
+        if other_id != command_id:
+            for name in str(keys.get(other_id, default)).split(","):
+                owners[name.strip()] = other_id
+    for name in keys[command_id].split(","):
+        if name in owners:
+            return f"{name!r} is already the key of {owners[name]!r}. Change one of the two keys."
+    return ""
 
 
 def format_settings(settings: Settings, prefix: str = "") -> str:
@@ -169,7 +173,8 @@ def format_settings(settings: Settings, prefix: str = "") -> str:
     """
 
     def format_line(name: str, value: object, description: str) -> str:
-        return f"{prefix}{f'{name} = {msgspec.json.encode(value).decode()}':<46} # {description}"
+        assignment = f"{name} = {msgspec.json.encode(value).decode()}"
+        return f"{prefix}{assignment:<46} # {description}"
 
     lines = [
         format_line(name, getattr(settings, name), description) for name, description in SETTING_DESCRIPTIONS.items()

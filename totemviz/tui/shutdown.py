@@ -22,6 +22,9 @@ from totemviz.tui.workspace.state import Workspace
 
 EXIT_SIGNALS = ("SIGHUP", "SIGTERM", "SIGINT")
 KEYBOARD_SIGNALS = ("SIGINT", "SIGQUIT", "SIGBREAK")
+SIGNAL_EXIT_CODE_BASE = 128
+"""As in a shell, the exit code after a signal is this number plus the number of the signal."""
+
 AUTOSAVE_INTERVAL_S = 1.0
 WARNING_INTERVAL_S = 60.0
 SHUTDOWN_TIMEOUT_S = 3.0
@@ -104,13 +107,13 @@ class ShutdownGuard:
 
     def _exit_cleanly(self, signum: int) -> None:
         self._workspace.save_all()
-        self._app.exit(return_code=128 + signum)
+        self._app.exit(return_code=SIGNAL_EXIT_CODE_BASE + signum)
 
     def _exit_immediately(self, signum: int) -> None:
         try:
             self._workspace.save_all()
         finally:
-            os._exit(128 + signum)
+            os._exit(SIGNAL_EXIT_CODE_BASE + signum)
 
 
 @contextmanager
@@ -158,18 +161,16 @@ async def run_with_shutdown_guard(app: App[Any], workspace: Workspace) -> ExitRe
     code = app.return_code or 0
     autosaver = workspace.autosaver
     if autosaver is None or not autosaver.has_unsaved_changes:
-        resume_hint = (
-            "Your session is saved. To continue it, run `totemviz --resume`." if workspace.has_autosaved else ""
-        )
-        return ExitResult(code, f"{workspace.exit_message}\n{resume_hint}", workspace.progress_error)
+        message = f"{workspace.exit_message}\n"
+        if workspace.has_autosaved:
+            message += "Your session is saved. To continue it, run `totemviz --resume`."
+        return ExitResult(code, message, workspace.progress_error)
     from totemviz.session import serialize  # noqa: PLC0415 - the simulator isn't needed for the first frame
 
     session = serialize.serialize_session(autosaver.session)
     warning = (
         f"Your session couldn't be saved. {autosaver.error}. To restore it from this string, run `totemviz run STRING`."
     )
-    private = serialize.describe_private_data(session)
-    privacy_note = f"\nThe string contains {private}. Share it only with people you trust." if private else ""
-    return ExitResult(
-        code, serialize.encode_share_string(session), f"{workspace.progress_error}\n{warning}{privacy_note}"
-    )
+    if private := serialize.describe_private_data(session):
+        warning += f"\nThe string contains {private}. Share it only with people you trust."
+    return ExitResult(code, serialize.encode_share_string(session), f"{workspace.progress_error}\n{warning}")

@@ -44,6 +44,7 @@ MENU_CHROME_WIDTH = 6
 
 FRAME_INTERVAL_S = 1.5
 BOOT_SLICE_S = 0.03
+BOOT_PAUSE_S = 0.002
 FRAME_COUNT = 12
 
 LAYERS = resolve_layers(["slots"])
@@ -154,7 +155,7 @@ class StartScreen(Screen[None]):
             self._draw_picture()
             self.set_interval(FRAME_INTERVAL_S, self._show_next_frame)
         else:
-            call_after_delay(self, 0.002, lambda: self._prepare_picture(runner))
+            call_after_delay(self, BOOT_PAUSE_S, lambda: self._prepare_picture(runner))
 
     def _show_next_frame(self) -> None:
         if self.is_active:

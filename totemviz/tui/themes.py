@@ -34,6 +34,12 @@ def build_textual_theme(theme: Theme) -> TextualTheme:
     )
 
 
+def _choose_violet(theme: TextualTheme) -> str:
+    if theme.ansi:
+        return "ansi_magenta"
+    return "#c3a6ff" if theme.dark else "#6a3fb5"
+
+
 def read_palette(theme: TextualTheme, *, flat: bool = False, monochrome: bool = False) -> Palette:
     """Return the colors for drawings in a Textual theme. Grays that the theme doesn't define are mixed from others.
 
@@ -56,7 +62,6 @@ def read_palette(theme: TextualTheme, *, flat: bool = False, monochrome: bool = 
             return Color.parse(theme.variables[name])
         return text if theme.ansi else page.blend(text, share)
 
-    violet = "ansi_magenta" if theme.ansi else "#c3a6ff" if theme.dark else "#6a3fb5"
     colors = {
         Tone.PAGE: page,
         Tone.BOX: read_gray("box", 0.04),
@@ -71,7 +76,7 @@ def read_palette(theme: TextualTheme, *, flat: bool = False, monochrome: bool = 
         Tone.DATA: read_color("secondary"),
         Tone.PROBLEM: read_color("error"),
         Tone.SUCCESS: read_color("success"),
-        Tone.MEMBERSHIP: Color.parse(theme.variables.get("membership", violet)),
+        Tone.MEMBERSHIP: Color.parse(theme.variables.get("membership", _choose_violet(theme))),
     }
     for tone in SENDER_TONES[1:]:
         colors[tone] = Color.parse(theme.variables[tone]) if tone in theme.variables else colors[Tone.DATA]

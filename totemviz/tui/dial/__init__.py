@@ -1,1 +1,1 @@
-"""The screen of a dial, and the way from it to the simulator and back. `views.dial` draws the picture."""
+"""The screen of a dial, which shows how the outcome of a fault depends on one parameter. `views.dial` draws it."""

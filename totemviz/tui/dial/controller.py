@@ -1,4 +1,4 @@
-"""The controller that opens dials, and that leads from a dial to one of its runs and back."""
+"""The controller that opens dials, and switches between a dial and one of its runs in the simulator."""
 
 from __future__ import annotations
 
@@ -48,7 +48,7 @@ class DialController:
         self.show(self._experiments[name], on_back)
 
     def show(self, experiment: DialExperiment, on_back: Callable[[], None] | None = None) -> None:
-        """Show a dial. A table of disks begins with its race. Escape calls `on_back`, if it is given."""
+        """Show a dial. A dial that compares disks begins with their race. Escape calls `on_back`, if it is given."""
         if experiment.dial.file.disk_verdicts:
             experiment.race_ns = 0
         self._push(experiment, on_back)
@@ -62,6 +62,7 @@ class DialController:
         self._app.push_screen(screen, partial(self._on_close, experiment, on_back))
 
     def _on_close(self, experiment: DialExperiment, on_back: Callable[[], None] | None, chain: Chain | None) -> None:
+        """Open the worst run of the chosen `chain` in the simulator, or go back if the user pressed Escape."""
         workspace = self._workspace
         if chain is not None:
             scenario = chain.create_scenario(chain.worst_run)

@@ -5,6 +5,7 @@ from __future__ import annotations
 import subprocess
 from collections.abc import Callable
 from contextlib import aclosing
+from typing import NamedTuple
 
 from textual import events, on, work
 from textual.app import ComposeResult, SuspendNotSupported
@@ -39,9 +40,18 @@ POLL_INTERVAL_S = 0.15
 """How often the file is read. Unlike change notifications, polling also works on a Windows drive under WSL."""
 
 SLIDE_S = 1.2
+"""How long playback shows each slide."""
+
 MIN_WIDTH_FOR_TWO_LISTINGS = 156
 
 _OWN_COMMANDS = (Command("build.edit", "Edit", "", "e"), Command("build.lesson", "Lesson", "", "l"))
+
+
+class _FileReading(NamedTuple):
+    """The result of reading the learner's file: either its `source`, or the `problem` that prevented the read."""
+
+    source: str = ""
+    problem: str = ""
 
 
 class RingView(AnimatedCanvas):
@@ -118,8 +128,8 @@ class BuildScreen(Screen[str]):
         self._task_panel = Static(id="task")
         self._footer = KeyFooter(self._keymap)
         self._is_playing = False
-        self._polled: tuple[str, str] | None = None
-        self._handled: tuple[str, str] | None = None
+        self._last_reading: _FileReading | None = None
+        self._handled_reading: _FileReading | None = None
         self._commands: dict[str, Callable[[], object]] = {
             "step.next": course.step_forward,
             "step.back": lambda: course.go_to(course.index - 1),
@@ -162,20 +172,21 @@ class BuildScreen(Screen[str]):
 
         Two consecutive reads must return the same content, because an editor might still be writing the file.
         """
-        previous = self._polled
         try:
-            self._polled = read_source(self.course.path), ""
+            reading = _FileReading(source=read_source(self.course.path))
         except UserError as error:
-            self._polled = "", str(error)
-        if previous not in (None, self._polled) or self._polled == self._handled:
+            reading = _FileReading(problem=str(error))
+        is_stable = self._last_reading in (None, reading)
+        self._last_reading = reading
+        if not is_stable or reading == self._handled_reading:
             return
-        source, problem = self._handled = self._polled
+        self._handled_reading = reading
         self.app.clear_notifications()
-        if problem:
+        if reading.problem:
             self.workers.cancel_node(self)  # The result of the older version would replace the error.
-            self.course.reject_file(problem)
+            self.course.reject_file(reading.problem)
         else:
-            self._check(self.course.begin_check(source))
+            self._check(self.course.begin_check(reading.source))
         self._redraw()
 
     @work(exclusive=True)
@@ -211,7 +222,7 @@ class BuildScreen(Screen[str]):
         self._ring.shown = slide.ring
         self._code.listing = slide.code
         self._other_code.listing = slide.other_code
-        self._rack.render_context = slide.rack and _seek(slide.rack)
+        self._rack.render_context = None if slide.rack is None else _seek(slide.rack)
         self.set_class(slide.ring is not None, "-ring")
         self.set_class(slide.rack is not None, "-rack")
         self.set_class(slide.other_code is not None, "-comparing")
@@ -242,7 +253,8 @@ class BuildScreen(Screen[str]):
         """Run this screen's handler for a command. Return False if there is no handler or the screen isn't active."""
         if command_id not in self._commands or not self.is_active:
             return False
-        self._is_playing &= command_id == "play"
+        if command_id != "play":
+            self._is_playing = False
         self._commands[command_id]()
         self._redraw()
         return True
@@ -292,6 +304,7 @@ def _run_editor(command: list[str]) -> str:
 
 
 def _seek(position: RackPosition) -> RenderContext:
+    """Move a session's cursor to the event that a slide shows, and return the context for drawing the rack."""
     session, event_id = position
     session.seek(event_id, session.timeline[event_id].time_ns)
     step = Stepper(session, FINALE_LAYERS, is_guided=True).step

@@ -17,6 +17,8 @@ from totemviz.views.drawing.palette import Tone
 _DIM = "$frame-title"
 _TONE_STYLES = {Tone.HEAD: "", Tone.PROBLEM: "$error", Tone.SUCCESS: "$success"}
 _MIN_WIDTH_FOR_TITLE = 100
+_PADDING_WIDTH = 2
+_MIN_GAP_WIDTH = 3
 _HELP_CAPTIONS = ("hint", "next hint", "solution", "hide")
 """The caption of the hint key at each help level."""
 
@@ -29,12 +31,15 @@ def draw_progress(course: Course, width: int) -> Content:
         label = f"{number} {exercise.title}" if is_current else str(number)
         if number <= course.passed:
             marks.append(Content.styled(f"✓{label}", "$success"))
+        elif is_current:
+            marks.append(Content.styled(f"▸{label}", "bold"))
         else:
-            marks.append(Content.styled(f"▸{label}", "bold") if is_current else Content.styled(label, _DIM))
+            marks.append(Content.styled(label, _DIM))
     marks.append(Content.styled(FINALE_TEXTS.title, "bold" if course.exercise == FINALE else _DIM))
     left = Content("  ").join(marks)
     status = Content.styled(_describe_check(course), _DIM)
-    return left.pad_right(max(3, width - 2 - left.cell_length - status.cell_length)) + status
+    free_width = width - _PADDING_WIDTH - left.cell_length - status.cell_length
+    return left.pad_right(max(_MIN_GAP_WIDTH, free_width)) + status
 
 
 def _describe_check(course: Course) -> str:
@@ -88,9 +93,10 @@ def _draw_advice(course: Course, keymap: Keymap, edit: str) -> Content:
     step = f"`{keymap.describe('step.next')}`"
     if course.phase is Phase.TASK:
         advice = f"{edit} your file, or {step} to watch what it should do."
+    elif course.report and (note := course.report.describe_unused_code()):
+        advice = note
     else:
-        note = course.report and course.report.describe_unused_code()
-        advice = note or f"{edit} your file, or {step} to step through the failed test."
+        advice = f"{edit} your file, or {step} to step through the failed test."
     return render_inline_markup(advice).stylize_before(_DIM)
 
 

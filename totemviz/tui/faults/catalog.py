@@ -1,4 +1,7 @@
-"""The entries of the fault menu. A prompt only supplies field names, and `sim.fault_syntax` builds the fault."""
+"""The entries of the fault menus, and the parsing of what the user types into their prompts.
+
+`catalog.toml` lists the entries. This module assigns the typed values to fields, and `sim.fault_syntax` checks them.
+"""
 
 from __future__ import annotations
 
@@ -66,7 +69,8 @@ def _insert_host_name(command: str, nodes: list[NodeInfo]) -> str:
     if match is None:
         return command
     names = {info.nodeid: info.name for info in nodes}
-    return match[1] + names[find_nodeid(match[2], nodes)]
+    arguments, node = match.groups()
+    return arguments + names[find_nodeid(node, nodes)]
 
 
 def contains_search_terms(text: str, terms: Iterable[str]) -> bool:
@@ -168,6 +172,7 @@ class FaultMenuEntry(NamedTuple):
         return self._name_values(kind, words)
 
     def _name_values(self, kind: type[Intervention], words: list[str]) -> dict[str, object]:
+        """Assign each word to a field: the one that the word names, or else the next unanswered field in `asks`."""
         fields: dict[str, object] = {}
         for word in words:
             name, equals, value = word.partition("=")
@@ -187,11 +192,11 @@ class FaultMenuEntry(NamedTuple):
 
     def _add_default_unit(self, text: str) -> str:
         """If the prompt asks for a duration, normalize `text` and add the default value's unit if it has none."""
-        number = re.fullmatch(r"([-+.\d]+)\s*(\w*)", text)
-        default = re.fullmatch(r"\d+([a-z]+)", self.default)
-        if number is None or default is None:
+        typed = re.fullmatch(r"(?P<number>[-+.\d]+)\s*(?P<unit>\w*)", text)
+        default = re.fullmatch(r"\d+(?P<unit>[a-z]+)", self.default)
+        if typed is None or default is None:
             return text
-        return number[1] + (number[2] or default[1])
+        return typed["number"] + (typed["unit"] or default["unit"])
 
 
 def list_node_faults(state: ClusterState, nodeid: int) -> list[FaultMenuEntry]:
@@ -252,16 +257,17 @@ def list_link_faults(source: int, target: int, link_name: str) -> tuple[FaultMen
         link_name: The phrase for the links in the labels, such as "the link A → B".
     """
     fields = {"source": source, "target": target}
-    return (
-        *((FaultMenuEntry(f"Cut {link_name}", do.CutLinkOneWay, fixed_fields=fields),) if source and target else ()),
-        FaultMenuEntry(f"Repair {link_name}", do.RestoreLinks, fixed_fields=fields),
-        FaultMenuEntry(
-            f"Set packet loss on {link_name}", do.SetPacketLoss, "Packet loss in percent", "20", fields, ["percent"]
-        ),
-        FaultMenuEntry(
-            f"Set the delay on {link_name}", do.SetLinkDelay, "One-way delay", "20ms", fields, ["delay", "jitter"]
-        ),
+    cut = FaultMenuEntry(f"Cut {link_name}", do.CutLinkOneWay, fixed_fields=fields)
+    repair = FaultMenuEntry(f"Repair {link_name}", do.RestoreLinks, fixed_fields=fields)
+    loss = FaultMenuEntry(
+        f"Set packet loss on {link_name}", do.SetPacketLoss, "Packet loss in percent", "20", fields, ["percent"]
     )
+    delay = FaultMenuEntry(
+        f"Set the delay on {link_name}", do.SetLinkDelay, "One-way delay", "20ms", fields, ["delay", "jitter"]
+    )
+    if source and target:
+        return cut, repair, loss, delay
+    return repair, loss, delay
 
 
 _REPAIRS = (do.StartNode, do.RestoreLinks, do.RepairDisk)
@@ -271,8 +277,15 @@ _RECONNECT = FaultMenuEntry("Reconnect {node}", do.RestoreLinks, node_field="nod
 QDEVICE_GROUP = "QDevice"
 """The name of the group that is shown only if the cluster has a QDevice."""
 
-FAULT_GROUPS = {
-    name: tuple(FaultMenuEntry(**{**row, "kind": INTERVENTION_TYPES.get(row.get("kind", ""))}) for row in group)
-    for name, group in tomllib.loads(Path(__file__).with_suffix(".toml").read_text(encoding="utf-8")).items()
-}
+
+def _load_fault_groups() -> dict[str, tuple[FaultMenuEntry, ...]]:
+    """Return the entries in `catalog.toml` by the name of their group."""
+    groups = tomllib.loads(Path(__file__).with_suffix(".toml").read_text(encoding="utf-8"))
+    for rows in groups.values():
+        for row in rows:
+            row["kind"] = INTERVENTION_TYPES.get(row.get("kind", ""))
+    return {name: tuple(FaultMenuEntry(**row) for row in rows) for name, rows in groups.items()}
+
+
+FAULT_GROUPS = _load_fault_groups()
 ALL_FAULTS = tuple(fault for group in FAULT_GROUPS.values() for fault in group)

@@ -81,16 +81,17 @@ class FaultMenu(Dialog[tuple[Intervention, ...] | None]):
         search: str = "",
     ) -> None:
         self._has_node_choice = any(fault.needs_node for group in groups.values() for fault in group)
-        super().__init__(
-            heading,
-            {"enter": "choose", **({"right": "next node"} if self._has_node_choice else {}), "escape": "cancel"},
-        )
+        if self._has_node_choice:
+            keys = {"enter": "choose", "right": "next node", "escape": "cancel"}
+        else:
+            keys = {"enter": "choose", "escape": "cancel"}
+        super().__init__(heading, keys)
         self._groups = groups
         self._cluster_nodes = nodes
         self._check = check
         self._labels = {node.info.nodeid: node.info.label for node in nodes}
         self._chosen_nodeid = nodeid if nodeid in self._labels else nodes[0].info.nodeid
-        self._named_nodeid: int | None = None
+        self._named_nodeid: int | None = None  # A node in the search text overrides the one chosen with the buttons.
         self._search = search
         self._items: list[MenuItem[FaultMenuEntry]] = []
         self._list = OptionList(compact=True)
@@ -101,7 +102,9 @@ class FaultMenu(Dialog[tuple[Intervention, ...] | None]):
         if self._has_node_choice:
             with HorizontalScroll(id="nodes", can_focus=False):
                 yield Label("Node")
-                yield from (NodeButton(*item) for item in (*self._labels.items(), (ALL_NODES, "all")))
+                for nodeid, label in self._labels.items():
+                    yield NodeButton(nodeid, label)
+                yield NodeButton(ALL_NODES, "all")
         yield Label(id="error")
         yield self._list
 
@@ -220,13 +223,17 @@ class FaultMenu(Dialog[tuple[Intervention, ...] | None]):
         Raises:
             UserError: The text is invalid, or the intervention isn't possible on any node.
         """
-        is_for_all = self.nodeid == ALL_NODES and fault.needs_node
-        nodeids = [*self._labels] if is_for_all else [self.nodeid or self._cluster_nodes[0].info.nodeid]
+        if self.nodeid != ALL_NODES:
+            nodeids = [self.nodeid]
+        elif fault.needs_node:
+            nodeids = [*self._labels]
+        else:  # The fault ignores its node, so it must be applied only once.
+            nodeids = [self._cluster_nodes[0].info.nodeid]
         candidates = [fault.build_intervention(nodeid, text, self._cluster_nodes) for nodeid in nodeids]
         possible = [intervention for intervention in candidates if not self._check(intervention)]
         if fault.prompt and not possible:
             raise UserError(self._check(candidates[0]))
-        return tuple(possible or candidates[:1])
+        return tuple(possible or candidates[:1])  # Applying an impossible intervention shows the reason as a notice.
 
     BINDINGS: ClassVar[list[BindingType]] = [
         Binding("left,shift+tab", "cycle_node(-1)", "Previous node", show=False, priority=True),

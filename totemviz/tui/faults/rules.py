@@ -16,9 +16,11 @@ def choose_rule(workspace: Workspace) -> None:
     rules = session.scenario.rules
 
     def rerun(choice: MenuChoice[str]) -> None:
-        changed = replace(rules, **{choice.value: choice.value in rules.missing})
-        scenario = replace(session.to_scenario().without_positions(), rules=changed)
-        simulation = Simulation(scenario, replace(session.conf, totem=replace(session.conf.totem, rules=changed)))
+        was_off = choice.value in rules.missing
+        new_rules = replace(rules, **{choice.value: was_off})
+        scenario = replace(session.to_scenario().without_positions(), rules=new_rules)
+        conf = replace(session.conf, totem=replace(session.conf.totem, rules=new_rules))
+        simulation = Simulation(scenario, conf)
         job = simulation.advance_job(session.cursor_time_ns)
         workspace.run_job(job, lambda _: workspace.open(simulation, boot=False))
 

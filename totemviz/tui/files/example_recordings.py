@@ -1,4 +1,4 @@
-"""The controller for the example recordings."""
+"""The menu of the bundled example recordings, and the texts that introduce them."""
 
 from __future__ import annotations
 

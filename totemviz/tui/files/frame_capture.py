@@ -74,10 +74,11 @@ def choose_keyframes(stepper: Stepper, events: range) -> list[Keyframe]:
     last = Keyframe(Moment(timeline[events[-1]].time_ns, events[-1]), FINAL_DURATION_S)
     if len(events) == 1:
         return [last]
-    room = MAX_FRAMES - 2
+    room = MAX_FRAMES - 2  # The first and the last frame are always included.
     steps = list(islice(_iter_steps(stepper, first.moment, last.moment), room + 1))
     if len(steps) > room:
-        steps = list(_iter_steps(replace(stepper, skips_idle_ring=True), first.moment, last.moment)) or steps[:room]
+        busy_steps = list(_iter_steps(replace(stepper, skips_idle_ring=True), first.moment, last.moment))
+        steps = busy_steps or steps[:room]
     if len(steps) > room:
         steps = [steps[index * len(steps) // room] for index in range(room)]
     keyframes = [first, *steps, last]

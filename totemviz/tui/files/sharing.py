@@ -28,12 +28,13 @@ class SaveAndShareController:
 
     def __init__(self, workspace: Workspace) -> None:
         self.workspace = workspace
-        self._saved: tuple[Simulation, str] | None = None
+        self._last_saved_session: Simulation | None = None
+        self._last_saved_path = ""
 
     @property
     def _saved_path(self) -> str:
         """The file that this session was last saved to, which can be overwritten, or ""."""
-        return self._saved[1] if self._saved is not None and self._saved[0] is self.workspace.session else ""
+        return self._last_saved_path if self._last_saved_session is self.workspace.session else ""
 
     def share(self) -> None:
         """Copy the simulation to the clipboard as a share string or a link, and offer to save it to a file.
@@ -43,20 +44,18 @@ class SaveAndShareController:
         """
         workspace = self.workspace
         session = self.workspace.session
-        if isinstance(session, Simulation):
-            workspace.playback.pause()
-            workspace.refresh()
-            scenario = serialize_session(session)
-            if private := describe_private_data(scenario):
-                field = PromptField(
-                    f"This run contains {private}, which anyone who receives it can read. Type yes to continue."
-                )
-                prompt = PromptDialog("Share your own files?", [field], _require_yes, "continue")
-                workspace.show_dialog(prompt, lambda _: self._share(scenario))
-            else:
-                self._share(scenario)
-        else:
+        if not isinstance(session, Simulation):
             workspace.show_notice("To share a recording, share the files that you opened.")
+            return
+        workspace.playback.pause()
+        workspace.refresh()
+        scenario = serialize_session(session)
+        if private := describe_private_data(scenario):
+            warning = f"This run contains {private}, which anyone who receives it can read. Type yes to continue."
+            prompt = PromptDialog("Share your own files?", [PromptField(warning)], _require_yes, "continue")
+            workspace.show_dialog(prompt, lambda _: self._share(scenario))
+        else:
+            self._share(scenario)
 
     def _share(self, scenario: Scenario) -> None:
         text = encode_share_string(scenario)
@@ -90,13 +89,13 @@ class SaveAndShareController:
         if not name or name != self._saved_path:
             validate_new_filename(name)
         try:
-            write_atomic(
-                Path(name).expanduser(), dump_scenario(scenario), private=bool(describe_private_data(scenario))
-            )
+            is_private = bool(describe_private_data(scenario))
+            write_atomic(Path(name).expanduser(), dump_scenario(scenario), private=is_private)
         except (OSError, RuntimeError, ValueError) as error:
             reason = getattr(error, "strerror", None) or error
             raise ValueError(f"Can't write {name}: {reason}. Enter another name.") from None
-        self._saved = self.workspace.simulation, name
+        self._last_saved_session = self.workspace.simulation
+        self._last_saved_path = name
         return name
 
     def _report_saved(self, name: str) -> None:

@@ -20,6 +20,7 @@ if TYPE_CHECKING:
 
 
 def _is_settled(app: TotemvizApp) -> bool:
+    """Return whether no input, playback, worker, message, or layout is pending at this moment."""
     screen = app.screen
     if not app.input_queue.is_idle or app.workspace.playback.is_booting or screen.outer_size != app.size:
         return False
@@ -34,7 +35,7 @@ def _is_settled(app: TotemvizApp) -> bool:
 
 async def wait_until_settled(app: TotemvizApp) -> None:
     """Wait until all input has taken effect and the layout is final, or until the app has exited."""
-    quiet_rounds = 0
+    quiet_rounds = 0  # The number of consecutive checks that found nothing pending.
     while quiet_rounds < 2 and app.is_running and app.return_code is None:
         screen = app.screen
         await flush_messages(app)

@@ -32,6 +32,8 @@ from totemviz.tui.widgets.dialogs import ReflowingTextDialog
 from totemviz.tui.workspace.playback import Motion
 from totemviz.tui.workspace.state import Workspace
 
+MAX_SUMMARY_WIDTH = 76
+
 
 class LessonController:
     """Starts lessons, handles answers and hints, and decides what the lesson shows and allows.
@@ -44,7 +46,8 @@ class LessonController:
         self.paper_differences = PaperDifferenceController(workspace)
         self._own_simulation: Simulation | None = None
         self._repairs: RepairController | None = None
-        self._text_cache: tuple[object, LessonText] | None = None
+        self._text: LessonText | None = None
+        self._text_key: object = None
 
     @cached_property
     def lessons(self) -> dict[str, Lesson]:
@@ -111,7 +114,9 @@ class LessonController:
         from totemviz.lessons.course_summary import format_first_track_summary  # noqa: PLC0415 - slow to import
 
         dialog = ReflowingTextDialog(
-            FIRST_TRACK.title, lambda width: format_first_track_summary(min(76, width)), "continue the course"
+            FIRST_TRACK.title,
+            lambda width: format_first_track_summary(min(MAX_SUMMARY_WIDTH, width)),
+            "continue the course",
         )
         self.workspace.show_dialog(dialog, lambda _: self.continue_course())
 
@@ -125,7 +130,7 @@ class LessonController:
         conf = own.conf if isinstance(own, Simulation) and own.conf.nodes != default.nodes else default
         summary = build_course_summary(conf, is_own_cluster=conf is not default)
         self.workspace.show_dialog(
-            ReflowingTextDialog("Course summary", lambda width: render_text(summary, min(76, width)))
+            ReflowingTextDialog("Course summary", lambda width: render_text(summary, min(MAX_SUMMARY_WIDTH, width)))
         )
 
     # What the lesson shows
@@ -145,10 +150,11 @@ class LessonController:
         guide = run.guide
         key: tuple[object, ...] = (run, run.progress_key, guide.hints_shown, guide.near_miss_text, run.retry_feedback)
         key += (guide.checklist, run.partial_order, run.pages.shown)
-        if self._text_cache is None or self._text_cache[0] != key:
+        if self._text is None or key != self._text_key:
             next_lesson = self.find_next_lesson() if run.finished else None
-            self._text_cache = key, build_lesson_text(run, self.workspace.keymap, next_lesson)
-        return self._text_cache[1]
+            self._text = build_lesson_text(run, self.workspace.keymap, next_lesson)
+            self._text_key = key
+        return self._text
 
     def _list_instructions(self) -> list[str]:
         """Return the texts that can tell the user to press a key now, beginning with the most specific text."""
@@ -169,7 +175,10 @@ class LessonController:
         """Return the IDs of the commands that help with the lesson's current step, in the footer's order."""
         if self.can_skip:
             return ["lesson.next", "play", "faster"]
-        return [*self._list_step_commands(), *(["lesson.back"] if self._find_previous_page() else [])]
+        command_ids = self._list_step_commands()
+        if self._find_previous_page():
+            command_ids.append("lesson.back")
+        return command_ids
 
     def list_key_captions(self) -> dict[str, str]:
         """Return the footer captions of the commands whose meaning is temporarily different, keyed by command ID."""
@@ -180,14 +189,17 @@ class LessonController:
     def _list_step_commands(self) -> list[str]:
         run = self.run
         if run.step is None:
-            return ["lesson.next", *(["lesson.level"] if run.lesson.levels else []), "lesson.free"]
+            if run.lesson.levels:
+                return ["lesson.next", "lesson.level", "lesson.free"]
+            return ["lesson.next", "lesson.free"]
         if self.can_advance:
             return ["lesson.next", "step.back"]
         mentioned = find_mentioned_commands(" ".join(self._list_instructions()))
         if run.is_paused:
             return [*mentioned, "step.back"]
-        commands = filter(None, map(get_command_id, run.step.solution))
-        needed = [each for each in commands if each in mentioned or not run.step.names_key(each)]
+        solution_ids = filter(None, map(get_command_id, run.step.solution))
+        # If the step names a command's key, the command is offered only while a current instruction mentions it.
+        needed = [each for each in solution_ids if each in mentioned or not run.step.names_key(each)]
         useful = dict.fromkeys(("step.next", *needed, "lesson.hint", *mentioned, "play"))
         return [each for each in useful if not run.guide.is_too_early_for(each)]
 
@@ -255,7 +267,8 @@ class LessonController:
         workspace = self.workspace
         run = self.run
         if run.pages.shown is not None:
-            self.show_page(next((page for page in run.pages.list_earlier() if page > run.pages.shown), None))
+            later_pages = (page for page in run.pages.list_earlier() if page > run.pages.shown)
+            self.show_page(next(later_pages, None))
             return
         if self.can_skip:
             self._skip_playback()
@@ -268,15 +281,18 @@ class LessonController:
         if run.finished:
             self._leave_finished_lesson()
         else:
-            if not run.needs_new_session:
-                run.next_step()
-            try:
-                run.switch_session()
-            except UserError as error:  # In a browser, the recording is downloaded now.
-                workspace.show_error(error)
-                return
-            workspace.save_progress()
-            workspace.show_notice("")
+            self._start_next_step()
+
+    def _start_next_step(self) -> None:
+        if not self.run.needs_new_session:
+            self.run.next_step()
+        try:
+            self.run.switch_session()
+        except UserError as error:  # In a browser, the recording is downloaded now.
+            self.workspace.show_error(error)
+            return
+        self.workspace.save_progress()
+        self.workspace.show_notice("")
 
     def _leave_finished_lesson(self) -> None:
         lesson = self.run.lesson
@@ -383,6 +399,7 @@ class LessonController:
         workspace.save_progress()
         workspace.set_autosave(True)
         notice = f"To return to the lesson, press {workspace.keymap.describe('lesson.next')} in the Cluster view."
-        if "quorum" in self.shown_names and run.session.can_intervene and not workspace.simulation.scenario.ha.nodes:
+        lacks_ha = run.session.can_intervene and not workspace.simulation.scenario.ha.nodes
+        if lacks_ha and "quorum" in self.shown_names:
             notice += " This cluster has no HA-managed guests, so HA won't fence any node."
         workspace.show_notice(notice)

@@ -29,6 +29,7 @@ LIVE_TEXT_ROWS = 6
 
 _RUN_VALUE = re.compile(rf"\{{({'|'.join(RUN_PLACEHOLDERS)}):[^}}]*\}}")
 _TYPICAL_VALUE = "3125 ms"
+_TYPICAL_DURATION_NS = 10 * SECOND
 _TIME_INPUT = Paragraph("5 s")
 
 
@@ -79,7 +80,8 @@ def _iter_screens(step: LessonStep) -> Iterator[tuple[str, list[Paragraph]]]:
     if step.saw is not None:
         question = _list_question(step.saw)
         yield "The text with its question", [text, *question]
-        for reply in filter(None, (*verdicts, step.saw.because, *(choice.because for choice in step.saw.choices))):
+        replies = [*verdicts, step.saw.because, *(choice.because for choice in step.saw.choices)]
+        for reply in filter(None, replies):
             yield f"The reply {_quote_start(reply)} with the question", [_indent(reply), *question]
         verdicts = [format_correct_answer(step.saw, answer) for answer in _list_correct_answers(step.saw)]
     for verdict in verdicts:
@@ -92,13 +94,17 @@ def _quote_start(text: str) -> str:
 
 
 def _list_question(question: Question) -> list[Paragraph]:
-    return [*iter_question(question, ()), *([_TIME_INPUT] if question.span else [])]
+    paragraphs = list(iter_question(question, ()))
+    if question.span:
+        paragraphs.append(_TIME_INPUT)
+    return paragraphs
 
 
 def _list_correct_answers(question: Question) -> list[QuizAnswer]:
     """Return each correct choice, or a typical answer if the question asks for a duration or an order."""
     if question.check_names:
-        return [tuple(range(len(question.choices))) or 10 * SECOND]
+        order = tuple(range(len(question.choices)))
+        return [order] if question.choices else [_TYPICAL_DURATION_NS]
     return [number for number, choice in enumerate(question.choices) if choice.right]
 
 

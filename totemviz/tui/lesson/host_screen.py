@@ -1,4 +1,4 @@
-"""The base class of the screens on which a lesson's live steps run."""
+"""The base class of the stall screen and the dial screen, which can show a lesson's step instead of the simulator."""
 
 from __future__ import annotations
 

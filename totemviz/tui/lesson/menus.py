@@ -23,13 +23,13 @@ def add_progress_to_title(entry: Command, finished: Collection[str]) -> Command:
     `finished` has the names of the finished lessons and challenges. An entry that opens neither lessons nor challenges
     is returned unchanged.
     """
-    if (track := next((each for each in MENU_TRACKS if entry.id == f"track.{each.name}"), None)) is not None:
-        count = f"{sum(name in finished for name in track.lessons)}/{len(track.lessons)}"
-        return entry._replace(title=f"{entry.title} ({count})")
+    for track in MENU_TRACKS:
+        if entry.id == f"track.{track.name}":
+            finished_count = sum(name in finished for name in track.lessons)
+            return entry._replace(title=f"{entry.title} ({finished_count}/{len(track.lessons)})")
     if entry.id == "challenges":
-        return entry._replace(
-            title=f"{entry.title} ({sum(name.startswith(CHALLENGE_PREFIX) for name in finished)} solved)"
-        )
+        solved_count = sum(name.startswith(CHALLENGE_PREFIX) for name in finished)
+        return entry._replace(title=f"{entry.title} ({solved_count} solved)")
     return entry
 
 
@@ -49,8 +49,13 @@ def choose_lesson(controller: LessonController, tracks: Sequence[Track]) -> None
             items.append(MenuItem(None, heading))
         lessons = [controller.lessons[name] for name in track.lessons]
         items += [MenuItem(each, f"{progress.get_glyph(each)} {each.title}", each.summary) for each in lessons]
-    unfinished = (controller.lessons[name] for name in tracks[0].lessons if name not in progress.finished_names)
-    selected = controller.find_next_lesson() if len(tracks) > 1 else next(unfinished, None)
+    if len(tracks) > 1:
+        title = "Lessons"
+        selected = controller.find_next_lesson()
+    else:
+        title = headings[0]
+        unfinished = (controller.lessons[name] for name in tracks[0].lessons if name not in progress.finished_names)
+        selected = next(unfinished, None)
 
     def start(choice: MenuChoice[Lesson]) -> None:
         if choice.key == "r":
@@ -59,7 +64,7 @@ def choose_lesson(controller: LessonController, tracks: Sequence[Track]) -> None
         controller.start(choice.value)
 
     keys = {"enter": "open", "r": "restart"}
-    workspace.show_dialog(MenuDialog("Lessons" if len(tracks) > 1 else headings[0], items, keys, selected), start)
+    workspace.show_dialog(MenuDialog(title, items, keys, selected), start)
 
 
 def choose_level(workspace: Workspace, start: Callable[[Level], None]) -> None:
@@ -74,7 +79,8 @@ def choose_level(workspace: Workspace, start: Callable[[Level], None]) -> None:
     for level in levels:
         count = progress.get_fewest_moves(level.name)
         detail = f"Solved in {format_count(count, 'move')}" if count else level.task
-        detail += f", but {level.fewest_moves} would do" if count > level.fewest_moves else ""
+        if count > level.fewest_moves:
+            detail += f", but {level.fewest_moves} would do"
         items.append(MenuItem(level, f"{progress.get_glyph(level)} {level.number:>2}  {level.title}", detail))
     unsolved = next((level for level in levels if level.name not in progress.finished_names), None)
     heading = f"{PUZZLE_TRACK.title} ({PUZZLE_TRACK.describe_progress(progress.finished_names)})"
@@ -89,12 +95,10 @@ def choose_challenge(controller: LessonController) -> None:
     challenges = list_challenges(controller.lessons[CHALLENGE_LESSON])
     solved = controller.workspace.progress.finished_names
     unsolved = [challenge for challenge in challenges if challenge.name not in solved]
-    items = [
-        MenuItem(
-            each, f"{GLYPH_FINISHED if each.name in solved else GLYPH_NOT_STARTED} {each.number:>2}  {each.summary}"
-        )
-        for each in challenges
-    ]
+    items = []
+    for challenge in challenges:
+        glyph = GLYPH_FINISHED if challenge.name in solved else GLYPH_NOT_STARTED
+        items.append(MenuItem(challenge, f"{glyph} {challenge.number:>2}  {challenge.summary}"))
     heading = f"Challenges ({len(challenges) - len(unsolved)} of {len(challenges)} solved)"
     menu = MenuDialog(heading, items, {"enter": "start"}, next(iter(unsolved), None))
     controller.workspace.show_dialog(menu, lambda choice: controller.start(choice.value.build_lesson()))

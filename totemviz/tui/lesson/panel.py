@@ -182,7 +182,8 @@ class LessonPanel(Container):
             if not has_hint:
                 self._scroller.scroll_home(animate=False, immediate=True)
         self._prompt.paragraphs = text.prompt
-        self._prompt_box.display |= not text.is_prompt_optional
+        if not text.is_prompt_optional:
+            self._prompt_box.display = True
         self.set_class(all(paragraph.command_id for paragraph in text.prompt), "-explaining")
         self.time_input.display = text.asks_for_time
         self.time_input.clear()

@@ -11,6 +11,8 @@ from totemviz.session.simulation import Simulation
 from totemviz.tui.widgets.dialogs import MenuChoice, MenuDialog, MenuItem, TextDialog
 from totemviz.tui.workspace.state import Workspace
 
+MAX_TEXT_WIDTH = 76
+
 _CONTINUE = "continue"
 _KEYS = {"enter": "with the quirk", "p": "without the quirk"}
 
@@ -51,13 +53,11 @@ class PaperDifferenceController:
         workspace.open(session, boot=False)
         workspace.show_notice(f"To return to the list, press {workspace.keymap.describe('palette')} and type “paper.”")
         paper, simulation = scenario.description.replace("`", "").strip().split("\n\n")
-        paragraphs = (
-            f"Paper: {paper}",
-            f"Simulation: {simulation}",
-            "This run has corosync's quirk. It is paused where the difference appears."
-            if has_quirk
-            else "This run doesn't have the quirk. It is paused at the time when the difference would appear.",
-        )
-        width = min(76, workspace.text_width)
+        if has_quirk:
+            status = "This run has corosync's quirk. It is paused where the difference appears."
+        else:
+            status = "This run doesn't have the quirk. It is paused at the time when the difference would appear."
+        paragraphs = f"Paper: {paper}", f"Simulation: {simulation}", status
+        width = min(MAX_TEXT_WIDTH, workspace.text_width)
         text = "\n\n".join(textwrap.fill(" ".join(paragraph.split()), width) for paragraph in paragraphs)
         workspace.show_dialog(TextDialog(scenario.title, text.splitlines()))

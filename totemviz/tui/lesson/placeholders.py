@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator
-from itertools import chain
+from typing import NamedTuple
 
 import msgspec
 
@@ -23,10 +23,18 @@ from totemviz.views.names import PAGES_BY_NAME
 SHOWABLE_NAMES = (*SHOW_NAMES, *PAGES_BY_NAME)
 """The names that a step's `show` list can contain: layers of the Cluster view, other views, and pages."""
 
+
+class StepKey(NamedTuple):
+    """The ID of an arrow key's command, and the step size that the lesson chooses for it."""
+
+    command_id: str
+    size: StepSize
+
+
 STEP_KEYS = {
-    f"{name}.{way}": (f"step.{way}", StepSize(name))
+    f"{name}.{direction}": StepKey(f"step.{direction}", StepSize(name))
     for name in (*StepSize, *OLD_SIZE_NAMES)
-    for way in ("next", "back")
+    for direction in ("next", "back")
 }
 """The names such as `hop.next`, which stand for an arrow key and make the lesson choose a step size."""
 
@@ -49,7 +57,7 @@ def get_fault_labels() -> dict[str, str]:
 
 def _resolve_key(name: str) -> str:
     """Return the ID of the command that `{key:NAME}` stands for."""
-    return STEP_KEYS[name][0] if name in STEP_KEYS else name
+    return STEP_KEYS[name].command_id if name in STEP_KEYS else name
 
 
 def _list_key_names(text: str) -> list[str]:
@@ -66,7 +74,7 @@ def find_mentioned_step_size(text: str) -> StepSize | None:
 
     The size comes from the first placeholder that names one. For example, `{key:hop.next}` gives `StepSize.HOP`.
     """
-    return next((STEP_KEYS[name][1] for name in _list_key_names(text) if name in STEP_KEYS), None)
+    return next((STEP_KEYS[name].size for name in _list_key_names(text) if name in STEP_KEYS), None)
 
 
 def fill_ui_placeholders(text: str, keymap: Keymap) -> str:
@@ -95,20 +103,29 @@ def validate_ui_references(lesson: Lesson) -> None:
     Raises:
         LessonError: A reference is invalid. The message gives the file and line.
     """
-    unknown = (name for step in lesson.steps for name in step.show if name not in SHOWABLE_NAMES)
-    panel_problems = ((f"unknown layer or page; {suggest_names(SHOWABLE_NAMES, name)}", name) for name in unknown)
-    problem = next(chain(panel_problems, _find_problems(msgspec.to_builtins(lesson.steps, enc_hook=str))), None)
-    if problem is None:
-        return
-    message, excerpt = problem
-    before, match, _ = read_small_text(lesson.path).partition(excerpt) if lesson.path.exists() else ("", "", "")
-    raise LessonError(f"{lesson.path}:{before.count(chr(10)) + 1 if match else 1}: {excerpt}: {message}")
+    for step in lesson.steps:
+        for name in step.show:
+            if name not in SHOWABLE_NAMES:
+                raise _create_error(lesson, f"unknown layer or page; {suggest_names(SHOWABLE_NAMES, name)}", name)
+    problems = _find_problems(msgspec.to_builtins(lesson.steps, enc_hook=str))
+    if problem := next(problems, None):
+        raise _create_error(lesson, *problem)
+
+
+def _create_error(lesson: Lesson, message: str, excerpt: str) -> LessonError:
+    """Return an error that points to the first line of the lesson's file that contains `excerpt`, or else to line 1."""
+    source = read_small_text(lesson.path) if lesson.path.exists() else ""
+    before, is_found, _ = source.partition(excerpt)
+    line_number = before.count("\n") + 1 if is_found else 1
+    return LessonError(f"{lesson.path}:{line_number}: {excerpt}: {message}")
 
 
 def _find_problems(tree: object) -> Iterator[tuple[str, str]]:
     """Yield (message, offending text) for each invalid reference in the strings nested in `tree`."""
-    if isinstance(tree, dict | list | tuple):
-        for child in tree.values() if isinstance(tree, dict) else tree:
+    if isinstance(tree, dict):
+        yield from _find_problems(list(tree.values()))
+    elif isinstance(tree, list | tuple):
+        for child in tree:
             yield from _find_problems(child)
     elif isinstance(tree, str):
         yield from _find_unknown_placeholders(tree)

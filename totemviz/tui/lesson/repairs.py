@@ -19,6 +19,8 @@ _Choice: TypeAlias = Repair | Literal["unchanged"]
 
 
 class _Trial(NamedTuple):
+    """A run of the outage, with or without a repair, and the damage in that run."""
+
     session: Session
     damage: Damage
 
@@ -68,12 +70,18 @@ class RepairController:
             self._trials[choice] = _Trial(session, measure_damage(session, STARTUP_NS, self._end_ns))
 
     def _describe(self, choice: _Choice) -> str:
+        """Return the result of a choice, with a bar that compares its damage with that of the original outage."""
         if choice not in self._trials:
             return "Not tried yet"
         damage = self._trials[choice].damage
         original = self._trials["unchanged"].damage
-        measure = 0 if original.downtime_ns else 1
-        length = min(BAR_WIDTH, round(BAR_WIDTH * damage[measure] / max(1, original[measure])))
-        verdict = "✓ helps" if damage.is_less_than(original) else "✗ no help"
+        if original.downtime_ns:
+            length = round(BAR_WIDTH * damage.downtime_ns / original.downtime_ns)
+        else:
+            length = round(BAR_WIDTH * damage.without_quorum_ns / max(1, original.without_quorum_ns))
+        bar = ("█" * min(BAR_WIDTH, length)).ljust(BAR_WIDTH, "░")
         figures = f"guests down {damage.downtime_ns // SECOND} s, no quorum {damage.without_quorum_ns // SECOND} s"
-        return f"{'█' * length:░<{BAR_WIDTH}} {figures}  {'' if choice == 'unchanged' else verdict}".rstrip()
+        if choice == "unchanged":
+            return f"{bar} {figures}"
+        verdict = "✓ helps" if damage.is_less_than(original) else "✗ no help"
+        return f"{bar} {figures}  {verdict}"

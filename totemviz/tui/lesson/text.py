@@ -76,17 +76,20 @@ def build_lesson_text(run: LessonRun, keymap: Keymap, next_lesson: Lesson | None
         next_lesson: The lesson to suggest when this one is finished, or None to offer the course summary.
     """
 
-    def fill(paragraphs: Iterator[Paragraph], *, spaced: bool) -> tuple[Paragraph, ...]:
-        filled = (each._replace(text=fill_ui_placeholders(run.render_text(each.text), keymap)) for each in paragraphs)
-        return tuple(part for each in filled for part in split_paragraph(each._replace(has_gap=spaced)))
+    def fill(paragraphs: Iterator[Paragraph], *, has_gap: bool) -> tuple[Paragraph, ...]:
+        parts: list[Paragraph] = []
+        for paragraph in paragraphs:
+            text = fill_ui_placeholders(run.render_text(paragraph.text), keymap)
+            parts += split_paragraph(paragraph._replace(text=text, has_gap=has_gap))
+        return tuple(parts)
 
     return LessonText(
-        run.step.title if run.step is not None else run.lesson.summary,
-        _describe_position(run),
-        fill(_iter_body(run), spaced=True),
-        fill(_iter_prompt(run, next_lesson), spaced=False),
-        run.question is not None and bool(run.question.span),
-        run.step is not None and run.phase is Phase.EXPLAIN,
+        title=run.step.title if run.step is not None else run.lesson.summary,
+        position=_describe_position(run),
+        body=fill(_iter_body(run), has_gap=True),
+        prompt=fill(_iter_prompt(run, next_lesson), has_gap=False),
+        asks_for_time=run.question is not None and bool(run.question.span),
+        is_prompt_optional=run.step is not None and run.phase is Phase.EXPLAIN,
     )
 
 
@@ -200,9 +203,12 @@ def _iter_prompt(run: LessonRun, next_lesson: Lesson | None) -> Iterator[Paragra
 
 def iter_question(question: Question, ordered_choices: tuple[int, ...]) -> Iterator[Paragraph]:
     """Yield a question and its choices. `ordered_choices` has the indexes that the user has put in order so far."""
-    instruction = " Press the letters in the right order." if question.is_ordering else ""
-    instruction += " Type a time, and then press {key:lesson.next}." if question.span else ""
-    yield Paragraph(question.question + instruction, "?", "question")
+    text = question.question
+    if question.is_ordering:
+        text += " Press the letters in the right order."
+    if question.span:
+        text += " Type a time, and then press {key:lesson.next}."
+    yield Paragraph(text, "?", "question")
     ranks = {index: f"**{rank}.** " for rank, index in enumerate(ordered_choices, start=1)}
     for index, choice in enumerate(question.choices):
         yield Paragraph(ranks.get(index, "") + " ".join(choice.text.split()), CHOICE_KEYS[index], "choice")

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from functools import partial
-from itertools import permutations, zip_longest
+from itertools import zip_longest
 
 from totemviz.events.events import Event
 from totemviz.model.analysis.diff import DiffRow, compare_nodes, compare_runs, list_extra_actions
@@ -16,6 +16,7 @@ from totemviz.session.jobs import run_world_job
 from totemviz.sim.host.threads import HostModel
 from totemviz.tui.widgets.dialogs import MenuChoice, MenuDialog, MenuItem, TextDialog
 from totemviz.tui.workspace.state import Workspace
+from totemviz.units import SECOND
 from totemviz.views.drawing.text import fit_text, wrap_text
 
 HOST_MODEL_DESCRIPTIONS = {
@@ -28,6 +29,8 @@ HOST_MODEL_REMARK = (
 )
 MAX_LABEL_WIDTH = 28
 MAX_CELL_ROWS = 4
+SEPARATORS_WIDTH = 6
+"""The cells in a table row that the mark, the spaces, and the vertical line take."""
 
 
 class BranchController:
@@ -119,7 +122,7 @@ class BranchController:
         for depth, branch in session.branch_tree.walk():
             indent = "   " * (depth - 1) + "└─ " if depth else ""
             label = f"{indent}{'●' if branch is session.branch else '○'} {branch.name}"
-            items.append(MenuItem(branch, label, f"simulated up to {branch.world.now_ns / 1e9:.3f} s"))
+            items.append(MenuItem(branch, label, f"simulated up to {branch.world.now_ns / SECOND:.3f} s"))
         keys = {"enter": "switch", "c": "compare", "d": "delete"}
         self.workspace.show_dialog(MenuDialog("Branches", items, keys, session.branch), self._handle_branch_choice)
 
@@ -157,18 +160,13 @@ class BranchController:
                 if branch is not current
             ]
         first = self.workspace.state.nodes.get(nodeid, nodes[0])
-        items += [
-            MenuItem(
-                partial(self._compare_nodes, first, node),
-                f"Node {first.info.label} and node {node.info.label}",
-            )
-            for node in nodes
-            if node is not first
-        ]
+        for node in nodes:
+            if node is not first:
+                label = f"Node {first.info.label} and node {node.info.label}"
+                items.append(MenuItem(partial(self._compare_nodes, first, node), label))
         if items:
-            self.workspace.show_dialog(
-                MenuDialog("Compare", items, {"enter": "compare"}), lambda choice: choice.value()
-            )
+            menu = MenuDialog("Compare", items, {"enter": "compare"})
+            self.workspace.show_dialog(menu, lambda choice: choice.value())
         else:
             self.workspace.show_notice("There is only one node and one branch, so there is nothing to compare.")
 
@@ -191,13 +189,13 @@ class BranchController:
         comparison = compare_runs(first.cursor, second.cursor, now_ns)
         names = names or (first.name, second.name)
         lines = [*wrap_text(remark, width, len(remark)), ""] if remark else []
-        extras = [
-            list_extra_actions(one.timeline, other.timeline, now_ns) for one, other in permutations((first, second))
-        ]
+        only_in_first = list_extra_actions(first.timeline, second.timeline, now_ns)
+        only_in_second = list_extra_actions(second.timeline, first.timeline, now_ns)
+        differing_events = comparison.first_difference or ()
         # The first difference must not seem to explain the effects of other actions.
-        if any(action not in (comparison.first_difference or ()) for actions in extras for action in actions):
+        if any(action not in differing_events for action in (*only_in_first, *only_in_second)):
             lines.append("Actions that are in only one branch:")
-            for name, actions in zip(names, extras, strict=True):
+            for name, actions in zip(names, (only_in_first, only_in_second), strict=True):
                 lines += self._format_events(name, actions)
         elif comparison.first_difference is None:
             lines.append("So far, both branches have the same events.")
@@ -206,10 +204,12 @@ class BranchController:
             for name, event in zip(names, comparison.first_difference, strict=True):
                 lines += self._format_events(name, [event] if event else [])
         lines += ["", *format_comparison_table(comparison.rows, *names, width)]
-        self.workspace.show_dialog(TextDialog(f"Comparison of two branches at {now_ns / 1e9:.6f} s", lines))
+        self.workspace.show_dialog(TextDialog(f"Comparison of two branches at {now_ns / SECOND:.6f} s", lines))
 
     def _format_events(self, branch_name: str, events: list[Event]) -> list[str]:
-        lines = [f"    {event.time_ns / 1e9:.6f} s  {describe_event(event, self.workspace.state)}" for event in events]
+        lines = [
+            f"    {event.time_ns / SECOND:.6f} s  {describe_event(event, self.workspace.state)}" for event in events
+        ]
         return [f"  {branch_name}", *(lines or ["    none"])]
 
 
@@ -219,7 +219,7 @@ def format_comparison_table(rows: tuple[DiffRow, ...], first: str, second: str, 
     Rows that differ are marked with ≠. Long cells wrap onto the following lines.
     """
     label_width = min(MAX_LABEL_WIDTH, max((len(row.label) for row in rows), default=0))
-    value_width = (width - 2 - label_width - 4) // 2
+    value_width = (width - label_width - SEPARATORS_WIDTH) // 2
 
     def format_line(mark: str, label: str, left: str, right: str) -> str:
         return f"{mark} {fit_text(label, label_width)} {fit_text(left, value_width)} │ {fit_text(right, value_width)}"

@@ -41,6 +41,10 @@ class _Option(NamedTuple):
     fault: KnownFault | None = None
     key: str = ""
 
+    @property
+    def identifier(self) -> str:
+        return self.key or self.title
+
 
 class ComparisonRunController:
     """The controller for the second run that the Timeline view shows next to the session, for comparison.
@@ -61,8 +65,7 @@ class ComparisonRunController:
         """The second run as the Timeline view draws it, or None if no comparison is active."""
         if self._comparison is None:
             return None
-        label = self._comparison.label
-        return DisplayedRun(self._comparison.history, self._comparison.offset_ns, label)
+        return DisplayedRun(self._comparison.history, self._comparison.offset_ns, self._comparison.label)
 
     @property
     def fault(self) -> KnownFault | None:
@@ -117,8 +120,8 @@ class ComparisonRunController:
             options.append(_Option(f"The same run without “{action}”", create, key="root_cause"))
         for branch in session.branches:
             if branch is not session.branch:
-                name = branch.name
-                options.append(_Option(f"The branch “{name}”", partial(compare.compare_with_branch, session, branch)))
+                create = partial(compare.compare_with_branch, session, branch)
+                options.append(_Option(f"The branch “{branch.name}”", create))
         return options
 
     @staticmethod
@@ -141,7 +144,8 @@ class ComparisonRunController:
         A simulation is compared with the same run in the other host model, and an example recording with a simulation
         of its fault. For any other session, no comparison starts.
         """
-        self._start(next(iter(self._list_options()), None) if visible else None)
+        options = self._list_options() if visible else []
+        self._start(options[0] if options else None)
 
     def set_run(self, comparison: compare.ComparisonRun) -> None:
         """Start a comparison with a second run that the caller has prepared, without switching to the Timeline view."""
@@ -158,9 +162,9 @@ class ComparisonRunController:
         if isinstance(session, Simulation) and not session.has_disk_fault:
             options = [*options[1:], options[0]]  # The host models differ only in how they treat a slow disk.
         if self._option is not None:
-            keys = [option.key or option.title for option in options]
-            key = self._option.key or self._option.title
-            following = options[keys.index(key) + 1 :] if key in keys else []
+            identifiers = [option.identifier for option in options]
+            current = self._option.identifier
+            following = options[identifiers.index(current) + 1 :] if current in identifiers else []
             self._show(following[0] if following else None)
         elif options:
             self._show(options[0])

@@ -15,6 +15,8 @@ GO_TO_HELP = """\
 Enter a time (12.3s or 00:51:38), an offset (+2s or -500ms), an event number (#1204), or words to search for. To \
 search backward, prefix the text with a minus sign."""
 
+_MINUTES_AND_SECONDS = re.compile(r"(\d+):([0-5]\d)(\.\d+)?")
+
 
 def seek_to_problem(workspace: Workspace, times_ns: Iterable[int], direction: int) -> None:
     """Move the cursor to the next or previous problem, or show a notice if there is none.
@@ -53,21 +55,33 @@ def _parse_target(workspace: Workspace, target: str) -> Callable[[], None]:
     """
     session = workspace.session
     run = workspace.state.run
-    if workspace.state.is_simulated and (match := re.fullmatch(r"(\d+):([0-5]\d)(\.\d+)?", target)):
-        target = f"{60 * int(match[1]) + int(match[2])}{match[3] or ''}s"
+    if workspace.state.is_simulated and (match := _MINUTES_AND_SECONDS.fullmatch(target)):
+        minutes, seconds, fraction = match.groups(default="")
+        target = f"{60 * int(minutes) + int(seconds)}{fraction}s"
     if re.fullmatch(TIME_OF_DAY_PATTERN, target) and run is not None:
         time_ns = session.resolve_time_of_day_ns(run.to_run_time_ns(parse_time_of_day(target)))
         return partial(workspace.playback.seek_by, time_ns - session.cursor_time_ns)
     if re.fullmatch(r"[+-]?\d.*", target):
-        duration = target.lstrip("+-")
-        duration_ns = int(Duration.parse(f"{duration}s" if re.fullmatch(r"\d+(\.\d+)?", duration) else duration))
-        delta_ns = {"+": duration_ns, "-": -duration_ns}.get(target[0], duration_ns - session.cursor_time_ns)
-        return partial(workspace.playback.seek_by, delta_ns)
+        return partial(workspace.playback.seek_by, _parse_distance_ns(target, session.cursor_time_ns))
     if re.fullmatch(r"#\d+", target):
-        if not 1 <= int(target[1:]) <= len(session.timeline):
+        number = int(target.removeprefix("#"))
+        if not 1 <= number <= len(session.timeline):
             raise ValueError(f"There is no event {target}. The last event is #{len(session.timeline)}.")
-        return partial(workspace.playback.seek_to_event, int(target[1:]) - 1)
+        return partial(workspace.playback.seek_to_event, number - 1)
     return partial(workspace.playback.seek_to_event, _search(workspace, target))
+
+
+def _parse_distance_ns(target: str, now_ns: int) -> int:
+    """Return how far a time or a signed offset is ahead of `now_ns`. A number without a unit means seconds."""
+    duration = target.lstrip("+-")
+    if re.fullmatch(r"\d+(\.\d+)?", duration):
+        duration += "s"
+    duration_ns = int(Duration.parse(duration))
+    if target.startswith("+"):
+        return duration_ns
+    if target.startswith("-"):
+        return -duration_ns
+    return duration_ns - now_ns
 
 
 def _search(workspace: Workspace, target: str) -> int:
@@ -85,7 +99,8 @@ def _search(workspace: Workspace, target: str) -> int:
     if (matches := compile_event_filter(query, workspace.session)) is None:
         raise ValueError("Enter a time, an event number, or words to search for.")
     if (event_id := session.cursor.find_event(matches, backward=backward)) is None:
-        side, opposite = ("earlier", query) if backward else ("later", f"-{query}")
-        scope = " that has been simulated so far" if isinstance(session, Simulation) and not backward else ""
-        raise ValueError(f"No {side} event{scope} contains “{query}”. To search the other way, enter {opposite}.")
+        if backward:
+            raise ValueError(f"No earlier event contains “{query}”. To search the other way, enter {query}.")
+        scope = " that has been simulated so far" if isinstance(session, Simulation) else ""
+        raise ValueError(f"No later event{scope} contains “{query}”. To search the other way, enter -{query}.")
     return event_id

@@ -92,18 +92,22 @@ class PuzzleRows(_PuzzleWidget):
 
 
 class PuzzlePrompt(_PuzzleWidget):
-    """The prompt and its buttons. On a short screen, the buttons of a turn have to speak for themselves."""
+    """The prompt and its buttons. On a short screen, a turn has only the buttons, without the prompt or empty lines."""
 
     def draw_lines(self, width: int) -> Iterator[Content]:
         text = self.text
         is_tall = self.screen.has_class("-tall")
         if text.prompt and (is_tall or not text.targets):
             yield from _wrap(render_inline_markup(text.prompt), width)
-            yield from [Content()] if is_tall else []
+            if is_tall:
+                yield Content()
         yield from _draw_buttons(text.targets, width)
-        yield from [Content()] if is_tall and text.targets else []
-        for index, line in enumerate(_draw_buttons(text.actions, width)):
-            yield from [Content(), line] if is_tall and index else [line]
+        has_buttons_above = bool(text.targets)
+        for line in _draw_buttons(text.actions, width):
+            if is_tall and has_buttons_above:
+                yield Content()
+            yield line
+            has_buttons_above = True
 
 
 def _draw_buttons(buttons: Sequence[Button], width: int) -> Iterator[Content]:
@@ -112,14 +116,14 @@ def _draw_buttons(buttons: Sequence[Button], width: int) -> Iterator[Content]:
         if is_selected:
             button = Content.styled(f"▸{format_key(key)} {caption} ", "bold reverse")
         else:
-            button = Content.assemble(" ", (format_key(key), CODE_STYLE), f" {caption} ").stylize_before(
-                "on $secondary 20%"
-            )
+            label = Content.assemble(" ", (format_key(key), CODE_STYLE), f" {caption} ")
+            button = label.stylize_before("on $secondary 20%")
         if line and line.cell_length + button.cell_length > width:
             yield line.truncate(width)
             line = Content()
         line += button.stylize(Style.from_meta({"key": key})) + "  "
-    yield from [line.truncate(width)] if line else []
+    if line:
+        yield line.truncate(width)
 
 
 class PuzzlePanel(Container):

@@ -28,7 +28,7 @@ from totemviz.tui.puzzle.text import (
     RESTART_KEY,
     SANDBOX_KEY,
     SHARE_KEY,
-    VERB_KEYS,
+    VERB_BUTTONS,
     PuzzleText,
     build_puzzle_text,
     build_recap,
@@ -62,7 +62,9 @@ def _choose_layers(game: Game) -> frozenset[Layer]:
     level = game.level
     if level.goal is Goal.GUEST_RUNS_TWICE:
         return resolve_layers(["ha", "quorum"])
-    names = ["client", "messages", "quorum"] if level.moves.quiet else ["client", "messages"]
+    names = ["client", "messages"]
+    if level.moves.quiet:
+        names.append("quorum")
     # At the end, the mechanism is busy with unrelated messages.
     shows_result = game.review.attack.verdict is not None and game.review.moment is None
     if level.rule in _MECHANISMS and not shows_result:
@@ -155,23 +157,19 @@ class PuzzleScreen(Screen[None]):
     def _find_next_level(self) -> Level | None:
         number = self.game.level.number
         names = PUZZLE_TRACK.lessons
-        return find_level(names[number]) if 0 < number < len(names) else None
+        return find_level(names[number]) if 0 < number < len(names) else None  # The numbers count from 1.
 
     def _redraw(self) -> None:
         game = self.game
         session = self.game.review.session
         next_title = self._next_level.title if self._next_level else ""
-        self.text = self._headline.text = build_puzzle_text(
-            game, self._workspace.keymap, is_playing=self._playback is not None, next_title=next_title
-        )
-        self._captions.text = self.text
+        is_playing = self._playback is not None
+        self.text = build_puzzle_text(game, self._workspace.keymap, is_playing=is_playing, next_title=next_title)
+        self._headline.text = self._captions.text = self.text
         self._panel.show(self.text)
         self.set_class(game.phase is Phase.EXPLANATION, "-closing")
         context = RenderContext(session, session.cursor_time_ns, in_lesson=True)
-        track = f"{PUZZLE_TRACK.title}  " if self.size.width >= MIN_WIDTH_FOR_TRACK_TITLE else ""
-        variant = " (safe delivery)" if game.level.rule == SAFE_DELIVERY else " (rule on)"
-        addition = "" if game.review.attack is game.attack else variant
-        self._header.lesson_title = f"{track}{self.heading}{addition}"
+        self._header.lesson_title = self._format_title()
         self._header.palette = self.palette
         self._header.render_context = context
         cluster = self._cluster
@@ -182,6 +180,15 @@ class PuzzleScreen(Screen[None]):
         cluster.marked_packets = self._list_marked_packets()
         cluster.render_context = context
         self.footer.hints = self._list_key_hints()
+
+    def _format_title(self) -> str:
+        game = self.game
+        title = self.heading
+        if self.size.width >= MIN_WIDTH_FOR_TRACK_TITLE:
+            title = f"{PUZZLE_TRACK.title}  {title}"
+        if game.review.attack is not game.attack:
+            title += " (safe delivery)" if game.level.rule == SAFE_DELIVERY else " (rule on)"
+        return title
 
     def _list_marked_packets(self) -> tuple[MarkedPacket, ...]:
         """Return the packets to choose from, or else those that the learner has tampered with."""
@@ -241,8 +248,9 @@ class PuzzleScreen(Screen[None]):
             for index, target in enumerate(game.targets):
                 actions[str(index + 1)] = partial(game.select, index)
                 actions.setdefault(target.node.lower(), partial(game.select, index))
-            for verb in game.chosen.verbs if game.chosen else ():
-                actions[VERB_KEYS[verb][0]] = partial(self._advance, partial(game.make_move, verb))
+            if game.chosen:
+                for verb in game.chosen.verbs:
+                    actions[VERB_BUTTONS[verb].key] = partial(self._advance, partial(game.make_move, verb))
         elif game.phase is not Phase.TURN:
             actions = {RESTART_KEY: game.restart, SHARE_KEY: self._share, SANDBOX_KEY: self._open_sandbox}
         return actions.get(key)
@@ -265,12 +273,16 @@ class PuzzleScreen(Screen[None]):
                 game.show_rule_at_work()
             case "compare.next":
                 game.switch_run()
-            case "step.next" | "step.back":
-                review.go_to(review.index + (1 if command_id == "step.next" else -1))
+            case "step.next":
+                review.go_to(review.index + 1)
+            case "step.back":
+                review.go_to(review.index - 1)
             case "play":
                 self._play(review.index + 1 if review.moment else 0, len(review.attack.moments))
-            case "up" | "down" | "tab.next":
-                game.select_next(-1 if command_id == "up" else 1)
+            case "up":
+                game.select_next(-1)
+            case "down" | "tab.next":
+                game.select_next(1)
             case "share":
                 self._share()
             case _:
@@ -370,9 +382,11 @@ class PuzzleScreen(Screen[None]):
         text = f"{page}#lesson={line}" if page and is_bundled else f"totemviz lesson {line}"
         self.app.copy_to_clipboard(text)
         lines = ["With this, another user can watch your solution or try the level first:", "", text, ""]
-        lines += [] if is_bundled else [f"Send the file {game.level.path.name} too."]
+        if not is_bundled:
+            lines.append(f"Send the file {game.level.path.name} too.")
         lines.append("It has been copied to the clipboard, if your terminal allows that.")
         width = self._workspace.text_width
+        # Unlike word wrapping, cutting the lines keeps every character of the link.
         pieces = [line[start : start + width] for line in lines for start in range(0, len(line) or 1, width)]
         self._workspace.show_dialog(TextDialog("Share your solution", pieces))
 

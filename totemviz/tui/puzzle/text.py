@@ -17,18 +17,6 @@ from totemviz.tui.commands.table import Keymap
 
 Mood: TypeAlias = Literal["plain", "dim", "damage", "safe"]
 
-VERB_KEYS = {
-    Verb.DROP: ("x", "drop"),
-    Verb.DELAY: ("d", "delay"),
-    Verb.DUPLICATE: ("t", "send twice"),
-    Verb.WRITE: ("w", "write"),
-    Verb.CUT_POWER: ("x", "cut power"),
-    Verb.BOOT: ("o", "turn on"),
-    Verb.ISOLATE: ("i", "isolate"),
-    Verb.RECONNECT: ("r", "reconnect"),
-}
-"""The key and the caption of each verb. Two verbs can share a key if one is for packets and the other for nodes."""
-
 SHARE_KEY = "s"
 SANDBOX_KEY = "f"
 RESTART_KEY = "r"
@@ -58,6 +46,19 @@ class Button(NamedTuple):
     key: str
     caption: str
     is_selected: bool = False
+
+
+VERB_BUTTONS = {
+    Verb.DROP: Button("x", "drop"),
+    Verb.DELAY: Button("d", "delay"),
+    Verb.DUPLICATE: Button("t", "send twice"),
+    Verb.WRITE: Button("w", "write"),
+    Verb.CUT_POWER: Button("x", "cut power"),
+    Verb.BOOT: Button("o", "turn on"),
+    Verb.ISOLATE: Button("i", "isolate"),
+    Verb.RECONNECT: Button("r", "reconnect"),
+}
+"""The button of each verb. Two verbs can share a key if one is for packets and the other for nodes."""
 
 
 class PuzzleText(NamedTuple):
@@ -131,6 +132,8 @@ def describe_target(target: Target) -> str:
 
 
 class _TextBuilder:
+    """Builds the text of a game, with one `_build_*` method for each phase."""
+
     def __init__(self, game: Game, keymap: Keymap, next_title: str) -> None:
         self._game = game
         self._level = game.level
@@ -151,8 +154,11 @@ class _TextBuilder:
             Phase.REPLAY: self._build_replay,
             Phase.EXPLANATION: self._build_explanation,
         }[game.phase]()
-        if moment is None:
-            return text
+        return text if moment is None else self._show_moment(text, moment)
+
+    def _show_moment(self, text: PuzzleText, moment: NotableMoment) -> PuzzleText:
+        """Return the text of the phase with the headline of an earlier moment, which the learner is looking at."""
+        game = self._game
         if game.phase is Phase.WON:
             text = text._replace(prompt="The run is paused.", actions=(self._enter("see the result"),))
         if moment is game.damage:
@@ -181,21 +187,23 @@ class _TextBuilder:
         level = self._level
         moves = game.attack.moves
         dots = " ".join("●" * (MAX_MOVES - len(moves)) + "○" * len(moves))
-        made = (
-            f"  You {join_with_and(move.describe() for move in moves)}." if moves else f"  You have {MAX_MOVES} moves."
-        )
-        rows = [Row("Goal", f"{'✓ ' if is_won else ''}**{level.task}**")]
-        rows.append(Row("Moves", dots + made))
+        summary = self._describe_moves() if moves else f"You have {MAX_MOVES} moves."
+        mark = "✓ " if is_won else ""
+        rows = [Row("Goal", f"{mark}**{level.task}**"), Row("Moves", f"{dots}  {summary}")]
         if _shows_hint(game):
             rows.append(Row(f"Hint {game.hints_shown}/{len(level.hints)}", level.hints[game.hints_shown - 1]))
         return tuple(rows)
 
+    def _describe_moves(self) -> str:
+        return f"You {join_with_and(move.describe() for move in self._game.attack.moves)}."
+
     def _build_setup(self) -> PuzzleText:
         level = self._level
         shared = self._game.shared_moves
-        headline = (
-            "Every rule is on." if level.rule == SAFE_DELIVERY else f"This cluster runs without {level.rule_name}."
-        )
+        if level.rule == SAFE_DELIVERY:
+            headline = "Every rule is on."
+        else:
+            headline = f"This cluster runs without {level.rule_name}."
         goal, _, *hint = self._list_status()
         rows = (Row("Setup", level.setup), goal, *hint)
         if not shared:
@@ -223,14 +231,14 @@ class _TextBuilder:
             Button(str(index + 1), describe_target(game.targets[index]), index == game.selected) for index in playable
         )
         verbs = game.chosen.verbs if game.chosen else ()
-        actions = (*(Button(*VERB_KEYS[verb]) for verb in verbs), self._enter(passing))
+        actions = (*(VERB_BUTTONS[verb] for verb in verbs), self._enter(passing))
         headline = f"Your move. Choose a {'packet' if cue.is_packet else 'node'} to {self._describe_verbs()}."
         return PuzzleText(headline, detail, "plain", self._list_status(), prompt, targets, actions)
 
     def _describe_verbs(self) -> str:
         """Return what the learner can do at this turn, such as "drop or delay"."""
         verbs = [verb for verb in Verb if any(verb in target.verbs for target in self._game.targets)]
-        *others, last = (_INFINITIVES.get(verb, VERB_KEYS[verb][1]) for verb in verbs)
+        *others, last = (_INFINITIVES.get(verb, VERB_BUTTONS[verb].caption) for verb in verbs)
         return f"{', '.join(others)}, or {last}" if len(others) > 1 else " or ".join([*others, last])
 
     def _describe_values(self) -> str:
@@ -310,7 +318,7 @@ class _TextBuilder:
 
     def _build_replay(self) -> PuzzleText:
         game = self._game
-        made = Row("Moves", f"You {join_with_and(move.describe() for move in game.attack.moves)}.")
+        made = Row("Moves", self._describe_moves())
         onward = self._enter("explain" if game.review.moment is None else "see the result")
         actions = [onward, self._button("compare.next", "other run")]
         if game.decisive_moment is not None:

@@ -137,7 +137,9 @@ class ContextMenuController:
 
         keymap = self._workspace.keymap
         passed = {key: self._request(each) for each in _PASSED_COMMANDS for key in keymap[each].key_names}
-        tab_caption = f"next {'packet' if selection.is_packet else 'node'}" if "tab" in shortcuts else ""
+        tab_caption = ""
+        if "tab" in shortcuts:
+            tab_caption = "next packet" if selection.is_packet else "next node"
         menu = ContextMenu(heading, entries, passed | shortcuts, partial(self._locate, selection), tab_caption)
         self._screen.app.push_screen(menu, on_close)
 
@@ -167,9 +169,7 @@ class ContextMenuController:
         state = self._workspace.state
         faults = list_node_faults(state, nodeid) if self._workspace.session.can_intervene else []
         interventions = {
-            fault.label.format(node=name): fault.build_intervention(
-                nodeid, fault.default, self._workspace.state.sorted_nodes
-            )
+            fault.label.format(node=name): fault.build_intervention(nodeid, fault.default, state.sorted_nodes)
             for fault in faults
         }
         if faults and nodeid in state.files.replicas:
@@ -217,7 +217,8 @@ class ContextMenuController:
             return inspect
         cursor = self._workspace.session.cursor
         sent = packet.send_event_id
-        if sent <= cursor.position and (sent, packet.target) not in cursor.state.packets_in_flight:
+        has_left_network = sent <= cursor.position and (sent, packet.target) not in cursor.state.packets_in_flight
+        if has_left_network:
             if packet.kind != "orf_token":
                 return inspect
             return self._offer({"Drop the next token": DropToken()}) | inspect

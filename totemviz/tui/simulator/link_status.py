@@ -6,6 +6,7 @@ from totemviz.events.events import HostLinkChanged
 from totemviz.formatting import format_duration
 from totemviz.model.narration.formatting import format_node
 from totemviz.model.state.cluster import ClusterState
+from totemviz.model.state.node import DaemonState
 
 
 def format_link_status(state: ClusterState, now_ns: int) -> list[str]:
@@ -16,22 +17,26 @@ def format_link_status(state: ClusterState, now_ns: int) -> list[str]:
     if not state.host_links:
         return ["The recording doesn't show the status of any link at this point."]
     lines = []
-    are_unnoticed = []
+    are_unnoticed = []  # For each link that is down, whether the node's membership is still the same.
     has_marks = False
-    is_redundant = any(link for _, _, link in state.host_links)
+    is_redundant = any(link != 0 for _, _, link in state.host_links)
     for (nodeid, host, link), event in sorted(state.host_links.items()):
         assert isinstance(event.body, HostLinkChanged)
         node = state.nodes[nodeid]
         age = format_duration(now_ns - event.time_ns)
         is_marked = False
         status = "down" if event.body.change == "down" else "up"
-        if node.state in ("", "DOWN"):  # Only a running corosync reports the changes of its links.
+        if node.state in (
+            DaemonState.UNKNOWN,
+            DaemonState.DOWN,
+        ):  # Only a running corosync reports the changes of its links.
             status = f"unknown (was {status} {age} ago)"
         elif event.body.change == "down":
             status += f" for {age}"
             are_unnoticed.append(host in node.members and node.state_since_ns < event.time_ns)
         else:
-            status += f", round trip {format_duration(event.body.latency_ns)}" if event.body.latency_ns >= 0 else ""
+            if event.body.latency_ns >= 0:
+                status += f", round trip {format_duration(event.body.latency_ns)}"
             is_marked = is_redundant and state.best_links.get((nodeid, host)) == link
         has_marks |= is_marked
         name = f"{format_node(state, nodeid)} → {format_node(state, host)} link {link}"

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable
 from time import monotonic
 from typing import ClassVar, Literal, TypeAlias
@@ -126,7 +127,7 @@ class StallScreen(LessonHostScreen[Destination]):
             self.run.play(elapsed_s)
         self.redraw()
 
-    # Words
+    # Text
 
     def describe(self) -> tuple[list[Line], str]:
         """Return the wordings of the status line, from the longest to the shortest, and the note."""
@@ -135,8 +136,11 @@ class StallScreen(LessonHostScreen[Destination]):
     def format_prompt(self, wording: str) -> Line:
         """Return an instruction in which each command ID in braces is replaced with its key."""
         line = []
-        for index, part in enumerate(self.keymap.reword_clicks(wording).replace("}", "{").split("{")):
-            line.append((self.keymap.describe(part), Tone.DATA) if index % 2 else (part, Tone.TEXT))
+        for part in re.split(r"(\{.*?\})", self.keymap.reword_clicks(wording)):
+            if part.startswith("{"):
+                line.append((self.keymap.describe(part.strip("{}")), Tone.DATA))
+            else:
+                line.append((part, Tone.TEXT))
         return line
 
     def list_own_hints(self) -> list[KeyHint]:
@@ -256,7 +260,7 @@ class LessonStallScreen(StallScreen):
     def __init__(self, step_task: StallTask, lessons: LessonController) -> None:
         super().__init__(step_task.run, lessons.workspace, lessons)
         self.step_task = step_task
-        self._started: object = None
+        self._started: tuple[StallTask, StallRun] | None = None
 
     def on_resize(self) -> None:
         self.lesson_panel.set_class(self.size.height <= _MAX_SHORT_HEIGHT, "-untitled")
@@ -289,10 +293,9 @@ class LessonStallScreen(StallScreen):
             heading = [(self.lesson_text.title, Tone.DATA), (f"   {self.lesson_text.position}", Tone.DIM)]
         if not self.run.is_paused or self.run.is_stopped or not self.is_in_control:
             return [heading], ""
-        prompts = map(
-            self.format_prompt, ("   Press {play} to run, or {step.next} to step.", "   Press {play} to run.")
-        )
-        return [*(heading + prompt for prompt in prompts), heading], ""
+        long_prompt = self.format_prompt("   Press {play} to run, or {step.next} to step.")
+        short_prompt = self.format_prompt("   Press {play} to run.")
+        return [heading + long_prompt, heading + short_prompt, heading], ""
 
     def action_start_over(self) -> None:
         if self.require_control():

@@ -56,7 +56,7 @@ class InputQueue:
         and buffered input is faster.
         """
         keys = self._latest_keys
-        if sum(event.key == keys[-1].key for event in keys) < HELD_KEY_COUNT:
+        if len(keys) < HELD_KEY_COUNT or any(event.key != keys[-1].key for event in keys):
             return False
         intervals_s = [later.time - earlier.time for earlier, later in pairwise(keys)]
         median_s = sorted(intervals_s)[len(intervals_s) // 2]
@@ -110,6 +110,7 @@ class InputQueue:
     def _list_message_path(self) -> list[MessagePump]:
         screens = self._app.screen_stack
         focused = screens[-1].focused if screens else None
+        # The last two ancestors are the screen and the app.
         widgets = focused.ancestors_with_self[:-2] if focused is not None else []
         return [*widgets, *reversed(screens), self._app]
 

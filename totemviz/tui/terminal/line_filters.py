@@ -168,8 +168,9 @@ _MAX_HUE_ERROR = 10 / 360
 def _has_similar_hue(color: ColorTriplet, candidate: ColorTriplet) -> bool:
     """Return whether `candidate` is a gray if `color` is nearly gray, or else whether it has about the same hue."""
     is_gray = max(color) - min(color) <= _MAX_GRAY_CHROMA
-    if is_gray or max(candidate) == min(candidate):
-        return is_gray and max(candidate) == min(candidate)
+    is_candidate_gray = max(candidate) == min(candidate)
+    if is_gray or is_candidate_gray:
+        return is_gray and is_candidate_gray
     error = abs(rgb_to_hsv(*color.normalized)[0] - rgb_to_hsv(*candidate.normalized)[0])
     return min(error, 1 - error) <= _MAX_HUE_ERROR
 

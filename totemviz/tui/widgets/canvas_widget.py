@@ -68,10 +68,7 @@ class CanvasWidget(Widget):
         self._is_canvas_current = False
         self._strips: dict[int, Strip] = {}
         self._changed_rows: set[int] = set()
-        """The rows to repaint.
-
-        Their strips might already be up to date, because Textual renders more than it paints.
-        """
+        """The rows to repaint. Their strips might be up to date, because Textual renders more than it paints."""
 
     def draw(self, context: RenderContext, width: int, height: int) -> Canvas:
         """Return the widget's picture, which must have `width` × `height` cells. Subclasses must implement this."""
@@ -88,13 +85,15 @@ class CanvasWidget(Widget):
     def canvas(self) -> Canvas:
         """The picture on the screen, which is drawn first if it is out of date."""
         previous = self._canvas
-        (width, height) = self.size
+        width, height = self.size
         is_resized = (previous.width, previous.height) != (width, height)
         if is_resized or not self._is_canvas_current:
             self._is_canvas_current = True
             self._canvas = self.create_canvas(width, height) if width and height else Canvas(width, height)
-            kept = () if is_resized else self._strips.items()
-            self._strips = {y: strip for y, strip in kept if self._canvas.has_same_row(previous, y)}
+            if is_resized:
+                self._strips = {}
+            else:
+                self._strips = {y: strip for y, strip in self._strips.items() if self._canvas.has_same_row(previous, y)}
             self._changed_rows |= set(range(height)) - self._strips.keys()
         return self._canvas
 
@@ -136,7 +135,7 @@ class CanvasWidget(Widget):
         skipped = (SanitizingFilter,) if self.app.current_theme.ansi else (SanitizingFilter, ANSIToTruecolor)
         for line_filter in self.get_line_filters():
             if not isinstance(line_filter, skipped):
-                background = self.background_colors[1]
+                _, background = self.background_colors
                 strips = [strip.apply_filter(line_filter, background) for strip in strips]
         start, end = crop.column_span
         return strips if (start, end) == (0, canvas.width) else [strip.crop(start, end) for strip in strips]

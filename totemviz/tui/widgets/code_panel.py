@@ -34,7 +34,8 @@ class CodePanel(ScrollingPage):
         canvas.shade(0, 0, width, top, Tone.BLOCK)
 
         rows = list_rows(listing.excerpts, end)
-        values = list_value_rows(listing.values, end - 1)[: max(height // 3, height - top - len(rows))]
+        max_value_rows = max(height // 3, height - top - len(rows))  # The values can use any rows that the code leaves.
+        values = list_value_rows(listing.values, end - 1)[:max_value_rows]
         code_height = max(1, height - top - len(values))
         window = self.place_window(len(rows), code_height, listing, _choose_top_row(listing, rows, code_height))
         for y, index in enumerate(window, top):

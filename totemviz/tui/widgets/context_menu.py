@@ -58,7 +58,8 @@ class ContextMenu(Dialog[Action | None]):
         locate: Callable[[], Surroundings],
         tab_caption: str = "",
     ) -> None:
-        super().__init__(heading, ({"tab": tab_caption} if tab_caption else {}) | {"escape": "cancel"})
+        keys = {"tab": tab_caption, "escape": "cancel"} if tab_caption else {"escape": "cancel"}
+        super().__init__(heading, keys)
         self.entries = entries
         self._shortcuts = shortcuts
         self._locate = locate

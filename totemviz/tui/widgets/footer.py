@@ -14,6 +14,7 @@ from totemviz.tui.commands.table import Keymap
 from totemviz.tui.widgets.messages import CommandRequested
 
 MAX_KEYS = 12
+_MIN_WIDTH_FOR_WIDE_GAPS = 110
 _PINNED_KEYS = {"palette": 100, "help": 0, "quit": 70}
 """The commands at the right end of the footer, each with the minimum width at which it appears."""
 _PAIRS = (("step.back", "step.next"), ("up", "down"), ("slower", "faster"), ("page.up", "page.down"))
@@ -85,7 +86,7 @@ class KeyFooter(Widget):
 
     def render(self) -> Content:
         width = self.size.width
-        gap = 2 if width >= 110 else 1
+        gap = 2 if width >= _MIN_WIDTH_FOR_WIDE_GAPS else 1
         pinned = [KeyHint(name) for name, min_width in _PINNED_KEYS.items() if width >= min_width]
         right = [part for hint in pinned for part in self._draw_hint(hint, 1 if hint is pinned[-1] else gap)]
         room = width - sum(text.cell_length for text, _ in right)

@@ -23,8 +23,20 @@ from totemviz.views.drawing.context import RenderContext
 from totemviz.views.drawing.geometry import Region
 from totemviz.views.drawing.palette import Tone
 
-MARK_TONES = {"▲": Tone.DATA, "✖": Tone.PROBLEM, "■": Tone.SUCCESS, "╂": Tone.MEMBERSHIP}
-ANOMALY_GAP_NS = SECOND
+ACTION_MARK = "▲"
+FAILURE_MARK = "✖"
+RECOVERY_MARK = "■"
+MEMBERSHIP_MARK = "╂"
+MARK_TONES = {
+    ACTION_MARK: Tone.DATA,
+    FAILURE_MARK: Tone.PROBLEM,
+    RECOVERY_MARK: Tone.SUCCESS,
+    MEMBERSHIP_MARK: Tone.MEMBERSHIP,
+}
+"""The marks on the time bar, from the most to the least important. `LEGEND` says what they mean."""
+
+MIN_PROBLEM_GAP_NS = SECOND
+LEFT_MARGIN = 1
 
 LEGEND = """\
 The whole run. Click or drag to move in time.
@@ -35,20 +47,17 @@ The whole run. Click or drag to move in time.
 ■ A guest runs again"""
 
 
-def get_tick_glyph(event: Event) -> str:
-    """Return the glyph that marks an event on the time bar, or "" if the event isn't marked.
-
-    The glyph is ▲ for an action of the user, ╂ for a new membership, or ✖ for a failure or a scripted action.
-    """
+def _choose_mark(event: Event) -> str:
+    """Return an event's mark, or "". `RECOVERY_MARK` depends on earlier events, so the index adds it."""
     match event.body:
         case ev.Intervened(is_scripted=False):
-            return "▲"
+            return ACTION_MARK
         case totem.MembershipInstalled(is_preexisting=False):
-            return "╂"
+            return MEMBERSHIP_MARK
         case ev.Intervened() | Status(state=State.TOKEN_LOST | State.MESSAGE_LOST):
-            return "✖"
+            return FAILURE_MARK
         case Status(state=state) if get_row(state).severity is Severity.FAULT and not get_row(state).after:
-            return "✖"
+            return FAILURE_MARK
     return ""
 
 
@@ -65,12 +74,11 @@ def round_up_time_scale(time_ns: int) -> int:
         unit *= 10
 
 
-class TickIndex(IncrementalIndex):
+class MarkIndex(IncrementalIndex):
     """An index of the events that are marked on the time bar. Call `sync` with a timeline to update it.
 
     Attributes:
-        times: The virtual times in nanoseconds, in ascending order, for each glyph: ▲ (the user's action), ✖ (a
-            failure), ■ (a recovered guest), and ╂ (a new membership).
+        times: The virtual times in nanoseconds, in ascending order, for each mark.
     """
 
     _KINDS = frozenset({ev.Intervened, totem.MembershipInstalled, Status, ev.GuestStopped, ev.GuestStarted})
@@ -85,22 +93,18 @@ class TickIndex(IncrementalIndex):
                 self._add_event(event)
 
     def _add_event(self, event: Event) -> None:
-        mark = get_tick_glyph(event)
+        mark = _choose_mark(event)
         body = event.body
         if isinstance(body, ev.GuestStopped):
             self._stopped_guests.add(body.guest)
         elif isinstance(body, ev.GuestStarted) and body.guest in self._stopped_guests:
             self._stopped_guests.remove(body.guest)
-            mark = "" if body.source else "■"
+            mark = "" if body.source else RECOVERY_MARK
         if mark:
             self.times[mark].append(event.time_ns)
 
     def find_mark(self, start_ns: int, end_ns: int) -> str:
-        """Return the glyph of the most important event in `start_ns <= time < end_ns`, or "" if none is marked.
-
-        The order of importance is ▲ (the user's action), ✖ (a failure), ■ (a recovered guest), and ╂ (a new
-        membership).
-        """
+        """Return the most important mark in `start_ns <= time < end_ns`, or "" if there is none."""
         for mark in MARK_TONES:
             times = self.times[mark]
             index = bisect_left(times, start_ns)
@@ -117,36 +121,36 @@ class Scrubber(CanvasWidget):
 
     def __init__(self) -> None:
         super().__init__()
-        self.ticks = TickIndex()
+        self.mark_index = MarkIndex()
         self._timeline: Timeline | None = None
-        self._start = 1
         self._width = 1
         self._end_ns = 1
-        self._cache_key = (0, 0, 0)
-        self._marks: list[str] = []
+        self._cache_key: tuple[int, int, int] | None = None
+        self._column_marks: list[str] = []
 
     def draw(self, context: RenderContext, width: int, height: int) -> Canvas:
         timeline = context.timeline
         if timeline is not self._timeline:  # The index can't tell two compressed timelines apart.
             self._timeline = timeline
-            self.ticks = TickIndex()
-            self._cache_key = (0, 0, 0)
+            self.mark_index = MarkIndex()
+            self._cache_key = None
         # Index all events now, because the bar has no way to show a loading state.
-        self.ticks.sync(timeline, len(timeline))
+        self.mark_index.sync(timeline, len(timeline))
         known_ns = max(context.session.now_ns, context.now_ns)
         self._end_ns = max(1, round_up_time_scale(known_ns) if context.session.can_intervene else known_ns)
         end = f" {format_duration(self._end_ns)} " if context.state.has_times and self._end_ns > 1 else " "
-        self._width = max(10, width - self._start - len(end))
+        self._width = max(10, width - LEFT_MARGIN - len(end))
         now = self._time_to_column(context.now_ns)
         last_known = self._time_to_column(known_ns)
         canvas = Canvas(width, height)
         canvas.fill(Region(0, 0, width, height), Tone.BLOCK)  # It belongs to the footer, not to the view above.
-        canvas.put(self._start, 0, ("━" * now).ljust(last_known + 1, "─").ljust(self._width, "┈"), Tone.FAINT)
-        for column, mark in enumerate([] if context.hides_cause else self._get_column_marks()):
-            if mark:
-                canvas.put_line(self._start + column, 0, [(mark, MARK_TONES[mark])])
-        canvas.put_line(self._start + now, 0, [("●", Tone.HEAD)])
-        canvas.put(self._start + self._width, 0, end, Tone.DIM)
+        canvas.put(LEFT_MARGIN, 0, ("━" * now).ljust(last_known + 1, "─").ljust(self._width, "┈"), Tone.FAINT)
+        if not context.hides_cause:
+            for column, mark in enumerate(self._get_column_marks()):
+                if mark:
+                    canvas.put_line(LEFT_MARGIN + column, 0, [(mark, MARK_TONES[mark])])
+        canvas.put_line(LEFT_MARGIN + now, 0, [("●", Tone.HEAD)])
+        canvas.put(LEFT_MARGIN + self._width, 0, end, Tone.DIM)
         canvas.hotspots.append(Hotspot(Region(0, 0, width, 1), tooltip=LEGEND))
         return canvas
 
@@ -155,22 +159,21 @@ class Scrubber(CanvasWidget):
 
         A time that is less than 1 s after the previous one is left out.
         """
-        self.ticks.sync(timeline, len(timeline))
-        times = sorted((*self.ticks.times["✖"], *self.ticks.times["╂"]))
-        return [
-            current for previous, current in pairwise([-ANOMALY_GAP_NS, *times]) if current - previous >= ANOMALY_GAP_NS
-        ]
+        self.mark_index.sync(timeline, len(timeline))
+        times = sorted(self.mark_index.times[FAILURE_MARK] + self.mark_index.times[MEMBERSHIP_MARK])
+        pairs = pairwise([-MIN_PROBLEM_GAP_NS, *times])
+        return [current for previous, current in pairs if current - previous >= MIN_PROBLEM_GAP_NS]
 
     def _get_column_marks(self) -> list[str]:
-        """Return the mark of each column, cached until the ticks or the scale change."""
-        cache_key = self._width, self._end_ns, sum(map(len, self.ticks.times.values()))
+        """Return the mark of each column, cached until the index or the scale change."""
+        cache_key = self._width, self._end_ns, sum(map(len, self.mark_index.times.values()))
         if cache_key != self._cache_key:
             self._cache_key = cache_key
-            self._marks = [
-                self.ticks.find_mark(self._column_to_time(column), self._column_to_time(column + 1))
+            self._column_marks = [
+                self.mark_index.find_mark(self._column_to_time(column), self._column_to_time(column + 1))
                 for column in range(self._width)
             ]
-        return self._marks
+        return self._column_marks
 
     def _column_to_time(self, column: int) -> int:
         return column * self._end_ns // self._width
@@ -179,7 +182,7 @@ class Scrubber(CanvasWidget):
         return max(0, min(self._width - 1, time_ns * self._width // self._end_ns))
 
     def _seek_to_x(self, x: int) -> None:
-        column = max(0, min(self._width, x - self._start))
+        column = max(0, min(self._width, x - LEFT_MARGIN))
         self.post_message(SeekToTime(self._column_to_time(column + 1) - 1))
 
     def on_mouse_down(self, event: events.MouseDown) -> None:

@@ -83,8 +83,8 @@ def _offer_comparison(workspace: WorkspaceApi, beginning: str, ending: str = "."
         return ""
     offer = f"{beginning}Press {workspace.keymap.describe('compare.next')} to compare with the"
     long, short, name = list_model_labels(workspace.suggested_model)
-    endings = long + ending, short + ending, f"{short}.", name + ending, f"{name}."
-    notices = [f"{offer} {rest}" for rest in endings]
+    wordings = [long + ending, short + ending, f"{short}.", name + ending, f"{name}."]
+    notices = [f"{offer} {rest}" for rest in wordings]
     return choose_label(notices, workspace.screen.size.width - NOTICE_MARGIN) or notices[-1]
 
 

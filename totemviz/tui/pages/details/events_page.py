@@ -25,6 +25,14 @@ from totemviz.views.drawing.geometry import Region
 from totemviz.views.drawing.palette import CURSOR_BACKGROUND, Tone
 from totemviz.views.drawing.text import Line, fit_text, wrap_text
 
+LOADING_TEXT = "Loading…"
+MAX_NAME_WIDTH = 12
+TIME_WIDTH = 13
+NAME_COLUMN = TIME_WIDTH + 3
+"""The number of cells in front of the node name in each row: a marker, the time, and a gap."""
+
+FULL_TEXT_ROWS = 2
+
 
 class FilteredEventIndex(IncrementalIndex):
     """A mapping between row numbers and the IDs of the events that match a predicate.
@@ -71,14 +79,6 @@ class FilteredEventIndex(IncrementalIndex):
         return (timeline[self.get_event_id(row)] for row in range(self.find_row(event_id), -1, -1))
 
 
-LOADING_TEXT = "Loading…"
-MAX_NAME_WIDTH = 12
-TIMESTAMP_WIDTH = 16
-"""The number of cells in front of the node name in each row."""
-
-FULL_TEXT_ROWS = 2
-
-
 def measure_name_column(context: RenderContext) -> int:
     """Return the width of the event list's column of node names, in cells, including its padding."""
     longest = max((len(format_node(context.state, nodeid)) for nodeid in context.state.nodes), default=1)
@@ -100,7 +100,7 @@ class EventListPage(ScrollingPage):
         super().__init__()
         self.index = FilteredEventIndex(predicate)
         self.browsed_row: int | None = None
-        self._position = -2
+        self._position: int | None = None
 
     # Methods for subclasses
 
@@ -109,12 +109,13 @@ class EventListPage(ScrollingPage):
         return describe_event(event, context.state, context.timeline)
 
     def format_timestamp(self, event: Event, context: RenderContext) -> str:
-        """Return the text in the time column of an event's row, 13 cells wide. Subclasses can override this."""
+        """Return the text in the time column of an event's row. Subclasses can override this."""
         state = context.state
         if not state.has_times:
-            return " " * 13
-        has_date = state.epoch_ns and not state.is_simulated
-        return f"{format_wall_time(state, event.time_ns) if has_date else format_virtual_time(event.time_ns):>13}"
+            return " " * TIME_WIDTH
+        if state.epoch_ns and not state.is_simulated:
+            return format_wall_time(state, event.time_ns).rjust(TIME_WIDTH)
+        return format_virtual_time(event.time_ns).rjust(TIME_WIDTH)
 
     def choose_initial_row(self, context: RenderContext) -> int | None:
         """Return the index of the row to highlight after the cursor has moved, or None to stay at the cursor's event.
@@ -141,7 +142,7 @@ class EventListPage(ScrollingPage):
         The default is the wrapped text of an event that is too long for its row. Subclasses can override this.
         """
         text = self.format_event(event, context)
-        if context.playing or cell_len(text) <= width - TIMESTAMP_WIDTH - measure_name_column(context):
+        if context.playing or cell_len(text) <= width - NAME_COLUMN - measure_name_column(context):
             return []
         return [[(f" {part}", Tone.HEAD)] for part in wrap_text(text, width - 2, FULL_TEXT_ROWS)]
 
@@ -158,16 +159,17 @@ class EventListPage(ScrollingPage):
             self.place_window(0, height, None, 0)
             canvas.put(1, 0, self.format_empty_message() if is_indexed else LOADING_TEXT, Tone.DIM)
             return canvas
-        center = self._find_highlighted_row(context.position)
+        highlighted = self._find_highlighted_row(context.position)
         width -= SCROLLBAR_WIDTH
-        if center >= 0:
-            footer = self.describe_highlighted(timeline[index.get_event_id(center)], context, width, height)
+        if highlighted >= 0:
+            footer = self.describe_highlighted(timeline[index.get_event_id(highlighted)], context, width, height)
             height = max(1, height - len(footer))
             for y, line in enumerate(footer, height):
                 canvas.put_line(0, y, line, width)
-        subject = index, center, is_indexed
-        for y, row in enumerate(self.place_window(len(index), height, subject, center - height * 2 // 3)):
-            self._draw_row(canvas, y, timeline[index.get_event_id(row)], context, is_browsed=row == center)
+        subject = index, highlighted, is_indexed
+        visible_rows = self.place_window(len(index), height, subject, highlighted - height * 2 // 3)
+        for y, row in enumerate(visible_rows):
+            self._draw_row(canvas, y, timeline[index.get_event_id(row)], context, is_browsed=row == highlighted)
         return canvas
 
     def _draw_row(self, canvas: Canvas, y: int, event: Event, context: RenderContext, *, is_browsed: bool) -> None:
@@ -230,12 +232,12 @@ def compile_event_filter(query: str, session: Session) -> Callable[[Event], bool
     kind or the description of the event, ignoring case. A number doesn't match part of a longer number. The events
     must be those of `session`.
     """
+    if not query.strip():
+        return None
     state = session.cursor.state
     letters = {node.info.label: nodeid for nodeid, node in state.nodes.items()}
     nodes = {letters[word] for word in query.split() if word in letters}
     patterns = [_compile_search_term(word) for word in query.split() if word not in letters]
-    if not query.strip():
-        return None
 
     def matches(event: Event) -> bool:
         if nodes and event.node not in nodes:

@@ -4,11 +4,12 @@ from __future__ import annotations
 
 import difflib
 from itertools import zip_longest
+from posixpath import dirname
 
 from textual import events
 
 from totemviz.events.timeline import detect_recording_source
-from totemviz.formatting import format_count, pluralize
+from totemviz.formatting import pluralize
 from totemviz.model.narration.formatting import format_node
 from totemviz.model.state.file_trees import FileTree
 from totemviz.protocols.pmxcfs.tree_entry import TreeEntry
@@ -28,6 +29,7 @@ MARK_TONES = {SAME: Tone.FAINT, DIFFERS: Tone.PROBLEM, ONLY_LOCAL: Tone.SUCCESS,
 MAX_COMPARED_LINES = 400
 """The limit for a diff, whose running time can grow with the square of the number of lines."""
 DIFF_CONTEXT_LINES = 2
+HEX_BYTES_PER_LINE = 16
 ADDED_NODE_NOTE = "The simulator doesn't list added nodes in this file. A real cluster lists all of its nodes here."
 
 
@@ -90,7 +92,7 @@ class FilesPage(ScrollingPage):
         content = self._draw_content(tree, compared_tree, rows)
         if self.selected_path == "corosync.conf" and any(node.is_added for node in context.nodes):
             note = wrap_text(ADDED_NODE_NOTE, width - tree_width - SCROLLBAR_WIDTH - 2, rows)
-            content[:0] = ([(line, Tone.DIM)] for line in (*note, ""))
+            content = [[(line, Tone.DIM)] for line in (*note, "")] + content
         for y, line in zip_longest(range(1, height), content[:rows]):
             canvas.put_line(tree_width, y, [("│ ", Tone.FAINT), *(line or [])], width - SCROLLBAR_WIDTH)
         return canvas
@@ -124,8 +126,8 @@ class FilesPage(ScrollingPage):
         entry = local or remote
         if entry is not None and entry.is_directory:
             paths = tree if local else peer_tree
-            count = sum(path.rpartition("/")[0] == self.selected_path for path in paths)
-            return [[(f"a directory with {format_count(count, 'entry').replace('entrys', 'entries')}", Tone.DIM)]]
+            children = [path for path in paths if dirname(path) == self.selected_path]
+            return [[(f"a directory with {len(children)} {pluralize(children, 'entry', 'entries')}", Tone.DIM)]]
         if local != remote:
             return _draw_diff(local, remote)[:rows]
         return [[(line, Tone.TEXT)] for line in _decode_lines(local)[:rows]]
@@ -181,7 +183,8 @@ def _decode_lines(entry: TreeEntry | None) -> list[str]:
     try:
         return entry.data.decode().expandtabs().split("\n")
     except UnicodeDecodeError:
-        return [entry.data[start : start + 16].hex(" ") for start in range(0, len(entry.data), 16)]
+        starts = range(0, len(entry.data), HEX_BYTES_PER_LINE)
+        return [entry.data[start : start + HEX_BYTES_PER_LINE].hex(" ") for start in starts]
 
 
 def _draw_diff(local: TreeEntry | None, remote: TreeEntry | None) -> list[Line]:
@@ -196,13 +199,22 @@ def _draw_diff(local: TreeEntry | None, remote: TreeEntry | None) -> list[Line]:
         lines.append([(f"Only the first {MAX_COMPARED_LINES} lines are compared.", Tone.DIM)])
         old = old[:MAX_COMPARED_LINES]
         new = new[:MAX_COMPARED_LINES]
-    groups = [*difflib.SequenceMatcher(None, old, new).get_grouped_opcodes(DIFF_CONTEXT_LINES)]
-    for group in groups or [[("equal", 0, len(old), 0, len(new))]]:
-        if first := group[0][3]:
-            lines.append([(f"⋮ from line {first + 1}", Tone.FAINT)])
-        for tag, old_start, old_end, start, end in group:
-            changed = {ONLY_ON_PEER: old[old_start:old_end], ONLY_LOCAL: new[start:end]}
-            for sign, texts in ({SAME: new[start:end]} if tag == "equal" else changed).items():
-                tone = Tone.DIM if sign == SAME else Tone.TEXT
-                lines += ([(f"{sign} ", MARK_TONES[sign]), (text, tone)] for text in texts)
+    hunks = list(difflib.SequenceMatcher(None, old, new).get_grouped_opcodes(DIFF_CONTEXT_LINES))
+    if not hunks:  # The compared lines are equal.
+        return lines + _draw_diff_lines(SAME, new)
+    for hunk in hunks:
+        _, _, _, hunk_start, _ = hunk[0]
+        if hunk_start > 0:
+            lines.append([(f"⋮ from line {hunk_start + 1}", Tone.FAINT)])
+        for tag, old_start, old_end, new_start, new_end in hunk:
+            if tag == "equal":
+                lines += _draw_diff_lines(SAME, new[new_start:new_end])
+            else:
+                lines += _draw_diff_lines(ONLY_ON_PEER, old[old_start:old_end])
+                lines += _draw_diff_lines(ONLY_LOCAL, new[new_start:new_end])
     return lines
+
+
+def _draw_diff_lines(mark: str, texts: list[str]) -> list[Line]:
+    tone = Tone.DIM if mark == SAME else Tone.TEXT
+    return [[(f"{mark} ", MARK_TONES[mark]), (text, tone)] for text in texts]

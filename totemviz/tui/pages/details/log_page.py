@@ -31,29 +31,35 @@ class LogPage(EventListPage):
 
     def __init__(self) -> None:
         super().__init__(predicate=self._is_log)
-        self._node = self._since_ns = 0
-        self._outage: Timeline | None = None
+        self._node = 0
+        self._since_ns = 0  # During an outage, the messages from the cluster's startup are left out.
+        self._outage_timeline: Timeline | None = None
         self._clock_changes = FilteredEventIndex(lambda event: isinstance(event.body, ev.ClockSet))
 
     def watch_render_context(self) -> None:
         context = self.render_context
-        if context is not None and context.hides_cause:
-            self._outage = context.timeline
-        if context is not None and (context.selected_node, self._shows_outage) != (self._node, self._since_ns > 0):
-            self._node = context.selected_node
-            self._since_ns = 0
-            if self._shows_outage:
-                from totemviz.lessons.outage_variants import STARTUP_NS  # noqa: PLC0415 - already loaded during a lesson
-
-                self._since_ns = STARTUP_NS
-            self.set_filter(self._is_log)
+        if context is not None:
+            if context.hides_cause:
+                self._outage_timeline = context.timeline
+            self._update_filter(context.selected_node)
         self.request_redraw()
+
+    def _update_filter(self, nodeid: int) -> None:
+        since_ns = 0
+        if self._shows_outage:
+            from totemviz.lessons.outage_variants import STARTUP_NS  # noqa: PLC0415 - already loaded during a lesson
+
+            since_ns = STARTUP_NS
+        if (nodeid, since_ns) != (self._node, self._since_ns):
+            self._node = nodeid
+            self._since_ns = since_ns
+            self.set_filter(self._is_log)
 
     @property
     def _shows_outage(self) -> bool:
         """Whether the log begins at an outage to diagnose. It stays there while the lesson explains the cause."""
         context = self.render_context
-        return context is not None and context.in_lesson and context.timeline is self._outage
+        return context is not None and context.in_lesson and context.timeline is self._outage_timeline
 
     def format_timestamp(self, event: Event, context: RenderContext) -> str:
         """Return the event's time of day on its node's own clock, or its virtual time if the run has no date."""

@@ -31,7 +31,7 @@ from totemviz.tui.pages.details.events_page import FilteredEventIndex
 from totemviz.tui.terminal.delayed_call import call_after_delay
 from totemviz.tui.widgets.canvas_widget import INDEXING_DELAY_S
 from totemviz.tui.widgets.scrolling_page import TextPage
-from totemviz.units import MS, SECOND
+from totemviz.units import MS, SECOND, US
 from totemviz.views.drawing.context import RenderContext, choose_displayed_node
 from totemviz.views.drawing.palette import Tone
 from totemviz.views.drawing.text import Line
@@ -45,6 +45,8 @@ SPARKLINE_GLYPHS = "▁▂▃▄▅▆▇█"
 LOOK_BACK_EVENTS = 3_000
 CRITICAL_TIMERS = (TotemTimer.TOKEN_LOSS, TotemTimer.CONSENSUS, TotemTimer.TOKEN_WARNING)
 """The timers whose expiry indicates a problem. The others expire routinely."""
+URGENT_FRACTION = 0.25
+"""A critical timer turns red when less than this fraction of its time is left."""
 
 STATE_TONES: dict[str, Tone] = {
     OPERATIONAL: Tone.DIM,
@@ -97,9 +99,13 @@ class NodePage(TextPage):
         events = islice(self._fsyncs.iter_back(context.timeline, context.position), LOOK_BACK_EVENTS)
         bodies = (event.body for event in events if event.node == nodeid)
         durations_ns = [body.took_ns for body in bodies if isinstance(body, ev.FsyncFinished)][:FSYNC_HISTORY_LENGTH]
-        heights = (round(2 * math.log10(max(1, took_ns) / (MS / 10))) for took_ns in reversed(durations_ns))
-        bars = "".join(SPARKLINE_GLYPHS[max(0, min(7, height))] for height in heights)
+        bars = "".join(_choose_sparkline_glyph(took_ns) for took_ns in reversed(durations_ns))
         return [_draw_field("fsync history", bars)] if bars else []
+
+
+def _choose_sparkline_glyph(duration_ns: int) -> str:
+    height = round(2 * math.log10(max(1, duration_ns) / (100 * US)))
+    return SPARKLINE_GLYPHS[max(0, min(len(SPARKLINE_GLYPHS) - 1, height))]
 
 
 def _draw_title(node: NodeSnapshot, state: ClusterState) -> Line:
@@ -131,12 +137,13 @@ def _draw_problems(context: RenderContext, nodeid: int) -> list[Line]:
 
 def _draw_cpg_groups(state: ClusterState, nodeid: int) -> list[Line]:
     """Draw the members of each CPG group that a node is in, as node/PID pairs."""
-    lines = [
-        _draw_field("", f"{group}: " + " ".join(f"{format_node(state, each.nodeid)}/{each.pid}" for each in members))
-        for (owner, group), members in sorted(state.files.joined_groups.items())
-        if owner == nodeid
-    ]
-    return [[(f" {'CPG groups':<{LABEL_WIDTH}}", Tone.DIM), *lines[0][1:]], *lines[1:]] if lines else []
+    lines: list[Line] = []
+    for (owner, group), members in sorted(state.files.joined_groups.items()):
+        if owner == nodeid:
+            label = "" if lines else "CPG groups"
+            processes = " ".join(f"{format_node(state, member.nodeid)}/{member.pid}" for member in members)
+            lines.append(_draw_field(label, f"{group}: {processes}"))
+    return lines
 
 
 def _draw_field(label: str, text: str, tone: Tone = Tone.TEXT) -> Line:
@@ -155,10 +162,11 @@ def _draw_timers(node: NodeSnapshot, context: RenderContext) -> list[Line]:
         fraction = left_ns / timer.length_ns
         text = f" {format_countdown(left_ns)} left of {format_duration(timer.length_ns)}" if left_ns else " due"
         filled = round(max(0.0, 1 - fraction) * TIMER_BAR_WIDTH)
-        urgent = fraction < 0.25 and timer.name in CRITICAL_TIMERS
-        elapsed = "█" * filled, Tone.PROBLEM if urgent else Tone.DIM
-        remaining = "░" * (TIMER_BAR_WIDTH - filled), Tone.FAINT
-        lines.append([*_draw_field(timer.name, *elapsed), remaining, (text, Tone.PROBLEM if urgent else Tone.TEXT)])
+        is_urgent = fraction < URGENT_FRACTION and timer.name in CRITICAL_TIMERS
+        line = _draw_field(timer.name, "█" * filled, Tone.PROBLEM if is_urgent else Tone.DIM)
+        line.append(("░" * (TIMER_BAR_WIDTH - filled), Tone.FAINT))
+        line.append((text, Tone.PROBLEM if is_urgent else Tone.TEXT))
+        lines.append(line)
     return lines
 
 
@@ -219,7 +227,8 @@ def _draw_quorum(node: NodeSnapshot, state: ClusterState) -> list[Line]:
     if node.quorate is None:
         return [_draw_field("votes", "none without corosync" if node.state == DaemonState.DOWN else "?", Tone.DIM)]
     mark = (" ✓", Tone.SUCCESS) if node.quorate else (" ✖", Tone.PROBLEM)
-    lines = [[*_draw_field("votes", _format_vote_sum(node, state) + format_votes(node) or "?"), mark]]
+    votes = _format_vote_sum(node, state) + format_votes(node)
+    lines = [[*_draw_field("votes", votes or "?"), mark]]
     is_outdated = node.state == GATHER or node.quorum_ring_id != node.ring_id
     if is_outdated and node.votes != ev.UNKNOWN:
         lines.append(_draw_field("", "counted in the previous membership", Tone.DIM))
