@@ -44,7 +44,7 @@ class BaseApp(App[None]):
     """A Textual app that applies the user's settings, and is safe on slow, limited, or hostile terminals.
 
     It delivers input in order, escapes control characters in all output, and skips frames if the terminal can't keep
-    up. The constructor takes the user's `Settings`.
+    up.
 
     Attributes:
         terminal: Textual's driver for the terminal, or None until the app has started.

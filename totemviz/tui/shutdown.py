@@ -48,8 +48,7 @@ class ExitResult(NamedTuple):
 class ShutdownGuard:
     """Autosaves the user's work periodically, and saves it and exits cleanly on SIGHUP, SIGTERM, or SIGINT.
 
-    The constructor takes the app to exit and the workspace to save. Call `start` from the running app, and `stop` after
-    it has exited.
+    Call `start` from the running app, and `stop` after it has exited.
     """
 
     def __init__(self, app: App[Any], workspace: Workspace) -> None:

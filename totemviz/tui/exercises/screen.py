@@ -70,10 +70,6 @@ class BuildScreen(Screen[str]):
     """The exercises of "Write your own Totem." The learner's file runs only while this screen is open.
 
     The result is the name of a lesson that the learner wants to open, or "" if the learner has left.
-
-    Args:
-        course: The state of the exercises.
-        keymap: The commands and their keys.
     """
 
     AUTO_FOCUS = ""

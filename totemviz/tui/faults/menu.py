@@ -28,16 +28,11 @@ ALL_NODES = 0
 
 
 class NodeButton(Static):
-    """A button in the fault menu that chooses the node to which the fault applies. A click posts `Pressed`.
-
-    Args:
-        nodeid: The ID of the node, or 0 for all nodes.
-        label: The text on the button.
-    """
+    """A button in the fault menu that chooses the node to which the fault applies. A click posts `Pressed`."""
 
     @dataclass
     class Pressed(Message):
-        """A message that the user clicked the button of the node with the ID `nodeid`, which is 0 for all nodes."""
+        """A message that the user clicked the button of the node with the ID `nodeid`, which can be `ALL_NODES`."""
 
         nodeid: int
 

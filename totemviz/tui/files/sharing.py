@@ -21,10 +21,7 @@ MAX_PREVIEW_CHARS = 60
 
 
 class SaveAndShareController:
-    """The controller that saves the open session to a file, or shares it as a string or a link.
-
-    The constructor takes the workspace to operate on.
-    """
+    """The controller that saves the open session to a file, or shares it as a string or a link."""
 
     def __init__(self, workspace: Workspace) -> None:
         self.workspace = workspace

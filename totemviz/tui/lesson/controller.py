@@ -38,7 +38,7 @@ MAX_SUMMARY_WIDTH = 76
 class LessonController:
     """Starts lessons, handles answers and hints, and decides what the lesson shows and allows.
 
-    The constructor takes the workspace to operate on. Most members require a lesson in `workspace.lesson`.
+    Most members require a lesson in `workspace.lesson`.
     """
 
     def __init__(self, workspace: Workspace) -> None:

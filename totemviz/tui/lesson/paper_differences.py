@@ -18,10 +18,7 @@ _KEYS = {"enter": "with the quirk", "p": "without the quirk"}
 
 
 class PaperDifferenceController:
-    """Lists the differences (quirks), and opens the scenario of each one with or without its quirk.
-
-    The constructor takes the workspace in which to show them.
-    """
+    """Lists the differences (quirks), and opens the scenario of each one with or without its quirk."""
 
     def __init__(self, workspace: Workspace) -> None:
         self.workspace = workspace

@@ -36,9 +36,8 @@ SEPARATORS_WIDTH = 6
 class BranchController:
     """The controller for undo, redo, and the commands that create, switch, and compare the branches of a simulation.
 
-    A branch is a variant of the run, with its own interventions. The constructor takes the workspace to operate on.
-    Results and errors are shown to the user. All methods except `choose_comparison` require the session to be a
-    simulation.
+    A branch is a variant of the run, with its own interventions. Results and errors are shown to the user. All methods
+    except `choose_comparison` require the session to be a simulation.
     """
 
     def __init__(self, workspace: Workspace) -> None:

@@ -49,7 +49,7 @@ class _Option(NamedTuple):
 class ComparisonRunController:
     """The controller for the second run that the Timeline view shows next to the session, for comparison.
 
-    The constructor takes the workspace to operate on. Call `update` before each frame.
+    Call `update` before each frame.
     """
 
     def __init__(self, workspace: Workspace) -> None:

@@ -53,7 +53,7 @@ _PASSED_COMMANDS = ("send", "write", "fault", "packets", "step.next", "step.back
 
 
 class ContextMenuController:
-    """Opens the menu of a node or a packet. The constructor takes the main screen."""
+    """Opens the menu of a node or a packet."""
 
     def __init__(self, screen: WorkspaceScreen) -> None:
         self._screen = screen

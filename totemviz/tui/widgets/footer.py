@@ -47,7 +47,7 @@ class KeyFooter(Widget):
 
     Textual's own footer can't drop the less useful keys on a narrow screen.
 
-    The constructor takes the user's keymap. Assign the keys to show to `hints`.
+    Assign the keys to show to `hints`.
     """
 
     hints: reactive[tuple[KeyHint, ...]] = reactive(())

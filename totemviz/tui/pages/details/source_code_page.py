@@ -9,10 +9,7 @@ from totemviz.views.source.decision import create_listing
 
 
 class SourcePanel(CodePanel):
-    """A panel that shows the function responsible for the current step, if there is one, and the step's values.
-
-    Assign to `render_context` to draw the panel.
-    """
+    """A panel that shows the function responsible for the current step, if there is one, and the step's values."""
 
     def watch_render_context(self) -> None:
         assert self.render_context is not None
