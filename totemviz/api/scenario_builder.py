@@ -91,22 +91,26 @@ def build_scenario(options: ClusterOptions) -> tuple[Scenario, CorosyncConf]:
 
 def _apply_options(scenario: Scenario, conf: CorosyncConf, options: ClusterOptions) -> tuple[Scenario, CorosyncConf]:
     """Return the scenario and its configuration as the options modify them."""
-    if options == ClusterOptions(options.scenario, options.conf, options.nodes, prefix=options.prefix):
+    selection_only = ClusterOptions(options.scenario, options.conf, options.nodes, prefix=options.prefix)
+    if options == selection_only:
         return scenario, conf
     # The other options change the sequence of events, so a saved session can't be restored.
     session = SavedSession(breakpoints=scenario.session.breakpoints) if scenario.session is not None else None
     scenario, conf = _configure_corosync(extract_current_branch(scenario), conf, options)
     if options.host_model not in (None, *HostModel):
         raise UserError(f"Unknown host model {options.host_model!r}; {suggest_names(HostModel)}.")
+    if options.ha is not None:
+        scenario = _configure_ha(scenario, conf, options)
     scenario = replace(
-        scenario if options.ha is None else _configure_ha(scenario, conf, options),
+        scenario,
         disks=_configure_disks(scenario, conf, options),
         seed=scenario.seed if options.seed is None else options.seed,
         host_model=HostModel(options.host_model or scenario.host_model),
         session=session,
     )
     if violation := find_limit_violation(scenario):
-        raise UserError(violation[1])
+        _, message = violation
+        raise UserError(message)
     scenario = _add_faults(scenario, conf, options)
     with _naming_option(options, "shift", ""):
         scenario = shift_interventions(scenario, parse_duration("0s" if options.shift is None else options.shift))
@@ -241,6 +245,6 @@ def _add_faults(scenario: Scenario, conf: CorosyncConf, options: ClusterOptions)
             kind, fields = split_fault(text)
             fault = build_intervention(kind, {"at": str(READY_TIME), **fields}, build_node_infos(conf))
             scenario = replace(scenario, interventions=(*scenario.interventions, fault), stop_after=DEFAULT_STOP_AFTER)
-            if problem := next(iter_scenario_errors(scenario, conf), None):
-                raise UserError(problem[1])
+            for _, message in iter_scenario_errors(scenario, conf):
+                raise UserError(message)
     return scenario

@@ -39,7 +39,8 @@ def assignment(name: str | None, answer: Path | None, solution: bool) -> int:
     selected = load_assignment(path)
     if answer is not None:
         return _check_answer(selected, answer)
-    print_lines((read_small_text(get_solution_path(path)) if solution else format_handout(selected)).splitlines())
+    text = read_small_text(get_solution_path(path)) if solution else format_handout(selected)
+    print_lines(text.splitlines())
     return 0
 
 
@@ -47,8 +48,9 @@ def _print_assignment_list() -> None:
     from totemviz.lessons.assignments import list_assignment_paths, load_assignment
 
     paths = list_assignment_paths()
+    width = max(map(len, paths))
     for name, path in paths.items():
-        print_line(f"{name:<{max(map(len, paths))}}  {load_assignment(path).title}")
+        print_line(f"{name:<{width}}  {load_assignment(path).title}")
     print_line()
     print_line("To start an assignment, run:  totemviz assignment NAME > answer.toml")
     print_line("To check your answer, run:    totemviz assignment NAME answer.toml")
@@ -63,5 +65,8 @@ def _check_answer(selected: Assignment, path: Path) -> int:
     job = check_answer_job(selected, *load_scenario(path))
     with show_progress_bar(_PROGRESS_STEPS, "Simulating") as bar:
         problem = run_job(job, track_fraction(bar, _PROGRESS_STEPS))
-    print_line(f"{path}: Not solved yet. {problem}" if problem is not None else f"{path}: Solved.")
-    return 0 if problem is None else EXIT_CHECK_FAILED
+    if problem is not None:
+        print_line(f"{path}: Not solved yet. {problem}")
+        return EXIT_CHECK_FAILED
+    print_line(f"{path}: Solved.")
+    return 0

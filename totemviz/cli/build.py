@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING
 
 import click
 
+from totemviz.cli.errors import EXIT_CHECK_FAILED
 from totemviz.cli.output import print_line, warn
 from totemviz.cli.tui_launch import require_terminal, wait_for_tui
 from totemviz.errors import UserError
@@ -63,10 +64,10 @@ async def _check_once(file: Path) -> int:
                 test_count = update.test_count
             elif isinstance(update, Abort):
                 _print_mistake(file, update.mistake)
-                return 1
+                return EXIT_CHECK_FAILED
             elif update.failure:
                 _print_failure(file, update, update.failure)
-                return 1
+                return EXIT_CHECK_FAILED
             else:
                 warn("The quick tests and the finale have passed. Running more tests…")
     print_line(f"{file} passed {test_count:,} tests and the finale.")
@@ -80,9 +81,9 @@ def _print_failure(file: Path, report: Report, run: Run) -> None:
     print_line(f"A test of exercise {run.exercise} ({exercise.title}) fails:" if exercise else "The finale fails:")
     for number, frame in enumerate(run.frames, 1):
         print_line(f"{number:4}  {frame.headline}")
-        for name, value, _ in frame.values:
-            if name == "print":
-                print_line(f"        {value}")
+        for value in frame.values:
+            if value.name == "print":
+                print_line(f"        {value.new}")
     if note := report.describe_unused_code():
         print_line(note)
     assert run.mistake is not None

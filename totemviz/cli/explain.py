@@ -62,7 +62,7 @@ def explain(
         return print_lint_report(lint_post(inputs.sources[FileType.CONF][0]), output_format)
     with show_read_progress(inputs, print_warnings=False):
         report = build_explain_report(inputs)
-    if output_format is None and report.json_fields["outcome"]["states_s"]:
+    if output_format is None and report.json_fields["outcome"]["states_s"]:  # A healthy cluster has no states.
         report = _add_picture_hint(report, _list_replay_arguments(files, example, conf, authkeys))
     print_report(report, output_format)
     if example is not None and output_format is None:
@@ -83,7 +83,9 @@ def _list_replay_arguments(
         return ["--example", example.name]
     if not files or not all(os.path.isfile(file) or os.path.isdir(file) for file in files):
         return []
-    arguments = [*files, "--conf", conf] if conf else [*files]
+    arguments = list(files)
+    if conf:
+        arguments += ["--conf", conf]
     for key in authkeys:
         arguments += ["--authkey", key]
     return arguments
@@ -91,6 +93,8 @@ def _list_replay_arguments(
 
 def _add_picture_hint(report: Report, arguments: Sequence[str]) -> Report:
     """Return the report with a last paragraph that says how to see its input in the Timeline view."""
-    command = f"`totemviz replay {shlex.join(arguments) or 'FILE'}`"
-    text = f"To see this as a picture, {'run' if arguments else 'save the input to a file, and run'} {command}."
+    if arguments:
+        text = f"To see this as a picture, run `totemviz replay {shlex.join(arguments)}`."
+    else:
+        text = "To see this as a picture, save the input to a file, and run `totemviz replay FILE`."
     return replace(report, sections=(*report.sections, ReportSection("", (ReportItem(text),))))

@@ -41,7 +41,8 @@ def open_inputs(names: Iterable[str], conf: str | None = None, authkeys: Iterabl
     if root.obj is None:  # Reuse the opener that selected the command, because a pipe can be read only once.
         root.obj = root.with_resource(InputOpener())
     inputs: Inputs = root.obj.open_inputs(names)
-    inputs.sources[FileType.CONF] += [InputSource(conf)] if conf is not None else []
+    if conf is not None:
+        inputs.sources[FileType.CONF].append(InputSource(conf))
     inputs.sources[FileType.KEY] += map(InputSource, authkeys)
     return inputs
 
@@ -59,8 +60,9 @@ def show_read_progress(inputs: Inputs, *, print_warnings: bool = True) -> Iterat
         for source in logs:
             source.progress = bar.update
         yield
-    for warning in inputs.warnings if print_warnings else ():
-        warn(f"Warning: {warning}")
+    if print_warnings:
+        for warning in inputs.warnings:
+            warn(f"Warning: {warning}")
 
 
 def is_stdin_redirected() -> bool:
@@ -70,6 +72,10 @@ def is_stdin_redirected() -> bool:
     except OSError:  # In the browser, standard input has no file descriptor.
         return False
     return stat.S_ISFIFO(mode) or stat.S_ISREG(mode)
+
+
+def _is_option(argument: str) -> bool:
+    return argument.startswith("-") and argument != "-"
 
 
 def _is_input(argument: str) -> bool:
@@ -93,9 +99,9 @@ class FileDispatchGroup(click.Group):
         `explain` runs.
         """
         group_options = {name for parameter in self.get_params(ctx) for name in parameter.opts}
-        if not args or (args[0].startswith("-") and args[0] not in group_options | {"-"}):
-            index = next((index for index, arg in enumerate(args) if arg == "-" or not arg.startswith("-")), None)
-            if index is not None:
+        if not args or (_is_option(args[0]) and args[0] not in group_options):
+            index = next((index for index, arg in enumerate(args) if not _is_option(arg)), None)
+            if index is not None:  # Move the command or the file to the front.
                 args = [args[index], *args[:index], *args[index + 1 :]]
             elif is_stdin_redirected():
                 args = ["explain", *args]

@@ -28,15 +28,17 @@ def lesson(name: str | None, check: bool) -> Coroutine[None, None, int] | int:
     from totemviz.lessons.catalog import find_lesson, find_level
     from totemviz.lessons.puzzles.sharing import split_solution
 
-    if name is not None:
-        level_name, solution = split_solution(name)
-        if (level := find_level(level_name)) is not None:
-            return _check_level(level) if check else _start_level(level, solution)
-        return _check_lesson(find_lesson(name)) if check else _start_lesson(find_lesson(name))
-    if check:
-        raise UserError("--check needs a lesson name or a .toml file.")
-    _print_lesson_list()
-    return 0
+    if name is None:
+        if check:
+            raise UserError("--check needs a lesson name or a .toml file.")
+        _print_lesson_list()
+        return 0
+    level_name, solution = split_solution(name)
+    level = find_level(level_name)
+    if level is not None:
+        return _check_level(level) if check else _start_level(level, solution)
+    selected = find_lesson(name)
+    return _check_lesson(selected) if check else _start_lesson(selected)
 
 
 def _print_lesson_list() -> None:

@@ -64,7 +64,7 @@ def show_progress_bar(length: int, label: str) -> Iterator[ProgressBar[int]]:
     ) as bar:
         yield bar
     if stream is not None and not hidden:
-        stream.write("\x1b[A\x1b[K")
+        stream.write("\x1b[A\x1b[K")  # Move up, and erase the line.
         stream.flush()
 
 
@@ -104,8 +104,6 @@ def print_report(report: Report, output_format: str | None) -> None:
         output_format: "json", "markdown", or None for text. On a terminal, text is colored, and if the report is
             taller than the window, its headline and first item are repeated at the end.
     """
-    from msgspec.structs import replace
-
     from totemviz.report.renderers import (
         DEFAULT_WIDTH,
         ReportLineType,
@@ -126,11 +124,18 @@ def print_report(report: Report, output_format: str | None) -> None:
         width = min(DEFAULT_WIDTH, columns)
         lines = list(render_lines_with_roles(report, width))
         if len(lines) >= rows:
-            sections = replace(report, warnings=()).iter_sections()
-            first_item = [replace(section, items=section.items[:1], table=()) for section in sections][:1]
             lines += [(ReportLineType.TITLE, ""), (ReportLineType.TITLE, "Summary")]
-            lines += render_lines_with_roles(replace(report, sections=tuple(first_item)), width)
+            lines += render_lines_with_roles(_keep_first_item(report), width)
         _print_colored(lines, report.host_names)
+
+
+def _keep_first_item(report: Report) -> Report:
+    """Return a report whose sections are cut down to the first item of the first one."""
+    from msgspec.structs import replace
+
+    sections = list(replace(report, warnings=()).iter_sections())
+    shortened = tuple(replace(section, items=section.items[:1], table=()) for section in sections[:1])
+    return replace(report, sections=shortened)
 
 
 def _print_colored(lines: Iterable[tuple[ReportLineType, str]], host_names: Iterable[str]) -> None:
@@ -147,11 +152,12 @@ def _print_colored(lines: Iterable[tuple[ReportLineType, str]], host_names: Iter
         ReportLineType.EVIDENCE: "dim",
     }
     console = Console(file=getattr(sys.stdout, "unfiltered", sys.stdout), highlight=False)
-    host_pattern = rf"(?<![\w.-])(?:{'|'.join(map(re.escape, host_names)) or '(?!)'})(?![\w-])"
+    host_patterns = [rf"(?<![\w.-]){re.escape(name)}(?![\w-])" for name in host_names]
+    bold_pattern = "|".join([*host_patterns, "`[^`]+`"])
     for line_type, line in lines:
         text = Text(escape_controls(line), line_styles.get(line_type, ""))
         if line_type is ReportLineType.EVIDENCE:
             text.truncate(console.width, overflow="ellipsis")
         else:
-            text.highlight_regex(f"{host_pattern}|`[^`]+`", "bold")
+            text.highlight_regex(bold_pattern, "bold")
         console.print(text, soft_wrap=True)

@@ -76,14 +76,23 @@ def _format_command(options: ClusterOptions, group: OutcomeGroup) -> str:
     if options.ha is None and options.conf is not None and options.scenario is None:
         options = options._replace(ha=True)  # Otherwise, the UI would ask whether the cluster uses HA.
     values = options._replace(seed=group.seed, shift=None if group.shift == "0s" else group.shift)._asdict()
-    words = ["totemviz", "run", *filter(None, [values.pop("scenario")])]
-    del values["prefix"]
+    words = ["totemviz", "run"]
+    if options.scenario:
+        words.append(options.scenario)
+    del values["scenario"], values["prefix"]
     for name, value in values.items():
-        option = f"--{name.replace('_', '-')}"
-        if value is True:
-            words.append(option)
-        elif value is False:
-            words += ["--no-ha"] if name == "ha" else []
-        elif value is not None:
-            words += [word for item in (value if isinstance(value, tuple) else [value]) for word in (option, str(item))]
+        words += _format_option(name, value)
     return shlex.join(words)
+
+
+def _format_option(name: str, value: object) -> list[str]:
+    """Return the command-line arguments that set a field of `ClusterOptions`."""
+    option = f"--{name.replace('_', '-')}"
+    if name == "ha" and value is False:
+        return ["--no-ha"]
+    if value is None or value is False:
+        return []
+    if value is True:
+        return [option]
+    items = value if isinstance(value, tuple) else (value,)
+    return [word for item in items for word in (option, str(item))]

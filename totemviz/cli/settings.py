@@ -21,7 +21,8 @@ def settings(init: bool) -> None:
             raise UserError(f"{path} already exists. Edit that file, or delete it first.")
         write_private_file(path, format_settings(Settings(), "# "))
     current = load_settings()
-    print_line(f"# Settings file: {path}" + ("" if path.exists() else " (to create it, add --init)"))
+    advice = "" if path.exists() else " (to create it, add --init)"
+    print_line(f"# Settings file: {path}{advice}")
     print_line(f"# Saved sessions and progress: {get_state_dir()}")
     for problem in current.ignored:
         print_line(f"# Ignored: {problem}")

@@ -17,6 +17,7 @@ if TYPE_CHECKING:
     from totemviz.session.comparison_runs import ComparisonRun
 
 VIEWS = ("cluster", "timeline", "sequence", "events", "log", "packet", "source", "files", "node")
+DEFAULT_VIEW = "cluster"
 MIN_SIZE = (45, 20)
 DEFAULT_SIZE = (120, 36)
 MAX_SIZE = (300, 100)
@@ -96,7 +97,7 @@ def add_svg_options(command: CommandT) -> CommandT:
             "--view",
             type=click.Choice(VIEWS),
             metavar="VIEW",
-            help=f"Select the view to animate: {', '.join(VIEWS)}. The default is {VIEWS[0]}.",
+            help=f"Select the view to animate: {', '.join(VIEWS)}. The default is {DEFAULT_VIEW}.",
         ),
         click.option(
             "--animation",
@@ -122,7 +123,7 @@ def write_svg_images(timeline: Timeline, options: SvgOptions, events: range, com
         UserError: An image was requested, but the range is empty or can't be drawn.
         OSError: A file can't be written.
     """
-    size = options.size or DEFAULT_SIZE
+    columns, rows = options.size or DEFAULT_SIZE
     if options.paths and not events:
         raise UserError("There are no events to draw. Select a longer time range.")
     if comparison is not None:
@@ -135,16 +136,16 @@ def write_svg_images(timeline: Timeline, options: SvgOptions, events: range, com
         from totemviz.views.svg.timeline import build_incident_scene, render_timeline_svg
 
         scene = build_incident_scene(timeline, timeline[events.start].time_ns, comparison)
-        write_atomic(Path(options.timeline), render_timeline_svg(scene, size[0], create_palette(DARK)))
+        write_atomic(Path(options.timeline), render_timeline_svg(scene, columns, create_palette(DARK)))
     if options.animation is not None:
         import asyncio
 
-        svg = asyncio.run(_record_animation(timeline, events, options.view or VIEWS[0], size, comparison))
+        svg = asyncio.run(_record_animation(timeline, events, options.view or DEFAULT_VIEW, columns, rows, comparison))
         write_atomic(Path(options.animation), svg)
 
 
 async def _record_animation(
-    timeline: Timeline, events: range, view: str, size: tuple[int, int], comparison: ComparisonRun | None
+    timeline: Timeline, events: range, view: str, columns: int, rows: int, comparison: ComparisonRun | None
 ) -> str:
     from totemviz.session.session import Session
     from totemviz.tui.files.frame_capture import remove_footer
@@ -152,7 +153,7 @@ async def _record_animation(
 
     session = Session(timeline)
     session.cursor.move_to(events.start)
-    async with record_app(session, (size[0], size[1] + 1)) as recorder:  # The extra row is for the footer.
+    async with record_app(session, (columns, rows + 1)) as recorder:  # The extra row is for the footer.
         if comparison is not None:
             recorder.app.simulator.comparison.set_run(comparison)
         recorder.app.simulator.action_show(view)

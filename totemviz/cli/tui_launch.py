@@ -1,4 +1,4 @@
-"""Helpers for the commands that open the terminal UI."""
+"""Checks that the terminal UI can run, and prints its messages after it has closed."""
 
 from __future__ import annotations
 
