@@ -212,8 +212,9 @@ class BrowserUser:
                 current = self.page.evaluate(READ_PANELS_JS, starts_playback)
                 if initial != current == previous:
                     return
-                for speed_up in self.page.locator(SPEED_UP_SELECTOR).all() if poll % 10 == 0 else ():
-                    self._activate(speed_up)
+                if poll % 10 == 0:
+                    for speed_up in self.page.locator(SPEED_UP_SELECTOR).all():
+                        self._activate(speed_up)
 
     def _activate(self, button: Any) -> None:
         self.press_count += 1

@@ -19,13 +19,15 @@ from totemviz.web.bundler import RECORDING_PREFIX
 from totemviz.web.dependencies import fetch_dependencies, run_build_tool
 from totemviz.web.manual import build_manual, check_manual_tools
 from totemviz.web.pages import Addresses, read_page_assets, render_pages
-from totemviz.web.preview_server import COMPRESSIBLE_SUFFIXES
+from totemviz.web.preview_server import COMPRESSIBLE_SUFFIXES, GZIP_LEVEL
 from totemviz.web.previews import PREVIEW_PREFIX, record_lesson_previews, write_link_preview
 
 WEB_PACKAGE = Path(__file__).parent
 
 RELEASE_GLOB = f"totemviz-{'[0-9a-f]' * 12}"
 """Matches the release directories of a site."""
+
+KEPT_RELEASES = 2
 
 SERVICE_WORKER = "service-worker.js"
 
@@ -66,7 +68,8 @@ def build_site(directory: Path, addresses: Addresses, log: Callable[[str], None]
         assets |= _read_runtime(dependencies) | bundles.result()
 
     service_worker = assets.pop(SERVICE_WORKER).decode()
-    release = f"totemviz-{hashlib.sha256(b''.join(assets[name] for name in sorted(assets))).hexdigest()[:12]}"
+    digest = hashlib.sha256(b"".join(assets[name] for name in sorted(assets))).hexdigest()
+    release = f"totemviz-{digest[:12]}"
     precached = [name for name in sorted(assets) if not name.startswith(ON_DEMAND_PREFIXES)]
     download_mb = {
         "simulator": _measure_download_mb(assets, precached),
@@ -75,24 +78,30 @@ def build_site(directory: Path, addresses: Addresses, log: Callable[[str], None]
     pages = render_pages(addresses, release, download_mb, manual_pages)
     offline_files = [".", "index.html", "analyze.html", *(f"{release}/{name}" for name in precached)]
     pages[SERVICE_WORKER] = service_worker.replace("[]", json.dumps(offline_files)).replace("RELEASE", release)
+    _write_release(directory, release, assets, pages)
 
+
+def _write_release(directory: Path, release: str, assets: Mapping[str, bytes], pages: Mapping[str, str]) -> None:
+    """Write the assets into the release's directory and the pages into the root, and delete old releases."""
     (directory / release).mkdir(parents=True, exist_ok=True)
     for name, content in assets.items():
         (directory / release / name).write_bytes(content)
     for name, text in pages.items():
         (directory / name).write_text(text, encoding="utf-8")
     (directory / release).touch()
-    for outdated in sorted(directory.glob(RELEASE_GLOB), key=lambda path: path.stat().st_mtime)[:-2]:
+    releases = sorted(directory.glob(RELEASE_GLOB), key=lambda path: path.stat().st_mtime)
+    for outdated in releases[:-KEPT_RELEASES]:
         shutil.rmtree(outdated)
 
 
 def _measure_download_mb(assets: Mapping[str, bytes], names: list[str]) -> int:
     """Return the rounded size of some files in megabytes, as a server with gzip encoding sends them."""
-    sizes = (
-        len(gzip.compress(assets[name], 6) if Path(name).suffix in COMPRESSIBLE_SUFFIXES else assets[name])
-        for name in names
-    )
-    return round(sum(sizes) / 1e6)
+    total_bytes = 0
+    for name in names:
+        is_compressed = Path(name).suffix in COMPRESSIBLE_SUFFIXES
+        body = gzip.compress(assets[name], GZIP_LEVEL) if is_compressed else assets[name]
+        total_bytes += len(body)
+    return round(total_bytes / 1e6)
 
 
 def _read_runtime(dependencies: Path) -> dict[str, bytes]:
@@ -124,4 +133,4 @@ def _build_bundles(dependencies: Path) -> dict[str, bytes]:
         run_build_tool(
             "node", WEB_PACKAGE / "bundle.mjs", dependencies / "runtime", dependencies / "library", sources, output
         )
-        return {path.name: gzip.compress(path.read_bytes(), 6, mtime=0) for path in output.iterdir()}
+        return {path.name: gzip.compress(path.read_bytes(), GZIP_LEVEL, mtime=0) for path in output.iterdir()}

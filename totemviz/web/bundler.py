@@ -58,6 +58,9 @@ UNCHECKED_PYC_HEADER = MAGIC_NUMBER + (1).to_bytes(4, "little") + bytes(8)
 LAZY_DEPENDENCIES = ("jinja2.meta", "networkx", "pygments.lexers.python", "statistics", "tomlkit")
 """Packages that totemviz imports only inside functions."""
 
+_OPTIMIZE_WITHOUT_DOCSTRINGS = 2
+"""The optimization level of `python -OO`."""
+
 FileContents: TypeAlias = dict[str, bytes]
 """The content of each file, by its absolute path in Pyodide's file system."""
 
@@ -177,9 +180,12 @@ def _compile_modules(modules: Mapping[str, ModuleType], *, next_to_sources: bool
             files[origin] = Path(origin).read_bytes()
         elif origin.endswith(".py") and name != "__main__":
             is_app = origin.startswith(APP_ROOT)
-            code = compile(Path(origin).read_bytes(), origin, "exec", dont_inherit=True, optimize=0 if is_app else 2)
+            optimize = 0 if is_app else _OPTIMIZE_WITHOUT_DOCSTRINGS
+            code = compile(Path(origin).read_bytes(), origin, "exec", dont_inherit=True, optimize=optimize)
+            if not is_app:
+                code = _strip_line_numbers(code)
             path = cache_from_source(origin) if next_to_sources and is_app else f"{origin}c"
-            files[path] = UNCHECKED_PYC_HEADER + marshal.dumps(code if is_app else _strip_line_numbers(code))
+            files[path] = UNCHECKED_PYC_HEADER + marshal.dumps(code)
     return files
 
 

@@ -87,11 +87,10 @@ def _install_npm_packages(prefix: Path, runtime: Path, library: Path) -> None:
 
 
 def _install_python_packages(target: Path) -> None:
-    run_build_tool(
-        *(sys.executable, "-m", "pip", "install", "--quiet", "--no-deps", "--no-compile", "--only-binary=:all:"),
-        *("--disable-pip-version-check", "--root-user-action=ignore", *PIP_PLATFORM_OPTIONS, *PIP_FALLBACK_OPTIONS),
-        *("--target", target, "-r", PYTHON_REQUIREMENTS),
-    )
+    pip_install = (sys.executable, "-m", "pip", "install")
+    quiet = ("--quiet", "--disable-pip-version-check", "--root-user-action=ignore")
+    wheels = ("--no-deps", "--no-compile", "--only-binary=:all:", *PIP_PLATFORM_OPTIONS, *PIP_FALLBACK_OPTIONS)
+    run_build_tool(*pip_install, *quiet, *wheels, "--target", target, "-r", PYTHON_REQUIREMENTS)
     for extension in target.glob("markupsafe/*.so"):
         extension.unlink()
 

@@ -37,7 +37,7 @@ def add_figure_players(markdown: str, directory: Path, simulator_url: str) -> st
     `simulator_url` is the address of the page that opens a shared run, relative to this page.
     """
 
-    def measure(name: str) -> str:
+    def format_size(name: str) -> str:
         image = ElementTree.parse(directory / name).getroot()
         return f'width="{image.get("width")}" height="{image.get("height")}"'
 
@@ -55,8 +55,8 @@ def add_figure_players(markdown: str, directory: Path, simulator_url: str) -> st
         )
         return (
             f'<div class="figure" role="group" aria-label="{title}"><div class="figure-picture"><picture>'
-            f'<source media="(max-width: 600px)" srcset="{narrow}" {measure(narrow)}>'
-            f'<img src="{wide}" alt="{title}" {measure(wide)}></picture></div>'
+            f'<source media="(max-width: 600px)" srcset="{narrow}" {format_size(narrow)}>'
+            f'<img src="{wide}" alt="{title}" {format_size(wide)}></picture></div>'
             f'<div class="figure-captions"><ol>{"".join(items)}</ol></div></div>\n'
         )
 

@@ -7,7 +7,7 @@ A glossary term becomes a button with a `data-definition` attribute, which works
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator, Mapping
+from collections.abc import Collection, Iterable, Iterator, Mapping
 from html import escape
 from itertools import pairwise
 from typing import TYPE_CHECKING, Any
@@ -49,11 +49,15 @@ def render_page_state(app: TotemvizApp) -> dict[str, Any]:
     """Return the content that the web page shows around the terminal, or {} until the app is ready for input.
 
     Returns:
-        A dict with the keys `colorScheme` ("dark" or "light"), `headline` (the narration as text, or "" during
-            playback), `lessonInfo` (a dict with `name` and `summary`), `lesson` (the HTML of the lesson, the level, or
-            the start menu), and `dialog` (HTML). Each key is the name of a handler in `site/app.js`. An empty value
-            hides that part of the page. If `controls` isn't empty, the toolbar shows only the keys and commands in it.
-            `buttonLabels` contains the labels of the buttons whose meaning depends on the screen, by key.
+        A dict in which each key is the name of a handler in `site/app.js`. An empty value hides that part of the page.
+
+        - `colorScheme`: "dark" or "light".
+        - `headline`: The narration as text, or "" during playback.
+        - `lessonInfo`: A dict with the `name` and the `summary` of the lesson.
+        - `lesson`: The HTML of the lesson, the level, or the start menu.
+        - `dialog`: The HTML of the open dialog.
+        - `controls`: The only keys and commands that the toolbar shows. If the list is empty, it shows all of them.
+        - `buttonLabels`: The labels of the buttons whose meaning depends on the screen, by key.
     """
     if not (app.screen_stack and app.input_queue.is_open):
         return {}
@@ -65,7 +69,7 @@ def render_page_state(app: TotemvizApp) -> dict[str, Any]:
         "buttonLabels": {"left": "◀ Back", "right": "Step ▶", "x": "Inject fault"},
     }
     if host := next((each for each in reversed(app.screen_stack) if isinstance(each, LessonHostScreen)), None):
-        return state | _render_host(host)
+        return state | _render_dial_or_stall(host)
     if puzzle := next((each for each in app.screen_stack if isinstance(each, PuzzleScreen)), None):
         level = puzzle.game.level
         return state | {
@@ -80,7 +84,7 @@ def render_page_state(app: TotemvizApp) -> dict[str, Any]:
     return state | _render_simulator(app)
 
 
-def _render_host(host: LessonHostScreen[Any]) -> dict[str, Any]:
+def _render_dial_or_stall(host: LessonHostScreen[Any]) -> dict[str, Any]:
     state: dict[str, Any] = {"lessonInfo": {}, "lesson": ""}
     if host.lesson is not None and host.lesson_text is not None:
         state["lessonInfo"] = {"name": host.lesson.lesson.name, "summary": host.lesson.lesson.summary}
@@ -133,14 +137,16 @@ def _render_lesson(simulator: SimulatorScreen) -> str:
         return f"<p>{_render_button('command', 'lesson.free', 'Back to the lesson')}</p>"
     keymap = simulator.workspace.keymap
     buttons = _render_footer(simulator.footer, keymap, simulator.lessons.list_key_captions())
-    return _render_lesson_text(simulator.lessons.text, keymap, buttons, "challenge" if simulator.hides_cause else "")
+    heading_class = "challenge" if simulator.hides_cause else ""
+    return _render_lesson_text(simulator.lessons.text, keymap, buttons, heading_class)
 
 
-def _render_lesson_text(text: LessonText, keymap: Keymap, buttons: str, kind: str = "") -> str:
-    body, prompt = ("".join(_render_paragraph(each, keymap) for each in part) for part in (text.body, text.prompt))
+def _render_lesson_text(text: LessonText, keymap: Keymap, buttons: str, heading_class: str = "") -> str:
+    body = "".join(_render_paragraph(paragraph, keymap) for paragraph in text.body)
+    prompt = "".join(_render_paragraph(paragraph, keymap) for paragraph in text.prompt)
     if text.asks_for_time:
         prompt += '<input id="field-time" aria-label="Time" placeholder="For example, 5 s" autocapitalize="off">'
-    heading = f'<h2 class="{kind}"><small>{text.position}</small> {escape(text.title)}</h2>'
+    heading = f'<h2 class="{heading_class}"><small>{text.position}</small> {escape(text.title)}</h2>'
     return f"{heading}<div>{body}</div><div>{prompt}</div><p>{buttons}</p>"
 
 
@@ -158,10 +164,8 @@ def _render_puzzle(puzzle: PuzzleScreen, keymap: Keymap) -> str:
     rows = "".join(
         f'<dt>{escape(label)}</dt><dd class="{mood}">{_render_markdown(words)}</dd>' for label, words, mood in text.rows
     )
-    targets, actions = (
-        "".join(_render_button("key", key, caption, selected=is_selected) for key, caption, is_selected in buttons)
-        for buttons in (text.targets, text.actions)
-    )
+    targets = _render_key_buttons(text.targets)
+    actions = _render_key_buttons(text.actions)
     prompt = _render_markdown(text.prompt)
     commands = _render_footer(footer, keymap)
     return (
@@ -170,13 +174,18 @@ def _render_puzzle(puzzle: PuzzleScreen, keymap: Keymap) -> str:
     )
 
 
+def _render_key_buttons(buttons: Iterable[tuple[str, str, bool]]) -> str:
+    return "".join(_render_button("key", key, caption, selected=is_selected) for key, caption, is_selected in buttons)
+
+
 def _render_paragraph(paragraph: Paragraph, keymap: Keymap) -> str:
     mark = f'<span class="mark">{paragraph.mark}</span>' if paragraph.mark else ""
     if paragraph.kind == "choice":  # A button can't contain the buttons of keys and terms.
         words = _render_text(render_inline_markup(paragraph.text))
         return f'<button data-key="{paragraph.mark}" class="choice">{mark}<span class="words">{words}</span></button>'
     html = f'{mark}<span class="words">{_render_markdown(paragraph.text, keymap)}</span>'
-    return f'<div class="{paragraph.kind}{" apart" if paragraph.has_gap else ""}">{html}</div>'
+    css_classes = f"{paragraph.kind} apart" if paragraph.has_gap else paragraph.kind
+    return f'<div class="{css_classes}">{html}</div>'
 
 
 def _render_dialog(screen: Screen[Any]) -> str:
@@ -237,8 +246,9 @@ def _render_choice_field(field: ChoiceField) -> str:
 
 def _find_labeled_field(label: Label) -> Widget | None:
     """Return the field that directly follows a label, or None. The heading of a dialog labels no field."""
-    siblings = [*label.parent.children] if label.parent is not None and not label.has_class("heading") else []
-    following = dict(pairwise(siblings)).get(label)
+    if label.parent is None or label.has_class("heading"):
+        return None
+    following = dict(pairwise(label.parent.children)).get(label)
     return following if isinstance(following, Input | ChoiceField) else None
 
 

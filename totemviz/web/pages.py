@@ -17,7 +17,7 @@ from totemviz.lessons.lessons_directory import find_lessons_dir
 from totemviz.lessons.recordings import find_recording
 from totemviz.lessons.tracks import COURSE_ORDER, TRACKS
 from totemviz.tui.lesson.markup import OBJECT_TONES
-from totemviz.views.drawing.theme import DARK, LIGHT
+from totemviz.views.drawing.theme import DARK, LIGHT, Theme
 
 TEMPLATES = Path(__file__).parent / "templates"
 
@@ -55,7 +55,9 @@ def parse_addresses(site_url: str, source_url: str) -> Addresses:
     for url in filter(None, (site_url, source_url)):
         if not re.fullmatch(r"https?://[\w.:-]+(/[\w.~%+/-]*)?", url):
             raise UserError(f"{url!r} isn't a valid URL. Use a complete URL, such as https://example.org/totemviz/.")
-    return Addresses(site_url and f"{site_url.rstrip('/')}/", source_url)
+    if site_url:
+        site_url = f"{site_url.rstrip('/')}/"
+    return Addresses(site_url, source_url)
 
 
 def render_pages(
@@ -80,28 +82,30 @@ def render_pages(
         "levels": load_all_levels(),
         "pictures": {name: ET.fromstring(_read_picture(name)).attrib for name in OVERVIEW_PICTURES},
     }
-    names = ["index.html", "analyze.html", "404.html", *(["sitemap.xml"] if addresses.site_url else [])]
+    names = ["index.html", "analyze.html", "404.html"]
+    if addresses.site_url:
+        names.append("sitemap.xml")
     return {name: _ENVIRONMENT.get_template(name).render(variables) for name in names}
 
 
 def render_shared_css() -> str:
     """Return the style sheet that the pages and the manual have in common, with the colors of the program's themes."""
-    light, dark = (
-        {
-            "background": theme.colors["background"],
-            "surface": theme.colors["surface"],
-            "border": theme.colors["frame"],
-            "text": theme.colors["foreground"],
-            "muted": theme.colors["frame-title"],
-            "link": theme.colors["data"],
-            "accent": theme.colors["token"],
-            **{f"tone-{tone}": theme.colors[tone] for tone in OBJECT_TONES.values()},
-            "success": theme.colors["success"],
-            "error": theme.colors["problem"],
-        }
-        for theme in (LIGHT, DARK)
-    )
-    return _ENVIRONMENT.get_template("shared.css").render(light=light, dark=dark)
+    return _ENVIRONMENT.get_template("shared.css").render(light=_get_css_colors(LIGHT), dark=_get_css_colors(DARK))
+
+
+def _get_css_colors(theme: Theme) -> dict[str, str]:
+    return {
+        "background": theme.colors["background"],
+        "surface": theme.colors["surface"],
+        "border": theme.colors["frame"],
+        "text": theme.colors["foreground"],
+        "muted": theme.colors["frame-title"],
+        "link": theme.colors["data"],
+        "accent": theme.colors["token"],
+        **{f"tone-{tone}": theme.colors[tone] for tone in OBJECT_TONES.values()},
+        "success": theme.colors["success"],
+        "error": theme.colors["problem"],
+    }
 
 
 def read_page_assets() -> dict[str, bytes]:

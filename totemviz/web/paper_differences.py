@@ -27,8 +27,12 @@ def render_markdown(render_instructions: Callable[[str, Scenario], str]) -> str:
     for name, scenario in load_quirk_scenarios().items():
         paper, simulation = scenario.description.strip().split("\n\n")
         texts = {"Paper": paper, "corosync": quirk_docs[name], "Simulation": simulation}
-        paragraphs = (f"**{label}.** {fill(' '.join(text.split()), 118)}" for label, text in texts.items())
-        sections.append("\n\n".join((f"## {scenario.title}", *paragraphs, render_instructions(name, scenario))) + "\n")
+        paragraphs = [f"## {scenario.title}"]
+        for label, text in texts.items():
+            wrapped = fill(" ".join(text.split()), width=118)
+            paragraphs.append(f"**{label}.** {wrapped}")
+        paragraphs.append(render_instructions(name, scenario))
+        sections.append("\n\n".join(paragraphs) + "\n")
     template = Path(__file__).parent / "templates" / "paper.md"
     return template.read_text(encoding="utf-8").replace("$sections", "\n".join(sections))
 

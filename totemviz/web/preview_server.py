@@ -17,6 +17,8 @@ from totemviz.errors import UserError
 COMPRESSIBLE_SUFFIXES = {".css", ".html", ".js", ".json", ".svg", ".txt", ".wasm", ".xml"}
 """The file types that are sent with gzip encoding. Bundles and fonts are already compressed."""
 
+GZIP_LEVEL = 6
+
 
 def create_server(directory: Path, port: int = 0, root: str = "/") -> ThreadingHTTPServer:
     """Return a server for the directory that listens on 127.0.0.1. Port 0 selects a free port.
@@ -49,7 +51,9 @@ class _SiteHandler(SimpleHTTPRequestHandler):
 
     def translate_path(self, path: str) -> str:
         """Return the file for a URL path, or "" if the path is outside of the site."""
-        return super().translate_path(path[len(self._root) - 1 :]) if path.startswith(self._root) else ""
+        if not path.startswith(self._root):
+            return ""
+        return super().translate_path("/" + path.removeprefix(self._root))
 
     def send_error(self, code: int, message: str | None = None, explain: str | None = None) -> None:
         if code == HTTPStatus.NOT_FOUND and (page := Path(self.directory, "404.html")).is_file():
@@ -89,4 +93,4 @@ class _SiteHandler(SimpleHTTPRequestHandler):
 @lru_cache(maxsize=64)
 def _compress_file(path: Path, _modified_ns: int) -> bytes:
     """Return the gzipped content of a file. The modification time is only part of the cache key."""
-    return gzip.compress(path.read_bytes(), 6)
+    return gzip.compress(path.read_bytes(), GZIP_LEVEL)

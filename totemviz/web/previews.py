@@ -61,8 +61,10 @@ async def record_lesson_previews() -> dict[str, bytes]:
 def _draw_view(view: CanvasWidget, columns: int, max_rows: int) -> Canvas:
     if view.render_context is None:  # A live step has no session.
         return view.create_canvas(columns, max_rows)
-    rows = measure_ideal_height(view.scene, columns) if isinstance(view, ClusterView) and view.scene else max_rows
-    return view.draw(view.render_context, columns, min(rows, max_rows))
+    rows = max_rows
+    if isinstance(view, ClusterView) and view.scene:
+        rows = min(measure_ideal_height(view.scene, columns), max_rows)
+    return view.draw(view.render_context, columns, rows)
 
 
 def _render_in_both_themes(canvas: Canvas) -> dict[str, str]:

@@ -141,7 +141,8 @@ class BrowserDriver(Driver):
             return
         asyncio.get_running_loop().call_later(POLL_INTERVAL_S, self._poll_page_state)
         self._polls_since_frame += 1
-        if self._polls_since_frame > POLLS_AFTER_FRAME and self._polls_since_frame % IDLE_POLL_FACTOR:
+        is_idle = self._polls_since_frame > POLLS_AFTER_FRAME
+        if is_idle and self._polls_since_frame % IDLE_POLL_FACTOR != 0:
             return
         with suppress(NoMatches):  # A dialog or panel is still being composed.
             state = render_page_state(cast("TotemvizApp", self.app))

@@ -49,10 +49,13 @@ def draw_incident_picture(recording: MergedRecording, theme: Theme) -> TimelineP
     canvas = draw_timeline(scene, PICTURE_COLUMNS, None).canvas
     palette = create_palette(theme)
     styles: dict[tuple[str, str, bool], int] = {}
-    rows = [
-        [(text, styles.setdefault(_pack_style(style), len(styles))) for text, style, _ in Segment.simplify(segments)]
-        for segments in (canvas.render_row(y, palette) for y in range(min(canvas.height, MAX_PICTURE_ROWS)))
-    ]
+    rows = []
+    for y in range(min(canvas.height, MAX_PICTURE_ROWS)):
+        row = []
+        for text, style, _ in Segment.simplify(canvas.render_row(y, palette)):
+            style_index = styles.setdefault(_pack_style(style), len(styles))
+            row.append((text, style_index))
+        rows.append(row)
     return TimelinePicture(list(styles), rows)
 
 
@@ -68,7 +71,9 @@ def render_picture_svg(picture: TimelinePicture) -> str:
         ValueError: The first row has no text, or the picture refers to a style that it doesn't have.
     """
     styles = [Style(color=color, bgcolor=background, bold=is_bold) for color, background, is_bold in picture.styles]
-    if not any(text for text, _ in picture.rows[0]) or any(i >= len(styles) for row in picture.rows for _, i in row):
+    is_first_row_empty = not any(text for text, _ in picture.rows[0])
+    has_unknown_style = any(index >= len(styles) for row in picture.rows for _, index in row)
+    if is_first_row_empty or has_unknown_style:
         raise ValueError("The picture is damaged.")
     rows = [[Segment(text, styles[index]) for text, index in row] for row in picture.rows]
     return render_svg([Frame(rows)], "Timeline of the incident")
