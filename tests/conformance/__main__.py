@@ -82,7 +82,8 @@ def _print_summary(captures: list[Path], keys: Keyring | None) -> None:
         percent = 100 * capture_matched / capture_total
         matched = matched + capture_matched
         total = total + capture_total
-        failures = failures + (percent < MIN_MATCH_PERCENT)
+        if percent < MIN_MATCH_PERCENT:
+            failures += 1
         counts = f"{ring.matched}/{ring.outbound} datagrams, {services.matched}/{services.total} messages"
         print_line(f"{percent:6.2f}% {name}: {counts}")
     print_line(f"{100 * matched / max(total, 1):6.2f}% all: {matched}/{total}")

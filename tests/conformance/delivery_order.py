@@ -147,6 +147,6 @@ def _get_mcast_bytes(timeline: Timeline, cause: int, body: object) -> bytes | No
     """Return the datagram if the event sent or received a multicast, and None otherwise."""
     if isinstance(body, DatagramReceived) and cause >= 0:
         body = timeline[cause].body
-    if isinstance(body, DatagramSent) and body.data[3] == wire.MCAST:
+    if isinstance(body, DatagramSent) and wire.peek_type(body.data) == wire.MCAST:
         return body.data
     return None

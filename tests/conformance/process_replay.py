@@ -36,6 +36,7 @@ from totemviz.protocols.totem.wire import (
     MergeDetect,
     Token,
     decode,
+    peek_type,
 )
 from totemviz.recording.observers.traffic import FOREVER_NS
 from totemviz.units import MS
@@ -125,7 +126,7 @@ class ProcessReplay(RingDriver):
                 self._replay_client_action(action, handled_ns if waits else -FOREVER_NS)
                 self._drain_loopback(action.time_ns)
                 # A hold cancel claims a token transmission, so its time must be computed only once.
-                if arrivals and arrivals[0].data[3] != HOLD_CANCEL:
+                if arrivals and peek_type(arrivals[0].data) != HOLD_CANCEL:
                     looked_at = None
             elif handled_ns > end_ns:
                 break

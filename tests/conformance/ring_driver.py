@@ -40,7 +40,17 @@ from totemviz.protocols.totem.seq import U32_MASK
 from totemviz.protocols.totem.state_machine import TotemStateMachine
 from totemviz.protocols.totem.states import MembershipState
 from totemviz.protocols.totem.totempg import QueuedPacket
-from totemviz.protocols.totem.wire import COMMIT_TOKEN, HOLD_CANCEL, ORF_TOKEN, Join, Mcast, Token, TotemMessage, decode
+from totemviz.protocols.totem.wire import (
+    COMMIT_TOKEN,
+    HOLD_CANCEL,
+    ORF_TOKEN,
+    Join,
+    Mcast,
+    Token,
+    TotemMessage,
+    decode,
+    peek_type,
+)
 from totemviz.recording.observers.traffic import FOREVER_NS
 from totemviz.units import MS
 
@@ -237,7 +247,8 @@ class RingDriver(ABC):
 
     def _read_multicast(self, time_ns: int) -> None:
         """Deliver the node's next looped-back multicast, if there is one."""
-        index = next((i for i, (_, data) in enumerate(self._loop) if data[3] not in (ORF_TOKEN, COMMIT_TOKEN)), None)
+        kinds = (peek_type(data) for _, data in self._loop)
+        index = next((i for i, kind in enumerate(kinds) if kind not in (ORF_TOKEN, COMMIT_TOKEN)), None)
         if index is not None:
             self._read_loopback(time_ns, index)
 
@@ -305,7 +316,7 @@ class RingDriver(ABC):
                     insort(self._loop, (time_ns + LOOPBACK_NS, output.datagram), key=_get_time_ns)
                     continue
                 if output.target == 0:
-                    cancel = output.datagram[3] == HOLD_CANCEL
+                    cancel = peek_type(output.datagram) == HOLD_CANCEL
                     loops_ns = self._find_hold_cancel_time_ns(time_ns, self._ring.ring_id) if cancel else time_ns
                     insort(self._loop, (max(loops_ns, heard_ns), output.datagram), key=_get_time_ns)
                 if self._is_on_wire(output.target, time_ns):

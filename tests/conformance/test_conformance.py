@@ -154,8 +154,10 @@ def test_delayed_packets_of_busy_host_still_match(tmp_path: Path) -> None:
     joins = 0
     for time_s, frame in read_frames(DATA / "delay-kill-pve1.pcap.gz"):
         is_own_join = frame[29] == 1 and frame[45] == 3
-        joins += is_own_join
-        frames.append((time_s + 0.006 * (is_own_join and joins % 20 > 16), frame))
+        if is_own_join:
+            joins += 1
+        delay_s = 0.006 if is_own_join and joins % 20 > 16 else 0
+        frames.append((time_s + delay_s, frame))
     result = shadow_ring_of(write_frames(tmp_path / "a", sorted(frames)))
     assert (result.by_type["memb_join"].matched, result.off_time) == (98, 0)
 

@@ -82,7 +82,8 @@ class HarnessNode:
         self.job = ""
         self.restarts_lrm = self.stops_crm = False
         self.running: dict[str, bool] = {}
-        self.crm, self.lrm = HarnessProcess(world, self, "crm"), HarnessProcess(world, self, "lrm")
+        self.crm = HarnessProcess(world, self, "crm")
+        self.lrm = HarnessProcess(world, self, "lrm")
 
 
 class HaHarness:
@@ -100,7 +101,8 @@ class HaHarness:
         self.nodes = {name: HarnessNode(self, name) for name in sorted(hardware)}
         for name, node in self.nodes.items():
             state = hardware[name] or {}
-            node.power, node.network = state.get("power") == "on", state.get("network") == "on"
+            node.power = state.get("power") == "on"
+            node.network = state.get("network") == "on"
             node.running = load(f"service_status_{name}", {})
         rules = directory / "rules_config"
         settings = load("datacenter.cfg", {}).get("ha", {})
@@ -151,7 +153,8 @@ class HaHarness:
             if loops % LOOPS_PER_ROUND == 0:
                 if not self._rounds and self.now_s - last_command_s > AFTER_LAST_COMMAND_S:
                     return
-                for command in self._rounds.pop(0) if self._rounds else ():
+                commands = self._rounds.pop(0) if self._rounds else []
+                for command in commands:
                     last_command_s = self.now_s
                     match command.split():
                         case ["delay", seconds]:

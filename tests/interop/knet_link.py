@@ -32,13 +32,12 @@ class KnetLink:
         message = message[:9] + struct.pack("<I", target) + message[13:]
         fragments = [message[offset : offset + FRAGMENT_BYTES] for offset in range(0, len(message), FRAGMENT_BYTES)]
         count = len(fragments)
-        return [
-            self._encrypt(
-                HEADER.pack(1, knet.DATA, self._nodeid, 0, self._seq, 0, 0, not target, count, number * (count > 1), 0)
-                + data
-            )
-            for number, data in enumerate(fragments, 1)
-        ]
+        packets = []
+        for number, data in enumerate(fragments, 1):
+            fragment_number = number if count > 1 else 0
+            header = HEADER.pack(1, knet.DATA, self._nodeid, 0, self._seq, 0, 0, not target, count, fragment_number, 0)
+            packets.append(self._encrypt(header + data))
+        return packets
 
     def receive(self, datagram: bytes) -> tuple[bytes | None, bytes | None]:
         """Decode a packet, and return (the completed Totem message or None, the reply to send or None)."""

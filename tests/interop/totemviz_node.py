@@ -99,8 +99,10 @@ class TotemvizNode:
         """Send a message to the node `target`, or to all nodes if it is 0."""
         if target in (0, self.nodeid):
             self.loopback.append(message)
+        if target == self.nodeid:
+            return
         others = [target] if target else [node for node in self.addresses if node != self.nodeid]
-        for packet in self.link.encode(message, target) if target != self.nodeid else ():
+        for packet in self.link.encode(message, target):
             for other in others:
                 with suppress(OSError):  # Treat a failed send as packet loss.
                     self.socket.sendto(packet, self.addresses[other])

@@ -16,7 +16,7 @@ from totemviz.protocols.totem.effects import (
     RingId,
 )
 from totemviz.protocols.totem.seq import U32_MASK, seq_lt
-from totemviz.protocols.totem.wire import MCAST
+from totemviz.protocols.totem.wire import MCAST, peek_type
 
 _MCAST_HEADER = 45
 
@@ -38,7 +38,7 @@ class NoInvention(Invariant):
     def _on_datagram_sent(self, event: Event, body: DatagramSent) -> None:
         packet = self.facts.packets.get(event.id)
         if packet is not None and not packet.encapsulated and packet.originator == event.node:
-            assert body.data[3] == MCAST
+            assert peek_type(body.data) == MCAST
             payload = body.data[_MCAST_HEADER:]
             self._sent.setdefault((packet.ring_id, packet.seq), (event.node, len(payload), crc32(payload)))
 

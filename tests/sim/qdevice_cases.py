@@ -115,11 +115,12 @@ def _format_rows() -> Iterator[str]:
         simulations = [simulate_case(case, phase_s) for phase_s in PHASES_S]
         for action, verdicts, *simulated in zip(actions.split(", "), real, *simulations, strict=True):
             real_text = " · ".join(f"{node}: {verdict}" for node, verdict in enumerate(verdicts, 1))
-            ranges = (
-                f"{node}: {results[0].quorate}"
-                + f" {min(results).after_s:g}–{max(results).after_s:g}" * (max(results).after_s > 0)
-                for node, results in enumerate(zip(*simulated, strict=True), 1)
-            )
+            ranges = []
+            for node, results in enumerate(zip(*simulated, strict=True), 1):
+                text = f"{node}: {results[0].quorate}"
+                if max(results).after_s > 0:
+                    text += f" {min(results).after_s:g}–{max(results).after_s:g}"
+                ranges.append(text)
             yield (
                 f"| {cluster} | {action.replace('0', 'device').replace('|', '╳')} "
                 f"| {real_text} | {' · '.join(ranges)} |"

@@ -132,7 +132,7 @@ def test_threshold_of_the_scheduler_watch(passed_ms: int, is_logged: bool) -> No
     stop = PauseProcess(at=seconds(ran_s + 0.5), node=2, duration=seconds(passed_ms / 1000 - 0.5))
     world = run_lab_cluster(ran_s + 4, stop)
     lines = [line.log.text for line in iter_log_lines(world.timeline) if "was not scheduled" in line.log.text]
-    assert [f"for {passed_ms}.0000 ms" in line for line in lines] == [True] * is_logged
+    assert [f"for {passed_ms}.0000 ms" in line for line in lines] == ([True] if is_logged else [])
 
 
 @pytest.mark.slow
@@ -146,7 +146,7 @@ def test_threshold_of_the_token_age_warning(age_ms: int, is_logged: bool) -> Non
     stop = PauseProcess(at=seconds(visit / 1e9 + 0.01), node=2, duration=seconds(wake_s - visit / 1e9 - 0.01))
     world = run_lab_cluster(12, stop)
     lines = [line.log.text for line in iter_log_lines(world.timeline) if line.node == "pve1" and line.time_ns >= visit]
-    assert ["Token has not been received in 2737 ms" in line for line in lines] == [True] * is_logged
+    assert ["Token has not been received in 2737 ms" in line for line in lines] == ([True] if is_logged else [])
 
 
 def get_pause_messages_in_gather(stopped_ms: int) -> list[str]:
@@ -174,9 +174,8 @@ def get_pause_messages_in_gather(stopped_ms: int) -> list[str]:
 @pytest.mark.parametrize(("stopped_ms", "is_logged"), [(1825, False), (1827, True)])
 def test_threshold_of_the_pause_detector(stopped_ms: int, is_logged: bool) -> None:
     """Check the threshold of half the token timeout, which applies only if a join is read first."""
-    assert [line.split(" for ")[1].split(",")[0] for line in get_pause_messages_in_gather(stopped_ms)] == [
-        f"{stopped_ms} ms"
-    ] * is_logged
+    durations = [line.split(" for ")[1].split(",")[0] for line in get_pause_messages_in_gather(stopped_ms)]
+    assert durations == ([f"{stopped_ms} ms"] if is_logged else [])
 
 
 def test_queued_joins_are_flushed_after_a_pause() -> None:

@@ -58,7 +58,9 @@ def read_stored_version(path: Path) -> int:
 def test_database_opens_and_cluster_converges_after_power_loss(model: HostModel, point: int, tmp_path: Path) -> None:
     world = make_world(model)
     # The offset of 137 µs makes each point fall in a different phase of a write.
-    phase = 4 * point + (model is HostModel.ARTICLE)
+    phase = 4 * point
+    if model is HostModel.ARTICLE:
+        phase += 1
     at_s = FIRST_S + (phase + 0.5) * WRITES * EVERY_S / (4 * POINTS) + phase * 0.000137
     world.run_until(int(seconds(at_s)))
     committed = [body.version for _, body in find_events(world.timeline, ChangeCommitted, VICTIM)]

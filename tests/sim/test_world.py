@@ -131,7 +131,8 @@ def test_rotation_step_at_the_end_advances_one_rotation() -> None:
     session = make_simulation()
     session.advance(5_000_000_000)
     Stepper(session, size=StepSize.HOP).forward()
-    before, node = session.cursor.state.time_ns, session.cursor.state.visit.node  # type: ignore[union-attr]
+    before = session.cursor.state.time_ns
+    node = session.cursor.state.visit.node  # type: ignore[union-attr]
     assert Stepper(session, size=StepSize.LAP).forward() is MoveResult.STEP
     assert session.cursor.state.visit is not None
     assert session.cursor.state.visit.node == node

@@ -21,7 +21,7 @@ from totemviz.protocols.totem.config import TotemConfig
 from totemviz.protocols.totem.state_machine import TotemStateMachine
 from totemviz.protocols.totem.states import MembershipState
 from totemviz.protocols.totem.totempg import Reassembler
-from totemviz.protocols.totem.wire import TYPE_NAMES, TotemMessage, decode
+from totemviz.protocols.totem.wire import TotemMessage, decode, peek_type_name
 
 MS = 1_000_000
 DELAY_NS = 50_000
@@ -260,7 +260,7 @@ class RingCluster:
 
     def _send(self, source: int, effect: totem.SendPacket, cause: int) -> None:
         data = effect.datagram
-        kind = TYPE_NAMES[data[3]]
+        kind = peek_type_name(data)
         sent = self.record(source, cause, ev.DatagramSent(source, effect.target, kind, data))
         for target in (effect.target,) if effect.target else self.nodeids:
             delays = self._delays(source, target, data)

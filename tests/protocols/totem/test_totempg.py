@@ -38,14 +38,14 @@ def test_packed_messages_are_reassembled(script: list, net_mtu: int) -> None:
     expected = []
     for number, step in enumerate(script):
         if step == "flush":
-            flushed = packer.flush()
-            packets += [flushed] if flushed else []
+            if flushed := packer.flush():
+                packets.append(flushed)
         else:
             parts = make_parts(number, step)
             expected.append(b"".join(parts))
             packets += packer.add(number, parts)
-    last = packer.flush()
-    packets += [last] if last else []
+    if last := packer.flush():
+        packets.append(last)
     reassembler = Reassembler()
     received = [message for packet in packets for message in reassembler.receive(1, packet.payload)]
     assert received == expected

@@ -12,7 +12,6 @@ and ignored.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
-from typing import Any
 
 import msgspec
 
@@ -134,5 +133,6 @@ def compute_conf_after_reload(old: CorosyncConf, new: CorosyncConf) -> CorosyncC
     """
     fixed = msgspec.structs.replace(new.totem, transport=old.totem.transport, netmtu=old.totem.netmtu)
     totem = fixed.with_build_options(old.totem)
-    unchangeable: dict[str, Any] = {"transport": old.transport, "cluster_name": old.cluster_name}
-    return msgspec.structs.replace(new, totem=totem, has_quorum=old.has_quorum, **unchangeable)
+    return msgspec.structs.replace(
+        new, totem=totem, has_quorum=old.has_quorum, transport=old.transport, cluster_name=old.cluster_name
+    )

@@ -132,9 +132,11 @@ class CorosyncConf(msgspec.Struct, frozen=True, kw_only=True):
         if not _TIE_BREAKER.fullmatch(options.device_tie_breaker):
             fixes["quorum.device.net.tie_breaker"] = ""
         if options.device_algorithm == "ffsplit":
-            fixes |= {} if options.device == 1 and options.device_votes_explicit else {"quorum.device.votes": "1"}
-            wrong_vote_indexes = (index for index, node in enumerate(self.nodes) if node.votes != 1)
-            fixes |= {f"nodelist.node.{index}.quorum_votes": "1" for index in wrong_vote_indexes}
+            if options.device != 1 or not options.device_votes_explicit:
+                fixes["quorum.device.votes"] = "1"
+            for index, node in enumerate(self.nodes):
+                if node.votes != 1:
+                    fixes[f"nodelist.node.{index}.quorum_votes"] = "1"
         return fixes
 
     def format_interfaces(self) -> dict[int, str]:
@@ -217,9 +219,10 @@ def parse(text: str, path: str, errors: list[ConfError] | None = None) -> Corosy
         return _ConfValidator(parse_tree(text, path, errors), path, errors).read()
     except ConfError as error:
         typo_hint = describe_common_typo(_get_line(text, error.line))
-        raise (
-            ConfError(path, error.line, f"{error.message.partition('; ')[0]}: {typo_hint}") if typo_hint else error
-        ) from None
+        if not typo_hint:
+            raise error from None
+        problem, _, _ = error.message.partition("; ")
+        raise ConfError(path, error.line, f"{problem}: {typo_hint}") from None
 
 
 def parse_leniently(text: str, path: str) -> tuple[CorosyncConf, tuple[ConfError, ...]]:
@@ -242,7 +245,8 @@ def parse_leniently(text: str, path: str) -> tuple[CorosyncConf, tuple[ConfError
             lines = text.split("\n")
             corrected = correct_keyword_in_line(fix_common_typos(_get_line(text, error.line)))
             if lines[error.line - 1] == corrected or len(corrected_errors) >= _MAX_CORRECTIONS:
-                raise [*corrected_errors, *errors, error][0] from None
+                all_errors = [*corrected_errors, *errors, error]
+                raise all_errors[0] from None
             corrected_errors.append(error)
             lines[error.line - 1] = corrected
             text = "\n".join(lines)
@@ -270,7 +274,7 @@ class _ConfValidator:
     def read(self) -> CorosyncConf:
         for entry in self.tree.entries:
             self.errors.warn(entry, f"key {entry.key} is outside a section, so corosync ignores it")
-        self._check_values(self.tree, "")
+        self._check_subsections(self.tree, "")
         totem = self.totem
         if totem.get_int("version") != 2:
             self.errors.fail(totem.get("version") or totem, "totem.version must be 2; write 'version: 2'")
@@ -283,6 +287,8 @@ class _ConfValidator:
         # Without a provider, votequorum isn't loaded and its options are ignored.
         has_quorum = quorum.get("provider") is not None
         votes = [node.votes for node in nodes]
+        # Only the addresses on link 0 increase the token timeout (`totem_volatile_config_read`).
+        counted_nodes = len(nodes) + count_address_only_nodes(self.tree) if 0 in links else 0
         return CorosyncConf(
             path=self.path,
             cluster_name=totem.get_text("cluster_name"),
@@ -290,10 +296,7 @@ class _ConfValidator:
             transport=transport,
             links=links,
             nodes=nodes,
-            # Only the addresses on link 0 increase the token timeout (`totem_volatile_config_read`).
-            totem=self._read_totem_config(
-                transport, len(nodes) + count_address_only_nodes(self.tree) if links[0] == 0 else 0
-            ),
+            totem=self._read_totem_config(transport, counted_nodes),
             quorum=read_quorum_options(quorum, votes, self.errors) if has_quorum else QuorumOptions(),
             encrypted=self._check_encryption(transport),
             warnings=tuple(self.errors.warnings),
@@ -303,13 +306,16 @@ class _ConfValidator:
 
     def _check_values(self, section: ConfSection, path: str) -> None:
         seen: dict[str, int] = {}
-        for entry in section.entries if path else ():
+        for entry in section.entries:
             self._check_entry(entry, path)
             if entry.key in seen:
                 self.errors.warn(entry, f"{path}.{entry.key} overrides the same key on line {seen[entry.key]}")
             seen[entry.key] = entry.line
         if path in REQUIRED_KEYS and REQUIRED_KEYS[path] not in seen:
             self.errors.fail(section, f"{path} without {REQUIRED_KEYS[path]}; add '{REQUIRED_KEYS[path]}: NAME'")
+        self._check_subsections(section, path)
+
+    def _check_subsections(self, section: ConfSection, path: str) -> None:
         for child in section.sections:
             child_path = f"{path}.{child.name}" if path else child.name
             if child_path in CONF_SCHEMA or child_path in ALLOWED_KEYS:
@@ -400,13 +406,13 @@ class _ConfValidator:
 
         With several links, every node needs a name. With a single link other than link 0, the first node does.
         """
-        unnamed = [node for node in sections if node.get("name") is None]
-        if len(links) == 1:
-            unnamed = unnamed[:1] if links[0] and unnamed[:1] == sections[:1] else []
-        for node in unnamed:
-            self.errors.add_error(
-                node, f"{_describe_node(node)} needs a name, because it uses a link other than 0; add 'name: NAME'"
-            )
+        if links == (0,):
+            return
+        checked = sections if len(links) > 1 else sections[:1]
+        for node in checked:
+            if node.get("name") is None:
+                problem = f"{_describe_node(node)} needs a name, because it uses a link other than 0"
+                self.errors.add_error(node, f"{problem}; add 'name: NAME'")
 
     def _check_interfaces(self, transport: Transport, links: tuple[int, ...]) -> None:
         """Check the `interface` sections, which can only configure links that the nodelist defines.
@@ -425,7 +431,7 @@ class _ConfValidator:
         for number, interface in interfaces.items():
             if number not in links:
                 keys = {entry.key for entry in interface.entries} - {"linknumber"}
-                defines_link = "bindnetaddr" in keys if multicast else keys
+                defines_link = "bindnetaddr" in keys if multicast else bool(keys)
                 report = add_error if defines_link else self.errors.warn
                 report(interface, f"interface {number} has no ring{number}_addr in the nodelist; remove it")
             self._check_transport_keys(interface, transport)
@@ -540,7 +546,8 @@ class _ConfValidator:
                     f"{problem}; it is derived from token, so raise token or lower token_retransmits_before_loss_const"
                 )
             # Point to the invalid key or, if the file doesn't set it, to the key that it is derived from.
-            location = totem.get(key) or totem.get("join" if key == "consensus" else "token") or totem
+            source_key = "join" if key == "consensus" else "token"
+            location = totem.get(key) or totem.get(source_key) or totem
             raise ConfError(self.path, location.line, message) from error
 
     def _check_encryption(self, transport: Transport) -> bool:

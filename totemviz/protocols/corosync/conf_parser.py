@@ -247,12 +247,13 @@ def fix_common_typos(line: str) -> str:
     """
     if _SHELL_PROMPT.match(line):
         return ""
-    line = _WIDE_COLON.sub(
-        r"\1: ", _INVISIBLE_CHARACTER.sub(lambda match: " " if match[0].isspace() else "", line), count=1
-    )
+    line = _INVISIBLE_CHARACTER.sub(lambda match: " " if match[0].isspace() else "", line)
+    line = _WIDE_COLON.sub(r"\1: ", line, count=1)
     if line.lstrip().startswith("#"):
         return line
-    return _CIDR_SUFFIX.sub(r"\1", _QUOTED.sub(r"\1\2", _COMMENT.split(line, maxsplit=1)[0]))
+    line, *_ = _COMMENT.split(line, maxsplit=1)
+    line = _QUOTED.sub(r"\1\2", line)
+    return _CIDR_SUFFIX.sub(r"\1", line)
 
 
 def _read_line(line: str, number: int, stack: list[_OpenSection]) -> str | None:
@@ -322,7 +323,10 @@ def format_tree(root: ConfSection, *, sort_nodes: bool = True) -> str:
 def _section_sort_key(section: ConfSection, sort_nodes: bool = True) -> tuple[str, str]:
     """Return a key that sorts sections by type, and then by node name or link number."""
     label = section.get("name") or section.get("linknumber")
-    return section.name, label.value if label and (sort_nodes or section.name != "node") else ""
+    keeps_order = section.name == "node" and not sort_nodes
+    if label is None or keeps_order:
+        return section.name, ""
+    return section.name, label.value
 
 
 def _format_section(section: ConfSection, indent: str, sort_nodes: bool) -> Iterator[str]:
@@ -330,10 +334,9 @@ def _format_section(section: ConfSection, indent: str, sort_nodes: bool) -> Iter
     inner = indent + "  "
     entries = {entry.key: f"{inner}{entry.key}: {entry.value}\n" for entry in section.entries}
     parts = [((key, ""), text) for key, text in entries.items()]
-    parts += [
-        (_section_sort_key(child, sort_nodes), "".join(_format_section(child, inner, sort_nodes)))
-        for child in section.sections
-    ]
+    for child in section.sections:
+        text = "".join(_format_section(child, inner, sort_nodes))
+        parts.append((_section_sort_key(child, sort_nodes), text))
     for _, text in sorted(parts, key=lambda part: part[0]):
         yield text
     yield f"{indent}}}\n"

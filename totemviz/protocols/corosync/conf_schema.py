@@ -53,9 +53,8 @@ class LenientKeywordChoice(msgspec.Struct, frozen=True):
 ValueRule: TypeAlias = IntegerRange | KeywordChoice | LenientKeywordChoice | None
 """The rule for a key's value. None accepts any text."""
 
-_INTEGER_RANGES = {f"u{bits}": IntegerRange(0, 2**bits - 1) for bits in (8, 16, 32, 64)} | {
-    "i32": IntegerRange(-(2**31), 2**31 - 1)
-}
+_INTEGER_RANGES = {f"u{bits}": IntegerRange(0, 2**bits - 1) for bits in (8, 16, 32, 64)}
+_INTEGER_RANGES["i32"] = IntegerRange(-(2**31), 2**31 - 1)
 
 
 def _parse_rule(definition: Any) -> ValueRule:
@@ -64,11 +63,9 @@ def _parse_rule(definition: Any) -> ValueRule:
     if isinstance(definition, list):
         return KeywordChoice(tuple(definition))
     keywords = tuple(definition["words"])
-    return (
-        LenientKeywordChoice(keywords, definition["otherwise"])
-        if "otherwise" in definition
-        else KeywordChoice(keywords, allows_integer=True)
-    )
+    if "otherwise" in definition:
+        return LenientKeywordChoice(keywords, definition["otherwise"])
+    return KeywordChoice(keywords, allows_integer=True)
 
 
 def _load_schema() -> dict[str, dict[str, ValueRule]]:
@@ -136,10 +133,14 @@ def correct_keyword_in_line(line: str) -> str:
     unchanged.
     """
     key, _, value = line.partition(":")
-    rules = [rule for keys in CONF_SCHEMA.values() if isinstance(rule := keys.get(key.strip()), KeywordChoice)]
-    if not rules or "{" in line or not check_value(value.strip(), rules[0])[0]:
+    rules = (keys.get(key.strip()) for keys in CONF_SCHEMA.values())
+    choice = next((rule for rule in rules if isinstance(rule, KeywordChoice)), None)
+    if choice is None or "{" in line:
         return line
-    matches = get_close_matches(value.strip(), rules[0].keywords, 1)
+    is_rejected, _ = check_value(value.strip(), choice)
+    if not is_rejected:
+        return line
+    matches = get_close_matches(value.strip(), choice.keywords, 1)
     return f"{key}: {matches[0]}" if matches else ""
 
 

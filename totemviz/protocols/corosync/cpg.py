@@ -99,6 +99,7 @@ class CpgService(ServiceEngine):
         self.connections: dict[int, ClientConnection] = {}
         self.processes: list[GroupMember] = []
         self._activated: tuple[int, ...] = ()
+        """The members of the last ring whose sync was completed."""
         self._members: tuple[int, ...] = ()
         self._left: tuple[int, ...] = ()
         self._down_list: list[int] = []
@@ -171,13 +172,12 @@ class CpgService(ServiceEngine):
             return
         for offset in range(0, size, ATOMIC_MESSAGE_SIZE_MAX):
             fragment = payload[offset : offset + ATOMIC_MESSAGE_SIZE_MAX]
-            position = (
-                FRAGMENT_FIRST
-                if not offset
-                else FRAGMENT_LAST
-                if offset + len(fragment) == size
-                else FRAGMENT_CONTINUED
-            )
+            if offset == 0:
+                position = FRAGMENT_FIRST
+            elif offset + len(fragment) == size:
+                position = FRAGMENT_LAST
+            else:
+                position = FRAGMENT_CONTINUED
             self._log(f"Sending fragmented message size = {len(fragment)} bytes\n")
             self._core.multicast(*wire.CpgPartialMcast(group, pid, source, size, position, fragment).encode_parts())
 
@@ -380,4 +380,5 @@ def _decode_group_name(group: bytes) -> str:
 
 def _escape_group_name(group: bytes) -> str:
     """Escape a group name for a log message (`cpg.c: cpg_print_group_name`)."""
-    return "".join("\\\\" if byte == 0x5C else chr(byte) if 0x20 <= byte < 0x7F else f"\\x{byte:02X}" for byte in group)
+    text = group.decode("latin-1").replace("\\", "\\\\")
+    return "".join(character if " " <= character <= "~" else f"\\x{ord(character):02X}" for character in text)

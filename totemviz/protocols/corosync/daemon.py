@@ -27,7 +27,7 @@ from totemviz.protocols.corosync.stall_monitors import (
 )
 from totemviz.protocols.corosync.sync import SyncService
 from totemviz.protocols.corosync.votequorum import LAST_MAN_STANDING_TIMER, Votequorum
-from totemviz.protocols.corosync.votequorum_qdevice import QDEVICE_TIMER as QDEVICE
+from totemviz.protocols.corosync.votequorum_qdevice import QDEVICE_TIMER
 from totemviz.protocols.totem import effects as totem
 from totemviz.protocols.totem.shared_decode_cache import shared_by_receivers
 from totemviz.protocols.totem.state_machine import TotemStateMachine
@@ -49,7 +49,7 @@ MCAST_REQUEST_SIZE = 40
 def _decode_service_message(message: bytes) -> tuple[int, wire.ServiceMessage]:
     """Return the ID of the service that a totempg message is for, and the decoded message."""
     body = message[len(wire.PREFIX_SERVICES) :]
-    return int.from_bytes(body[2:4], "little"), wire.decode(body)
+    return wire.peek_service_id(body), wire.decode(body)
 
 
 class CorosyncDaemon:
@@ -89,8 +89,8 @@ class CorosyncDaemon:
         self._loaded = False
         self._pending_exit: DaemonExited | None = None
         self._leaving = False
-        self._scheduler_watch = SchedulingDelayMonitor(self, lambda: self.conf.totem.token_ms, wall_ms)
-        self._formation_watch = GatherStallMonitor(self)
+        self._scheduler_monitor = SchedulingDelayMonitor(self, lambda: self.conf.totem.token_ms, wall_ms)
+        self._gather_monitor = GatherStallMonitor(self)
         self.cmap = CmapService(self, conf.config_version)
         self.cpg = CpgService(self, conf.totem.quirks)
         self.quorum = QuorumService(self)
@@ -98,16 +98,17 @@ class CorosyncDaemon:
         self.votequorum = Votequorum(self, self.quorum, votes, conf.expected_votes, conf.quorum)
         self.cfg = CfgService(self, conf, read_conf or (lambda: conf), self.cmap, self.votequorum)
         services: list[ServiceEngine] = [self.cmap, self.cpg, self.quorum]
-        services += [self.votequorum] if conf.has_quorum else []
+        if conf.has_quorum:
+            services.append(self.votequorum)
         self.sync = SyncService(self, services, self._handle_sync_completed, conf.totem.quirks)
         self._services: Mapping[int, ServiceEngine] = {service.service_id: service for service in (self.cfg, *services)}
         self.flow = FlowControl(self, conf.totem.net_mtu)
         self._own_timers: Mapping[str, Callable[[], None]] = {
-            SCHEDULER_MONITOR_TIMER: lambda: self._scheduler_watch.expire(self._now_ns),
-            GATHER_MONITOR_TIMER: self._formation_watch.expire,
+            SCHEDULER_MONITOR_TIMER: lambda: self._scheduler_monitor.expire(self._now_ns),
+            GATHER_MONITOR_TIMER: self._gather_monitor.expire,
             RECHECK_TIMER: self.flow.recheck,
             LAST_MAN_STANDING_TIMER: self.votequorum.handle_last_man_standing_timeout,
-            QDEVICE: self.votequorum.device.expire,
+            QDEVICE_TIMER: self.votequorum.device.expire,
         }
         self._consumers: Mapping[type, Callable[..., None]] = {
             totem.DeliverPacket: self._deliver,
@@ -318,7 +319,8 @@ class CorosyncDaemon:
 
         The client library makes the same check before it sends a request.
         """
-        if client is not None and not self.exited and self._loaded and client not in self.cpg.connections:
+        is_running = self._loaded and not self.exited
+        if is_running and client is not None and client not in self.cpg.connections:
             return CpgError.BAD_HANDLE
         error = self._check_ready()
         if error is not CpgError.OK:
@@ -412,8 +414,8 @@ class CorosyncDaemon:
         ring_id_report = outputs[:1]
         gather_outputs = outputs[1:]
         self._out.extend(log_messages.make_interface_up_messages(self.conf, self.nodeid))
-        self._scheduler_watch.start(self._now_ns)
-        self._formation_watch.start(self._now_ns)
+        self._scheduler_monitor.start(self._now_ns)
+        self._gather_monitor.start(self._now_ns)
         self._process_totem_outputs(ring_id_report)
         for name in log_messages.LOADED_BEFORE_QUORUM:
             self._out.extend(log_messages.make_service_loaded_messages(name))
@@ -449,7 +451,7 @@ class CorosyncDaemon:
 
     def _handle_state_entered(self, entered: totem.StateEntered) -> None:
         self._out.append(entered)
-        self._formation_watch.handle_state_entered(self._now_ns, entered)
+        self._gather_monitor.handle_state_entered(self._now_ns, entered)
 
     def _handle_configuration_change(self, change: totem.ConfigurationChange) -> None:
         """Handle a transitional or regular configuration (`main.c: confchg_fn`)."""

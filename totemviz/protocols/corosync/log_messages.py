@@ -90,17 +90,22 @@ def make_conf_reloaded_messages(old: CorosyncConf, new: CorosyncConf, nodeid: in
         yield Log(LogLevel.DEBUG, "TOTEM", text)
     for index, link in enumerate(new.links):
         yield from _link_configured_messages(new, nodeid, index)
-        before, after = ([node.addresses[index : index + 1] for node in conf.nodes] for conf in (old, new))
-        for removed in (address for address in before if address and address not in after):
-            yield Log(LogLevel.DEBUG, "TOTEM", f"removing dynamic member {removed[0]} for ring {link}")
-        for added in (address for address in after if address not in before):
-            yield Log(LogLevel.DEBUG, "TOTEM", f"adding dynamic member {added[0]} for ring {link}")
+        before = [node.addresses[index] for node in old.nodes if index < len(node.addresses)]
+        after = [node.addresses[index] for node in new.nodes]
+        for address in before:
+            if address not in after:
+                yield Log(LogLevel.DEBUG, "TOTEM", f"removing dynamic member {address} for ring {link}")
+        for address in after:
+            if address not in before:
+                yield Log(LogLevel.DEBUG, "TOTEM", f"adding dynamic member {address} for ring {link}")
 
 
 def make_services_unloaded_messages(conf: CorosyncConf) -> Iterator[Log]:
     """Yield the log messages for closing the IPC sockets and unloading all service engines."""
     yield Log(LogLevel.NOTICE, "SERV", "Unloading all Corosync service engines.")
-    for name in UNLOAD_ORDER[not conf.has_quorum :]:
+    for name in UNLOAD_ORDER:
+        if name == "votequorum" and not conf.has_quorum:
+            continue
         if name not in SERVICES_WITHOUT_IPC:
             yield Log(LogLevel.INFO, "QB", "withdrawing server sockets")
             yield Log(LogLevel.DEBUG, "QB", "qb_ipcs_unref() - destroying")
@@ -162,8 +167,8 @@ def make_links_configured_messages(conf: CorosyncConf, nodeid: int) -> Iterator[
     for index, link in enumerate(conf.links):
         yield from _link_configured_messages(conf, nodeid, index)
         # Corosync's map sorts the nodelist indexes as text: 0, 1, 10, 11, 2, and so on.
-        for _, node in sorted(enumerate(conf.nodes), key=lambda item: str(item[0])):
-            address = node.addresses[index]
+        for position in sorted(range(len(conf.nodes)), key=str):
+            address = conf.nodes[position].addresses[index]
             yield Log(LogLevel.DEBUG, "TOTEM", f"adding dynamic member {address} for ring {link}")
             if conf.transport is Transport.UDPU:
                 yield Log(LogLevel.NOTICE, "TOTEM", f"adding new UDPU member {{{address}}}")

@@ -72,6 +72,7 @@ class Qnetd:
         self._schedule_retry = schedule_retry
         self.clients: dict[int, QnetdClient] = {}
         self._partition: frozenset[int] = frozenset()
+        """The members of the partition that last got the vote from `ffsplit`."""
 
     def handle_membership(
         self, nodeid: int, nodelist: frozenset[int], ring_id: RingId, members: frozenset[int]
@@ -125,14 +126,9 @@ class Qnetd:
             self._decide_ffsplit()
 
     def _decide_ffsplit(self) -> None:
-        clients = self.clients.values()
-        member_pairs = (
-            (peer, self.clients[nodeid]) for peer in clients for nodeid in peer.members & self.clients.keys()
-        )
-        if len({client.nodelist for client in clients}) > 1 or any(
-            (peer.ring_id, peer.members) != (other.ring_id, other.members) for peer, other in member_pairs
-        ):
+        if not self._are_reports_consistent():
             return
+        clients = self.clients.values()
         best: QnetdClient | None = None
         for client in clients:
             if self._is_better_partition(client, best):
@@ -148,6 +144,17 @@ class Qnetd:
         else:
             self._grant_votes()
 
+    def _are_reports_consistent(self) -> bool:
+        """Return whether all nodes have the same nodelist, and each node reports the same ring as its members."""
+        if len({client.nodelist for client in self.clients.values()}) > 1:
+            return False
+        for client in self.clients.values():
+            for nodeid in client.members & self.clients.keys():
+                member = self.clients[nodeid]
+                if member.ring_id != client.ring_id or member.members != client.members:
+                    return False
+        return True
+
     def _grant_votes(self) -> None:
         for client in self.clients.values():
             if client.vote:
@@ -160,16 +167,23 @@ class Qnetd:
         """
         if 2 * len(client.members) != len(client.nodelist):
             return 2 * len(client.members) > len(client.nodelist)
-        connected_counts = [len(peer.members & self.clients.keys()) if peer else 0 for peer in (client, best)]
-        had_vote = [peer is not None and peer.nodeid in self._partition for peer in (client, best)]
-        if connected_counts[0] != connected_counts[1]:
-            return connected_counts[0] > connected_counts[1]
-        return had_vote[0] if had_vote[0] != had_vote[1] else self._tie_breaker_node(client.nodelist) in client.members
+        connected = len(client.members & self.clients.keys())
+        best_connected = 0 if best is None else len(best.members & self.clients.keys())
+        if connected != best_connected:
+            return connected > best_connected
+        had_vote = client.nodeid in self._partition
+        best_had_vote = best is not None and best.nodeid in self._partition
+        if had_vote != best_had_vote:
+            return had_vote
+        return self._tie_breaker_node(client.nodelist) in client.members
 
     def _tie_breaker_node(self, nodes: frozenset[int]) -> int:
         """Return the ID of the tie-breaker node, choosing the lowest or highest from `nodes`."""
-        choice = {"lowest": min, "highest": max}.get(self._tie_breaker)
-        return choice(nodes) if choice is not None else int(self._tie_breaker)
+        if self._tie_breaker == "lowest":
+            return min(nodes)
+        if self._tie_breaker == "highest":
+            return max(nodes)
+        return int(self._tie_breaker)
 
     def _decide_lms(self, client: QnetdClient, previous_ring_id: RingId | None) -> None:
         """Send one node its lms vote. `previous_ring_id` is the ring that the node reported before."""
@@ -184,18 +198,25 @@ class Qnetd:
             self._send_vote(client.nodeid, None)
             self._schedule_retry(client.nodeid)
             return
-        partition_sizes = Counter(rings.values())
         if is_new and any(peer.vote and peer.ring_id != client.ring_id for peer in self.clients.values()):
             # A newly connected node can't take the votes from a partition that already has them.
             client.vote_sent = False
             self._send_vote(client.nodeid, False)
             return
-        largest = [ring_id for ring_id, nodes in partition_sizes.items() if nodes == max(partition_sizes.values())]
-        if len(largest) > 1:
-            tie_breaker_node = self._tie_breaker_node(frozenset(rings))
-            largest = [client.ring_id if client.nodeid == tie_breaker_node else rings.get(tie_breaker_node)]
-            # As in qnetd, a tie-breaker that is configured by ID gets the votes only for itself.
-            if self._tie_breaker == str(tie_breaker_node):
-                largest = [client.ring_id if client.nodeid == tie_breaker_node else None]
-        client.vote = len(partition_sizes) == 1 or client.ring_id in largest
+        client.vote = self._wins_lms(client, rings)
         self._send_vote(client.nodeid, client.vote)
+
+    def _wins_lms(self, client: QnetdClient, rings: dict[int, RingId | None]) -> bool:
+        """Return whether a node is in the largest partition, or wins a tie. `rings` has the ring of each node."""
+        partition_sizes = Counter(rings.values())
+        if len(partition_sizes) == 1:
+            return True
+        largest = [ring_id for ring_id, size in partition_sizes.items() if size == max(partition_sizes.values())]
+        if len(largest) == 1:
+            return client.ring_id in largest
+        tie_breaker_node = self._tie_breaker_node(frozenset(rings))
+        if client.nodeid == tie_breaker_node:
+            return True
+        # As in qnetd, a tie-breaker that is configured by ID gets the votes only for itself.
+        is_configured_by_id = self._tie_breaker == str(tie_breaker_node)
+        return not is_configured_by_id and client.ring_id == rings.get(tie_breaker_node)

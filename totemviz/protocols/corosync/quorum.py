@@ -11,6 +11,9 @@ from totemviz.protocols.corosync.wire import QUORUM
 from totemviz.protocols.totem.effects import LogLevel, RingId
 
 VIEW_BUFFER_SIZE = 64
+"""The size of the buffer in which corosync formats a list of node IDs for the log."""
+
+# The sizes in bytes of the notifications for clients, without their node IDs. They appear only in debug messages.
 NODELIST_EVENT_SIZE = 64
 QUORUM_EVENT_SIZES = 48, 56
 

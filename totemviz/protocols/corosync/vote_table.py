@@ -55,6 +55,13 @@ class VoteNode(msgspec.Struct):
     flags: int = 0
     state: VoteNodeState = VoteNodeState.DEAD
 
+    def set_flag(self, flag: NodeFlag, is_set: bool) -> None:
+        """Set or clear one bit of `flags`."""
+        if is_set:
+            self.flags |= flag
+        else:
+            self.flags &= ~flag
+
     def snapshot(self) -> tuple[int, int, int, VoteNodeState]:
         """Return (votes, expected votes, flags, state), which can be compared later to detect a change."""
         return self.votes, self.expected_votes, self.flags, self.state
@@ -120,9 +127,10 @@ class VoteTable:
 
         Source: `votequorum.c: get_total_votes`.
         """
-        members = self.members()
-        device = self.qdevice.votes
-        return sum(node.votes for node in members) + device, len(members) + bool(device)
+        voters = self.members()
+        if self.qdevice.votes:
+            voters.append(self.qdevice)
+        return sum(node.votes for node in voters), len(voters)
 
     def count_quorum_votes(self) -> tuple[int, int, int]:
         """Return the members' (total votes, number of voters, highest expected votes) (`calculate_quorum`).

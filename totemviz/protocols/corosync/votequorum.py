@@ -139,14 +139,9 @@ class Votequorum(ServiceEngine):
         self._send_nodeinfo(self.us)
         self._send_nodeinfo(self.table.qdevice)
         if votes != old_votes:
-            self._core.multicast(
-                wire.VotequorumReconfigure(self.us.nodeid, votes, ReconfigureParameter.NODE_VOTES).encode()
-            )
+            self._send_reconfigure(ReconfigureParameter.NODE_VOTES, votes)
         if self.us.expected_votes != old_expected:
-            changed = wire.VotequorumReconfigure(
-                self.us.nodeid, self.us.expected_votes, ReconfigureParameter.EXPECTED_VOTES
-            )
-            self._core.multicast(changed.encode())
+            self._send_reconfigure(ReconfigureParameter.EXPECTED_VOTES, self.us.expected_votes)
             self._report_votes()
 
     def log_missing_from_nodelist(self) -> None:
@@ -238,15 +233,12 @@ class Votequorum(ServiceEngine):
             quorum. Otherwise, OK.
         """
         total, voters, _ = self.table.count_quorum_votes()
-        if votes < total or (
-            self.quorate and self._calculate_quorum(total, voters, votes, allow_decrease=True) > total
-        ):
+        would_lose_quorum = self.quorate and self._calculate_quorum(total, voters, votes, allow_decrease=True) > total
+        if votes < total or would_lose_quorum:
             return CpgError.INVALID_PARAM
         self.table.set_expected_votes(votes)
         self._report_votes()
-        self._core.multicast(
-            wire.VotequorumReconfigure(self.us.nodeid, votes, ReconfigureParameter.EXPECTED_VOTES).encode()
-        )
+        self._send_reconfigure(ReconfigureParameter.EXPECTED_VOTES, votes)
         return CpgError.OK
 
     # Delivered messages
@@ -291,7 +283,8 @@ class Votequorum(ServiceEngine):
         node.expected_votes = info.expected_votes if sender_quorate else self.us.expected_votes
         if self._last_man_standing and node.votes > 1:
             self._stop_last_man_standing()
-        if not known or node is self.us or node.flags & NodeFlag.FIRST or before != node.snapshot():
+        has_changed = not known or before != node.snapshot()
+        if has_changed or node is self.us or node.flags & NodeFlag.FIRST:
             self._recalculate(allow_decrease=adopts_expected_votes or leaving, by_node_count=leaving)
         if self.options.wait_for_all and sender_quorate and not node.flags & NodeFlag.WFA_STATUS:
             self._set_waiting_for_all(False)
@@ -325,6 +318,9 @@ class Votequorum(ServiceEngine):
         elif message.parameter == ReconfigureParameter.NODE_VOTES and (node := self.table.find(message.nodeid)):
             node.votes = message.value
             self._recalculate(allow_decrease=True)
+
+    def _send_reconfigure(self, parameter: ReconfigureParameter, value: int) -> None:
+        self._core.multicast(wire.VotequorumReconfigure(self.us.nodeid, value, parameter).encode())
 
     def _send_nodeinfo(self, node: VoteNode) -> None:
         if node.nodeid != QDEVICE_NODEID:
@@ -393,7 +389,7 @@ class Votequorum(ServiceEngine):
         if changed:
             self._log("quorum regained, resuming activity" if quorate else "quorum lost, blocking activity")
         self.quorate = quorate
-        self.us.flags = self.us.flags & ~NodeFlag.QUORATE | (NodeFlag.QUORATE if quorate else 0)
+        self.us.set_flag(NodeFlag.QUORATE, quorate)
         if self.options.wait_for_all:
             self._set_waiting_for_all(not quorate)
         if changed and not self._syncing:
@@ -409,7 +405,7 @@ class Votequorum(ServiceEngine):
 
     def _set_waiting_for_all(self, waiting: bool) -> None:
         self.waiting_for_all = waiting
-        self.us.flags = self.us.flags & ~NodeFlag.WFA_STATUS | (NodeFlag.WFA_STATUS if waiting else 0)
+        self.us.set_flag(NodeFlag.WFA_STATUS, waiting)
 
     # Helpers
 

@@ -145,12 +145,15 @@ def _read_tie_breaker_node(section: ConfSection, flags: dict[str, bool], errors:
     A list of node IDs ends at the first word that isn't a number.
     """
     entry = section.get("auto_tie_breaker_node")
-    if entry is None or entry.value in ("lowest", "highest"):
-        return "lowest" if entry is None else entry.value
+    if entry is None:
+        return "lowest"
+    if entry.value in ("lowest", "highest"):
+        return entry.value
     if not flags["auto_tie_breaker"]:
         errors.warn(entry, "auto_tie_breaker_node has no effect without 'auto_tie_breaker: 1'")
         return "lowest"
-    listed = list(takewhile(int, re.split(r"[^0-9\s]", entry.value)[0].split()))
+    numbers, *_ = re.split(r"[^0-9\s]", entry.value)
+    listed = list(takewhile(lambda number: int(number) != 0, numbers.split()))
     if not listed:
         flags["auto_tie_breaker"] = False
         errors.warn(entry, "the tie breaker is disabled; set auto_tie_breaker_node to lowest, highest, or node IDs")

@@ -20,6 +20,10 @@ from totemviz.protocols.totem.effects import LogLevel
 QDEVICE_TIMER = "qdevice"
 NAME_SIZE = 255
 
+# The operations of a `QdeviceRegister` message.
+_UNREGISTER = 0
+_REGISTER = 1
+
 
 class QdeviceState:
     """Votequorum's record of the local corosync-qdevice: whether it is registered, alive, and voting for this node.
@@ -74,8 +78,7 @@ class QdeviceState:
             return CpgError.NOT_EXIST
         old_flags = self._us.flags
         self._us.flags |= NodeFlag.QDEVICE_ALIVE
-        self._us.flags &= ~NodeFlag.QDEVICE_CAST_VOTE
-        self._us.flags |= NodeFlag.QDEVICE_CAST_VOTE if cast_vote else 0
+        self._us.set_flag(NodeFlag.QDEVICE_CAST_VOTE, cast_vote)
         if self._us.flags != old_flags:
             self._send_nodeinfo(self._us)
         self._core.set_timer(QDEVICE_TIMER, self._timeout_ms)
@@ -119,7 +122,7 @@ class QdeviceState:
         """
         name = _decode_name(message.name)
         self._log(f"Received qdevice op {message.operation} req from node {source} [{name}]")
-        if not message.operation:
+        if message.operation == _UNREGISTER:
             if not any(node.flags & NodeFlag.QDEVICE_REGISTERED for node in self._table.members()):
                 self.name = ""
         elif source != self._us.nodeid:
@@ -134,7 +137,7 @@ class QdeviceState:
 
     def _send_registration(self, name: str) -> None:
         field = name.encode("ascii", "replace")[: NAME_SIZE - 1].ljust(NAME_SIZE, b"\0")
-        self._core.multicast(QdeviceRegister(1, field).encode())
+        self._core.multicast(QdeviceRegister(_REGISTER, field).encode())
 
     def _log(self, text: str) -> None:
         self._core.log(LogLevel.DEBUG, "VOTEQ", text)

@@ -37,6 +37,11 @@ def make_message_id(service: int, function: int) -> int:
     return service << 16 | function
 
 
+def peek_service_id(body: bytes) -> int:
+    """Read the service ID from the upper 16 bits of a message's ID, without decoding the message."""
+    return int.from_bytes(body[2:4], "little")
+
+
 def _make_layout(fields: str) -> struct.Struct:
     """Return the layout of a message's fixed-size part: the ID and size, followed by `fields`."""
     return struct.Struct(_HEADER.format + fields)
@@ -197,9 +202,9 @@ class CpgMcast(KnownServiceMessage, frozen=True, gc=False, tag="mcast"):
         return self.payload
 
     @classmethod
-    def from_fields(cls, rest: bytes, length: int, field: bytes, size: int, pid: int, *source: int) -> Self:
+    def from_fields(cls, rest: bytes, length: int, field: bytes, size: int, pid: int, nodeid: int, client: int) -> Self:
         _check_sizes(size == len(rest))
-        return cls(_trim_name(length, field), pid, (source[0], source[1]), rest)
+        return cls(_trim_name(length, field), pid, (nodeid, client), rest)
 
 
 class DownList(KnownServiceMessage, frozen=True, tag="downlist"):
@@ -265,7 +270,8 @@ class CpgPartialMcast(KnownServiceMessage, frozen=True, gc=False, tag="partial_m
         cls, rest: bytes, length: int, field: bytes, message_length: int, size: int, pid: int, part: int, *source: int
     ) -> Self:
         _check_sizes(size == len(rest))
-        return cls(_trim_name(length, field), pid, (source[0], source[1]), message_length, part, rest)
+        nodeid, client = source
+        return cls(_trim_name(length, field), pid, (nodeid, client), message_length, part, rest)
 
 
 # Sync service
@@ -491,7 +497,8 @@ def read_message_size(start: bytes) -> int:
     """
     for prefix in (PREFIX_SERVICES, PREFIX_SYNC):
         if start.startswith(prefix) and len(start) >= len(prefix) + _HEADER.size:
-            return len(prefix) + int(_HEADER.unpack_from(start, len(prefix))[1])
+            _, body_size = _HEADER.unpack_from(start, len(prefix))
+            return len(prefix) + int(body_size)
     raise ValueError("the message has no corosync header")
 
 
@@ -503,6 +510,7 @@ def _decode(body: bytes, kinds: Mapping[int, type[KnownServiceMessage]]) -> Serv
     if kind is None or size != len(body) or size < kind.layout.size:
         return OpaqueMessage(body)
     try:
-        return kind.from_fields(body[kind.layout.size :], *kind.layout.unpack_from(body)[2:])
+        _, _, *fields = kind.layout.unpack_from(body)
+        return kind.from_fields(body[kind.layout.size :], *fields)
     except (ValueError, struct.error):
         return OpaqueMessage(body)

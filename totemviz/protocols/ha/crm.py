@@ -105,8 +105,10 @@ class ClusterResourceManager(HaDaemon):
         if status is None:
             return False
         resources = yield from self._read_or_log("service config", self.fs.read_resources())
-        if resources is None or resources:
-            return bool(resources)
+        if resources is None:
+            return False
+        if resources:
+            return True
         master = status.master_node
         if master and master != self.host.name and status.node_status.get(master) is HaNodeState.ONLINE:
             return False
@@ -115,8 +117,10 @@ class ClusterResourceManager(HaDaemon):
             and not status.node_request.get(node, file_formats.NodeMaintenanceRequest()).maintenance
             for node, state in status.node_status.items()
         )
-        waiting = leaves_maintenance or (yield ReadFileCall(file_formats.CRM_COMMANDS_PATH))
-        return bool(waiting or status.service_status or status.disarm)
+        if leaves_maintenance:
+            return True
+        commands = yield ReadFileCall(file_formats.CRM_COMMANDS_PATH)
+        return bool(commands or status.service_status or status.disarm)
 
     def _can_go_idle(self) -> HaCoroutine[bool]:
         status = yield from self._read_status_if_healthy()
@@ -133,8 +137,10 @@ class ClusterResourceManager(HaDaemon):
         return True
 
     def _decide_waiting(self) -> HaCoroutine[None]:
-        if (yield from self._can_become_master()) and not (yield from self._try_become_master()):
-            self.enter_state(SLAVE)
+        if (yield from self._can_become_master()):
+            is_master = yield from self._try_become_master()
+            if not is_master:
+                self.enter_state(SLAVE)
 
     def _decide_slave(self) -> HaCoroutine[None]:
         if (yield from self._can_become_master()):

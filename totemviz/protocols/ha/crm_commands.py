@@ -81,9 +81,10 @@ def _disarm(manager: ManagerApi, mode: str) -> None:
         return
     log("info", f"got crm command: disarm-ha {mode}")
     manager.host.report_state_change("stack", "", "armed", "disarming")
-    for sid in sorted(manager.services) if mode == "ignore" else ():
-        log("info", f"disarm: suspending HA tracking for service '{sid}'")
-        manager.host.report_state_change("service", sid, manager.services[sid].state, "ignored")
+    if mode == "ignore":
+        for sid, service in sorted(manager.services.items()):
+            log("info", f"disarm: suspending HA tracking for service '{sid}'")
+            manager.host.report_state_change("service", sid, service.state, "ignored")
     manager.status.disarm = DisarmStatus(mode, "disarming")
 
 
@@ -96,10 +97,11 @@ def _arm(manager: ManagerApi, resources: dict[str, HaResource]) -> None:
         return
     log("info", "got crm command: arm-ha")
     manager.host.report_state_change("stack", "", disarm.state, "armed")
-    for sid, service in sorted(manager.services.items()) if disarm.mode == "ignore" else ():
-        if sid in resources and resources[sid].node != service.node:
-            moved = f"'{service.node}' => '{resources[sid].node}' (changed while disarmed)"
-            log("info", f"service '{sid}': updating node {moved}")
-            service.node = resources[sid].node
-        manager.host.report_state_change("service", sid, "ignored", service.state)
+    if disarm.mode == "ignore":
+        for sid, service in sorted(manager.services.items()):
+            if sid in resources and resources[sid].node != service.node:
+                moved = f"'{service.node}' => '{resources[sid].node}' (changed while disarmed)"
+                log("info", f"service '{sid}': updating node {moved}")
+                service.node = resources[sid].node
+            manager.host.report_state_change("service", sid, "ignored", service.state)
     manager.status.disarm = None

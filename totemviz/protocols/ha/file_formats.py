@@ -22,10 +22,10 @@ DATACENTER_PATH = "datacenter.cfg"
 CONFIG_DIRECTORIES = {"vm": "qemu-server", "ct": "lxc"}
 """The subdirectory of `nodes/NODE` that holds the configurations of each type of HA resource."""
 
-_HEADER = re.compile(r"(\S+):\s*(\S+)\s*")
-_OPTION = re.compile(r"\s+(\S+)(?:\s+(.*\S))?\s*")
+_HEADER = re.compile(r"(?P<type>\S+):\s*(?P<name>\S+)\s*")
+_OPTION = re.compile(r"\s+(?P<key>\S+)(?:\s+(?P<value>.*\S))?\s*")
 _RULE_NAME = re.compile(r"[A-Za-z][A-Za-z0-9_-]+")
-_NODE = re.compile(r"([a-zA-Z0-9](?:[a-zA-Z0-9-]*[a-zA-Z0-9])?)(?::(\d+))?")
+_NODE = re.compile(r"(?P<name>[a-zA-Z0-9](?:[a-zA-Z0-9-]*[a-zA-Z0-9])?)(?::(?P<priority>\d+))?")
 
 
 class ServiceStatus(msgspec.Struct, omit_defaults=True):
@@ -185,10 +185,10 @@ def parse_sections(content: bytes | None) -> list[tuple[str, str, dict[str, str]
             options = None
         elif options is not None:
             if option := _OPTION.fullmatch(line):
-                options.setdefault(option[1], option[2] or "")
+                options.setdefault(option["key"], option["value"] or "")
         elif header := _HEADER.fullmatch(line):
             options = {}
-            sections.append((header[1].lower(), header[2], options))
+            sections.append((header["type"].lower(), header["name"], options))
     return sections
 
 
@@ -199,7 +199,8 @@ def parse_resources(content: bytes | None) -> dict[str, HaResource]:
         if kind not in CONFIG_DIRECTORIES:
             continue
         resource = HaResource(f"{kind}:{name}")
-        resource.state = {"enabled": "started"}.get(requested := options.get("state", "started"), requested)
+        state = options.get("state", "started")
+        resource.state = "started" if state == "enabled" else state
         resource.failback = _is_true(options.get("failback", "1"))
         resource.max_restart = _parse_retry_limit(options.get("max_restart"))
         resource.max_relocate = _parse_retry_limit(options.get("max_relocate"))
@@ -219,7 +220,8 @@ def set_resource_state(content: bytes | None, sid: str, state: str) -> bytes:
             if not state:
                 continue
             options["state"] = state
-        text += "".join([f"{kind}: {name}\n", *(f"\t{key} {value}\n" for key, value in options.items()), "\n"])
+        lines = "".join(f"\t{key} {value}\n" for key, value in options.items())
+        text += f"{kind}: {name}\n{lines}\n"
     return text.encode()
 
 
@@ -228,10 +230,10 @@ def parse_rules(content: bytes | None) -> list[NodeAffinityRule]:
     rules = []
     for kind, name, options in parse_sections(content):
         if kind == "node-affinity" and "disable" not in options and _RULE_NAME.fullmatch(name):
-            nodes = [node for node in map(_NODE.fullmatch, _split_list(options.get("nodes", ""))) if node is not None]
+            matches = map(_NODE.fullmatch, _split_list(options.get("nodes", "")))
+            priorities = {match["name"]: int(match["priority"] or 0) for match in matches if match is not None}
             resources = tuple(dict.fromkeys(_split_list(options.get("resources", ""))))
-            if nodes and resources:
-                priorities = {node[1]: int(node[2] or 0) for node in nodes}
+            if priorities and resources:
                 rules.append(NodeAffinityRule(name, resources, priorities, _is_true(options.get("strict", "0"))))
     return rules
 
@@ -244,9 +246,14 @@ def parse_datacenter_setting(content: bytes | None, option: str, key: str = "") 
     for line in (content or b"").decode(errors="replace").splitlines():
         name, _, value = line.partition(":")
         if name.strip() == option:
-            parts = dict(part.strip().partition("=")[::2] for part in value.split(","))
-            return parts.get(key, "") if key else value.strip()
+            return _parse_properties(value).get(key, "") if key else value.strip()
     return ""
+
+
+def _parse_properties(text: str) -> dict[str, str]:
+    """Parse a list of the form `key=value,key=value`."""
+    pairs = (item.strip().partition("=") for item in text.split(","))
+    return {key: value for key, _, value in pairs}
 
 
 def get_lrm_status_path(node: str) -> str:

@@ -147,9 +147,11 @@ class LocalResourceManager(HaDaemon):
             log("info", "restart LRM, freeze all services")
             self.mode = "restart"
         else:
-            conditional = "freeze" if job == "reboot" else "failover"
-            self.mode, description = SHUTDOWN_POLICIES[policy if policy in SHUTDOWN_POLICIES else conditional]
-            log("info", f"{'shutdown' if self.mode == 'shutdown' else job} LRM, {description}")
+            if policy not in SHUTDOWN_POLICIES:
+                policy = "freeze" if job == "reboot" else "failover"
+            self.mode, description = SHUTDOWN_POLICIES[policy]
+            action = "shutdown" if self.mode == "shutdown" else job
+            log("info", f"{action} LRM, {description}")
 
     # Communication with the master
 
@@ -225,7 +227,8 @@ class LocalResourceManager(HaDaemon):
         The commands that have waited longest start first.
         """
         start_s = self.host.now_s
-        max_workers = int((yield from self.fs.read_datacenter_setting("max_workers")) or 0) or DEFAULT_MAX_WORKERS
+        setting = yield from self.fs.read_datacenter_setting("max_workers")
+        max_workers = int(setting or 0) or DEFAULT_MAX_WORKERS
         resources = yield from self.fs.read_resources()
         while self.host.now_s - start_s <= WORKER_LOOP_TIMEOUT_S:
             busy = yield from self._reap_workers()
@@ -233,20 +236,22 @@ class LocalResourceManager(HaDaemon):
             for worker in sorted(waiting, key=lambda worker: (-worker.tries, worker.command.sid)):
                 worker.tries += 1
                 if busy < max_workers:
-                    busy += yield from self._start_worker(worker, resources.get(worker.command.sid))
+                    yield from self._start_worker(worker, resources.get(worker.command.sid))
+                    if self._forks:
+                        busy += 1
             if not busy:
                 break
             yield SleepCall(1)
         return len(self._workers)
 
-    def _start_worker(self, worker: LrmWorker, resource: HaResource | None) -> HaCoroutine[int]:
-        """Start a worker, and return 1 if it runs in the background or 0 if it has already finished."""
+    def _start_worker(self, worker: LrmWorker, resource: HaResource | None) -> HaCoroutine[None]:
+        """Start a worker in the background or, if the LRM doesn't fork, run it to completion."""
         run = partial(execute_command, command=worker.command, resource=resource)
         if self._forks:
             worker.pid = yield ForkProcess(run)
-            return 1
-        yield from self._handle_worker_exit(worker, (yield from run(self.host)))
-        return 0
+        else:
+            code = yield from run(self.host)
+            yield from self._handle_worker_exit(worker, code)
 
     def _reap_workers(self) -> HaCoroutine[int]:
         """Collect the results of finished workers, and return how many are still running."""
@@ -264,7 +269,8 @@ class LocalResourceManager(HaDaemon):
         command = worker.command
         del self._workers[command.sid]
         if not worker.uid:
-            self._shutdown_errors += code != AgentExitCode.SUCCESS
+            if code != AgentExitCode.SUCCESS:
+                self._shutdown_errors += 1
             return
         if command.state == ServiceState.STARTED:
             code = yield from self._apply_restart_policy(command.sid, code)
@@ -278,7 +284,7 @@ class LocalResourceManager(HaDaemon):
         resource = (yield from self.fs.read_resources()).get(sid)
         tried = self._restarts.get(sid, 0)
         if code == AgentExitCode.ERROR:
-            if tried < (resource.max_restart if resource is not None else 0):
+            if resource is not None and tried < resource.max_restart:
                 self._restarts[sid] = tried + 1
                 self.host.log("warning", f"restart policy: retry number {tried + 1} for service '{sid}'")
                 return AgentExitCode.TRY_AGAIN

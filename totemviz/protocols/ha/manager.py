@@ -104,7 +104,8 @@ class HaManager:
         self.host.report_state_change("service", sid, service.state, new_state)
         if service.cmd:
             task, argument = service.cmd
-            if new_state != (ServiceState.REQUEST_STOP if task == "stop" else task):  # The real master logs nothing.
+            requested_state = ServiceState.REQUEST_STOP if task == "stop" else task
+            if new_state != requested_state:  # The real master logs nothing.
                 self.host.report_ignored_command(f"{task} {sid} {argument}", "state_changed")
         service.state = new_state
         service.uid = self.make_uid(new_state)
@@ -149,14 +150,12 @@ class HaManager:
 
     def _read_rules(self) -> HaCoroutine[None]:
         """Reload the affinity rules if the rules, the resources, or the set of nodes have changed."""
-        inputs = (
-            (yield ReadFileCall(file_formats.RULES_PATH)),
-            (yield ReadFileCall(file_formats.RESOURCES_PATH)),
-            set(self.fs.cluster.online),
-        )
+        rules_content = yield ReadFileCall(file_formats.RULES_PATH)
+        resources_content = yield ReadFileCall(file_formats.RESOURCES_PATH)
+        inputs = (rules_content, resources_content, set(self.fs.cluster.online))
         if inputs != self._rule_inputs:
             self._rule_inputs = inputs
-            self._rules, reasons = drop_conflicting_rules(file_formats.parse_rules(inputs[0]))
+            self._rules, reasons = drop_conflicting_rules(file_formats.parse_rules(rules_content))
             for reason in reasons:
                 self.host.log("info", reason)
 

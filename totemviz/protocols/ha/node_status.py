@@ -48,14 +48,14 @@ class NodeStatusTracker:
         for node in sorted(online):
             if online[node]:
                 self._last_online_s[node] = self._host.now_s
-                self._apply_presence(
-                    node, NodePresence.MEMBER_LEAVING if modes.get(node) == "maintenance" else NodePresence.MEMBER
-                )
+                is_leaving = modes.get(node) == "maintenance"
+                self._apply_presence(node, NodePresence.MEMBER_LEAVING if is_leaving else NodePresence.MEMBER)
         for node in sorted(self.states):
-            if not online.get(node):
-                leaving = modes.get(node) == "maintenance"
-                absent = NodePresence.ABSENT_LEAVING if leaving else NodePresence.ABSENT
-                self._apply_presence(node, absent if node in online else NodePresence.REMOVED)
+            if node not in online:
+                self._apply_presence(node, NodePresence.REMOVED)
+            elif not online[node]:
+                is_leaving = modes.get(node) == "maintenance"
+                self._apply_presence(node, NodePresence.ABSENT_LEAVING if is_leaving else NodePresence.ABSENT)
 
     def _apply_presence(self, node: str, presence: NodePresence) -> None:
         state = self[node]

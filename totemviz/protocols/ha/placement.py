@@ -10,6 +10,9 @@ from enum import Enum
 
 from totemviz.protocols.ha.file_formats import HaResource, NodeAffinityRule, ServiceStatus
 
+_UNLISTED_PRIORITY = -1
+"""The priority of a node that a rule doesn't list, which is lower than that of any listed node."""
+
 
 class NodePreference(Enum):
     """How to choose among the nodes that the affinity rules allow.
@@ -41,7 +44,10 @@ class PlacementScheduler:
     def set_usage(self, sid: str, nodes: Collection[str]) -> None:
         """Count the guest with the service ID `sid` toward the load of the named `nodes`, and of no other node."""
         for node, guests in self._guests_by_node.items():
-            (guests.add if node in nodes else guests.discard)(sid)
+            if node in nodes:
+                guests.add(sid)
+            else:
+                guests.discard(sid)
 
     def select_node(self, service: ServiceStatus, resource: HaResource, preference: NodePreference) -> str | None:
         """Return the name of the node on which a service should run, or None if no node is suitable.
@@ -75,11 +81,10 @@ class PlacementScheduler:
         rule = self._rule_by_sid.get(sid)
         if rule is None:
             return set(self._guests_by_node), set(self._guests_by_node)
-        priorities = {
-            node: rule.nodes.get(node, -1) for node in self._guests_by_node if node in rule.nodes or not rule.strict
-        }
+        allowed = [node for node in self._guests_by_node if node in rule.nodes or not rule.strict]
+        priorities = {node: rule.nodes.get(node, _UNLISTED_PRIORITY) for node in allowed}
         highest = max(priorities.values(), default=0)
-        return set(priorities), {node for node, priority in priorities.items() if priority == highest}
+        return set(allowed), {node for node in allowed if priorities[node] == highest}
 
 
 def drop_conflicting_rules(rules: Sequence[NodeAffinityRule]) -> tuple[list[NodeAffinityRule], list[str]]:
@@ -97,4 +102,5 @@ def drop_conflicting_rules(rules: Sequence[NodeAffinityRule]) -> tuple[list[Node
         f"Drop rule '{name}', because resource '{sid}' is already used in another node affinity rule."
         for name, sid in dropped
     ]
-    return [rule for rule in rules if rule.name not in {name for name, _ in dropped}], reasons
+    dropped_names = {name for name, _ in dropped}
+    return [rule for rule in rules if rule.name not in dropped_names], reasons

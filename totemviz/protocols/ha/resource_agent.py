@@ -63,12 +63,7 @@ def _execute(host: DaemonProcessApi, command: ServiceCommand, resource: HaResour
     if state in ("request_stop", "stopped"):
         return (yield from _stop(host, command)) if is_running else AgentExitCode.SUCCESS
     if state in ("migrate", "relocate"):
-        if command.target == host.name or (
-            yield GuestOperationCall("move", sid, command.target, live=state == "migrate")
-        ):
-            return AgentExitCode.SUCCESS
-        host.log("err", f"service {sid} not moved (migration error)")
-        return AgentExitCode.ERROR
+        return AgentExitCode.SUCCESS if command.target == host.name else (yield from _move(host, command))
     host.log("err", f"implement me (cmd '{state}')")
     return AgentExitCode.UNKNOWN_COMMAND
 
@@ -80,6 +75,14 @@ def _start(host: DaemonProcessApi, sid: str) -> HaCoroutine[int]:
         host.log("info", f"service status {sid} started")
         return AgentExitCode.SUCCESS
     host.log("warning", f"unable to start service {sid}")
+    return AgentExitCode.ERROR
+
+
+def _move(host: DaemonProcessApi, command: ServiceCommand) -> HaCoroutine[int]:
+    has_moved = yield GuestOperationCall("move", command.sid, command.target, live=command.state == "migrate")
+    if has_moved:
+        return AgentExitCode.SUCCESS
+    host.log("err", f"service {command.sid} not moved (migration error)")
     return AgentExitCode.ERROR
 
 

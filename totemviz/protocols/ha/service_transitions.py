@@ -62,7 +62,9 @@ class ServiceStateSpec(NamedTuple):
 
         A name is "" if the service doesn't count toward that node.
         """
-        return service.node if self.loads_node else "", service.target if self.loads_target else ""
+        current = service.node if self.loads_node else ""
+        target = service.target if self.loads_target else ""
+        return current, target
 
 
 def _next_state_request_start(manager: ManagerApi, context: ServiceContext) -> None:
@@ -112,12 +114,11 @@ def _next_state_stopped(manager: ManagerApi, context: ServiceContext) -> None:
         log("info", f"fixup service '{sid}' location ({service.node} => {resource.node})")
         service.node = resource.node
     if service.cmd:
-        task = service.cmd[0]
-        target = str(service.cmd[1])
+        task, target = map(str, service.cmd[:2])
         if task == "stop":
             log("info", f"ignore service '{sid}' {task} request - service already stopped")
         elif _can_move(manager, context, target):
-            manager.change_service_state(sid, ServiceState(str(task)), node=service.node, target=target)
+            manager.change_service_state(sid, ServiceState(task), node=service.node, target=target)
             return
         service.cmd = []
     if resource.state == "disabled":
@@ -132,12 +133,13 @@ def _can_move(manager: ManagerApi, context: ServiceContext, target: str) -> bool
     """Return whether `target` is online and isn't the service's current node. If not, log the reason."""
     sid = context.sid
     service = context.service
+    task = service.cmd[0]
     if manager.nodes[target] is not HaNodeState.ONLINE:
-        manager.host.log("err", f"ignore service '{sid}' {service.cmd[0]} request - node '{target}' not online")
+        manager.host.log("err", f"ignore service '{sid}' {task} request - node '{target}' not online")
         return False
     if service.node == target:
         already = f"service already on node '{target}'"
-        manager.host.log("info", f"ignore service '{sid}' {service.cmd[0]} request - {already}")
+        manager.host.log("info", f"ignore service '{sid}' {task} request - {already}")
         return False
     return True
 

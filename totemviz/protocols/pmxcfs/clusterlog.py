@@ -22,7 +22,7 @@ BUFFER_BYTES = 131_072
 ENTRY_BYTES_MAX = 4096
 _NAME_BYTES_MAX = 255
 
-_BUFFER_HEADER = struct.Struct("<II")  # Buffer size and offset of the newest entry.
+_BUFFER_HEADER = struct.Struct("<II")
 _NEIGHBORS = struct.Struct("<II")  # Offsets of the previous and next entry.
 # Fields: prev, next, uid, time, two digests, pid, priority, and four lengths.
 _ENTRY = struct.Struct("<IIIIQQIBBBBI")
@@ -104,6 +104,13 @@ def decode_entry(data: bytes) -> ClusterLogEntry:
         position += length
     node, ident, tag, message = texts
     return ClusterLogEntry(node, ident, tag, pid, time_s, priority, uid, message)
+
+
+class _BufferHeader(msgspec.Struct, frozen=True, gc=False):
+    """The size of a log buffer, and the offset of its newest entry, which is 0 if the buffer is empty."""
+
+    size_bytes: int
+    newest: int
 
 
 class _StoredEntry:
@@ -207,7 +214,7 @@ class ClusterLog:
 
 def check_log_buffer(buffer: bytes) -> None:
     """Raise `MalformedLogError` if the size of a received cluster log buffer doesn't match the size in its header."""
-    if len(buffer) <= _BUFFER_HEADER.size or _BUFFER_HEADER.unpack_from(buffer)[0] != len(buffer):
+    if len(buffer) <= _BUFFER_HEADER.size or _read_header(buffer).size_bytes != len(buffer):
         raise MalformedLogError(f"received log with wrong size {len(buffer)}")
 
 
@@ -215,6 +222,10 @@ def decode_log_buffer(buffer: bytes) -> list[ClusterLogEntry]:
     """Return the entries of a raw cluster log buffer, oldest first, or raise `MalformedLogError` if it is invalid."""
     check_log_buffer(buffer)
     return [decode_entry(stored.data) for stored in _iter_entries(buffer)][::-1]
+
+
+def _read_header(buffer: bytes | bytearray) -> _BufferHeader:
+    return _BufferHeader(*_BUFFER_HEADER.unpack_from(buffer))
 
 
 def _new_buffer(entries: Iterable[_StoredEntry] = ()) -> bytearray:
@@ -235,14 +246,14 @@ def _iter_positions(buffer: bytes | bytearray) -> Iterator[int]:
 
     pmxcfs trusts the offsets. This function also stops at an offset that is outside the buffer.
     """
-    newest = _BUFFER_HEADER.unpack_from(buffer)[1]
+    newest = _read_header(buffer).newest
     position = newest
     steps = 0
     while position and (position <= newest or position > newest + ENTRY_BYTES_MAX):
         steps += 1
         if position + _ENTRY.size > len(buffer) or steps > BUFFER_BYTES // _ENTRY.size:
             return
-        previous = _NEIGHBORS.unpack_from(buffer, position)[0]
+        previous, _ = _NEIGHBORS.unpack_from(buffer, position)
         yield position
         if position < previous <= newest:
             return
@@ -252,10 +263,12 @@ def _iter_positions(buffer: bytes | bytearray) -> Iterator[int]:
 def _append(buffer: bytearray, data: bytes) -> None:
     """Store an entry after the newest one, wrapping around if needed (`logger.c: clog_alloc_entry`)."""
     padded_size = align_to_8(len(data))
-    newest = _BUFFER_HEADER.unpack_from(buffer)[1]
-    position = _NEIGHBORS.unpack_from(buffer, newest)[1] if newest else _BUFFER_HEADER.size
-    if newest and position + padded_size >= len(buffer):
-        position = _BUFFER_HEADER.size
+    newest = _read_header(buffer).newest
+    position = _BUFFER_HEADER.size
+    if newest:
+        _, after_newest = _NEIGHBORS.unpack_from(buffer, newest)
+        if after_newest + padded_size < len(buffer):
+            position = after_newest
     buffer[position : position + len(data)] = data
     _NEIGHBORS.pack_into(buffer, position, newest, position + padded_size)
     _BUFFER_HEADER.pack_into(buffer, 0, len(buffer), position)

@@ -11,10 +11,10 @@ from totemviz.protocols.pmxcfs.dfsm import Dfsm
 from totemviz.protocols.pmxcfs.dfsm_modes import DfsmMode
 from totemviz.protocols.pmxcfs.process_context import ProcessContext
 from totemviz.protocols.totem.effects import SetTimer
-from totemviz.units import SECOND
+from totemviz.units import MS, SECOND
 
 SERVICE_TIMER = "service start"
-FIRST_START_NS = 10_000_000
+FIRST_START_NS = 10 * MS
 TICK_NS = SECOND
 RETRY_DELAY_S = 5
 """Wall-clock time that must pass between two connection attempts (`loop.c: service_start_job`)."""

@@ -6,8 +6,9 @@ from totemviz.protocols.corosync.effects import CpgError
 from totemviz.protocols.pmxcfs.coroutines import Blocking, ThreadSleep
 from totemviz.protocols.pmxcfs.effects import CpgCall
 from totemviz.protocols.pmxcfs.process_context import ProcessContext
+from totemviz.units import MS
 
-RETRY_NS = 100_000_000
+RETRY_NS = 100 * MS
 SEND_RETRIES_MAX = 100
 _RETRIES_PER_LOG_MESSAGE = 10
 

@@ -283,7 +283,10 @@ def _changed_entry_to_row(entry: TreeEntry) -> _Row:
     `database.c: backend_write_inode` passes SQLite a non-null pointer with length 0.
     """
     row = _entry_to_row(entry)
-    return (*row[:-1], b"") if entry.is_directory and entry.version != entry.inode else row
+    was_changed = entry.version != entry.inode
+    if entry.is_directory and was_changed:
+        return (*row[:-1], b"")  # The last column is `data`.
+    return row
 
 
 def _version_row(root: TreeEntry) -> _Row:

@@ -150,12 +150,7 @@ class Dcdb(DfsmCallbacks):
         fuse = decode_fuse(message.payload)
         outcome = self.apply_operation(operation, fuse, sender.nodeid, message.time_s)
         result = self._report_and_store(sender, message, operation, fuse.path, outcome)
-        written = {
-            DcdbMessageType.WRITE: fuse.path,
-            DcdbMessageType.CREATE: fuse.path,
-            DcdbMessageType.RENAME: fuse.to,
-        }.get(operation)
-        if result >= 0 and written == COROSYNC_CONF:
+        if result >= 0 and _get_written_path(operation, fuse) == COROSYNC_CONF:
             notify = sender == self._process.identity
             yield from sync_corosync_conf(self._process, self.memdb, self._host_conf, notify=notify)
         return result
@@ -168,6 +163,7 @@ class Dcdb(DfsmCallbacks):
         If the write fails, the change in memory isn't undone (`dcdb_deliver`).
         """
         change = outcome.change
+        deleted_inode = change.deleted_inode if change else None
         self._process.emit(
             ChangeApplied(
                 sender.nodeid,
@@ -178,7 +174,7 @@ class Dcdb(DfsmCallbacks):
                 outcome.result,
                 self.memdb.version,
                 change.entry if change else None,
-                (change.deleted_inode if change else None) or 0,
+                deleted_inode or 0,
             )
         )
         return self.store(outcome)
@@ -303,9 +299,7 @@ class Dcdb(DfsmCallbacks):
         if leader is sync.local and self._process.rules.state_transfer:
             yield from self._send_updates(master_index, indices, send)
         self._leader_index = _require_state(leader)
-        self._own_index = next(
-            index for member, index in zip(sync.members, indices, strict=True) if member is sync.local
-        )
+        self._own_index = indices[sync.members.index(sync.local)]
 
     def _send_updates(
         self,
@@ -401,6 +395,13 @@ def log_database_failure(process: ProcessContext, error: DatabaseError | Duplica
             process.critical("status", text)
     if isinstance(error, TreeLoadError):
         process.critical("database", "DB load failed")
+
+
+def _get_written_path(operation: DcdbMessageType, fuse: FuseMessage) -> str | None:
+    """Return the path of the file that gets new content, or None if the operation writes no file."""
+    if operation in (DcdbMessageType.WRITE, DcdbMessageType.CREATE):
+        return fuse.path
+    return fuse.to if operation is DcdbMessageType.RENAME else None
 
 
 def _require_state(member: SyncMember) -> bytes:

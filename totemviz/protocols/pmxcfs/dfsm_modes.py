@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from totemviz.protocols.totem.states import DescribedIntEnum
 
+_FIRST_ERROR_MODE = 128
+
 
 class DfsmMode(DescribedIntEnum):
     """The mode of a pmxcfs state machine. Each member's `text` is the message that is logged on entering it.
@@ -29,4 +31,4 @@ class DfsmMode(DescribedIntEnum):
     @property
     def is_error(self) -> bool:
         """Whether this is an error mode, in which the state machine ignores input and leaves the group."""
-        return self >= 128
+        return self >= _FIRST_ERROR_MODE

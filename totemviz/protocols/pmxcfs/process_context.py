@@ -14,6 +14,7 @@ from totemviz.protocols.totem.effects import Log, LogLevel
 from totemviz.units import SECOND
 
 EPOCH_S = 1_700_000_000
+"""The default Unix time at the start of a simulated run."""
 
 
 def convert_to_unix_time_s(now_ns: int) -> int:
@@ -145,7 +146,9 @@ class ProcessContext:
         """Return and clear the pending outputs, dropping any that were emitted after a crash."""
         outputs = self.out
         self.out = []
-        if self._crashed:
-            last = next((i for i, output in enumerate(outputs, 1) if isinstance(output, PmxcfsExited)), 0)
-            return outputs[:last]
-        return outputs
+        if not self._crashed:
+            return outputs
+        for index, output in enumerate(outputs):
+            if isinstance(output, PmxcfsExited):
+                return outputs[: index + 1]
+        return []

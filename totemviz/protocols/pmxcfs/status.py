@@ -129,8 +129,9 @@ class ClusterStatusData(DfsmCallbacks):
             self._log_uid,
             escape_to_ascii(message, quote=True),
         )
-        self._insert(clusterlog.encode_entry(entry))
-        return clusterlog.encode_entry(entry)
+        encoded = clusterlog.encode_entry(entry)
+        self._insert(encoded)
+        return encoded
 
     def get_state(self) -> bytes:
         """Return the raw 128 KiB buffer of the cluster log, which is sent to all members after a membership change."""

@@ -28,7 +28,7 @@ def decode_name(name: bytes) -> str:
 
 def to_signed(value: int, bits: int) -> int:
     """Interpret the lowest `bits` bits of `value` as a two's complement integer."""
-    half = 1 << bits - 1
+    half = 1 << (bits - 1)
     return (value + half) % (2 * half) - half
 
 

@@ -169,8 +169,8 @@ def read_protocol_version(data: bytes) -> int:
     """
     if len(data) < _BASE.size:
         raise MalformedMessageError(f"received short message ({len(data)} bytes)")
-    version: int = _BASE.unpack_from(data)[2]
-    return version
+    _, _, version, _, _ = _BASE.unpack_from(data)
+    return int(version)
 
 
 def read_change_count(data: bytes) -> int | None:

@@ -290,7 +290,7 @@ class TotemInstance:
     def emit_state_entered(self, state: MembershipState, reason: int, text: str) -> None:
         """Append a `StateEntered` event for `state` to `out`, with the current ring ID and the known and failed nodes.
 
-        `reason` is the `GatherReason` code for GATHER, and otherwise -1. `text` is a short description for users.
+        `reason` is the `GatherReason` code for GATHER, or else `NO_GATHER_REASON`. `text` describes it for users.
         """
         self.out.append(totem.StateEntered(state, reason, text, self.ring_id, tuple(self.proc), tuple(self.failed)))
 

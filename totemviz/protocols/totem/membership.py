@@ -44,7 +44,7 @@ from totemviz.protocols.totem.config import RING_SEQ_STEP
 from totemviz.protocols.totem.effects import FlushSocket, LogLevel, RingId, StoreRingId, TotemTimer
 from totemviz.protocols.totem.instance import TotemInstance, merge_node_ids
 from totemviz.protocols.totem.seq import seq_lt
-from totemviz.protocols.totem.states import COMMIT, GATHER, OPERATIONAL, GatherReason
+from totemviz.protocols.totem.states import COMMIT, GATHER, NO_GATHER_REASON, OPERATIONAL, GatherReason
 from totemviz.protocols.totem.wire import EMPTY_ENTRY, CommitEntry, CommitToken, Join, MergeDetect
 from totemviz.units import MS
 
@@ -346,11 +346,13 @@ def process_join(node: TotemInstance, join: Join) -> None:
 
 def _record_leave(node: TotemInstance, join: Join) -> None:
     """If a join is a leave message, note that its sender has shut down cleanly."""
-    if join.is_leave and join.failed:
+    if not join.is_leave:
+        return
+    if join.failed:
         leaver = join.failed[-1]
         node.log(LogLevel.DEBUG, f"Received LEAVE message from {leaver}")
         merge_node_ids([leaver], node.announced_leave)
-    elif join.is_leave:
+    else:
         node.log(LogLevel.DEBUG, "Received LEAVE message from 0")
 
 
@@ -431,7 +433,7 @@ def enter_commit(node: TotemInstance) -> None:
     node.set_timer(TotemTimer.TOKEN_LOSS)
     node.set_timer(TotemTimer.TOKEN_WARNING)
     node.trc = node.pbl = node.cbl = 0
-    node.emit_state_entered(COMMIT, -1, "the nodes agree, and the commit token collects their state")
+    node.emit_state_entered(COMMIT, NO_GATHER_REASON, "the nodes agree, and the commit token collects their state")
 
 
 def send_commit_token(node: TotemInstance, token: CommitToken, target: int) -> None:

@@ -39,7 +39,7 @@ from totemviz.protocols.totem.instance import TotemInstance
 from totemviz.protocols.totem.membership import send_commit_token
 from totemviz.protocols.totem.seq import U32_MASK, seq_lt, seq_lte
 from totemviz.protocols.totem.sort_queue import StoredMessage
-from totemviz.protocols.totem.states import OPERATIONAL, RECOVERY
+from totemviz.protocols.totem.states import NO_GATHER_REASON, OPERATIONAL, RECOVERY
 from totemviz.protocols.totem.totempg import QueuedPacket
 from totemviz.protocols.totem.wire import ENCAPSULATED, CommitEntry, CommitToken, Mcast, Token, WireError, decode
 
@@ -81,7 +81,7 @@ def enter_recovery(node: TotemInstance, token: CommitToken) -> None:
     node.set_timer(TotemTimer.TOKEN_WARNING)
     node.set_timer(TotemTimer.TOKEN_RETRANSMIT)
     node.state = RECOVERY
-    node.emit_state_entered(RECOVERY, -1, "the members exchange missing messages from the old ring")
+    node.emit_state_entered(RECOVERY, NO_GATHER_REASON, "the members exchange missing messages from the old ring")
 
 
 def _log_commit_entries(node: TotemInstance, entries: dict[int, CommitEntry]) -> None:
@@ -227,7 +227,7 @@ def enter_operational(node: TotemInstance) -> None:
     node.received_flg = True
     node.set_timer(TotemTimer.PAUSE)
     node.old_ring_id = node.ring_id
-    node.emit_state_entered(OPERATIONAL, -1, "the ring is up")
+    node.emit_state_entered(OPERATIONAL, NO_GATHER_REASON, "the ring is up")
     node.out.append(MembershipInstalled(node.ring_id, node.new_members, joined, left, unannounced))
 
 
@@ -265,7 +265,9 @@ def _switch_membership(
 
 
 def _format_node_list(label: str, nodeids: tuple[int, ...]) -> str:
-    return label + "".join(f" {nodeid}" for nodeid in nodeids) if nodeids else ""
+    if not nodeids:
+        return ""
+    return label + "".join(f" {nodeid}" for nodeid in nodeids)
 
 
 def _unwrap_recovered(node: TotemInstance) -> None:

@@ -17,8 +17,8 @@ from totemviz.protocols.totem.shared_decode_cache import shared_by_receivers
 from totemviz.protocols.totem.states import GatherReason
 from totemviz.protocols.totem.transitions import RingInput, dispatch_input
 from totemviz.protocols.totem.wire import (
-    JOIN,
-    MCAST,
+    IMMUTABLE_PREFIXES,
+    PREFIX_SIZE,
     CommitToken,
     Join,
     Mcast,
@@ -69,7 +69,7 @@ class TotemStateMachine(TotemInstance):
             return []
         self.now_ns = now_ns
         try:
-            message = _decode_multicast(datagram) if datagram[3:4] in _IMMUTABLE_TYPES else decode(datagram)
+            message = _decode_multicast(datagram) if datagram[:PREFIX_SIZE] in IMMUTABLE_PREFIXES else decode(datagram)
         except WireError as error:
             return [Log(LogLevel.WARNING, "TOTEM", str(error))]
         self._dispatch_message(message, datagram)
@@ -135,18 +135,17 @@ class TotemStateMachine(TotemInstance):
         elif isinstance(message, CommitToken):
             self.log(LogLevel.DEBUG, "got commit token")
             dispatch_input(self, RingInput.COMMIT_TOKEN, message)
-        elif not isinstance(message, Join):
+        elif isinstance(message, Join):
+            if not membership.flush_after_pause(self):
+                self.token_ring_id_seq = max(self.token_ring_id_seq, message.ring_seq)
+                dispatch_input(self, RingInput.JOIN, message)
+        else:
             dispatch_input(self, RingInput.HOLD_CANCEL, message)
-        elif not membership.flush_after_pause(self):
-            self.token_ring_id_seq = max(self.token_ring_id_seq, message.ring_seq)
-            dispatch_input(self, RingInput.JOIN, message)
 
 
+# These aliases save the slow lookup of an enum member for the most frequent inputs.
 _ORF_TOKEN = RingInput.ORF_TOKEN
 _OWN_MCAST = RingInput.OWN_MCAST
-
-_IMMUTABLE_TYPES = (bytes([MCAST]), bytes([JOIN]))
-"""The type bytes of the frequent multicasts. Tokens can't be shared, because their receiver modifies them."""
 
 _decode_multicast = shared_by_receivers(decode)
 

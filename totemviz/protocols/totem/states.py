@@ -76,6 +76,9 @@ class GatherReason(DescribedIntEnum):
     INTERFACE_CHANGE = 15, "interface change"
 
 
+NO_GATHER_REASON = -1
+"""The `reason` with which a node enters any state other than GATHER."""
+
 TOKEN_LOSS_REASONS = frozenset(
     {GatherReason.TOKEN_LOST_OPERATIONAL, GatherReason.TOKEN_LOST_COMMIT, GatherReason.TOKEN_LOST_RECOVERY}
 )

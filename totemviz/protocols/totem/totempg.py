@@ -140,10 +140,11 @@ class Packer:
                 chunk = part[base : base + capacity - self._staged]
                 piece += chunk
                 base += len(chunk)
-                last = index == len(parts) - 1 and base == len(part)
-                if last:
+                is_message_end = index == len(parts) - 1 and base == len(part)
+                if is_message_end:
                     self._numbers.append(number)
-                full_packets.append(self._emit(0 if last else self._next_fragment_id()))
+                fragment_id = 0 if is_message_end else self._next_fragment_id()
+                full_packets.append(self._emit(fragment_id))
                 piece = bytearray()
                 self._pieces.append(piece)
                 if base == len(part):
@@ -200,7 +201,8 @@ class Reassembler:
 
     def __init__(self) -> None:
         self.waiting_trans_ack = True
-        self._assemblies: tuple[dict[int, _Assembly], dict[int, _Assembly]] = ({}, {})
+        self._regular_assemblies: dict[int, _Assembly] = {}
+        self._sync_assemblies: dict[int, _Assembly] = {}
 
     def receive(self, source: int, payload: bytes) -> list[bytes]:
         """Process a packet from node `source`, and return the messages that it completes.
@@ -213,7 +215,7 @@ class Reassembler:
         packet = decode_packet(source, payload)
         if not packet.pieces:
             return []
-        assemblies = self._assemblies[self.waiting_trans_ack]
+        assemblies = self._sync_assemblies if self.waiting_trans_ack else self._regular_assemblies
         assembly = assemblies.get(source)
         if assembly is None:
             if not packet.fragmented and not packet.continuation:
@@ -227,7 +229,8 @@ class Reassembler:
                 assembly.throw_away = False
         elif packet.continuation == assembly.last_fragment:
             assembly.last_fragment = packet.fragmented
-            delivered = [_concatenate(assembly.data, complete[0]), *complete[1:]] if complete else []
+            if complete:
+                delivered = [_concatenate(assembly.data, complete[0]), *complete[1:]]
         else:
             assembly.throw_away = True
         if not packet.fragmented:
@@ -240,6 +243,6 @@ class Reassembler:
 
     def discard_partial_messages(self, left: Sequence[int]) -> None:
         """Discard the partially received messages from the node IDs in `left`, which have left the ring."""
-        for assemblies in self._assemblies:
-            for source in left:
-                assemblies.pop(source, None)
+        for source in left:
+            self._regular_assemblies.pop(source, None)
+            self._sync_assemblies.pop(source, None)

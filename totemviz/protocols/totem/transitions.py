@@ -14,7 +14,7 @@ import msgspec
 
 from totemviz.protocols.totem import membership, ordering, recovery, token
 from totemviz.protocols.totem.instance import TotemInstance
-from totemviz.protocols.totem.states import GatherReason, MembershipState
+from totemviz.protocols.totem.states import COMMIT, GATHER, OPERATIONAL, RECOVERY, GatherReason, MembershipState
 from totemviz.protocols.totem.wire import CommitToken
 
 
@@ -65,131 +65,130 @@ def _handle_commit_token_in_recovery(node: TotemInstance, message: CommitToken) 
         token.arm_token_timers(node)
 
 
-_O, _G, _C, _R = MembershipState
 _STORE = Transition("store, advance my_aru", ordering.store_message)
-_VISIT = Transition("process the token; after FAILED TO RECEIVE, enter GATHER (6)", token.handle_token, to=(_G,))
+_VISIT = Transition("process the token; after FAILED TO RECEIVE, enter GATHER (6)", token.handle_token, to=(GATHER,))
 _HOLD = Transition("if this node is the representative, resend the token", token.handle_hold_cancel)
 
 TRANSITIONS: Mapping[RingInput, Mapping[MembershipState, Transition]] = {
     RingInput.TOKEN_LOSS: {
-        _O: Transition(
-            "log 'A processor failed …' and enter GATHER (2)", membership.handle_token_loss_in_operational, to=(_G,)
+        OPERATIONAL: Transition(
+            "log 'A processor failed …' and enter GATHER (2)", membership.handle_token_loss_in_operational, to=(GATHER,)
         ),
-        _G: Transition(
+        GATHER: Transition(
             "no commit token followed the consensus, so enter GATHER again (3)",
             membership.handle_token_loss_in_gather,
-            to=(_G,),
+            to=(GATHER,),
         ),
-        _C: Transition("GATHER (4)", membership.handle_token_loss_in_commit, to=(_G,)),
-        _R: Transition("restore the old ring and enter GATHER (5)", membership.handle_token_loss_in_recovery, to=(_G,)),
+        COMMIT: Transition("GATHER (4)", membership.handle_token_loss_in_commit, to=(GATHER,)),
+        RECOVERY: Transition(
+            "restore the old ring and enter GATHER (5)", membership.handle_token_loss_in_recovery, to=(GATHER,)
+        ),
     },
     RingInput.CONSENSUS: {
-        _O: IGNORED,
-        _G: Transition(
+        OPERATIONAL: IGNORED,
+        GATHER: Transition(
             "mark the nodes that didn't agree as failed, and enter GATHER (0)",
             membership.handle_consensus_timeout,
-            to=(_G,),
+            to=(GATHER,),
         ),
-        _C: IGNORED,
-        _R: IGNORED,
+        COMMIT: IGNORED,
+        RECOVERY: IGNORED,
     },
     RingInput.JOIN_TIMER: {
-        _O: IGNORED,
-        _G: Transition("send join", membership.handle_join_timeout),
-        _C: Transition("send join", membership.handle_join_timeout),
-        _R: IGNORED,
+        OPERATIONAL: IGNORED,
+        GATHER: Transition("send join", membership.handle_join_timeout),
+        COMMIT: Transition("send join", membership.handle_join_timeout),
+        RECOVERY: IGNORED,
     },
     RingInput.ORF_TOKEN: {
-        _O: _VISIT,
-        _G: Transition("ignored (discard flag)", token.handle_token),
-        _C: Transition("ignored", token.handle_token),
-    }
-    | {
-        _R: Transition(
+        OPERATIONAL: _VISIT,
+        GATHER: Transition("ignored (discard flag)", token.handle_token),
+        COMMIT: Transition("ignored", token.handle_token),
+        RECOVERY: Transition(
             "process the token; after two rotations without retransmits, enter OPERATIONAL",
             token.handle_token,
-            to=(_O,),
-        )
+            to=(OPERATIONAL,),
+        ),
     },
     RingInput.COMMIT_TOKEN: {
-        _O: IGNORED,
-        _G: Transition(
+        OPERATIONAL: IGNORED,
+        GATHER: Transition(
             "if it lists this node's candidates and a newer ring ID, enter COMMIT",
             membership.handle_commit_token_in_gather,
-            to=(_C,),
+            to=(COMMIT,),
         ),
-        _C: Transition("if complete: RECOVERY", recovery.handle_commit_token_in_commit, to=(_R,)),
-        _R: Transition(
+        COMMIT: Transition("if complete: RECOVERY", recovery.handle_commit_token_in_commit, to=(RECOVERY,)),
+        RECOVERY: Transition(
             "if this node is the representative, send the first ORF token", _handle_commit_token_in_recovery
         ),
     },
     RingInput.OWN_MCAST: {
-        _O: Transition("store the message, advance my_aru, and deliver", ordering.store_message),
-        _G: _STORE,
-        _C: _STORE,
-        _R: Transition(
+        OPERATIONAL: Transition("store the message, advance my_aru, and deliver", ordering.store_message),
+        GATHER: _STORE,
+        COMMIT: _STORE,
+        RECOVERY: Transition(
             "store the message in the regular or recovery queue, and advance my_aru", ordering.store_message
         ),
     },
     RingInput.FOREIGN_MCAST: {
-        _O: Transition(
+        OPERATIONAL: Transition(
             "add the sender and enter GATHER (7)",
             membership.handle_foreign_message_in_operational,
             (GatherReason.FOREIGN_MESSAGE_OPERATIONAL,),
-            (_G,),
+            (GATHER,),
         ),
-        _G: Transition(
+        GATHER: Transition(
             "if the sender is unknown, add it and enter GATHER (8)",
             membership.handle_foreign_message_in_gather,
             (GatherReason.FOREIGN_MESSAGE_GATHER,),
-            (_G,),
+            (GATHER,),
         ),
-        _C: IGNORED,
-        _R: IGNORED,
+        COMMIT: IGNORED,
+        RECOVERY: IGNORED,
     },
     RingInput.FOREIGN_MERGE_DETECT: {
-        _O: Transition(
+        OPERATIONAL: Transition(
             "add the sender and enter GATHER (9)",
             membership.handle_foreign_message_in_operational,
             (GatherReason.MERGE_OPERATIONAL,),
-            (_G,),
+            (GATHER,),
         ),
-        _G: Transition(
+        GATHER: Transition(
             "if the sender is unknown, add it and enter GATHER (10)",
             membership.handle_foreign_message_in_gather,
             (GatherReason.MERGE_GATHER,),
-            (_G,),
+            (GATHER,),
         ),
-        _C: IGNORED,
-        _R: IGNORED,
+        COMMIT: IGNORED,
+        RECOVERY: IGNORED,
     },
     RingInput.JOIN: {
-        _O: Transition(
+        OPERATIONAL: Transition(
             "unless it is outdated or lists this node as failed, compare the lists and enter GATHER (11 or 12)",
             membership.handle_join_in_operational,
-            to=(_G,),
+            to=(GATHER,),
         ),
-        _G: Transition(
+        GATHER: Transition(
             "compare the lists; on consensus, the lowest node enters COMMIT; if they differ, enter GATHER (11)",
             membership.process_join,
-            to=(_C, _G),
+            to=(COMMIT, GATHER),
         ),
-        _C: Transition(
+        COMMIT: Transition(
             "if it is a current join from a candidate, compare the lists and enter GATHER (13)",
             membership.handle_join_in_commit,
-            to=(_G,),
+            to=(GATHER,),
         ),
-        _R: Transition(
+        RECOVERY: Transition(
             "if it is a current join from a candidate, restore the old ring and enter GATHER (5, then 14)",
             membership.handle_join_in_recovery,
-            to=(_G,),
+            to=(GATHER,),
         ),
     },
     RingInput.HOLD_CANCEL: {
-        _O: _HOLD,
-        _G: Transition("note that the ring is no longer idle", token.handle_hold_cancel),
-        _C: _HOLD,
-        _R: _HOLD,
+        OPERATIONAL: _HOLD,
+        GATHER: Transition("note that the ring is no longer idle", token.handle_hold_cancel),
+        COMMIT: _HOLD,
+        RECOVERY: _HOLD,
     },
 }
 

@@ -67,7 +67,9 @@ class Token(msgspec.Struct, gc=False, tag="orf_token"):
         rtr = self.rtr
         numbers = self.nodeid, self.target, self.seq, self.token_seq, self.aru, self.aru_addr, ring.rep, ring.seq
         fixed = _TOKEN.pack(_TOKEN_HEAD, *numbers, self.backlog, self.fcc, self.retrans_flg, len(rtr))
-        return fixed + b"".join(_RTR.pack(ring.rep, ring.seq, seq) for ring, seq in rtr) if rtr else fixed
+        if not rtr:
+            return fixed
+        return fixed + b"".join(_RTR.pack(ring.rep, ring.seq, seq) for ring, seq in rtr)
 
 
 class Mcast(msgspec.Struct, frozen=True, gc=False, tag="mcast"):
@@ -234,14 +236,19 @@ _HOLD = struct.Struct("<5sIIIQ")
 _RTR = struct.Struct("<IQI")
 _ENTRY = struct.Struct("<IQIII")
 HEADER_SIZE = 13
+_VERSION_OFFSET = 2
 _TYPE_OFFSET = 3
+_MAGIC_BYTES = MAGIC.to_bytes(2, "little")
 TOKEN_SIZE = _TOKEN.size
 MCAST_SIZE = _MCAST.size
 _TOKEN_HEAD = _HEADERS[ORF_TOKEN]
-_MCAST_HEAD = _HEADERS[MCAST][:4]
-
-
+PREFIX_SIZE = _TYPE_OFFSET + 1
+"""The size of the magic number, the version, and the type, which are the same in all packets of one type."""
+_MCAST_HEAD = _HEADERS[MCAST][:PREFIX_SIZE]
 _TOKEN_IDENTITY = struct.Struct("<17xI8x12s")
+
+IMMUTABLE_PREFIXES = (_MCAST_HEAD, _HEADERS[JOIN][:PREFIX_SIZE])
+"""The prefixes of the packets that decode to an immutable message. A token is modified by its receiver."""
 
 
 def peek_type(data: bytes) -> int:
@@ -282,13 +289,14 @@ def decode(data: bytes, sender: str = "?") -> TotemMessage:
     """
     if len(data) < HEADER_SIZE:
         raise WireError(f"Message received from {sender} is too short...  Ignoring {len(data)}.")
-    if data[:2] != _HEADERS[0][:2]:
+    if data[:_VERSION_OFFSET] != _MAGIC_BYTES:
         # Corosync recognizes other senders by their first bytes. This is its fallback text.
         guess = "encrypted Kronosnet/Corosync 2.0/2.1/1.x/OpenAIS or unknown"
         raise WireError(f"Message received from {sender} has bad magic number (probably sent by {guess}).. Ignoring")
-    if data[2] != VERSION:
-        raise WireError(f"Message received from {sender} has unsupported version {data[2]}... Ignoring")
-    kind = peek_type(data)
+    version = data[_VERSION_OFFSET]
+    if version != VERSION:
+        raise WireError(f"Message received from {sender} has unsupported version {version}... Ignoring")
+    kind = data[_TYPE_OFFSET]
     if kind >= _TYPE_COUNT:
         raise WireError(f"Message received from {sender} has wrong type...  ignoring {kind}.")
     try:
@@ -314,7 +322,7 @@ def decode_token(data: bytes) -> Token:
     rtr: tuple[tuple[RingId, int], ...] = ()
     if count:
         entries = [_RTR.unpack_from(data, _TOKEN.size + _RTR.size * i) for i in range(count)]
-        rtr = tuple((RingId(r, s), n) for r, s, n in entries)
+        rtr = tuple((RingId(rtr_rep, rtr_ring_seq), rtr_seq) for rtr_rep, rtr_ring_seq, rtr_seq in entries)
     return Token(nodeid, target, seq, token_seq, aru, aru_addr, RingId(rep, ring_seq), backlog, fcc, flag, rtr)
 
 
@@ -356,7 +364,12 @@ def _decode_hold(data: bytes) -> HoldCancel:
 
 
 _DECODERS: tuple[Callable[[bytes], TotemMessage], ...] = (
-    *(decode_token, _decode_mcast, _decode_merge),
-    *(_decode_join, _decode_commit, _decode_hold),
+    decode_token,
+    _decode_mcast,
+    _decode_merge,
+    _decode_join,
+    _decode_commit,
+    _decode_hold,
 )
+"""The decoder of each packet type, in the order of `TYPE_NAMES`."""
 _TYPE_COUNT = len(_DECODERS)

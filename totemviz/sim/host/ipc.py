@@ -347,7 +347,7 @@ class LocalIpc:
             quorate = daemon.votequorum.quorate
             self._processes.post_pmxcfs(cause, lambda pmxcfs: pmxcfs.set_quorum(self._processes.now_ns, quorate))
         self._processes.post_pmxcfs(
-            cause, lambda pmxcfs: pmxcfs.corosync_available(self._processes.now_ns, votes=has_votequorum)
+            cause, lambda pmxcfs: pmxcfs.corosync_available(self._processes.now_ns, has_quorum_provider=has_votequorum)
         )
 
     # Process exits

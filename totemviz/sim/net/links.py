@@ -301,5 +301,6 @@ class Network:
             if link.duplicate_percent and stream.random() * 100 < link.duplicate_percent:
                 self._schedule(delay_ns + link.delay_ns, self._on_arrival, *copy)
         self._schedule(delay_ns, self._on_arrival, *copy)
-        for overtaken in self._held.pop((source, target), ()):
-            self._schedule(delay_ns + 1, self._on_arrival, *overtaken.arrival.args)
+        if self._held:
+            for overtaken in self._held.pop((source, target), ()):
+                self._schedule(delay_ns + 1, self._on_arrival, *overtaken.arrival.args)

@@ -49,8 +49,7 @@ class NotModeledReporter(Reporter):
             self._record(not_modeled.iter_wrongly_refused(content.decode(errors="replace")))
 
     def _on_write(self, node: int, body: ev.WriteFinished) -> None:
-        is_by_user = body.write > 0
-        if is_by_user:
+        if body.is_requested:
             self._board.refresh(self._check_files, node)
 
     def _check_files(self, node: int) -> None:

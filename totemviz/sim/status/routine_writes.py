@@ -44,7 +44,7 @@ class RoutineWriteReporter(Reporter):
         board.listen(self._on_commit, ChangeCommitted)
 
     def _on_write_started(self, node: int, body: ev.WriteStarted) -> None:
-        if body.write > 0:
+        if body.is_requested:
             self._paths[body.write] = body.path
 
     def _on_write_finished(self, node: int, body: ev.WriteFinished) -> None:

@@ -112,7 +112,7 @@ class WriteReporter(Reporter):
         self._board.report(node, status)
 
     def _on_write_started(self, node: int, body: ev.WriteStarted) -> None:
-        if body.write > 0:
+        if body.is_requested:
             self._pending[body.write] = _Write(node, body.path, self._world.now_ns)
             self._board.refresh_after(SLOW_WRITE_NS, self._report_client, node)
 
