@@ -18,7 +18,8 @@ from totemviz.model.state.cluster import ClusterState
 from totemviz.model.state.deliveries import MAX_NOTABLE_DELIVERIES, Message
 from totemviz.model.state.file_sync import FileSync, TreeVersion
 from totemviz.model.state.guarantees import Guarantee, GuaranteeStatus, Verdict, check_guarantees
-from totemviz.model.state.order_table import Absence, OrderTable, list_order_blocks
+from totemviz.model.state.order_blocks import list_order_blocks
+from totemviz.model.state.order_table import Absence, OrderTable
 from totemviz.model.state.watched_line import Presence, WatchedValue, choose_line
 from totemviz.model.state.watched_values import read_watched_value
 from totemviz.protocols.totem.effects import ConfigurationChange, PacketDelivered, RingId

@@ -1,4 +1,4 @@
-"""Whether a change to /etc/pve has reached the disks, or is still on its way there."""
+"""Whether a change to /etc/pve has reached the disks, is still on its way there, or has been overwritten."""
 
 from __future__ import annotations
 

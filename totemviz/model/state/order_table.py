@@ -17,6 +17,7 @@ from msgspec.structs import astuple
 from totemviz.events.status import Part
 from totemviz.model.state.cluster_data import ClusterData
 from totemviz.model.state.deliveries import MAX_RECENT_DELIVERIES, Configuration, Delivery, Membership, Message
+from totemviz.model.state.order_blocks import OrderBlock
 from totemviz.model.state.stalls import find_stall
 from totemviz.protocols.pmxcfs.linux_errno import Errno
 from totemviz.protocols.totem.effects import RingId
@@ -61,67 +62,6 @@ class Absence(Enum):
     NOT_APPLIED = auto()
     COPIED = auto()
     OVERWRITTEN = auto()
-
-
-class OrderBlock(NamedTuple):
-    """The nodes that share a membership, along with former members that have none. `membership` can be None."""
-
-    membership: Membership | None
-    nodeids: tuple[int, ...]
-
-
-def list_order_blocks(state: ClusterData) -> list[OrderBlock]:
-    """Return the nodes grouped by membership, ordered by the lowest node ID.
-
-    Nodes install a membership one after the other, so a node that is about to install one already counts as a member.
-    Nodes whose corosync isn't running are listed with the largest group that has one of their former peers.
-    """
-    blocks = _group_members(state)
-    blocks.sort(key=lambda block: (-len(block.nodeids), min(block.nodeids)))
-    blocks.append(OrderBlock(None, ()))  # This block takes the nodes that fit nowhere else.
-    members = {nodeid for block in blocks for nodeid in block.nodeids}
-    for nodeid in sorted(state.nodes.keys() - members):
-        index = _choose_block(state, nodeid, blocks)
-        nodeids = tuple(sorted((*blocks[index].nodeids, nodeid)))
-        blocks[index] = blocks[index]._replace(nodeids=nodeids)
-    occupied = [block for block in blocks if block.nodeids]
-    return sorted(occupied, key=lambda block: block.nodeids) if occupied else blocks
-
-
-def _choose_block(state: ClusterData, nodeid: int, blocks: Sequence[OrderBlock]) -> int:
-    """Return the index of the first block with a former peer of a node, or else the index of the last block."""
-    latest = state.deliveries.get_latest(nodeid)
-    membership = latest.item.membership if latest else None
-    if membership is None or not membership.members:
-        return 0  # The former peers are unknown.
-    for index, block in enumerate(blocks):
-        if not set(membership.members).isdisjoint(block.nodeids):
-            return index
-    return len(blocks) - 1
-
-
-def _group_members(state: ClusterData) -> list[OrderBlock]:
-    """Return a block for each current membership. A newer membership takes its members from the older ones."""
-    current = {nodeid: membership for nodeid in state.nodes if (membership := state.deliveries.get_membership(nodeid))}
-    memberships = {membership.event_id: membership for membership in current.values()}
-    unassigned = set(current)
-    blocks = []
-    for _, membership in sorted(memberships.items(), reverse=True):
-        members = unassigned.intersection(membership.members)
-        expected = {each for each in members if not _has_skipped(state, each, membership.ring_id)}
-        if nodeids := {each for each in unassigned if each in expected or current[each] is membership}:
-            blocks.append(OrderBlock(membership, tuple(sorted(nodeids))))
-            unassigned -= nodeids
-    return blocks
-
-
-def _has_skipped(state: ClusterData, nodeid: int, ring_id: RingId) -> bool:
-    """Return whether a simulated node has moved on to a later ring without installing the membership of this one."""
-    own = state.nodes[nodeid].ring_id
-    installed = state.nodes[nodeid].members_ring_id
-    if not state.is_simulated or own is None or installed is None:
-        return False
-    return installed.seq < ring_id.seq < own.seq
 
 
 def summarize_order_inputs(state: ClusterData) -> object:
@@ -264,6 +204,7 @@ class OrderTable:
         return unused - {column for cells in self._cells.values() for column in cells}
 
     def _fill_cells(self, log: Sequence[Delivery]) -> dict[Item, Delivery]:
+        """Return a node's deliveries by column. The nth delivery goes to the nth of the columns that the node has."""
         deliveries = [delivery for delivery in log if delivery.item.membership is not None]
         columns = sorted((delivery.item for delivery in deliveries), key=self._sort_keys.__getitem__)
         return dict(zip(columns, deliveries, strict=True))
@@ -303,10 +244,11 @@ class OrderTable:
     def get_outcome(self, nodeid: int, column: Item) -> Item | Absence:
         """Return the same as `get_cell`, but for a message that pmxcfs didn't apply, return what became of it."""
         cell = self.get_cell(nodeid, column)
-        if isinstance(cell, Message):
-            default = Absence.NOT_APPLIED if cell in self._unreceived.get(nodeid, ()) else cell
-            return self._unapplied_packets.get((cell.membership.ring_id, cell.seq, nodeid), default)
-        return cell
+        if not isinstance(cell, Message):
+            return cell
+        if absence := self._unapplied_packets.get((cell.membership.ring_id, cell.seq, nodeid)):
+            return absence
+        return Absence.NOT_APPLIED if cell in self._unreceived.get(nodeid, ()) else cell
 
     def get_cell(self, nodeid: int, column: Item) -> Item | Absence:
         """Return what a node delivered in the place of one of the `columns`, or why it has nothing there."""

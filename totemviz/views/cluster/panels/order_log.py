@@ -14,15 +14,8 @@ from rich.cells import cell_len
 from totemviz.model.narration.formatting import format_node, shorten_seq
 from totemviz.model.narration.message_text import describe_message, label_message
 from totemviz.model.state.deliveries import Configuration, Message
-from totemviz.model.state.order_table import (
-    Absence,
-    Item,
-    OrderBlock,
-    OrderTable,
-    find_rejected_packets,
-    list_order_blocks,
-    summarize_order_inputs,
-)
+from totemviz.model.state.order_blocks import OrderBlock, list_order_blocks
+from totemviz.model.state.order_table import Absence, Item, OrderTable, find_rejected_packets, summarize_order_inputs
 from totemviz.model.steps.layers import Layer
 from totemviz.protocols.totem.config import ProtocolRule
 from totemviz.sanitize import escape_controls
