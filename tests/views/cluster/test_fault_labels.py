@@ -1,0 +1,28 @@
+"""The rack's labels for a fault and its recovery are complete, and are beside the right node."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from tests.views.cluster.motion_audit import iter_presses
+from tests.views.cluster.rack_reader import DrawnRack
+from tests.views.cluster.situations import at, simulate
+from totemviz.model.steps.layers import PICTURE_LAYERS, Picture
+from totemviz.session.stepper import Stepper
+from totemviz.sim import interventions as do
+from totemviz.views.cluster.scene import ClusterScene
+
+SIZE = (80, 19)
+KILL_B_AND_POWER_OFF_C = do.KillProcess(at=at(6), node=2), do.CutPower(at=at(6), node=3)
+
+
+def iter_scenes(*faults: object, nodes: int = 3) -> Iterator[ClusterScene]:
+    """Yield the scene of each step from the faults to the outcome."""
+    session = simulate(5.9, *faults, nodes=nodes, ha=True)
+    return (press.scene for press in iter_presses(Stepper(session, PICTURE_LAYERS[Picture.RACK]), [SIZE]))
+
+
+def test_guest_is_in_its_box_in_the_step_in_which_it_runs_again() -> None:
+    scenes = iter_scenes(*KILL_B_AND_POWER_OFF_C)
+    scene = next(scene for scene in scenes if "VM 130" in scene.nodes[1].highlight.wordings[0])
+    assert "VM 130" in DrawnRack(scene, SIZE).read_box(1, "guests")
