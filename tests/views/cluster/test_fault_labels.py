@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
+
+import pytest
 
 from tests.views.cluster.motion_audit import iter_presses
 from tests.views.cluster.rack_reader import DrawnRack
@@ -26,3 +28,16 @@ def test_guest_is_in_its_box_in_the_step_in_which_it_runs_again() -> None:
     scenes = iter_scenes(*KILL_B_AND_POWER_OFF_C)
     scene = next(scene for scene in scenes if "VM 130" in scene.nodes[1].highlight.wordings[0])
     assert "VM 130" in DrawnRack(scene, SIZE).read_box(1, "guests")
+
+
+@pytest.mark.parametrize("faults", [KILL_B_AND_POWER_OFF_C, [do.CutPower(at=at(6), node=2)]])
+def test_no_membership_forms_beside_a_node_that_is_off(faults: Sequence[object]) -> None:
+    captioned = []
+    for scene in iter_scenes(*faults):
+        if not any(node.is_forming for node in scene.nodes.values()):
+            continue
+        for height in range(13, 22):
+            rack = DrawnRack(scene, (80, height))
+            captioned += (node for node in scene.nodes.values() if rack.find(node.nodeid, "ring_forming"))
+    assert captioned
+    assert [node.nodeid for node in captioned if node.is_offline] == []
