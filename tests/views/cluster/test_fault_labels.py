@@ -41,3 +41,9 @@ def test_no_membership_forms_beside_a_node_that_is_off(faults: Sequence[object])
             captioned += (node for node in scene.nodes.values() if rack.find(node.nodeid, "ring_forming"))
     assert captioned
     assert [node.nodeid for node in captioned if node.is_offline] == []
+
+
+def test_label_of_a_recovery_names_what_has_recovered() -> None:
+    labels = [node.highlight for scene in iter_scenes(*KILL_B_AND_POWER_OFF_C) for node in scene.nodes.values()]
+    shortest = {label.wordings[-1] for label in labels if label.kind == "recovered"}
+    assert {"pmxcfs reconnects", "separation ends"} <= shortest
