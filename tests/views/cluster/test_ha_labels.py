@@ -13,6 +13,8 @@ from totemviz.session.stepper import Stepper
 from totemviz.sim import interventions as do
 from totemviz.views.cluster.highlight import MARKER
 from totemviz.views.cluster.rack.label_placer import break_lines
+from totemviz.views.cluster.scene_builder import build_scene
+from totemviz.views.drawing.context import RenderContext
 from totemviz.views.drawing.palette import Blend
 
 NARROW_BOX_WIDTH = 17
@@ -49,6 +51,14 @@ def test_labels_of_a_fence_and_a_failover() -> None:
             check_trail(press)
     assert all(seen[each] for each in (State.WATCHDOG_OVERDUE, State.WATCHDOG_EXPIRED, State.AWAITING_LOCK))
     assert seen[State.LOCK_EXPIRED]
+
+
+def test_every_wording_of_a_waiting_master_has_a_verb() -> None:
+    session = simulate(100, do.CutPower(at=at(5), node=3), ha=True)
+    scene = build_scene(RenderContext(session, session.cursor_time_ns))
+    master = next(node for node in scene.nodes.values() if node.ha_role)
+    assert master.ha.kind == State.AWAITING_LOCK
+    assert all(wording.startswith(("waits", "needs")) for wording in master.ha.wordings)
 
 
 def test_name_of_a_node_is_not_alone_in_its_line() -> None:

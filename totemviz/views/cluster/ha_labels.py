@@ -94,7 +94,7 @@ def label_ha(state: ClusterState, statuses: StatusLabels, problems: Sequence[Spa
         return label
     names = format_nodes(state, awaited)
     locks = pluralize(awaited, "lock", "locks")
-    wordings = f"waits for the {locks} of {names}", f"needs {names}'s {locks}", f"{names}'s {locks}"
+    wordings = f"waits for the {locks} of {names}", f"needs {names}'s {locks}"
     return create_label(State.AWAITING_LOCK, Tone.MEMBERSHIP, *wordings, term="HA lock")
 
 
