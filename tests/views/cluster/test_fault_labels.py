@@ -9,6 +9,7 @@ import pytest
 from tests.views.cluster.motion_audit import iter_presses
 from tests.views.cluster.rack_reader import DrawnRack
 from tests.views.cluster.situations import at, simulate
+from totemviz.events.status import State
 from totemviz.model.steps.layers import PICTURE_LAYERS, Picture
 from totemviz.session.stepper import Stepper
 from totemviz.sim import interventions as do
@@ -47,3 +48,11 @@ def test_label_of_a_recovery_names_what_has_recovered() -> None:
     labels = [node.highlight for scene in iter_scenes(*KILL_B_AND_POWER_OFF_C) for node in scene.nodes.values()]
     shortest = {label.wordings[-1] for label in labels if label.kind == "recovered"}
     assert {"pmxcfs reconnects", "separation ends"} <= shortest
+
+
+def test_restoring_the_links_reveals_no_new_link_problem() -> None:
+    links = []
+    for scene in iter_scenes(do.CutLinks(at=at(6), nodes=(3,)), do.RestoreLinks(at=at(80))):
+        links += (node.link.kind for node in scene.nodes.values())
+    assert State.ISOLATED in links
+    assert State.KNET_DOWN not in links
