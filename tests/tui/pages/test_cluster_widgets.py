@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
+import asyncio
+
 import pytest
 from rich.color import Color
 from textual.app import ComposeResult
 
+from tests.tui.harness import TIMEOUT_S
 from tests.views.cluster.situations import SITUATIONS
 from totemviz.model.narration.glossary import GLOSSARY
 from totemviz.model.steps.layers import PICTURE_LAYERS, Picture
@@ -88,10 +91,13 @@ async def test_widgets_follow_steps_notices_and_resizes():
         app.narration.notice = "Saved."
         await pilot.pause()
         assert app.lines[1].strip() == "Saved."
-        assert app.find("passes ")
+        assert app.find("passes it to B")
         await pilot.resize_terminal(45, 30)
+        async with asyncio.timeout(TIMEOUT_S):
+            while app.view.size.width > 45:  # Textual applies a new size after a short delay.
+                await pilot.pause(0.01)
         await pilot.pause()
-        assert app.find("passes ")[0] < 40
+        assert app.find("passes to B")
 
 
 async def test_steps_taken_while_the_view_is_hidden_appear_when_it_is_shown():
