@@ -7,7 +7,6 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable
 from enum import Enum, auto
-from posixpath import basename
 from typing import Any, NamedTuple
 
 import msgspec
@@ -18,8 +17,7 @@ from totemviz.events.labels import PACKET_LABELS
 from totemviz.events.message_contents import Purpose, has_purpose
 from totemviz.events.multicast_dissector import decode_if_valid
 from totemviz.events.status import Part, State
-from totemviz.formatting import format_duration, pluralize
-from totemviz.model.narration.event_text import describe_intervention
+from totemviz.formatting import pluralize
 from totemviz.model.narration.formatting import format_node, format_nodes, format_seqs
 from totemviz.model.narration.message_text import label_message
 from totemviz.model.narration.watched_value_text import format_value
@@ -27,12 +25,9 @@ from totemviz.model.state.cluster import ClusterState
 from totemviz.model.state.kept_copies import find_missed_message
 from totemviz.model.state.multicasts import NO_ARU
 from totemviz.model.state.node import DaemonState
-from totemviz.model.state.stalls import find_stall
 from totemviz.model.state.token import is_duplicate_token
 from totemviz.model.state.watched_values import read_watched_value
-from totemviz.protocols.corosync import effects as corosync
 from totemviz.protocols.pmxcfs import effects as pmxcfs
-from totemviz.protocols.pmxcfs.linux_errno import strerror
 from totemviz.protocols.totem import effects as totem
 from totemviz.protocols.totem import wire
 from totemviz.protocols.totem.effects import RETRANSMIT_TIMEOUT
@@ -41,17 +36,19 @@ from totemviz.units import MS
 from totemviz.views.drawing.node_glyphs import format_node_set
 from totemviz.views.drawing.palette import Tone
 from totemviz.views.drawing.text import Span, choose_fitting_wording
+from totemviz.views.sequence.event_labels import is_node_stalled, label_event
 
 BACKGROUND_PURPOSES = frozenset({Purpose.HA_LOCK, Purpose.HA_STATUS, Purpose.NODE_STATUS, Purpose.CLUSTER_LOG})
 """The messages that a cluster sends all the time, even if nobody uses it."""
 
 MAX_LABEL_WIDTH = 30
-SLOW_FSYNC_NS = 20 * MS
 LATE_ARRIVAL_NS = 100 * MS
 """A packet that takes at least this long gets a second row when it arrives."""
 
 SIMULTANEOUS_NS = 2 * MS
 """Equal events on different nodes share a row if they are less than this far apart."""
+
+_OUTCOME_TYPES = frozenset({ev.DatagramReceived, ev.DatagramDropped, ev.DatagramQueued})
 
 
 class RowKind(Enum):
@@ -178,15 +175,15 @@ class RowBuilder:
     def __init__(self, state: ClusterState) -> None:
         self.rows: list[Row] = []
         self._state = state
-        self._rows_by_packet: dict[int, Row] = {}
+        self._rows_by_packet: dict[int, Row] = {}  # By the ID of the event that sent the packet.
         self._lifelines: dict[int, Lifeline] = {}
-        self._stalled = {nodeid for nodeid in state.nodes if _is_stalled(state, nodeid)}
+        self._stalled = {nodeid for nodeid in state.nodes if is_node_stalled(state, nodeid)}
         self._previous_tokens: dict[totem.RingId, wire.Token] = {}
         self._previous_joins: dict[int, tuple[tuple[int, ...], ...]] = {}
-        self._latest_shown_seqs: dict[totem.RingId, int] = {}
-        self._visit_notes: dict[int, Note] = {}
-        self._join_notes: dict[int, Note] = {}
-        self._resend_event_id = -1
+        self._latest_shown_seqs: dict[totem.RingId, int] = {}  # The last message that isn't background traffic.
+        self._visit_notes: dict[int, Note] = {}  # By node ID, for the node's next token hop.
+        self._join_notes: dict[int, Note] = {}  # By the ID of the event that causes the join message.
+        self._resend_event_id = -1  # The latest expiry of a retransmit timer.
         self._latest_arrival: _Arrival | None = None
         self._latest_receipt: Event | None = None
         self._has_shown_duplicate = False
@@ -215,10 +212,8 @@ class RowBuilder:
                 self._add_packet(event, body, is_filtered=predicate is not None)
             elif type(body) is totem.StateEntered:
                 self._add_state(event, body, is_filtered=predicate is not None)
-            elif type(body) in _LABELS:
-                self._add_event(event, _LABELS[type(body)](body))
-            elif type(body) in _STATEFUL_LABELS:
-                self._add_event(event, _STATEFUL_LABELS[type(body)](self._state, event))
+            elif label := label_event(self._state, event):
+                self._add_event(event, label)
 
     def _update_rows(self, event: Event, body: Any) -> None:
         """Update the rows of other events with the information in `event`."""
@@ -242,7 +237,7 @@ class RowBuilder:
 
     def _update_stall(self, report: Event) -> None:
         """Record that a stall has begun or ended. The report comes after the event that it is about."""
-        is_stalled = _is_stalled(self._state, report.node)
+        is_stalled = is_node_stalled(self._state, report.node)
         if is_stalled == (report.node in self._stalled):
             return
         self._stalled ^= {report.node}
@@ -275,9 +270,7 @@ class RowBuilder:
 
     # Events on a node
 
-    def _add_event(self, event: Event, label: Span | None) -> None:
-        if label is None:
-            return
+    def _add_event(self, event: Event, label: Span) -> None:
         text, tone = label
         if self._state.is_from_logs and event.inferred:
             text = f"≈ {text}"
@@ -568,126 +561,3 @@ def _label_token(token: wire.Token, previous: wire.Token) -> list[RowLabel]:
         RowLabel(f"aru {'–' if token.aru == NO_ARU else token.aru}", emphasize(token.aru != previous.aru, has_gap)),
         RowLabel(f"rtr {requested}", emphasize(token.rtr != previous.rtr, bool(token.rtr))),
     ]
-
-
-def _is_stalled(state: ClusterState, nodeid: int) -> bool:
-    return find_stall(state.spans, nodeid, Part.COROSYNC, Part.PMXCFS) is not None
-
-
-def _name_processes(processes: tuple[str, ...]) -> str:
-    """Name the blocked processes. It matters which they are, because a blocked pmxcfs doesn't stop the token."""
-    return " and ".join(processes) if len(processes) <= 2 else f"{len(processes)} processes"
-
-
-def _label_wait(state: ClusterState, event: ev.Event) -> Span | None:
-    """Label the start of a wait, which is an `FsyncStarted` or a `ProcessBlocked` event, or the end of a slow fsync.
-
-    Only the longer fsyncs have both start events. To make them all look alike, their `ProcessBlocked` gets no label.
-    """
-    body: Any = event.body
-    node = state.nodes[event.node]
-    is_disk_hung = state.spans.get_state(event.node, Part.DISK) in (State.DISK_HUNG, State.DISK_STALLED)
-    tone = Tone.PROBLEM if is_disk_hung or _is_stalled(state, event.node) else Tone.TEXT
-    if isinstance(body, ev.FsyncFinished):
-        return (f"fsync took {format_duration(body.took_ns)}", tone) if body.took_ns > SLOW_FSYNC_NS else None
-    if isinstance(body, ev.FsyncStarted):
-        is_shared = state.is_article_model
-        waiting = "corosync and pmxcfs wait" if is_shared else f"{body.process} waits"
-        return f"{waiting} for fsync of {body.file}", tone
-    if body.disk and node.fsync_since_ns == event.time_ns:
-        return None
-    return f"{_name_processes(body.processes)} blocked: {body.reason}", tone if body.disk else Tone.PROBLEM
-
-
-def _label_pmxcfs_mode(state: ClusterState, event: ev.Event) -> Span | None:
-    body: Any = event.body
-    if body.machine != "dcdb" or body.mode not in ("SYNCED", "ERROR"):
-        return None
-    is_alone = body.mode == "SYNCED" and state.is_simulated and len(state.nodes[event.node].members) == 1
-    return "pmxcfs has no peers" if is_alone else f"pmxcfs {body.mode.lower()}", Tone.DIM
-
-
-def _label_silence(state: ClusterState, event: ev.Event) -> Span | None:
-    body: Any = event.body
-    if body.state is not State.SILENT:
-        return None
-    return "stops responding" if state.is_from_logs else "≈ stops responding", Tone.PROBLEM
-
-
-def _label_finished_write(body: ev.WriteFinished) -> Span | None:
-    if body.write <= 0:  # The HA services write all the time.
-        return None
-    if body.result is None:
-        return "✕ the write is aborted", Tone.PROBLEM
-    if body.result < 0:
-        return f"✕ write fails: {strerror(body.result)}", Tone.PROBLEM
-    return f"✓ OK after {format_duration(body.took_ns)}", Tone.SUCCESS
-
-
-def _label_with_state(state: ClusterState, event: ev.Event) -> Span | None:
-    """Label a membership, a change of quorum, or a fault."""
-    match event.body:
-        case totem.MembershipInstalled(ring_id=ring_id) if not ring_id.seq:  # A log can merely list the members.
-            return "membership", Tone.HEAD
-        case totem.MembershipInstalled(ring_id=ring_id, is_preexisting=True):
-            return f"in membership {ring_id}", Tone.HEAD
-        case totem.MembershipInstalled(ring_id=ring_id, members=members):
-            text = f"new membership {ring_id}"
-            tone = Tone.HEAD
-            if len(members) > 1:  # Only the packets of a shared ring show when it forms.
-                return text, tone
-        case corosync.QuorumChanged(quorate=quorate):
-            text, tone = ("quorate", Tone.SUCCESS) if quorate else ("no quorum", Tone.PROBLEM)
-        case body if type(body) in _HOST_LABELS:
-            text, tone = _HOST_LABELS[type(body)]
-        case ev.HostLinkChanged(host=host, link=link, change="up" | "down" as change) if state.is_from_logs:
-            text = f"link {link} to {format_node(state, host)} {change}"
-            tone = Tone.TEXT if change == "up" else Tone.PROBLEM
-        case _:
-            return None
-    return f"≈ {text}" if event.inferred and not state.is_from_logs else text, tone
-
-
-def _label_action(state: ClusterState, event: Event) -> Span | None:
-    assert isinstance(event.body, ev.Intervened)
-    if event.body.action.startswith("write"):
-        return None
-    return f"▲ {describe_intervention(event, state)}", Tone.HEAD
-
-
-_OUTCOME_TYPES = frozenset({ev.DatagramReceived, ev.DatagramDropped, ev.DatagramQueued})
-_HOST_LABELS: dict[type, Span] = {
-    ev.NodeFenced: ("fenced", Tone.PROBLEM),
-    ev.NodePoweredOff: ("offline", Tone.PROBLEM),
-    ev.NodeBooted: ("boots", Tone.TEXT),
-}
-_FAULT_TYPES = *_HOST_LABELS, ev.HostLinkChanged
-_STATEFUL_LABELS: dict[type, Callable[[ClusterState, Event], Span | None]] = {
-    **dict.fromkeys((totem.MembershipInstalled, corosync.QuorumChanged, *_FAULT_TYPES), _label_with_state),
-    **dict.fromkeys((ev.FsyncStarted, ev.FsyncFinished, ev.ProcessBlocked), _label_wait),
-    ev.Intervened: _label_action,
-    ev.Status: _label_silence,
-    pmxcfs.DfsmModeChanged: _label_pmxcfs_mode,
-}
-_LABELS: dict[type, Callable[[Any], Span | None]] = {
-    ev.ToolAnswered: lambda body: (f"✕ {body.command} fails", Tone.PROBLEM) if body.reason else None,
-    ev.ProcessStarted: lambda body: (f"{body.process} starts", Tone.TEXT),
-    ev.ProcessKilled: lambda body: (f"{body.process} stops abruptly", Tone.PROBLEM),
-    ev.ProcessResumed: lambda body: (
-        (f"{_name_processes(body.processes)} resumed after {format_duration(body.blocked_ns)}", Tone.TEXT)
-        if body.blocked_ns > SLOW_FSYNC_NS
-        else None
-    ),
-    ev.TimerExpired: lambda body: (
-        (f"{body.timer} timeout", Tone.PROBLEM) if body.timer in ("token loss", "consensus") else None
-    ),
-    ev.QdeviceVoted: lambda body: (
-        ("has the QDevice's vote", Tone.SUCCESS) if body.votes else (f"QDevice: {body.vote}", Tone.PROBLEM)
-    ),
-    ev.WriteStarted: lambda body: (
-        (f"client {'writes' if body.size else 'changes'} {basename(body.path)}", Tone.DATA) if body.write > 0 else None
-    ),
-    ev.WriteFinished: _label_finished_write,
-    corosync.DaemonExited: lambda body: ("corosync exits", Tone.PROBLEM),
-}
-"""The label of each type of event that can get a row. A function returns None for an event that gets none."""
