@@ -27,7 +27,7 @@ CLOSE_CALL_NS = 10 * SECOND
 """A release counts as a close call if the countdown has less time left than this."""
 
 TOO_EARLY = "You released the disk too early. Try again."
-NOT_FENCED = "That disk didn't get its node fenced. Try a lower write speed."
+NOT_FENCED = "That disk's node wasn't fenced. Try a lower write speed."
 NO_SPEED = "A backup can't be simulated without a write speed. Fill in both fields."
 TOO_LATE = "It is too late now. Press {key:lesson.back} to try again."
 
@@ -150,7 +150,7 @@ _RULES = {
 def validate_live_setup(setup: LiveSetup, previous: LiveSetup | None) -> None:
     """Raise `LessonFieldError` if a goal can't be reached. `previous` is the previous step's setup, or None."""
     if (setup.show == "disks") != (setup.until in (Goal.RACED, Goal.FENCED)):
-        raise LessonFieldError(("until",), 'The goals "raced" and "fenced" are the only ones for show = "disks".')
+        raise LessonFieldError(("until",), 'Use show = "disks" together with the goal "raced" or "fenced".')
     if setup.show == "disks" and setup.ha:
         raise LessonFieldError(("ha",), "The race always has HA. Remove ha from this table.")
     rule = _RULES.get(setup.until)

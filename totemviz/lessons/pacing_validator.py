@@ -148,7 +148,7 @@ def _report_unsettled_end(state: ClusterState, layers: frozenset[Layer]) -> Iter
     advice = "Let the task run longer. If the step is about this moment, set at_once = true."
     nodes = {nodeid: node for nodeid, node in state.nodes.items() if node.corosync_alive}
     if gathering := [nodeid for nodeid, node in nodes.items() if node.state == GATHER]:
-        yield f"The task ends with {format_nodes(state, gathering)} in gather. {advice}"
+        yield f"The task ends with {format_nodes(state, gathering)} in the gather state. {advice}"
     if Layer.FILE not in layers:
         return
     values = {nodeid: format_value(read_watched_value(state, nodeid)) for nodeid in nodes}

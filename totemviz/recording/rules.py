@@ -66,10 +66,10 @@ class Rule(Enum):
     )
     RESTART = (
         "L9",
-        "A daemon that starts again had stopped. If watchdog-mux starts with it, the host has restarted. The host and "
+        "If a daemon starts again, it had stopped. If watchdog-mux also starts, the host has restarted. The host and "
         "its guests are assumed to have gone down when another node first missed the host. If other nodes miss a "
         "node, and its corosync logs nothing until it starts again, the node was silent.",
-        "`watchdog-mux.c`, and the `power-loss` recording",
+        "`watchdog-mux.c` and the `power-loss` recording",
     )
     ISOLATION = (
         "L10",

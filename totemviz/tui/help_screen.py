@@ -39,7 +39,7 @@ SYMBOLS = (
     ("Trail", "The last line of the Cluster view. It lists the causes or stages that have led to the current step."),
     ("◌", "A delay. A packet or a repair can still complete this."),
     ("Red", "A problem. The red arrows lead from the affected part to the cause."),
-    ("Violet", "A membership change (╂ on the time bar), or HA reacting to one."),
+    ("Violet", "A membership change (╂ on the time bar), or HA's response to one."),
     ("Green", "Success. A finished step is marked with ✓."),
     ("»", "What has changed in the current step."),
     ("▲", "On the time bar, an action that you took."),

@@ -13,9 +13,9 @@ TITLES = {HostModel.ARTICLE: "What articles claim", HostModel.MEASURED: "What re
 
 _SENTENCES = {
     Stage.FENCED: "The watchdog has reset C, so the token is lost.",
-    Stage.TIMED_OUT: "The token timed out, so A and B ask who is online.",
-    Stage.FORMING: "The nodes are agreeing on who is a member.",
-    Stage.REMOVED: "A and B have removed C, and continue without it.",
+    Stage.TIMED_OUT: "The token timed out, so A and B check who is online.",
+    Stage.FORMING: "The nodes are agreeing on a new membership.",
+    Stage.REMOVED: "A and B have removed C and continue without it.",
     Stage.STUCK: "Corosync on C is blocked, so the token is stuck.",
     Stage.EXPIRED: "The watchdog expired. Nothing can stop the reset.",
     Stage.OVERDUE: "C can't renew its lock, so its watchdog counts down.",
@@ -25,12 +25,12 @@ _SENTENCES = {
     Stage.HEALTHY: "All nodes are healthy and can write.",
 }
 _INTRODUCTIONS = {
-    HostModel.ARTICLE: "This cluster behaves as popular articles say.",
+    HostModel.ARTICLE: "This cluster behaves as popular articles claim.",
     HostModel.MEASURED: "This cluster behaves as real nodes did in our tests.",
 }
 
 _PARTS_NOTE = (
-    "Corosync passes a token between the nodes, and only the node that has it can send. "
+    "Corosync passes a token between the nodes, and only the token holder can send. "
     "pmxcfs stores the cluster's configuration on each node's disk."
 )
 _HA_NOTE = (
@@ -38,19 +38,17 @@ _HA_NOTE = (
     "After a minute without a renewal, a watchdog resets (reboots) the node."
 )
 _RESET_NOTE = (
-    "An expired watchdog resets (reboots) the node after a short delay, so that HA can restart its VMs elsewhere."
+    "An expired watchdog resets (reboots) the node after a short delay, so HA can safely restart its VMs elsewhere."
 )
-_NO_HA_NOTE = "Without high availability (HA), a node has no lock to renew, so a blocked pmxcfs doesn't get it reset."
+_NO_HA_NOTE = "Without high availability (HA), a node has no lock to renew, so a blocked pmxcfs doesn't cause a reset."
 
 _NO_HA_VERDICT = (
     "The articles are right that a stalled disk blocks the node's writes. "
-    "But without HA, the real node stays a member, and nothing resets it."
+    "Without HA, however, a real node stays a member and isn't reset."
 )
-_RESCUE_VERDICT = "You released the disk in time for the real node, but too late for the node that articles describe."
+_RESCUE_VERDICT = "You released the disk in time for a real node, but too late for the node in the articles."
 _RESET_VERDICT = "The articles are right that a stalled disk can take the node down."
-_PATH_VERDICT = (
-    f"{_RESET_VERDICT} They are wrong about the usual path, which leads through the watchdog, not the token."
-)
+_PATH_VERDICT = f"{_RESET_VERDICT} However, the cause is usually the watchdog, not the token."
 
 MAX_NOTE_LENGTH = max(map(len, (_PARTS_NOTE, _HA_NOTE, _NO_HA_VERDICT, _PATH_VERDICT)))
 
@@ -91,7 +89,7 @@ def _describe_order(cluster: StallCluster) -> str:
 
 def _describe_survivor(cluster: StallCluster) -> str:
     if cluster.chain.stage is Stage.HEALTHY:
-        return "C has recovered in time."
+        return "C recovered in time."
     if cluster.chain.is_removed:
         return "C was removed, but it wasn't reset."
     return "C is still a member, but it can't write."

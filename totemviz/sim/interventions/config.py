@@ -63,7 +63,7 @@ class SetTimeout(Intervention, frozen=True, kw_only=True, tag="set_timeout"):
         if plan.might_edit_conf:
             return ""
         if self.bare_key == "token_coefficient" and len(plan.conf.nodes) <= 2:
-            return "totem.token_coefficient counts only with three or more nodes; set totem.token instead"
+            return "totem.token_coefficient applies only with three or more nodes; set totem.token instead"
         # Setting a derived timeout to its current value keeps it from following a later change of the token timeout.
         if self.bare_key != "token" or plan.follows("set_timeout"):
             return ""

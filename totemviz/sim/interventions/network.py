@@ -65,7 +65,7 @@ def _explain_missing_link(plan: ClusterPlan, is_selected: Callable[[int, int], b
         return ""
     if len(plan.conf.nodes) == 1:
         return _NO_OTHER_NODE
-    return "this selects no link; choose nodes on both sides"
+    return "this doesn't match any link; choose nodes on both sides"
 
 
 def _explain_missing_packets(plan: ClusterPlan, is_selected: Callable[[int, int], bool] = lambda *_: True) -> str:

@@ -61,11 +61,11 @@ class StallScreen(LessonHostScreen[Destination]):
     """
 
     HELP = (
-        "Each figure is a running simulation of three nodes. Node C is drawn with its parts. The drawn token moves "
-        "slowly, but only while the real one circulates, and the ring counts the real laps. The clients on A and C "
-        "write to /etc/pve once per second. ✓ is a success, a red line is a wait, and ✕ is an error. A red arrow leads "
-        "from a blocked part to what it waits for. The bar shows the time left until C is removed or reset. The real "
-        "nodes in our tests used ext4. Real corosync does wait for the disk if the membership changes during the stall."
+        "Each diagram is a live simulation of three nodes, with node C in detail. The token is shown in slow motion, "
+        "but the lap count is exact. The clients on A and C write to /etc/pve once per second. ✓ marks a successful "
+        "write, a red line marks a wait, and ✕ marks an error. A red arrow points from a blocked part to what it is "
+        "waiting for. The bar shows the time left until C is removed or reset. The real nodes in our tests used ext4. "
+        "Real corosync does wait for the disk if the membership changes during the stall."
     )
 
     view: StallView
@@ -246,7 +246,7 @@ class FreeStallScreen(StallScreen):
         self.dismiss("dial")
 
     BINDINGS: ClassVar[list[BindingType]] = [
-        Binding("h", "toggle_ha", "Switch HA off or on", id="lesson.hint"),
+        Binding("h", "toggle_ha", "Turn HA on or off", id="lesson.hint"),
         Binding("enter", "open_run", "Step through this run", id="lesson.next"),
         Binding("d", "open_dial", "Open the dial", id="packets"),
     ]

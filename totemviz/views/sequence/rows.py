@@ -461,7 +461,7 @@ class RowBuilder:
             row.targets += (event.node,)
             row.outcomes[event.node] = receipt
             row.readers.add(event.node)
-        row.note = row.note or Note(f"This makes {format_node(self._state, event.node)} gather.", Tone.HEAD)
+        row.note = row.note or Note(f"{format_node(self._state, event.node)} now enters gather.", Tone.HEAD)
         row.is_background = row.is_routine = False
 
     def _add_commit_token(self, event: Event, token: wire.CommitToken) -> Row:
