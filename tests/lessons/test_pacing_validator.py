@@ -95,7 +95,7 @@ def test_task_that_ends_in_gather_is_reported() -> None:
     old = '{ event = "membership_installed" }]'
     new = '{ event = "state_entered", where = { state = "GATHER" } }]'
     (problem,) = validate((old, new))
-    assert "in gather" in problem
+    assert "gather state" in problem
     assert validate((old, f"{new}\nat_once = true")) == []
 
 

@@ -92,7 +92,7 @@ async def test_menu_opens_the_screen_and_a_click_stalls_and_releases_the_disk(cl
         assert re.search(r"3\.\d s to spare", user.text)
 
         await user.press("question_mark")
-        assert "running simulation" in user.text
+        assert "live simulation" in user.text
         assert "Legend" not in user.text
         await user.press("escape", "escape")
         assert isinstance(user.app.screen, StartScreen)

@@ -119,7 +119,7 @@ def check_verdict(run: StallRun) -> None:
         ),
         "blocks the node's writes": real.list_writes(VICTIM)[-1].finished_ns < 0,
         "stays a member": not list_spans(real, State.REMOVED) and not list_spans(real, State.FENCED),
-        "in time for the real node": not list_spans(real, State.FENCED) and is_in(article, State.FENCED),
+        "in time for a real node": not list_spans(real, State.FENCED) and is_in(article, State.FENCED),
     }
     found = {claim: is_true for claim, is_true in claims.items() if claim in choose_note(run)}
     assert found, "add a check for this verdict"
