@@ -192,7 +192,8 @@ def _check_misspelled_keys(conf: CorosyncConf) -> Iterator[LintWarning]:
         for entry in section.entries:
             if entry.key in known or entry.key.startswith("ring"):
                 continue
-            for intended in get_close_matches(entry.key, known, n=1, cutoff=_MIN_TYPO_SIMILARITY):
+            if matches := get_close_matches(entry.key, known, n=1, cutoff=_MIN_TYPO_SIMILARITY):
+                [intended] = matches
                 correction = ConfEdit(f"{path}.{intended}", entry.value, replaces=entry.key)
                 removal = ConfEdit(f"{path}.{entry.key}")
                 is_needed = path != "quorum" or intended == "provider" or not is_proxmox(conf)

@@ -244,7 +244,7 @@ class _HostReader:
         starting: dict[str, int] = {}
         for line in select_lines(self._list_neighbors(0, _DAEMON_STARTS_NS), LogEvent.DAEMON_STARTED):
             starting.setdefault(line.program, line.header.pid)
-        running = {name: pid for name, pid in self._pids.items() if name in _DAEMON_DOWN}
+        running = {name: self._pids[name] for name in _DAEMON_DOWN if name in self._pids}
         restarting = {name for name, pid in starting.items() if name in running and running[name] != pid}
         if self._host_state is not State.OK:
             self._add_boot(Rule.RESET)

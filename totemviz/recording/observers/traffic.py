@@ -101,7 +101,7 @@ class Traffic:
             end_row = bisect_left(self.messages.times_ns, until_ns)
             flow_numbers = self.messages.flow_numbers[first_row:end_row]
             routes_by_flow = {number: self._build_route(flows[number], since_ns) for number in set(flow_numbers)}
-            routes += [routes_by_flow[number] for number in flow_numbers]
+            routes += map(routes_by_flow.__getitem__, flow_numbers)
         return routes
 
     def _build_route(self, flow: Flow, time_ns: int) -> Route:

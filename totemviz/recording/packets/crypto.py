@@ -130,6 +130,7 @@ class Keyring:
         """
         for index, suite in enumerate(self._suites):
             if (packet := suite.verify_and_decrypt(datagram)) is not None:
-                self._suites.insert(0, self._suites.pop(index))  # The next datagram probably uses the same suite.
+                if index > 0:  # The next datagram probably uses the same suite.
+                    self._suites.insert(0, self._suites.pop(index))
                 return packet
         return datagram if is_knet_packet(datagram) else None
