@@ -19,7 +19,7 @@ from tests.tui.sessions import started
 from tests.tui.snapshots import matches
 from totemviz.lessons.puzzles.game import Game, Phase
 from totemviz.lessons.puzzles.goals import Goal
-from totemviz.lessons.puzzles.level import MAX_MOVES, PUZZLE_RULE_NAMES, AllowedMoves, Level
+from totemviz.lessons.puzzles.level import MAX_MOVES, PUZZLE_RULE_NAMES, SAFE_DELIVERY, AllowedMoves, Level
 from totemviz.lessons.puzzles.moves import CueKind
 from totemviz.lessons.puzzles.sharing import decode_solution, split_solution
 from totemviz.tui.app import TotemvizApp
@@ -248,7 +248,7 @@ def generate_levels(draw: st.DrawFn) -> Level:
     return msgspec.structs.replace(
         LEVELS["break-order"],
         rule=rule,
-        also_without=tuple(others),
+        also_without=tuple(other for other in others if other != SAFE_DELIVERY),  # `parse_level` rejects it here.
         goal=draw(st.sampled_from(Goal)),
         opening=tuple(writers[:split]),
         closing=tuple(writers[split : split + draw(st.integers(0, 1))]),
