@@ -145,8 +145,9 @@ class Level(_LevelFile, frozen=True, kw_only=True):
     def build_scenario(self, *, has_rule: bool) -> Scenario:
         """Return the cluster for the attack or, with `has_rule`, for the replay."""
         missing = set(self.also_without)
-        if not has_rule and self.rule != SAFE_DELIVERY:
+        if not has_rule:
             missing.add(self.rule)
+        missing.discard(SAFE_DELIVERY)  # The simulator has it as a quirk, not as a rule.
         has_safe_delivery = has_rule and self.rule == SAFE_DELIVERY
         return Scenario(
             title=self.title,
