@@ -15,6 +15,8 @@ from totemviz.session.stepper import Stepper
 from totemviz.sim import interventions as do
 from totemviz.views.cluster.scene import ClusterScene
 
+pytestmark = pytest.mark.slow
+
 SIZE = (80, 19)
 KILL_B_AND_POWER_OFF_C = do.KillProcess(at=at(6), node=2), do.CutPower(at=at(6), node=3)
 
