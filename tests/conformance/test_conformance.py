@@ -20,7 +20,7 @@ from tests.recording.capture_files import read_frames, write_capture_tail, write
 from tests.recording.recordings import DATA
 from totemviz.events.timeline import Timeline
 from totemviz.protocols.corosync.cpg import CpgService
-from totemviz.protocols.totem import membership, recovery, token
+from totemviz.protocols.totem import membership, recovery, token, wire
 from totemviz.protocols.totem.config import TotemConfig, Transport
 from totemviz.recording.capture_loader import load_recording
 from totemviz.sim import interventions as do
@@ -147,13 +147,19 @@ def test_one_line_mutation_of_totem_is_detected(damage: str, monkeypatch: pytest
     assert result.matched < result.outbound or result.off_time > 5
 
 
+SOURCE_HOST_OFFSET = 29
+"""The position of the last byte of the IPv4 source address in an Ethernet frame."""
+PAYLOAD_OFFSET = 42
+"""The position of the UDP payload in that frame."""
+
+
 @pytest.mark.slow
 def test_delayed_packets_of_busy_host_still_match(tmp_path: Path) -> None:
     """The host armed its next timer before the delay, so the next packet follows sooner than usual."""
     frames = []
     joins = 0
     for time_s, frame in read_frames(DATA / "delay-kill-pve1.pcap.gz"):
-        is_own_join = frame[29] == 1 and frame[45] == 3
+        is_own_join = frame[SOURCE_HOST_OFFSET] == 1 and wire.peek_type(frame[PAYLOAD_OFFSET:]) == wire.JOIN
         if is_own_join:
             joins += 1
         delay_s = 0.006 if is_own_join and joins % 20 > 16 else 0

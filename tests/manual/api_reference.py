@@ -79,7 +79,9 @@ def render_api() -> Iterator[str]:
         if not isinstance(value, type):
             yield _format_signature(f"totemviz.{name}", value)
         yield from _render_docstring(value)
-        for member_name, member in list_members(value).items() if isinstance(value, type) else ():
+        if not isinstance(value, type):
+            continue
+        for member_name, member in list_members(value).items():
             yield f"### {name}.{member_name}"
             if not isinstance(member, property):
                 yield _format_signature(member_name, member)

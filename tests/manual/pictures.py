@@ -85,11 +85,12 @@ class MotionRecorder(KeyRecorder):
     def _capture_transition(self, picture: AnimatedCanvas) -> None:
         picture.transition = Transition(self._previous, picture.still)
         self._previous = picture.still
-        for frame in range(FRAME_COUNT) if picture.transition else ():
-            picture.frame = frame
-            picture.request_redraw()
-            picture.refresh()
-            super().capture(MOTION_S / FRAME_COUNT)
+        if picture.transition:
+            for frame in range(FRAME_COUNT):
+                picture.frame = frame
+                picture.request_redraw()
+                picture.refresh()
+                super().capture(MOTION_S / FRAME_COUNT)
         picture.frame = FRAME_COUNT
         picture.refresh()
 

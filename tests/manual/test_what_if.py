@@ -42,7 +42,9 @@ def test_output_begins_as_shown(command: str) -> None:
 def test_options_in_the_text_are_valid(options: str) -> None:
     arguments = [CONF if word == "corosync.conf" else word for word in shlex.split(options)]
     command = ["run", "--for", "1ms"] if "--runs" in arguments else ["export", "--share"]
-    result = run_totemviz(*command, *arguments, *(["--qdevice"] if "qdevice_power" in options else []))
+    if "qdevice_power" in options:
+        arguments.append("--qdevice")
+    result = run_totemviz(*command, *arguments)
     assert result.returncode == 0, result.stderr
 
 

@@ -99,7 +99,7 @@ def test_journalctl_command_includes_all_services_and_boots(tmp_path: Path) -> N
         fields = {
             "__REALTIME_TIMESTAMP": now_us + (number - len(messages)) * 20_000_000,
             "__MONOTONIC_TIMESTAMP": number + 1,
-            "_BOOT_ID": "ab"[number > 5] * 32,
+            "_BOOT_ID": "b" * 32 if number > 5 else "a" * 32,
             "_TRANSPORT": "kernel" if program == "kernel" else "syslog",
             "_HOSTNAME": "pve1",
             "SYSLOG_IDENTIFIER": program,

@@ -220,7 +220,7 @@ def _describe_file_change(change: FileChange) -> str:
 
 def _describe_write_finished(body: ev.WriteFinished, node: str, state: ClusterState) -> str:
     write = state.writes.get(body.write)
-    unnamed = "a write" if body.write > 0 else "a lock request or background write"
+    unnamed = "a write" if body.is_requested else "a lock request or background write"
     name = f"the write to {basename(write.path)}" if write else unnamed
     if body.result is None:
         took = format_duration(body.took_ns)
@@ -337,7 +337,7 @@ _DESCRIBERS: dict[type, Callable[[Any, str, ClusterState], str]] = {
 _MILESTONE_TESTS: dict[type, Callable[[Any], bool]] = {
     ev.DatagramQueued: lambda body: body.kind == "orf_token",
     ev.TimerExpired: lambda body: body.timer in MILESTONE_TIMERS,
-    ev.WriteStarted: lambda body: body.write > 0,  # Background writes have negative IDs.
+    ev.WriteStarted: lambda body: body.is_requested,
     totem.RetransmitChecked: lambda body: bool(body.resent or body.requested),
 }
 

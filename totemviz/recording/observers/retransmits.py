@@ -62,7 +62,7 @@ class _Transmission(msgspec.Struct, gc=False):
         source: The ID of the sender, or 0 if it wasn't captured.
         knet_seq: The knet sequence number of its packets, or 0.
         routes: The routes on which it was captured.
-        has_message: The IDs of the nodes that are known to have this copy or an earlier one.
+        holders: The IDs of the nodes that are known to have this copy or an earlier one.
         lagging_node: The ID of the last node whose aru stayed just below the message, or 0.
         requesters: The IDs of the nodes that have requested the message since then.
         is_requested: Whether a token has carried a request for the message, even if the requesting node is unknown.
@@ -75,7 +75,7 @@ class _Transmission(msgspec.Struct, gc=False):
     knet_seq: int = 0
     data: bytes = b""
     routes: list[Route] = []
-    has_message: tuple[int, ...] = ()
+    holders: tuple[int, ...] = ()
     lagging_node: int = 0
     requesters: tuple[int, ...] = ()
     is_requested: bool = False
@@ -265,7 +265,7 @@ class _RingObserver:
             sent = _Transmission(
                 time_ns, self._token.token_seq, route.source, packets.knet_seqs[row], packets.data[row]
             )
-            sent.has_message = (message.system_from, route.source)
+            sent.holders = (message.system_from, route.source)
             sent.burst = self._extend_burst(sent)
             if latest is not None and is_resend:
                 self._read_resend(latest, sent, message.system_from)
@@ -273,7 +273,7 @@ class _RingObserver:
             latest = sent
         latest.routes.append(route)
         if not route.is_on_wire:
-            latest.has_message += route.reached
+            latest.holders += route.reached
 
     def _extend_burst(self, sent: _Transmission) -> _Burst:
         if (self._burst.source, self._burst.token_seq) != (sent.source, sent.token_seq):
@@ -293,7 +293,7 @@ class _RingObserver:
         if not lost.source:  # A resent message has the same bytes as the original.
             lost.source = origin
             lost.data = resend.data
-        resend.has_message += lost.has_message
+        resend.holders += lost.holders
         lost.is_requested = True
         lost.requesters += tuple(self._list_unreached_nodes(lost, resend))
         self._report_losses(lost)
@@ -304,7 +304,7 @@ class _RingObserver:
 
     def _list_unreached_nodes(self, lost: _Transmission, resend: _Transmission) -> list[int]:
         """Return the nodes whose own captures lack a message. The token's `aru_addr` identifies only the first one."""
-        unreached = sorted(self._captured_members - {lost.source, *resend.has_message, *self._list_unaffected(lost)})
+        unreached = sorted(self._captured_members - {lost.source, *resend.holders, *self._list_unaffected(lost)})
         return [node for node in unreached if self._coverage.covers(node, lost.time_ns, resend.time_ns)]
 
     def _list_unaffected(self, lost: _Transmission) -> tuple[int, ...]:

@@ -81,7 +81,7 @@ def _label_silence(state: ClusterState, event: ev.Event) -> Span | None:
 
 
 def _label_finished_write(body: ev.WriteFinished) -> Span | None:
-    if body.write <= 0:  # The HA services write all the time.
+    if not body.is_requested:  # The HA services write all the time.
         return None
     if body.result is None:
         return "✕ the write is aborted", Tone.PROBLEM
@@ -150,7 +150,9 @@ _LABELS: dict[type, Callable[[Any], Span | None]] = {
         ("has the QDevice's vote", Tone.SUCCESS) if body.votes else (f"QDevice: {body.vote}", Tone.PROBLEM)
     ),
     ev.WriteStarted: lambda body: (
-        (f"client {'writes' if body.size else 'changes'} {basename(body.path)}", Tone.DATA) if body.write > 0 else None
+        (f"client {'writes' if body.size else 'changes'} {basename(body.path)}", Tone.DATA)
+        if body.is_requested
+        else None
     ),
     ev.WriteFinished: _label_finished_write,
     corosync.DaemonExited: lambda body: ("corosync exits", Tone.PROBLEM),
