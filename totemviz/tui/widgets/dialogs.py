@@ -1,4 +1,4 @@
-"""Generic modal dialogs: a text prompt, a menu, a text viewer, and a progress bar."""
+"""Generic modal dialogs: a text prompt, a menu, a text viewer, and a progress bar with its `JobRunner`."""
 
 from __future__ import annotations
 
@@ -133,7 +133,10 @@ class PromptDialog(Dialog[T | None]):
         *,
         accepts_multiline: bool = False,
     ) -> None:
-        super().__init__(heading, {"enter": verb, **({"tab": "next"} if len(fields) > 1 else {}), "escape": "cancel"})
+        buttons = {"enter": verb}
+        if len(fields) > 1:
+            buttons["tab"] = "next"
+        super().__init__(heading, {**buttons, "escape": "cancel"})
         self.accepts_multiline = accepts_multiline
         self._fields = fields
         self._parse = parse
@@ -186,10 +189,12 @@ def build_menu_options(items: Sequence[MenuItem[T]], width: int, *, is_stacked: 
     for index, (value, label, detail) in enumerate(items):
         if value is None:
             options.append(Option(Content.styled(f"\n{label}" if index else label, "bold $accent"), disabled=True))
-        elif detail:
-            gap = " " * (column - cell_len(label)) if has_columns else "\n"
-            text = f"\n{' ' * column}".join(textwrap.wrap(detail, width - column)) if has_columns else detail
+        elif detail and has_columns:
+            gap = " " * (column - cell_len(label))
+            text = f"\n{' ' * column}".join(textwrap.wrap(detail, width - column))
             options.append(Option(Content.assemble((label, "bold"), gap, (text, "not bold dim"))))
+        elif detail:
+            options.append(Option(Content.assemble((label, "bold"), "\n", (detail, "not bold dim"))))
         else:
             options.append(Option(Content(label)))
     return options
@@ -215,6 +220,7 @@ class MenuDialog(Dialog[MenuChoice[T] | None]):
     """
 
     AUTO_FOCUS = "OptionList"
+    MIN_WIDTH = 56
     MAX_WIDTH = 104
     CHROME_WIDTH = 10
     """The columns that the border, the padding, and the scrollbar need."""
@@ -246,7 +252,7 @@ class MenuDialog(Dialog[MenuChoice[T] | None]):
     def on_mount(self) -> None:
         prompts = (str(option.prompt) for menu in self.query(OptionList) for option in menu.options)
         widest = max((cell_len(line) for prompt in prompts for line in prompt.splitlines()), default=0)
-        self.query(".box").set_styles(width=max(56, min(self.MAX_WIDTH, widest + self.CHROME_WIDTH)))
+        self.query(".box").set_styles(width=max(self.MIN_WIDTH, min(self.MAX_WIDTH, widest + self.CHROME_WIDTH)))
 
     @on(OptionList.OptionSelected)
     def choose_option(self, event: OptionList.OptionSelected) -> None:
@@ -276,15 +282,17 @@ class TextDialog(Dialog[bool | None]):
     CHROME_WIDTH = 7
     """The columns that the border, the padding, and the scrollbar need."""
 
+    MIN_TEXT_WIDTH = 24
     MAX_TEXT_WIDTH = 100
 
     @classmethod
     def get_text_width(cls, screen_width: int) -> int:
         """Return the maximum width of a line on a screen with `screen_width` columns."""
-        return max(24, min(cls.MAX_TEXT_WIDTH, screen_width - cls.CHROME_WIDTH))
+        return max(cls.MIN_TEXT_WIDTH, min(cls.MAX_TEXT_WIDTH, screen_width - cls.CHROME_WIDTH))
 
     def __init__(self, heading: str, lines: Iterable[str], verb: str = "") -> None:
-        super().__init__(heading, {**({"enter": verb} if verb else {}), "escape": "close"})
+        buttons = {"enter": verb, "escape": "close"} if verb else {"escape": "close"}
+        super().__init__(heading, buttons)
         self._lines = tuple(lines)
 
     def compose_content(self) -> ComposeResult:
@@ -317,7 +325,7 @@ class ReflowingTextDialog(TextDialog):
 class JobRunner:
     """Runs a job, which is a generator that yields its progress, in time slices, and records its outcome.
 
-    The constructor takes the job. Call `run_for` until it returns True.
+    Call `run_for` until it returns True.
 
     Attributes:
         job: The job to run.
