@@ -198,6 +198,13 @@ def test_text_cannot_refer_to_unknown_ui_elements(new: str, fragment: str, tmp_p
         validate_ui_references(parse_lesson(path.read_text(), path))
 
 
+def test_empty_layer_name_is_reported(tmp_path: Path) -> None:
+    path = tmp_path / "mine.toml"
+    path.write_text(SOURCE.read_text().replace("[[steps]]", '[[steps]]\nshow = [""]', 1))
+    with pytest.raises(ValueError, match=r"mine.toml:\d+: .*unknown layer or page"):
+        validate_ui_references(parse_lesson(path.read_text(), path))
+
+
 @pytest.mark.slow
 def test_bundled_texts_fit_on_a_small_screen() -> None:
     assert [(name, problem) for name, lesson in load_course().items() for problem in find_overflows(lesson)] == []

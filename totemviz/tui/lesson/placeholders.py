@@ -115,8 +115,7 @@ def validate_ui_references(lesson: Lesson) -> None:
 def _create_error(lesson: Lesson, message: str, excerpt: str) -> LessonError:
     """Return an error that points to the first line of the lesson's file that contains `excerpt`, or else to line 1."""
     source = read_small_text(lesson.path) if lesson.path.exists() else ""
-    before, is_found, _ = source.partition(excerpt)
-    line_number = before.count("\n") + 1 if is_found else 1
+    line_number = source.count("\n", 0, source.index(excerpt)) + 1 if excerpt in source else 1
     return LessonError(f"{lesson.path}:{line_number}: {excerpt}: {message}")
 
 
