@@ -4,11 +4,11 @@ The TUI and the lessons work only with `session.Session`, which holds a timeline
 `simulation.Simulation` adds a simulated cluster that extends the timeline and accepts interventions. An intervention in
 the past creates a branch (`branches`). `capture_preview` provides a session that grows as packets are read.
 
-`stepper` moves the cursor through the steps of one of the `pictures`, and `pacer` plays them.
+`stepper` moves the cursor from step to step, and `pacer` plays the steps. `pictures` chooses how the cluster is drawn.
 
 `input_loading` opens a session from the user's files. `serialize` and `autosave` save sessions. Long operations are
 cancellable `jobs` that report their progress. `export` and `explain` turn a timeline into text.
 
-`settling` decides when a run can end, and `outcome` measures its result. `trials` runs the simulations for dials and
-repeated runs, and `reruns` tests which of the user's actions an outcome depends on.
+`settling` decides when a run can end, and `outcome` measures its result. `trials` runs many variants of a
+scenario, and `reruns` tests which of the user's actions an outcome depends on.
 """

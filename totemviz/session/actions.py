@@ -1,4 +1,9 @@
-"""Applies the user's actions at the cursor, and moves to the first resulting step."""
+"""Applies the user's actions at the cursor, and moves to the first resulting step.
+
+A token visit has four stages, and the cursor can stop at each. However, corosync processes the whole visit as soon as
+the token arrives. If the user sends a test message from the node that holds the token, the message is therefore
+backdated to just before the arrival, and the cursor then returns to the stage at which it was (the *held stage*).
+"""
 
 from __future__ import annotations
 
@@ -9,6 +14,7 @@ from typing import TYPE_CHECKING, NamedTuple
 
 import msgspec
 
+from totemviz.model.steps.stages import SENDING_STAGE
 from totemviz.model.steps.step import Moment, Step
 from totemviz.session.jobs import Job
 from totemviz.session.simulation import Simulation
@@ -25,7 +31,7 @@ class AppliedActions(NamedTuple):
         interventions: The interventions that were possible.
         start: The moment just before the first of them.
         held_stage: The current stage of the token visit if a test message can still be sent in that visit, or 0.
-        passed_steps: The cascade steps that were skipped because they lie between the cursor and `start`.
+        passed_steps: The steps for earlier faults that were skipped, which lie between the cursor and `start`.
     """
 
     interventions: list[AnyIntervention]
@@ -44,38 +50,39 @@ def apply_actions_job(session: Simulation, interventions: Sequence[AnyInterventi
         The progress, from 0 to 1. The work happens only while the job is iterated.
     """
     first, *others = interventions
-    seen = session.moment
+    moment_before = session.moment
     held_stage = _find_held_stage(session, first)
-    lead_ns = first.settle_ns + 1 if held_stage else 0  # The message must be in the queue before the token arrives.
+    lead_ns = _get_lead_ns(first) if held_stage else 0
     yield from session.intervene_job(first, lead_ns=lead_ns)
     applied = [first]
-    done = session.world.applied[-1]
+    first_applied = session.world.applied[-1]
     for other in others:
         if not session.find_intervention_error(other):
             session.intervene(msgspec.structs.replace(other, with_previous=True))
             applied.append(other)
-    start = Moment(done.at, done.after_event)
-    passed_steps = list(takewhile(lambda step: step.moment <= start, session.cascade.iter_after(seen)))
+    start = Moment(first_applied.at, first_applied.after_event)
+    passed_steps = list(takewhile(lambda step: step.moment <= start, session.cascade.iter_after(moment_before)))
     return AppliedActions(applied, start, held_stage, passed_steps)
 
 
-def _find_held_stage(session: Simulation, intervention: AnyIntervention) -> int:
-    """Return the stage of the current token visit if `intervention` can still send a message in it, or 0.
+def _get_lead_ns(intervention: AnyIntervention) -> int:
+    """Return how long before the token's arrival a message must be sent, so that it is in the send queue in time."""
+    return intervention.settle_ns + 1
 
-    Corosync processes the whole visit as soon as the token arrives, so the message must be queued just before the
-    arrival.
-    """
+
+def _find_held_stage(session: Simulation, intervention: AnyIntervention) -> int:
+    """Return the stage of the current token visit if `intervention` can still send a message in it, or 0."""
     state = session.cursor.state
     visit = state.visit
     action = intervention.to_event_body()
-    if visit is None or (action.action, action.arguments.get("node")) != ("send", visit.node):
+    if visit is None or action.action != "send" or action.arguments.get("node") != visit.node:
         return 0
-    if visit.stage > 2 or visit.started_ns != session.cursor_time_ns:  # Messages are sent in stage 3.
+    if visit.stage >= SENDING_STAGE or visit.started_ns != session.cursor_time_ns:
         return 0
-    queued_ns = visit.started_ns - intervention.settle_ns - 1
-    earliest_id = session.undo_limit()
-    is_possible = state.last_intervention_ns <= queued_ns and session.timeline.position_at(queued_ns) >= earliest_id
-    return visit.stage if is_possible else 0
+    queued_ns = visit.started_ns - _get_lead_ns(intervention)
+    follows_last_intervention = state.last_intervention_ns <= queued_ns
+    can_rewind = session.timeline.position_at(queued_ns) >= session.undo_limit()
+    return visit.stage if follows_last_intervention and can_rewind else 0
 
 
 def show_actions(stepper: Stepper, actions: AppliedActions) -> None:
@@ -84,17 +91,17 @@ def show_actions(stepper: Stepper, actions: AppliedActions) -> None:
     An action can have several immediate effects, and the user should see them one at a time.
     """
     session = stepper.session
-    end = session.moment
-    limit_ns = end.time_ns + actions.interventions[0].settle_ns
+    applied_ns = session.cursor_time_ns
+    first = actions.interventions[0]
     stepper = replace(stepper, is_endless=True)
     session.trips.cancel()
     session.seek(actions.start.event_id, actions.start.time_ns)
     if not actions.held_stage:
-        stepper.forward(limit_ns)
+        stepper.forward(applied_ns + first.settle_ns)
         return
     # Return to the stage of the token visit at which the user sent the message.
-    visit_ns = limit_ns + 1
+    visit_ns = applied_ns + _get_lead_ns(first)
     while stepper.forward(visit_ns) is MoveResult.STEP:
         visit = session.cursor.state.visit
-        if visit is not None and (visit.started_ns, visit.stage) == (visit_ns, actions.held_stage):
+        if visit is not None and visit.started_ns == visit_ns and visit.stage == actions.held_stage:
             return

@@ -17,14 +17,15 @@ if TYPE_CHECKING:
     from totemviz.protocols.corosync.conf import CorosyncConf
     from totemviz.sim.scenario import Scenario
 
+MAIN_BRANCH_NAME = "main"
 MAX_BRANCH_NAME_LENGTH = 48
+_MAX_NUMBERED_NAME_LENGTH = MAX_BRANCH_NAME_LENGTH - len(" 999")
 
 
 class Branch:
     """One run of a simulation, with its own timeline and cursor.
 
-    `Branch(name, conf, scenario, parent=None, timeline=None)` creates a run that hasn't started. To continue from an
-    event of another branch, use `fork_job`.
+    The constructor creates a run that hasn't started. To continue from an event of another branch, use `fork_job`.
 
     Attributes:
         forked_at: The ID of the last event shared with the parent, or -1 if none is shared.
@@ -78,21 +79,27 @@ class Branch:
         Yields:
             The progress, from 0 to 1. The work happens only while the job is iterated.
         """
-        branch = cls.__new__(cls)
+        branch = cls.__new__(cls)  # The constructor would create a second `World`.
         branch.name = name
         branch.conf = parent.conf
         branch.scenario = scenario
         branch.parent = parent
         branch.world = yield from replay_job(scenario, parent.conf, position + 1)
-        branch.timeline = branch.world.timeline = parent.timeline.fork(branch.world.event_count)
+        branch.timeline = parent.timeline.fork(branch.world.event_count)
+        branch.world.timeline = branch.timeline
         branch.forked_at = len(branch.timeline) - 1
         branch.cursor = parent.cursor.fork(branch.timeline, position)
         return branch
 
     @property
+    def is_fork(self) -> bool:
+        """Whether the branch shares events with its parent."""
+        return self.forked_at >= 0
+
+    @property
     def has_own_intervention(self) -> bool:
         """Whether the user has intervened on this branch since it was forked."""
-        return any(not each.scripted and each.after_event >= self.forked_at for each in self.world.applied)
+        return any(not applied.scripted and applied.after_event >= self.forked_at for applied in self.world.applied)
 
     def to_scenario(self) -> Scenario:
         """Return a scenario that reproduces this branch, including the user's interventions."""
@@ -151,5 +158,5 @@ class BranchTree:
         number = 1
         while name in taken:
             number += 1
-            name = f"{requested[: MAX_BRANCH_NAME_LENGTH - 4]} {number}"
+            name = f"{requested[:_MAX_NUMBERED_NAME_LENGTH]} {number}"
         return name

@@ -19,7 +19,7 @@ from totemviz.session.first_message import find_start_of_loss
 from totemviz.session.session import Session
 from totemviz.units import SECOND
 
-LARGE_CAPTURE_BYTES = 16 << 20
+LARGE_CAPTURE_BYTES = 16 * 1024 * 1024
 """Minimum size for partial loading. Smaller captures load fast enough to be read in full."""
 
 FIRST_CHECK_FRACTION = 1 / 16
@@ -56,7 +56,7 @@ class CapturePreviewSession(Session):
         self._error = ""
         self._is_complete = False
         self.cursor.move_to(find_start_of_loss(partial.timeline, _find_first_problem(partial)))
-        self._opened_at = self.cursor.position
+        self._opening_position = self.cursor.position
         self.opening_ns = self.cursor_time_ns
         loader.on_progress = ignore_progress  # Disable progress reports, because the progress bar is gone.
         self._reader = Thread(target=self._read_rest, name="reading", daemon=True)
@@ -73,20 +73,22 @@ class CapturePreviewSession(Session):
 
     def grow(self) -> None:
         """Start the background thread on the first call, and switch to the full timeline once it has been read."""
-        if self._reader.ident is None:
+        has_started = self._reader.ident is not None
+        if not has_started:
             self._reader.start()
         full_session = self._full_session
+        if full_session is None:
+            return
         time_ns = self.cursor_time_ns
-        if full_session is not None:
-            has_moved = self.cursor.position != self._opened_at
-            self.timeline = full_session.timeline
-            self.cursor = full_session.cursor
-            self.opening_ns = full_session.opening_ns
-            self.build_report = full_session.build_report
-            self._is_complete = True
-            self._full_session = None
-            if has_moved:
-                self.seek(self.timeline.position_at(time_ns), time_ns)
+        has_moved = self.cursor.position != self._opening_position
+        self.timeline = full_session.timeline
+        self.cursor = full_session.cursor
+        self.opening_ns = full_session.opening_ns
+        self.build_report = full_session.build_report
+        self._is_complete = True
+        self._full_session = None
+        if has_moved:
+            self.seek(self.timeline.position_at(time_ns), time_ns)
 
     @property
     def warning(self) -> str:
@@ -96,7 +98,16 @@ class CapturePreviewSession(Session):
 
 
 def _find_first_problem(capture: Recording) -> int:
+    """Return the ID of the event that begins the worst incident's first problem, or 0 if there is no problem."""
     return RecordedIncidents(MergedRecording(capture.timeline, capture.notable_events, [])).first_problem_id
+
+
+def _has_problem_with_context(capture: Recording) -> bool:
+    problem_id = _find_first_problem(capture)
+    if not problem_id:
+        return False
+    context_ns: int = capture.timeline[-1].time_ns - capture.timeline[problem_id].time_ns
+    return context_ns > PROBLEM_CONTEXT_NS
 
 
 def get_read_fraction(sources: Sequence[InputSource]) -> float:
@@ -121,12 +132,11 @@ def read_to_first_problem(loader: CaptureLoader, sources: Sequence[InputSource])
     """
     is_large = sum(source.size for source in sources) >= LARGE_CAPTURE_BYTES
     has_threads = sys.platform != "emscripten"
-    next_check = FIRST_CHECK_FRACTION if is_large and has_threads else 1.0
+    next_check_fraction = FIRST_CHECK_FRACTION if is_large and has_threads else 1.0  # 1.0 is never exceeded.
     while loader.read_batch():
-        if loader.has_messages and get_read_fraction(sources) > next_check:
-            next_check *= 2
+        if loader.has_messages and get_read_fraction(sources) > next_check_fraction:
+            next_check_fraction *= 2
             partial = loader.build_partial_recording()
-            problem_id = _find_first_problem(partial)
-            if problem_id and partial.timeline[-1].time_ns - partial.timeline[problem_id].time_ns > PROBLEM_CONTEXT_NS:
+            if _has_problem_with_context(partial):
                 return partial
     return None

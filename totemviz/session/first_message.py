@@ -1,8 +1,11 @@
-"""Finds the position at which to start replaying a capture, which is just before a message is sent."""
+"""Finds the position at which to start replaying a capture, which is just before a message is sent.
+
+*Foreground* messages, such as a change to a file, are preferred to the *background* messages of an idle cluster.
+"""
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from itertools import islice
 from typing import NamedTuple
 
@@ -59,20 +62,25 @@ def find_start_of_loss(timeline: Timeline, problem_id: int) -> int:
     If the problem begins with a lost message, this is just before the message is sent. Otherwise, it is `problem_id`.
     """
     problem = timeline[problem_id]
-    if not (isinstance(problem.body, Status) and problem.body.part in (Part.NETWORK, Part.TOKEN)):
+    is_about_packets = isinstance(problem.body, Status) and problem.body.part in (Part.NETWORK, Part.TOKEN)
+    if not is_about_packets:
         return problem_id
-    for event in timeline.iter_range(max(0, problem_id - MAX_VISIT_EVENTS), timeline.position_at(problem.time_ns) + 1):
+    for event in _iter_nearby_events(timeline, problem):
         if isinstance(event.body, DatagramDropped) and event.body.kind == "mcast":
             return _find_start_of_visit(timeline, timeline[event.body.sent])
     return problem_id
+
+
+def _iter_nearby_events(timeline: Timeline, event: Event) -> Iterable[Event]:
+    """Iterate over the events from shortly before `event` up to the last one with the same timestamp."""
+    return timeline.iter_range(max(0, event.id - MAX_VISIT_EVENTS), timeline.position_at(event.time_ns) + 1)
 
 
 def _find_first_write(timeline: Timeline) -> Event | None:
     """Return the event that sends the first reported write, or None. The whole recording is searched."""
     for item in timeline.iter_stored():
         if isinstance(item, Event) and isinstance(item.body, Status) and item.body.state is State.FILE_WRITTEN:
-            nearby = timeline.iter_range(max(0, item.id - MAX_VISIT_EVENTS), timeline.position_at(item.time_ns) + 1)
-            sends = [event for event in nearby if is_sending_of(event.body, "mcast")]
+            sends = [event for event in _iter_nearby_events(timeline, item) if is_sending_of(event.body, "mcast")]
             return sends[-1] if sends else None
     return None
 
@@ -92,7 +100,10 @@ def _find_start_of_visit(timeline: Timeline, sent: Event) -> int:
     If the visit wasn't captured, return the ID of the event just before `sent`.
     """
     earlier = timeline.iter_range(max(0, sent.id - MAX_VISIT_EVENTS), sent.id)
-    stages = [event for event in earlier if isinstance(event.body, TokenReceived | TokenPassed)]
-    is_in_visit = stages and stages[-1].node == sent.node and isinstance(stages[-1].body, TokenReceived)
-    start = stages[-1] if is_in_visit else sent
-    return start.id - 1
+    token_events = [event for event in earlier if isinstance(event.body, TokenReceived | TokenPassed)]
+    if token_events:
+        latest = token_events[-1]
+        is_in_visit = latest.node == sent.node and isinstance(latest.body, TokenReceived)
+        if is_in_visit:
+            return latest.id - 1
+    return sent.id - 1

@@ -1,8 +1,8 @@
 """Long-running operations that report their progress and can be canceled.
 
 A job is a generator that yields its progress, from 0.0 to 1.0, and returns its result. Nothing happens until the job is
-iterated. To cancel a job, close the generator. Unless a job documents otherwise, it makes no visible change before its
-last chunk.
+iterated. To cancel a job, close the generator. The work between two progress reports is a *chunk*. Unless a job
+documents otherwise, it makes no visible change before its last chunk.
 """
 
 from __future__ import annotations
@@ -41,9 +41,9 @@ def limit_events(job: Job[T], timeline: Sized, max_events: int) -> Job[T | None]
     Yields:
         The progress toward the end of `job` or toward the limit, whichever is closer.
     """
-    start = len(timeline)
+    initial_count = len(timeline)
     with closing(job):
-        while (count := len(timeline) - start) <= max_events:
+        while (count := len(timeline) - initial_count) <= max_events:
             try:
                 yield max(next(job), count / max_events)
             except StopIteration as stop:
@@ -85,9 +85,12 @@ def replay_job(scenario: Scenario, conf: CorosyncConf, event_count: int) -> Job[
     from totemviz.sim.world import World  # noqa: PLC0415 - slow to import, and not needed for the first frame
 
     world = World(scenario, conf, NullTimeline())
-    chunks = ProgressReportThrottle(world)
-    while world.event_count < event_count and world.step(by_stage=True):
-        if chunks.is_chunk_complete():
+    throttle = ProgressReportThrottle(world)
+    while world.event_count < event_count:
+        has_stepped = world.step(by_stage=True)
+        if not has_stepped:
+            break
+        if throttle.is_chunk_complete():
             yield min(1.0, world.event_count / event_count)
     return world
 
@@ -100,10 +103,10 @@ def run_world_job(world: World, until_ns: int, chunk_events: int = EVENTS_PER_CH
     Yields:
         The progress, from 0 to 1. The work happens only while the job is iterated.
     """
-    begin_ns = world.now_ns
-    chunks = ProgressReportThrottle(world, chunk_events)
+    start_ns = world.now_ns
+    throttle = ProgressReportThrottle(world, chunk_events)
     while not world.storm_message and (next_ns := world.next_ns) is not None and next_ns <= until_ns:
         world.step()
-        if chunks.is_chunk_complete():
-            yield (world.now_ns - begin_ns) / max(1, until_ns - begin_ns)
+        if throttle.is_chunk_complete():
+            yield (world.now_ns - start_ns) / max(1, until_ns - start_ns)
     world.run_until(until_ns)

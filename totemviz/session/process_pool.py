@@ -20,7 +20,9 @@ def count_cpus() -> int:
     """Return the number of CPUs that this process can use, which is 1 in a browser."""
     if sys.platform == "emscripten":
         return 1
-    return len(os.sched_getaffinity(0)) if hasattr(os, "sched_getaffinity") else os.cpu_count() or 1
+    if hasattr(os, "sched_getaffinity"):
+        return len(os.sched_getaffinity(0))
+    return os.cpu_count() or 1
 
 
 @contextmanager
@@ -38,7 +40,7 @@ def open_process_pool(size: int) -> Iterator[Executor]:
     # New interpreters must not import from the current directory. The caller's later subprocesses still can.
     sets_safe_path = "PYTHONSAFEPATH" not in os.environ
     os.environ.setdefault("PYTHONSAFEPATH", "1")
-    reader, writer = context.Pipe(duplex=False)
+    reader, writer = context.Pipe(duplex=False)  # Nothing is sent. The children exit when the pipe is closed.
     with redirect_stderr(sys.__stderr__):  # multiprocessing needs a real file, and the terminal UI replaces it.
         pool = ProcessPoolExecutor(size, context, _prepare_process, (reader, writer))
     try:

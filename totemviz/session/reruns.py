@@ -12,6 +12,7 @@ from totemviz.protocols.corosync.conf import CorosyncConf
 from totemviz.protocols.corosync.conf_parser import ConfError
 from totemviz.session.jobs import Job, limit_events, run_world_job
 from totemviz.session.simulation import Simulation
+from totemviz.sim.interventions import Intervention
 from totemviz.sim.scenario import Scenario
 from totemviz.sim.world import World
 
@@ -22,7 +23,9 @@ MAX_RERUN_EVENTS = 600_000
 
 
 def find_action_effects_job(session: Simulation, topic: Topic) -> Job[dict[ev.EventId, ActionEffect]]:
-    """Return a job that reruns the current branch without each action that might have affected a topic.
+    """Return a job that reruns the current branch without each action that might have affected `topic`.
+
+    The topic is what the user has asked the cause of, such as a change of state or a packet.
 
     The job returns the effects by event ID, and omits the actions whose rerun allows no conclusion. Nothing is rerun
     for a packet, for a run with only one fault, or for a run that is too long to repeat. The session isn't changed.
@@ -30,7 +33,7 @@ def find_action_effects_job(session: Simulation, topic: Topic) -> Job[dict[ev.Ev
     Yields:
         The progress, from 0 to 1. The work happens only while the job is iterated.
     """
-    if not isinstance(topic, Change) or topic.span.row.tile is None:
+    if not isinstance(topic, Change) or topic.span.row.tile is None:  # A state without a tile only restates an action.
         return {}
     problem = Problem(session.history, topic.span, session.cursor_time_ns)
     actions = _list_actions_to_test(problem)
@@ -40,10 +43,11 @@ def find_action_effects_job(session: Simulation, topic: Topic) -> Job[dict[ev.Ev
     # A later action might cause the same problem again.
     past = tuple(intervention for intervention in scenario.interventions if intervention.at <= problem.end_ns)
     scenario = msgspec.structs.replace(scenario, interventions=past)
-    random_ids = {intervention.after_event + 1 for intervention in past if intervention.is_random}
+    random_ids = {_get_event_id(intervention) for intervention in past if intervention.is_random}
     effects = {}
     for index, action in enumerate(actions):
-        effect = yield from _scale_progress(_rerun_job(scenario, session.conf, problem, action), index, len(actions))
+        rerun = _rerun_job(scenario, session.conf, problem, action)
+        effect = yield from _scale_progress(rerun, index, len(actions))
         if effect is None:
             continue
         # Any action changes which packets another fault loses at random, so a different outcome can be luck.
@@ -51,6 +55,11 @@ def find_action_effects_job(session: Simulation, topic: Topic) -> Job[dict[ev.Ev
         if not might_be_luck:
             effects[action] = effect
     return effects
+
+
+def _get_event_id(intervention: Intervention) -> ev.EventId:
+    """Return the ID of the event that reports an applied intervention."""
+    return intervention.after_event + 1
 
 
 def _list_actions_to_test(problem: Problem) -> list[ev.EventId]:
@@ -87,6 +96,7 @@ def _rerun_job(
 
 
 def _compare_job(world: World, problem: Problem) -> Job[ActionEffect | None]:
+    """Return a job that runs `world` until the problem occurs again, or until the last time to check for it."""
     history = History(world.timeline)
     times_ns = problem.check_times_ns
     effect = None
@@ -106,8 +116,10 @@ def _compare_job(world: World, problem: Problem) -> Job[ActionEffect | None]:
 def _omit_action(scenario: Scenario, conf: CorosyncConf, action: ev.EventId) -> Scenario | None:
     """Return a scenario without an action, or None if a later action needs it, such as a fault on an added node."""
     interventions = scenario.interventions
-    index = next(index for index, one in enumerate(interventions) if one.after_event + 1 == action)
-    kept = (*interventions[:index], *(one.without_position() for one in interventions[index + 1 :]))
+    index = list(map(_get_event_id, interventions)).index(action)
+    # The later interventions keep their times, but their event IDs no longer apply.
+    later = (intervention.without_position() for intervention in interventions[index + 1 :])
+    kept = (*interventions[:index], *later)
     try:
         for intervention in kept:
             if intervention.validate(conf) is not None:

@@ -20,7 +20,7 @@ import msgspec
 from totemviz.model.debugger.breakpoints import PauseReason
 from totemviz.model.debugger.conditions import ConditionError
 from totemviz.protocols.corosync.conf import CorosyncConf
-from totemviz.session.branches import Branch
+from totemviz.session.branches import MAIN_BRANCH_NAME, Branch
 from totemviz.session.jobs import Job, run_job, run_world_job
 from totemviz.session.simulation import Simulation
 from totemviz.sim.scenario import (
@@ -52,6 +52,7 @@ def serialize_session(session: Simulation) -> Scenario:
         scenario = branch.to_scenario()
         is_root = branch is session.branch_tree.branches[0]
         time_ns = session.cursor_time_ns if branch is session.branch else branch.left_at_ns
+        is_between_events = time_ns > branch.cursor.state.time_ns
         branches.append(
             SavedBranch(
                 name=branch.name,
@@ -59,7 +60,7 @@ def serialize_session(session: Simulation) -> Scenario:
                 forked_at=branch.forked_at,
                 position=branch.cursor.position,
                 position_time=Duration(branch.cursor.state.time_ns),
-                cursor_time=Duration(time_ns) if time_ns > branch.cursor.state.time_ns else None,
+                cursor_time=Duration(time_ns) if is_between_events else None,
                 until=Duration(branch.world.now_ns),
                 host_model=None if is_root else scenario.host_model,
                 interventions=() if is_root else scenario.interventions,
@@ -134,26 +135,29 @@ def restore_session_job(session: Simulation, saved_session: SavedSession, source
         ScenarioError: The saved session is inconsistent.
     """
     base_scenario = session.scenario
-    by_name = {"main": session.branch_tree.current}
+    branches_by_name = {MAIN_BRANCH_NAME: session.branch_tree.current}
     for number, saved in enumerate(saved_session.branches):
-        for progress in _restore_branch_job(session, saved, base_scenario, by_name, source):
+        for progress in _restore_branch_job(session, saved, base_scenario, branches_by_name, source):
             yield (number + progress) / len(saved_session.branches)
-            event_count = sum(len(branch.timeline) - max(0, branch.forked_at) for branch in by_name.values())
-            if event_count > MAX_EVENTS:
+            if sum(map(_count_own_events, branches_by_name.values())) > MAX_EVENTS:
                 session.seek_to_simulated_end()
                 session.pause_reason = PauseReason(
                     f"the saved run reached the limit of {MAX_EVENTS} events", session.world.now_ns
                 )
                 return
-        if saved.name != "main":
-            session.branch_tree.add(by_name[saved.name])
-    if saved_session.current not in by_name:
+        if saved.name != MAIN_BRANCH_NAME:
+            session.branch_tree.add(branches_by_name[saved.name])
+    if saved_session.current not in branches_by_name:
         raise ScenarioError(
             f"{source}: There is no branch “{saved_session.current}”. Set session.current to a saved branch."
         )
-    session.switch_branch(by_name[saved_session.current])
+    session.switch_branch(branches_by_name[saved_session.current])
     session.panel = saved_session.panel
     _restore_breakpoints(session, saved_session, source)
+
+
+def _count_own_events(branch: Branch) -> int:
+    return len(branch.timeline) - branch.forked_at if branch.is_fork else len(branch.timeline)
 
 
 def _restore_breakpoints(session: Simulation, saved_session: SavedSession, source: str) -> None:
@@ -166,14 +170,15 @@ def _restore_breakpoints(session: Simulation, saved_session: SavedSession, sourc
 
 
 def _restore_branch_job(
-    session: Simulation, saved: SavedBranch, base_scenario: Scenario, by_name: dict[str, Branch], source: str
+    session: Simulation, saved: SavedBranch, base_scenario: Scenario, branches_by_name: dict[str, Branch], source: str
 ) -> Job[None]:
-    """Return a job that adds a saved branch to `by_name` and runs it to its saved time."""
-    if saved.name != "main":
-        if session.restore_warning:  # The saved event ID no longer marks the fork.
+    """Return a job that adds a saved branch to `branches_by_name` and runs it to its saved time."""
+    if saved.name != MAIN_BRANCH_NAME:
+        has_diverged = bool(session.restore_warning)
+        if has_diverged:  # The saved event ID no longer marks the fork, so run the branch from the beginning.
             saved = msgspec.structs.replace(saved, forked_at=-1)
-        by_name[saved.name] = yield from _create_branch_job(saved, base_scenario, by_name, source)
-    branch = by_name[saved.name]
+        branches_by_name[saved.name] = yield from _create_branch_job(saved, base_scenario, branches_by_name, source)
+    branch = branches_by_name[saved.name]
     branch.is_what_if = saved.is_what_if
     branch.created_by_intervention = saved.created_by_intervention
     yield from run_world_job(branch.world, int(saved.until))
@@ -181,7 +186,9 @@ def _restore_branch_job(
         branch.cursor.move_to(saved.position)
     else:
         session.restore_warning = REPLAYED_BY_TIME_WARNING
-        branch.cursor.move_to(branch.timeline.position_at(int(saved.cursor_time or saved.position_time or 0)))
+        saved_ns = int(saved.cursor_time or saved.position_time or 0)
+        branch.cursor.move_to(branch.timeline.position_at(saved_ns))
+    # `cursor_time` is saved only if the cursor was between two events.
     time_ns = min(int(saved.cursor_time or 0), branch.world.now_ns)
     if branch.timeline.position_at(time_ns) == branch.cursor.position:
         branch.left_at_ns = time_ns
@@ -195,17 +202,19 @@ def _is_reproduced(branch: Branch, saved: SavedBranch) -> bool:
         return False
     if saved.position >= len(branch.timeline):
         return False
-    return saved.position < 0 or branch.timeline[saved.position].time_ns == saved.position_time
+    is_before_first_event = saved.position < 0
+    return is_before_first_event or branch.timeline[saved.position].time_ns == saved.position_time
 
 
 def _create_branch_job(
-    saved: SavedBranch, base_scenario: Scenario, by_name: dict[str, Branch], source: str
+    saved: SavedBranch, base_scenario: Scenario, branches_by_name: dict[str, Branch], source: str
 ) -> Job[Branch]:
-    parent = by_name.get(saved.parent)
-    if saved.name in by_name or parent is None or saved.forked_at >= len(parent.timeline):
+    parent = branches_by_name.get(saved.parent)
+    if saved.name in branches_by_name or parent is None or saved.forked_at >= len(parent.timeline):
         raise ScenarioError(f"{source}: Branch “{saved.name}” doesn't match its parent. Save the session again.")
     scenario = _make_branch_scenario(base_scenario, saved)
-    if saved.forked_at < 0:
+    shares_events = saved.forked_at >= 0
+    if not shares_events:
         return Branch(saved.name, parent.conf, scenario, parent)
     return (yield from Branch.fork_job(saved.name, parent, scenario, saved.forked_at))
 
@@ -217,7 +226,9 @@ def extract_current_branch(scenario: Scenario) -> Scenario:
     """
     base_scenario = msgspec.structs.replace(scenario, session=None)
     saved_session = scenario.saved_session
-    if saved_session.current != "main":  # The interventions of the main branch are those of the scenario itself.
+    if (
+        saved_session.current != MAIN_BRANCH_NAME
+    ):  # The interventions of the main branch are those of the scenario itself.
         for branch in saved_session.branches:
             if branch.name == saved_session.current:
                 return _make_branch_scenario(base_scenario, branch)
@@ -247,8 +258,12 @@ def encode_share_string(scenario: Scenario) -> str:
     `load_scenario_from_share_string` reverses this.
     """
     text = dump_scenario(scenario).encode()
-    payload = zlib.crc32(text).to_bytes(CHECKSUM_BYTES, "big") + zlib.compress(text, 9)
+    payload = _compute_checksum(text) + zlib.compress(text, zlib.Z_BEST_COMPRESSION)
     return SHARE_STRING_PREFIX + base64.urlsafe_b64encode(payload).decode().rstrip("=")
+
+
+def _compute_checksum(content: bytes) -> bytes:
+    return zlib.crc32(content).to_bytes(CHECKSUM_BYTES, "big")
 
 
 def is_share_string(text: str) -> bool:
@@ -278,13 +293,13 @@ def load_scenario_from_share_string(text: str) -> tuple[Scenario, CorosyncConf]:
         f"{SHARE_STRING_LABEL}: The text is damaged or incomplete. Copy all of it, from {SHARE_STRING_PREFIX} onward."
     )
     try:
-        padding = "=" * (-len(body) % 4)
+        padding = "=" * (-len(body) % 4)  # Base64 needs a multiple of four characters.
         payload = base64.b64decode(body + padding, altchars=b"-_", validate=True)
         decompressor = zlib.decompressobj()
         content = decompressor.decompress(payload[CHECKSUM_BYTES:], MAX_SCENARIO_BYTES)
     except (binascii.Error, ValueError, zlib.error):
         raise damaged from None
-    if not decompressor.eof or zlib.crc32(content).to_bytes(CHECKSUM_BYTES, "big") != payload[:CHECKSUM_BYTES]:
+    if not decompressor.eof or _compute_checksum(content) != payload[:CHECKSUM_BYTES]:
         raise damaged
     text = content.decode("utf-8", "replace")
     return resolve_scenario(parse_scenario(text, SHARE_STRING_LABEL, is_saved=True), SHARE_STRING_LABEL, text)

@@ -31,7 +31,7 @@ def iter_durations_until_settled(session: Simulation) -> Iterator[int]:
 
 def find_faults_end_ns(interventions: Iterable[Intervention]) -> int:
     """Return the time by which all interventions are applied and the temporary ones are over (0 if there are none)."""
-    return max((each.at + measure_action_ns(each.to_event_body()) for each in interventions), default=0)
+    return max((action.at + measure_action_ns(action.to_event_body()) for action in interventions), default=0)
 
 
 def is_settled(session: Simulation) -> bool:

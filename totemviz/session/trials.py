@@ -1,4 +1,8 @@
-"""Trials, which are simulations that run only for their result. Repeated runs and dials consist of them."""
+"""Trials, which are simulations that run only for their result.
+
+They are used to repeat a scenario with other seeds, and to compare the values of a setting. Each *repetition* also
+shifts the faults within the 10-second cycle of the HA daemons (an *HA round*), because the result can depend on that.
+"""
 
 from __future__ import annotations
 
@@ -27,6 +31,9 @@ CHUNK_EVENTS = 250
 
 The number is small to keep the interface responsive, because a trial also has to analyze its events.
 """
+
+_SEED_LIMIT = 2**63
+"""Seeds must fit into a TOML integer."""
 
 SHIFT_STEP_MS = 6181
 """An HA round divided by the golden ratio. Its multiples cover the round evenly, however many runs there are."""
@@ -59,7 +66,7 @@ def get_shift_ns(repetition: int) -> int:
 def vary_scenario(scenario: Scenario, repetition: int) -> Scenario:
     """Return a scenario with the seed and the timing of one of its repetitions. Repetition 0 changes neither."""
     shifted = shift_interventions(scenario, get_shift_ns(repetition))
-    return replace(shifted, seed=(scenario.seed + repetition) % 2**63)
+    return replace(shifted, seed=(scenario.seed + repetition) % _SEED_LIMIT)
 
 
 def shift_interventions(scenario: Scenario, shift_ns: int) -> Scenario:
@@ -84,20 +91,25 @@ def run_trial_job(trial: Trial[T]) -> Job[T]:
     Raises:
         SimulationLimitError: The run has too many events.
     """
-    # The previous cluster is full of reference cycles. A full collection would hold up the user interface.
+    # Free the previous trial's cluster, which has reference cycles. A full collection would block the user interface.
     gc.collect(generation=1)
     scenario, conf = resolve_scenario(parse_scenario(trial.scenario_text, "scenario"), "scenario")
     scenario = vary_scenario(scenario, trial.repetition)
     session = Simulation(scenario, conf, CompressedTimeline(max_bytes_in_memory=MIB))
     world = session.world
     faults_end_ns = find_faults_end_ns(scenario.interventions)
+
+    def estimate_progress() -> float:
+        expected_end_ns = max(faults_end_ns, world.now_ns) + SETTLING_CHECK_NS
+        return world.now_ns / expected_end_ns
+
     try:
         for duration_ns in iter_durations_until_settled(session):
             for _ in run_world_job(world, world.now_ns + duration_ns, CHUNK_EVENTS):
                 _read_new_events(session, trial.max_events)
-                yield world.now_ns / (max(faults_end_ns, world.now_ns) + SETTLING_CHECK_NS)
+                yield estimate_progress()
             _read_new_events(session, trial.max_events)
-            yield world.now_ns / (max(faults_end_ns, world.now_ns) + SETTLING_CHECK_NS)
+            yield estimate_progress()
             if trial.can_stop is not None and trial.can_stop(session):
                 break
         return trial.measure(session)
@@ -139,5 +151,5 @@ def run_trials(trials: Sequence[Trial[T]]) -> Generator[T, None, None]:
 
 def run_trial(trial: Trial[T]) -> T:
     """Simulate a trial in this process, and return its result. See `run_trial_job` for the possible exceptions."""
-    gc.collect()  # The cluster of a long run has reached the oldest generation.
+    gc.collect()  # After a long trial, only a full collection frees its cluster.
     return run_job(run_trial_job(trial))

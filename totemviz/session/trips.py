@@ -1,4 +1,4 @@
-"""Tracks the time and the token laps that pass between steps, for display in the headline."""
+"""Tracks the time and the token laps that pass between steps, so that the description of a step can mention them."""
 
 from __future__ import annotations
 
@@ -46,10 +46,10 @@ class Trips:
         self._visits[nodeid] += 1
 
     def finish(self, moment: Moment, layers: frozenset[Layer]) -> None:
-        """Record the completed trip to the step at `moment`. Trips are stored separately for each set of layers."""
+        """Record the completed trip to the step at `moment`. The steps depend on the visible `layers`."""
         self._interrupted_at = None
         if moment.time_ns > self._start_ns:
-            laps = max(self._visits.values(), default=1) - 1
+            laps = max(self._visits.values(), default=1) - 1  # A lap lies between two visits at the same node.
             self._finished[moment, layers] = _Trip(moment.time_ns - self._start_ns, laps)
 
     def annotate(self, step: Step, layers: frozenset[Layer]) -> Step:
@@ -57,5 +57,5 @@ class Trips:
         trip = self._finished.get((step.moment, layers))
         if trip is None:
             return step
-        laps = trip.laps if Layer.STAGES in layers else 0
+        laps = trip.laps if Layer.STAGES in layers else 0  # Laps matter only if the token visits are shown in detail.
         return replace(step, waited_ns=trip.duration_ns, skipped_laps=laps)

@@ -1,4 +1,8 @@
-"""Clauses and sentences about groups of spans, from which the headline and the summary are built."""
+"""Clauses and sentences about the states of the cluster, such as `pmxcfs on C was blocked for 20 s`.
+
+A *span* is a period in which a part of the cluster is in one state. Its `row` is the entry of that state in
+`events/states.toml`, which has the templates (*wordings*) for the text.
+"""
 
 from __future__ import annotations
 
@@ -52,13 +56,15 @@ class Phraser:
         """
         row = group[0].row
         ongoing = [span for span in group if not (self.is_retrospective or span.has_ended(self.now_ns))]
-        is_present = {span.key for span in ongoing} == {span.key for span in group}
+        is_ongoing_for_all = {span.key for span in ongoing} == {span.key for span in group}
         notes = ["more than once"] if is_repeated else []
-        if ongoing and not is_present and row.past != row.text:
-            notes.append(f"ongoing for {self.fill('{who}', ongoing) or self.fill('{name}', ongoing)}")
+        has_past_tense = row.past != row.text
+        if ongoing and not is_ongoing_for_all and has_past_tense:
+            subjects = self.fill("{who}", ongoing) or self.fill("{name}", ongoing)
+            notes.append(f"ongoing for {subjects}")
         if note:
             notes.append(note)
-        if not is_present:
+        if not is_ongoing_for_all:
             return self.describe_past(group, *notes)
         is_universal = row.text_for_all and self._is_whole_cluster(collect_nodes(group))
         return self._fill_clause(row.text_for_all if is_universal else row.text, ongoing, *notes)
@@ -107,12 +113,12 @@ class Phraser:
 
     def has_known_end(self, span: Span) -> bool:
         """Return whether the condition that a span describes is known to have ended with the span."""
-        if (span.status.part, span.next_state) == (Part.KNET, State.INACTIVE):
+        if span.status.part is Part.KNET and span.next_state is State.INACTIVE:
             return False  # The node has only stopped monitoring its links.
         # A node that was separated and then counts as removed is still apart from the others.
         # Likewise, a link can still be down after a connection has been lost.
-        open_ends = (None, State.UNKNOWN, State.REMOVED, State.KNET_DOWN, span.state)
-        return span.has_ended(self.now_ns) and span.next_state not in open_ends
+        inconclusive_states = (None, State.UNKNOWN, State.REMOVED, State.KNET_DOWN, span.state)
+        return span.has_ended(self.now_ns) and span.next_state not in inconclusive_states
 
     def name_nodes(self, nodeids: Collection[int]) -> str:
         """Return the words for some nodes, such as `pve1 and pve2`."""

@@ -1,6 +1,7 @@
 """The description, style, and importance of each type of event.
 
 Most descriptions are templates in `event_text.toml`. The more complex ones are functions in this module.
+A *milestone* is an event that stays visible when a chain of causes is shortened.
 `describe_event` explains a single event, whereas `totemviz.model.steps.situation` explains the whole cluster.
 
 The descriptions follow the source code rather than popular articles. For example, aru means that every corosync has
@@ -81,12 +82,12 @@ def describe_event(event: ev.Event, state: ClusterState, timeline: Timeline | No
         text = describe(event.body, node, state)
     else:
         text = ENGINE.describe(
-            _get_table(event)["template"],
+            _get_template_entry(event)["template"],
             event.body,
             cluster=state,
             node=node,
             packet=_name_packet(event.body, state, timeline),
-            is_current=_get_current_node(event.body, state) is not None,
+            is_current=_get_node_after_event(event.body, state) is not None,
             is_inferred=event.inferred,
             is_duplicate=timeline is not None and _brings_duplicate_token(event, timeline),
         )
@@ -97,10 +98,11 @@ def _brings_duplicate_token(arrival: ev.Event, timeline: Timeline) -> bool:
     """Return whether a node ignores the packet that it has just received, because it is a duplicate token."""
     if not isinstance(arrival.body, ev.DatagramReceived):
         return False
-    return arrival.id + 1 < len(timeline) and is_duplicate_token(timeline[arrival.id + 1].body)
+    reaction_id = arrival.id + 1
+    return reaction_id < len(timeline) and is_duplicate_token(timeline[reaction_id].body)
 
 
-def _get_current_node(body: ev.Body, state: ClusterState) -> NodeSnapshot | None:
+def _get_node_after_event(body: ev.Body, state: ClusterState) -> NodeSnapshot | None:
     """Return the node on which an event happened, or None unless `state` is the state just after that event."""
     event = state.last_event
     return state.nodes.get(event.node) if event is not None and event.body is body else None
@@ -110,9 +112,10 @@ def _name_packet(body: ev.Body, state: ClusterState, timeline: Timeline | None) 
     """Return a noun phrase for the packet that an event received, lost, or queued, or "" for any other event."""
     if not isinstance(body, ev.DatagramReceived | ev.DatagramDropped | ev.DatagramQueued):
         return ""
-    sent = timeline[body.sent].body if timeline is not None and 0 <= body.sent < len(timeline) else None
-    if body.kind == "mcast" and isinstance(sent, ev.DatagramSent):
-        return describe_message(state.deliveries.read_packet(sent.data))
+    if body.kind == "mcast" and timeline is not None and body.sent in range(len(timeline)):
+        sent = timeline[body.sent].body
+        if isinstance(sent, ev.DatagramSent):
+            return describe_message(state.deliveries.read_packet(sent.data))
     return _name_packet_type(body.kind)
 
 
@@ -133,18 +136,18 @@ def is_milestone(event: ev.Event) -> bool:
     """Return whether an event is important enough to stay visible when a chain of causes is shortened."""
     if test := _MILESTONE_TESTS.get(type(event.body)):
         return test(event.body)
-    return bool(_get_table(event).get("milestone"))
+    return bool(_get_template_entry(event).get("milestone"))
 
 
 def get_event_style(event: ev.Event) -> EventStyle:
     """Return the style in which the event list draws an event."""
     if choose_tone := _TONE_CHOICES.get(type(event.body)):
         return EventStyle(choose_tone(event.body))
-    row = _get_table(event)
-    return EventStyle(row.get("style", "text"), row.get("is_token", False))
+    entry = _get_template_entry(event)
+    return EventStyle(entry.get("style", "text"), entry.get("is_token", False))
 
 
-def _get_table(event: ev.Event) -> dict[str, Any]:
+def _get_template_entry(event: ev.Event) -> dict[str, Any]:
     return load_templates().get(ev.get_event_kind(event.body), {})
 
 
@@ -152,16 +155,22 @@ def _describe_status(body: Status, node: str, state: ClusterState) -> str:
     subject = body.name or load_table().parts[body.part].title
     if body.part is Part.GUEST:
         subject = formatting.format_guest(subject)
-    if node != formatting.format_node(state, ev.WORLD):
+    if not _is_whole_cluster(node, state):
         subject += f" on {node}"
-    plain_labels = filter(None, (fill(label, {}) for label in get_row(body.state).labels))
-    return f"status of {subject}: {next(plain_labels, body.state.replace('_', ' '))}"
+    labels = (fill(label, {}) for label in get_row(body.state).labels)  # A label that needs a value becomes "".
+    label = next(filter(None, labels), body.state.replace("_", " "))
+    return f"status of {subject}: {label}"
+
+
+def _is_whole_cluster(node: str, state: ClusterState) -> bool:
+    """Return whether `node` is the label for an event that doesn't belong to any node."""
+    return node == formatting.format_node(state, ev.WORLD)
 
 
 def _describe_timeouts_changed(body: ev.TimeoutsChanged, node: str, state: ClusterState) -> str:
     if not body.timeouts_ms:
         return "the timeouts are no longer known, because a reload can change them"
-    where = "all nodes" if node == formatting.format_node(state, ev.WORLD) else node
+    where = "all nodes" if _is_whole_cluster(node, state) else node
     values = f"token {body.timeouts_ms.get('token', 0)} ms, consensus {body.timeouts_ms.get('consensus', 0)} ms"
     return f"the timeouts on {where} are now {values}"
 
@@ -185,15 +194,16 @@ def _describe_datagram_sent(body: ev.DatagramSent, node: str, state: ClusterStat
 
 def _describe_multicast_sent(data: bytes, node: str, target: str, state: ClusterState) -> str:
     contents = state.deliveries.read_packet(data)
-    if (old := extract_recovered_message(data)) is not None:
-        resent = f"{node} resends message {old.seq} of the old membership {old.ring_id} to {target}"
+    if (recovered := extract_recovered_message(data)) is not None:
+        resent = f"{node} resends message {recovered.seq} of the old membership {recovered.ring_id} to {target}"
         return f"{resent}: {describe_message(contents)}"
     if has_purpose(contents, Purpose.FILE_CHANGE) and (change := extract_file_change(data)):
         return f"{node} sends a change to {target}: {_describe_file_change(change)}"
+    # The update without a path is for the root entry, which holds only the version.
     if updates := [content.path or "the version" for content in contents if content.purpose is Purpose.SYNC_UPDATE]:
         count = format_count(len(updates), "update")
         return f"{node} is the leader, and sends {count} to {target}: {join_with_and(updates)}"
-    if versions := [content.version for content in contents if content.version >= 0]:
+    if versions := [content.version for content in contents if content.version != ev.UNKNOWN]:
         return f"{node} sends the index of its /etc/pve to {target}: version {versions[0]}"
     return f"{node} sends {describe_message(contents)} to {target}"
 
@@ -234,8 +244,9 @@ def _describe_write_finished(body: ev.WriteFinished, node: str, state: ClusterSt
 
 def _explain_write_error(body: ev.WriteFinished, node: str, state: ClusterState) -> str:
     """Return a suffix that explains why a write to /etc/pve has failed, or "" if `state` doesn't show that."""
-    current = _get_current_node(body, state)
-    if body.result == -Errno.EACCES and current is not None and current.quorate is False:
+    writer = _get_node_after_event(body, state)
+    is_known_inquorate = writer is not None and writer.quorate is False
+    if body.result == -Errno.EACCES and is_known_inquorate:
         return f", because {node} has no quorum and /etc/pve is read-only"
     if body.result in (-Errno.ENOTCONN, -Errno.ECONNABORTED):
         return ", because pmxcfs isn't running"
@@ -262,7 +273,8 @@ def _describe_retransmit_checked(body: totem.RetransmitChecked, node: str, state
 def _describe_membership_installed(body: totem.MembershipInstalled, node: str, state: ClusterState) -> str:
     if body.is_preexisting:
         return f"{node} is already in membership {body.ring_id} with {formatting.format_nodes(state, body.members)}"
-    text = f"{node} installs membership {body.ring_id}" if body.ring_id.seq else f"{node} installs a membership"
+    is_ring_known = body.ring_id.seq != 0
+    text = f"{node} installs membership {body.ring_id}" if is_ring_known else f"{node} installs a membership"
     joined = set(body.joined)
     if len(body.members) == 1:
         text += " alone"

@@ -17,10 +17,15 @@ from totemviz.model.state.node import NodeSnapshot
 from totemviz.protocols.corosync.effects import QuorumChanged
 from totemviz.protocols.pmxcfs.linux_errno import get_errno_name, strerror
 from totemviz.protocols.totem.config import ProtocolRule
+from totemviz.units import SECOND
 
 ALL_NODES = 0
 MAX_LISTED_NODES = 5
 """Maximum number of nodes that are listed individually. Longer lists use ranges."""
+
+_MIN_RANGE_LENGTH = 3
+_MAX_LABEL_DIGITS = 20
+"""The number of digits to read from a node's name. Names are untrusted, and `int` rejects very long numbers."""
 
 MAX_UNSHORTENED_SEQ = 999
 
@@ -54,9 +59,10 @@ def format_wall_time(state: ClusterState, time_ns: int) -> str:
 
 def format_clock(state: ClusterState, time_ns: int) -> str:
     """Format a time as the clock on the screen does, but to a tenth of a second, as in `13.0 s` or `03:04:05.6`."""
-    if state.epoch_ns:
-        return format_wall_time(state, time_ns)[:-2]
-    return f"{time_ns / 1e9:.1f} s"
+    if state.epoch_ns:  # Only a run with a known start date has times of day.
+        time_of_day, milliseconds = format_wall_time(state, time_ns).split(".")
+        return f"{time_of_day}.{milliseconds[0]}"
+    return f"{time_ns / SECOND:.1f} s"
 
 
 def format_node(state: ClusterState, nodeid: int) -> str:
@@ -103,7 +109,7 @@ def list_node_labels(state: ClusterState, nodeids: Collection[int]) -> list[str]
     labels = (format_node(state, nodeid) for nodeid in sorted(nodeids))
     merged = []
     for run in split_series(labels, lambda run, label: label == _find_next_label(run[-1])):
-        if len(run) < 3:
+        if len(run) < _MIN_RANGE_LENGTH:
             merged += run
         else:
             merged.append(f"{run[0]}–{run[-1]}")
@@ -114,8 +120,10 @@ def _find_next_label(label: str) -> str:
     """Return the label that follows in a range, such as `D` after `C`, or `pve10` after `pve09`."""
     stem = label.rstrip("0123456789")
     if digits := label[len(stem) :]:
-        return f"{stem}{int(digits[:20]) + 1:0{len(digits)}}"
-    return chr(ord(label) + 1) if len(label) == 1 and label.isascii() else ""
+        next_number = int(digits[:_MAX_LABEL_DIGITS]) + 1
+        return stem + str(next_number).zfill(len(digits))
+    is_letter = len(label) == 1 and label.isascii()
+    return chr(ord(label) + 1) if is_letter else ""
 
 
 def name_nodes(names: Collection[str]) -> str:
@@ -209,8 +217,10 @@ def add_notes(clause: str, notes: Sequence[str]) -> str:
     """Append parenthesized notes to a clause. If the clause already ends in parentheses, add the notes inside them."""
     if not notes:
         return clause
-    opening = f"{clause.removesuffix(')')}; " if clause.endswith(")") else f"{clause} ("
-    return f"{opening}{', '.join(notes)})"
+    text = ", ".join(notes)
+    if clause.endswith(")"):
+        return f"{clause.removesuffix(')')}; {text})"
+    return f"{clause} ({text})"
 
 
 def format_sentence(text: str, names: Collection[str] = ()) -> str:

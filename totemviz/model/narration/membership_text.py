@@ -31,7 +31,9 @@ _GATHER_CLAUSES: dict[int, str] = {
 def describe_membership_step(state: ClusterState, nodeid: int) -> list[str]:
     """Describe the phase of a membership change that a node has just entered, with the main sentence first."""
     node = state.nodes[nodeid]
-    offline = [each for each in node.ring_members if state.is_simulated and state.nodes[each].is_powered_off]
+    offline = []
+    if state.is_simulated:
+        offline = [member for member in node.ring_members if state.nodes[member].is_powered_off]
     if offline and node.state != MembershipState.GATHER:
         return _describe_phase_with_offline_members(state, node, sorted(offline))
     match node.state:
@@ -65,11 +67,13 @@ def _describe_phase_with_offline_members(state: ClusterState, node: NodeSnapshot
 
 def _explain_gather(state: ClusterState, node: NodeSnapshot) -> str:
     name = format_node(state, node.info.nodeid)
-    excluded = sorted(node.added_to_sets.intersection(node.failed) - {node.info.nodeid})
+    newly_failed = node.added_to_sets.intersection(node.failed)
+    excluded = sorted(newly_failed - {node.info.nodeid})
     if excluded and node.gather_reason == GatherReason.CONSENSUS_TIMEOUT:
         return f"the consensus timeout expired, so {name} excludes {format_nodes(state, excluded)}"
     if excluded:
         return f"{name} now excludes {format_nodes(state, excluded)} from the next membership"
+    # If only one node was added to the proc set, that node must have sent the message.
     sender = format_nodes(state, node.added_to_sets) if len(node.added_to_sets) == 1 else "a node"
     clause = _GATHER_CLAUSES.get(node.gather_reason, "{node} starts to form a new membership")
     return clause.format(node=name, sender=sender)

@@ -1,4 +1,8 @@
-"""Names for multicast messages, which say what each message is for."""
+"""Names for multicast messages, which say what each message is for.
+
+One multicast can carry several *contents*, each of which is one message of a daemon. The *watched line* is the line of
+a file in /etc/pve that the screen shows on each node.
+"""
 
 from __future__ import annotations
 
@@ -26,9 +30,11 @@ def label_message(state: ClusterState, contents: Sequence[MessageContent]) -> tu
     Examples are `memory: 4096`, `clear 100.conf`, and `HA lock`. A label can contain untrusted text.
     """
     content = select_main_content(contents)
-    if content.version >= 0:
+    is_file_index = content.version >= 0
+    if is_file_index:
         return f"file index: version {content.version}", f"version {content.version}"
-    if names := [each.path for each in contents if each.purpose is Purpose.SYNC_UPDATE and each.path]:
+    updates = (item for item in contents if item.purpose is Purpose.SYNC_UPDATE)
+    if names := [update.path for update in updates if update.path]:
         return f"update: {', '.join(names)}", PURPOSE_LABELS[Purpose.SYNC_UPDATE].label
     if content.purpose is not Purpose.FILE_CHANGE:
         return (PURPOSE_LABELS[content.purpose].label,)
@@ -62,4 +68,5 @@ def describe_message(contents: Sequence[MessageContent]) -> str:
         phrase = f"a change to the temporary file for {name}" if content.is_temporary else f"a change to {name}"
     else:
         phrase = PURPOSE_LABELS[content.purpose].phrase
-    return phrase if content.is_complete and content.purpose is not Purpose.FRAGMENT else f"part of {phrase}"
+    is_partial = not content.is_complete or content.purpose is Purpose.FRAGMENT
+    return f"part of {phrase}" if is_partial else phrase

@@ -1,4 +1,8 @@
-"""The sentences about what is wrong now: the worst state, its cause, a running timer, and one more state."""
+"""The sentences about what is wrong now: the worst state, its cause, a running timer, and one more state.
+
+A problem is a *span*, which is a period in which a part of the cluster is in one state. A *group* is a list of problems
+with the same state, and the *roots* of a problem are its root causes.
+"""
 
 from __future__ import annotations
 
@@ -20,24 +24,32 @@ def describe_problems(log: SpanLog, problems: Sequence[Span], phraser: Phraser) 
         text += " because " if has_single_fault(log, problems) else ", probably because "
         text += " and ".join(causes)
         roots = collect_roots(worst)
-        others = [group for group in others if collect_roots(group) - roots or not log.is_origin(group[0])]
+
+        def is_named_cause(group: list[Span]) -> bool:
+            return collect_roots(group) <= roots and log.is_origin(group[0])
+
+        others = [group for group in others if not is_named_cause(group)]
     return [phraser.to_sentence(text), *_list_details(worst, others, phraser)]
 
 
 def _list_details(worst: list[Span], others: list[list[Span]], phraser: Phraser) -> list[str]:
     """Return the sentences that follow the first one. They describe one running timer or explain a state."""
     roots = collect_roots(worst)
-    waits = [group for group in others if group[0].status.part is Part.CLIENT or group[0].state is State.GUEST_FROZEN]
-    unrelated = [group for group in others if collect_roots(group) - roots]
+    waits = [group for group in others if _makes_user_wait(group[0])]
+    unrelated = [group for group in others if not collect_roots(group) <= roots]
     faults = [group for group in others if group[0].row.severity is Severity.FAULT]
     candidates = waits or unrelated or faults
-    second = [phraser.to_sentence(phraser.describe_fully(candidates[0]))] if candidates else []
+    second_problem = [phraser.to_sentence(phraser.describe_fully(candidates[0]))] if candidates else []
     if timer := phraser.describe_timer(worst):
-        return [timer, *second]
+        return [timer, *second_problem]
     if waits:
         worst_wait = waits[0]
-        return [*second, worst_wait[0].row.meaning]
+        return [*second_problem, worst_wait[0].row.meaning]
     for group in others:
         if timer := phraser.describe_timer(group):
             return [phraser.to_sentence(phraser.describe_fully(group)), timer]
-    return [*second, worst[0].row.meaning]
+    return [*second_problem, worst[0].row.meaning]
+
+
+def _makes_user_wait(problem: Span) -> bool:
+    return problem.status.part is Part.CLIENT or problem.state is State.GUEST_FROZEN

@@ -1,4 +1,4 @@
-"""Describes how close a recorded ring came to a token timeout."""
+"""Describes how close a recorded ring came to a token timeout. A *stall* is a time in which the token didn't move."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ def describe_longest_stall(state: ClusterState) -> str:
     stall_ms = round(state.longest_stall_ns / MS)  # Corosync states its timeouts in milliseconds too.
     stall = f"The longest stall that the ring survived lasted {stall_ms} ms (inferred)"
     timeout_ms = state.get_timeout_ms(WORLD, "token")
-    if timeout_ms <= stall_ms:
+    if timeout_ms <= stall_ms:  # This includes an unknown timeout, which is 0.
         return f"{stall}."
     return f"{stall}, which is {timeout_ms - stall_ms} ms less than the token timeout of {timeout_ms} ms."
 

@@ -54,11 +54,11 @@ def render_pvecm_status(node: NodeSnapshot, quorum: QuorumChanged | None, tree: 
         tree: The node's /etc/pve, or None if pmxcfs isn't running.
         now_s: The Unix time on the node's clock.
     """
+    if tree is None:
+        return PMXCFS_DOWN_ERROR
     try:
-        conf = parse(tree["corosync.conf"].data.decode(), "corosync.conf") if tree is not None else None
+        conf = parse(tree["corosync.conf"].data.decode(), "corosync.conf")
     except (ConfError, KeyError, UnicodeDecodeError):
-        conf = None
-    if conf is None:
         return PMXCFS_DOWN_ERROR
     cluster_section = _PVECM_TEMPLATES["cluster"].format(conf=conf, secure="on" if conf.encrypted else "off")
     if not node.corosync_alive or quorum is None:
@@ -117,9 +117,10 @@ def _describe_lrm(name: str, lrm: file_formats.LrmStatus, status: file_formats.M
     if not lrm.timestamp:
         return "unable to read lrm status"
     state = _describe_status_age(now_s, lrm.timestamp)
-    if lrm.mode != "active" and (state == "active" or lrm.mode == "maintenance"):
+    is_up_to_date = state == "active"
+    if lrm.mode == "maintenance" or (is_up_to_date and lrm.mode != "active"):
         state = f"{lrm.mode} mode"
-    elif state == "active":
+    elif is_up_to_date:
         services = [service for service in status.service_status.values() if name in (service.node, service.target)]
         is_idle = all(service.state in _INACTIVE_SERVICE_STATES for service in services)
         state = "idle" if lrm.state == "wait_for_agent_lock" and is_idle else lrm.state

@@ -1,4 +1,8 @@
-"""Fills in the text templates ("wordings") in `events/states.toml`."""
+"""Fills in the text templates ("wordings") in `events/states.toml`.
+
+The values come from *spans*. A span is a period in which a part of the cluster is in one state, and its *peers* are the
+other nodes that the state concerns. The top of `states.toml` explains the placeholders.
+"""
 
 from __future__ import annotations
 
@@ -32,7 +36,7 @@ def fill_wording(
     nodes = sorted(collect_nodes(spans) - {WORLD})
     peers = sorted({peer for span in spans for peer in span.status.peers})
     next_peers = sorted({peer for span in spans for peer in span.next_peers})
-    names = sorted(set(map(_format_name, spans)))
+    names = sorted(set(map(_format_subject, spans)))
     details = {span.status.detail for span in spans}
     next_details = {span.next_detail for span in spans}
     durations_ns = [span.get_duration_ns(now_ns) for span in spans]
@@ -42,9 +46,9 @@ def fill_wording(
         "next_peers": lambda: format_nodes(next_peers) if next_peers else "",
         "others": lambda: _format_others(spans, format_nodes),
         "links": lambda: _format_links(spans, format_nodes),
-        "name": lambda: f"{len(names)} guests" if len(names) > MAX_NAMED_GUESTS and not nodes else join_with_and(names),
-        "detail": lambda: min(details) if len(details) == 1 else "",
-        "next_detail": lambda: min(next_details) if len(next_details) == 1 else "",
+        "name": lambda: _format_names(names, are_guests=not nodes),
+        "detail": lambda: _get_common_detail(details),
+        "next_detail": lambda: _get_common_detail(next_details),
         "left": lambda: format_time_left(spans, now_ns),
         "duration": lambda: _format_range(durations_ns),
         "minimum": lambda: _format_range([min(durations_ns)]),
@@ -70,11 +74,22 @@ def format_time_left(spans: Sequence[Span], now_ns: int) -> str:
     return format_countdown(min(times_left_ns)) if times_left_ns else ""
 
 
+def _format_names(names: Sequence[str], *, are_guests: bool) -> str:
+    if are_guests and len(names) > MAX_NAMED_GUESTS:
+        return f"{len(names)} guests"
+    return join_with_and(names)
+
+
+def _get_common_detail(details: set[str]) -> str:
+    return next(iter(details)) if len(details) == 1 else ""
+
+
 def _format_others(spans: Sequence[Span], format_nodes: NodeFormatter) -> str:
     peer_groups = {span.status.peers for span in spans}
     if len(peer_groups) == 1 and spans[0].status.peers:
         return format_nodes(sorted(spans[0].status.peers))
-    return "each other" if peer_groups == {(span.node,) for span in spans} else "other nodes"
+    is_mutual = peer_groups == {(span.node,) for span in spans}
+    return "each other" if is_mutual else "other nodes"
 
 
 def _format_links(spans: Sequence[Span], format_nodes: NodeFormatter) -> str:
@@ -83,8 +98,10 @@ def _format_links(spans: Sequence[Span], format_nodes: NodeFormatter) -> str:
     if not links:
         return ""
     ends = frozenset.union(*links)
-    if links == set(map(frozenset, combinations(ends, 2))):
+    is_full_mesh = links == set(map(frozenset, combinations(ends, 2)))
+    if is_full_mesh:
         return f"between {format_nodes(sorted(ends))}"
+    # Check whether the links are exactly those between two groups. The near side contains the lowest node ID.
     far_side = [end for end in sorted(ends) if {min(ends), end} in links]
     near_side = sorted(ends.difference(far_side))
     if links == set(map(frozenset, product(near_side, far_side))):
@@ -93,7 +110,7 @@ def _format_links(spans: Sequence[Span], format_nodes: NodeFormatter) -> str:
     return "between some nodes"
 
 
-def _format_name(span: Span) -> str:
+def _format_subject(span: Span) -> str:
     return format_guest(span.status.name) if span.node == WORLD else span.status.name
 
 

@@ -1,4 +1,4 @@
-"""Render the Jinja2 templates that describe events.
+"""Renders the Jinja2 templates that describe events.
 
 The templates are in `event_text.toml`. Each one renders to a single line. A line break in a template counts as one
 space, and Jinja2's `{%-` and `-%}` remove that space.
@@ -50,7 +50,9 @@ def load_templates() -> dict[str, dict[str, Any]]:
 
 
 def _format_endpoint(cluster: ClusterState, nodeid: int | str) -> str:
-    return formatting.format_node(cluster, nodeid) if nodeid and isinstance(nodeid, int) else "the QDevice"
+    if isinstance(nodeid, str) or not nodeid:  # The QDevice is either named or has the node ID 0.
+        return "the QDevice"
+    return formatting.format_node(cluster, nodeid)
 
 
 def _count(items: int | Sized) -> int:

@@ -1,5 +1,8 @@
 """The sentences about the token: where it is, and what a node did in each of the four stages of a visit.
 
+In a visit, a node receives the token, handles retransmit requests, sends new messages, and passes the token on. The
+token's *aru* (all received up to) is the sequence number up to which no node is known to lack a message.
+
 Each function returns the main sentence first. That sentence makes sense alone, and usually fits into 76 columns.
 """
 
@@ -28,7 +31,7 @@ def describe_visit(state: ClusterState, *, names_stage: bool, explains_aru: bool
         explains_copies: Whether to explain why the node keeps or discards its copy of a lost message.
     """
     visit = state.visit
-    if explains_copies and visit and visit.checked is None:  # The node decides in stage 1.
+    if explains_copies and visit and visit.checked is None:  # The node decides as soon as the token arrives.
         decision = describe_copy_decision(state, visit.node)
         if decision:
             return decision
@@ -98,12 +101,13 @@ def _describe_retransmit_check(state: ClusterState, nodeid: int, check: totem.Re
 def _describe_multicast(state: ClusterState, visit: TokenVisit, multicast: totem.MessagesMulticast) -> list[str]:
     node = format_node(state, visit.node)
     # The send queue counts whole messages, as the picture does. `multicast.queued` counts their fragments.
-    waiting = describe_full_window(state, state.nodes[visit.node].queue if multicast.queued > 0 else 0)
+    is_window_full = multicast.queued > 0
+    waiting = describe_full_window(state, state.nodes[visit.node].queue) if is_window_full else []
     if multicast.count:
         sent = f"{node} multicasts {name_messages(multicast.seqs)} to all {name_peer(state, visit.node)}s."
         details = waiting or describe_contents(state, visit.node, multicast.seqs)
         return [sent, *details]
-    if multicast.queued > 0:
+    if is_window_full:
         blocked = f"{node} can't send, because the flow control window is full."
         return [blocked, *waiting]
     if visit.sent_count:
@@ -143,7 +147,8 @@ def _describe_pass(state: ClusterState, visit: TokenVisit, passed: totem.TokenPa
 def _explain_aru(state: ClusterState, visit: TokenVisit, passed: totem.TokenPassed) -> list[str]:
     """Explain why a visit has raised the token's aru, lowered it, or left it low."""
     aru = passed.aru
-    if aru == passed.seq > visit.received.seq:
+    has_sent = passed.seq > visit.received.seq
+    if has_sent and aru == passed.seq:
         return [f"The sender raises aru to {aru}. Any node that lacks message {aru} lowers it again."]
     is_held_back = aru < passed.seq and state.multicasts.get_aru(passed.aru_addr, visit.received.ring_id) == aru
     if not is_held_back:
@@ -161,7 +166,10 @@ def describe_copy_decision(state: ClusterState, nodeid: int) -> list[str]:
     """
     readings = state.nodes[nodeid].aru_readings
     message = find_missed_message(state, state.nodes[nodeid].members)
-    if readings is None or message is None or not readings.discarded_before < message.seq <= readings.latest:
+    if readings is None or message is None:
+        return []
+    is_up_for_decision = readings.discarded_before < message.seq <= readings.latest
+    if not is_up_for_decision:
         return []
     node = format_node(state, nodeid)
     is_second_reading = readings.previous >= message.seq

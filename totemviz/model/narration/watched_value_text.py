@@ -1,4 +1,4 @@
-"""The text for the values of the watched line, and the sentence that says which nodes have which value."""
+"""The text for the *watched line*, which is the line of a file in /etc/pve that the screen shows on each node."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ def format_value(value: WatchedValue) -> str:
 
 
 def list_absence_wordings(line: WatchedLine, presence: Presence) -> tuple[str, ...]:
-    """Return the wordings for a file that is missing, is empty, or is a directory."""
+    """Return the wordings for a file that is missing, is empty, or is a directory, from longest to shortest."""
     if presence is Presence.NO_FILE:  # Without the name, the previously watched file would seem to have been deleted.
         return f"no {line.file_name}", "no such file", "no file"
     if presence is Presence.DIRECTORY:
@@ -35,7 +35,7 @@ def list_absence_wordings(line: WatchedLine, presence: Presence) -> tuple[str, .
 def describe_watched_values(state: ClusterState) -> list[str]:
     """Return a sentence such as "A and C have memory: 4096, but B has memory: 8192," unless no node has the line."""
     holders = group_by(sorted(state.nodes), lambda nodeid: format_value(read_watched_value(state, nodeid)))
-    holders.pop("", None)
+    holders.pop("", None)  # These nodes have no known value.
     clauses = [
         f"{format_nodes(state, nodeids)} {pluralize(nodeids, 'has', 'have')} {text}"
         for text, nodeids in holders.items()

@@ -1,4 +1,7 @@
-"""What became of the writes of an experiment. The outcomes on the screen and in the shell share these clauses."""
+"""Describes what became of the writes in an *experiment*, which lasts from an action until it has had all its effects.
+
+The outcomes on the screen and in the shell share these clauses.
+"""
 
 from __future__ import annotations
 
@@ -26,16 +29,19 @@ def describe_slowdown(experiment: Experiment, periods: Iterable[Span]) -> str:
     """
     usual_ns = experiment.usual_write_ns
     slowest_ns = experiment.slowest_write_ns
-    if experiment.is_brief or not usual_ns or slowest_ns <= SLOWDOWN_FACTOR * usual_ns:
+    is_much_slower = usual_ns > 0 and slowest_ns > SLOWDOWN_FACTOR * usual_ns
+    if experiment.is_brief or not is_much_slower:
         return ""
-    if any(is_serious(period) and period.row.tile for period in periods if period.id >= experiment.start_id):
+    # A state without a tile in the Timeline view is an injected fault rather than an effect.
+    effects = (period for period in periods if period.id >= experiment.start_id and period.row.tile)
+    if any(map(is_serious, effects)):
         return ""
     return f"writes to /etc/pve took up to {format_duration(slowest_ns)} instead of {format_duration(usual_ns)}"
 
 
 def describe_competing_writes(state: ClusterState, experiment: Experiment, phraser: Phraser) -> list[str]:
     """Return clauses about the first file that several nodes wrote during an experiment, and whose content remains."""
-    if ActionTopic.WRITE not in experiment.topics or state.missing_rules:  # Without a rule, the order might differ.
+    if ActionTopic.WRITE not in experiment.topics or state.missing_rules:  # A disabled rule can break the order.
         return []
     writes = (write for write in state.writes.values() if write.started_ns >= experiment.start_ns)
     successful = (write for write in writes if write.succeeded and write.operation == "write")
@@ -51,8 +57,8 @@ def _describe_winner(state: ClusterState, writes: Sequence[WriteProgress], phras
     change = last.find_final_change()
     if change is None or change.operation != "rename":  # A write in place can leave parts of the earlier content.
         return []
-    with_file = {nodeid for nodeid, replica in state.files.replicas.items() if last.path in replica.entries}
-    updated = sorted(with_file & change.applied.keys())
+    nodes_with_file = {nodeid for nodeid, replica in state.files.replicas.items() if last.path in replica.entries}
+    updated = sorted(nodes_with_file & change.applied.keys())
     holders = [nodeid for nodeid in updated if not is_overwritten(state, last, nodeid)]
     # Writes in different partitions have no agreed order.
     writers = sorted({write.node for write in writes if _was_delivered(write, last.node)})

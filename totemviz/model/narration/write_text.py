@@ -1,6 +1,6 @@
 """The sentences that follow a write to /etc/pve from the client to the disks.
 
-Each step has a main sentence that says what happened, and usually a second one that says why it matters.
+Each stage has a main sentence that says what happened, and usually a second one that says why it matters.
 """
 
 from __future__ import annotations
@@ -58,7 +58,8 @@ class _Step(NamedTuple):
         return self.node.info.nodeid == self.write.node
 
     @property
-    def age(self) -> str:
+    def elapsed(self) -> str:
+        """The formatted time since the write began."""
         return format_duration(self.state.time_ns - self.write.started_ns)
 
 
@@ -82,12 +83,14 @@ def _describe_call(step: _Step) -> list[str]:
 
 def _describe_queueing(step: _Step) -> list[str]:
     queued = f"pmxcfs on {step.node_label} hands the change to corosync through CPG."
-    # No earlier step has described the client's call.
-    if step.change.operation != step.write.operation and step.change is step.write.changes[0]:
-        queued = _describe_call(step)[0]
+    is_preparation = step.change.operation != step.write.operation and step.change is step.write.changes[0]
+    if is_preparation:  # No earlier step has described the client's call.
+        queued, _ = _describe_call(step)
     if step.node.state != OPERATIONAL:
         return [queued, "The change waits in the send queue for a new membership."]
-    if step.state.token.node == step.write.node and step.state.token.status in ("at", "held"):
+    token = step.state.token
+    has_token = token.node == step.write.node and token.status in ("at", "held")
+    if has_token:
         return [queued, f"{step.node_label}'s turn is over, so the change waits in the send queue for the next lap."]
     return [queued, "The change waits in the send queue for the token."]
 
@@ -114,8 +117,8 @@ def _describe_delivery(step: _Step) -> list[str]:
 
 
 def _describe_applying(step: _Step) -> list[str]:
-    result = step.change.result or 0
-    if result < 0:
+    result = step.change.result
+    if result is not None and result < 0:
         return [f"pmxcfs on {step.node_label} rejects message {step.change.seq}: {format_errno(result)}."]
     return [f"pmxcfs on {step.node_label} applies message {step.change.seq} to memdb, its database in RAM."]
 
@@ -144,16 +147,16 @@ def _describe_flush(step: _Step) -> list[str]:
     write = step.write
     is_complete = write.succeeded and step.change is write.changes[-1]
     if is_complete and is_safe_everywhere(step.state, step.change):
-        return [f"{_name_write(write)} is now safe on every node.", f"It took {step.age} to reach every disk."]
+        return [f"{_name_write(write)} is now safe on every node.", f"It took {step.elapsed} to reach every disk."]
     durable = f"Message {step.change.seq} is now durable on {format_nodes(step.state, sorted(step.change.durable))}."
     event = step.state.last_event
     if event is not None and isinstance(event.body, DiskWrittenBack):
-        return [durable, f"Linux flushed the page cache {step.age} after the client's first call."]
+        return [durable, f"Linux flushed the page cache {step.elapsed} after the client's first call."]
     return [durable, "fsync returned, so the change will survive a power failure."]
 
 
 def _describe_success(step: _Step) -> list[str]:
-    sentences = [f"The client on {step.node_label} gets its OK after {step.age}."]
+    sentences = [f"The client on {step.node_label} gets its OK after {step.elapsed}."]
     behind = [nodeid for nodeid in step.node.members if nodeid not in step.change.applied]
     if behind:
         sentences.append(f"pmxcfs doesn't wait for {format_nodes(step.state, behind)}.")
@@ -188,13 +191,14 @@ def describe_failed_write(state: ClusterState, write: WriteProgress) -> list[str
         return [failure, f"VMID {guest.vmid} is already in use on {format_host(state, guest.node)}."]
     if write.is_only_temporary:
         return [failure, f"The write reached only a temporary file, so it didn't change {basename(write.path)}."]
-    if any(change.seq >= 0 and change.result is None for change in write.list_effective_changes()):
+    sent_changes = (change for change in write.list_effective_changes() if change.seq >= 0)
+    if any(change.result is None for change in sent_changes):
         return [failure, "The change was sent, so it might survive."]
     return [failure]
 
 
 def describe_pending_write(state: ClusterState, write: WriteProgress) -> str:
-    """Return a sentence that says that a write is in progress. The trail shows its current stage."""
+    """Return a sentence that says that a write is in progress."""
     return f"{_name_write(write)} on {format_node(state, write.node)} hasn't returned yet."
 
 

@@ -1,7 +1,10 @@
-"""Decides which kinds of steps a picture has, given its layers.
+"""Decides where the cursor stops, given what is on the screen.
 
-The other modules of this package ask a `Focus` how to step. They test a layer only to learn whether one particular
-detail, such as the aru, is drawn.
+The cluster is drawn in one of two *pictures*. The ring picture shows the token and its messages. The *rack* shows the
+software stack of each node, with its writes and faults. A picture consists of *layers*, which a lesson can hide.
+
+Every picture stops at *cascade steps*, which show a fault and then each of its effects. Some pictures also stop at
+*stages*, which show how a token visit, a membership change, or a write proceeds.
 """
 
 from __future__ import annotations
@@ -9,12 +12,11 @@ from __future__ import annotations
 from dataclasses import dataclass
 from functools import cache
 
-from totemviz.events.actions import get_action_row
 from totemviz.events.events import WORLD
 from totemviz.events.state_table import ProtocolStage
 from totemviz.events.status import Part
 from totemviz.model.steps.layers import HA_LAYERS, VALUE_ONLY, Layer
-from totemviz.model.steps.step import Step, StepKind
+from totemviz.model.steps.step import Step, StepKind, is_normal_operation
 
 _BASIC_PARTS = (Part.HOST, Part.COROSYNC, Part.NETWORK, Part.KNET, Part.TOKEN, Part.MEMBERSHIP)
 """The parts that both the ring and the rack draw without any additional layer."""
@@ -36,9 +38,6 @@ _SLOW_LAYERS = HA_LAYERS | {Layer.QUORUM, Layer.MEMBERSHIP, Layer.FILE, Layer.PM
 class Focus:
     """What a picture draws, and where the cursor stops in it. Use `get_focus` to get an instance.
 
-    Every picture stops at cascade steps, which show a fault and its effects. Some pictures also stop at protocol
-    stages, which show how a token visit, a membership change, or a write proceeds.
-
     Attributes:
         layers: The visible layers.
         parts: The parts of the cluster whose states are drawn.
@@ -47,7 +46,7 @@ class Focus:
         follows_token: Whether the picture is about the token and its messages, as the ring picture is. A picture can't
             follow both writes and the token.
         stops_at_visits: Whether token visits can be steps. This can also be true if the picture follows writes.
-        stops_at_phases: Whether the phases of a membership change are steps.
+        stops_at_phases: Whether the phases of a membership change (gather, commit, and recovery) are steps.
     """
 
     layers: frozenset[Layer]
@@ -59,12 +58,12 @@ class Focus:
 
     @property
     def stops_at_stages(self) -> bool:
-        """Whether any protocol stages are steps."""
+        """Whether the cursor stops anywhere between two cascade steps."""
         return self.stops_at_visits or self.stops_at_phases or self.follows_writes
 
     @property
     def stops_at_whole_visits(self) -> bool:
-        """Whether a token visit with something to show has a step for each of its stages, even an uneventful one."""
+        """Whether all four stages of a token visit are steps if something happens in any of them."""
         return self.follows_token and Layer.STAGES in self.layers
 
     @property
@@ -74,7 +73,7 @@ class Focus:
 
     @property
     def is_detailed_rack(self) -> bool:
-        """Whether the picture has both writes and token visits, so that it must choose what to show at each step."""
+        """Whether the picture is a rack that also shows the token visits."""
         return self.follows_writes and self.stops_at_visits
 
     @property
@@ -96,20 +95,21 @@ class Focus:
                 node's title.
         """
         span = step.spans[0]
-        is_visible = span.status.part in self.parts or not only_if_drawn
+        is_skipped_part = only_if_drawn and span.status.part not in self.parts
         if step.kind is StepKind.RECURS:
-            return is_visible
+            return not is_skipped_part
         if span.intervention is not None:
-            is_ordinary_use = get_action_row(span.intervention).tile is None  # An example is a write.
-            return not (is_ordinary_use and self.stops_at_stages)
+            has_own_stages = is_normal_operation(span.intervention) and self.stops_at_stages
+            return not has_own_stages
         if span.row.stage is None:
-            return is_visible
+            return not is_skipped_part
         return self._needs_cascade_step(step, span.row.stage)
 
     def _needs_cascade_step(self, step: Step, stage: ProtocolStage) -> bool:
-        """Return whether to keep a cascade step for a change that some pictures show as the protocol stage `stage`."""
+        """Return whether to keep a cascade step that would be redundant in a picture that stops at `stage`."""
         match stage:
             case ProtocolStage.WRITE:
+                # A picture without writes ignores them, and one with token visits shows how they are sent.
                 return self.follows_writes and not self.stops_at_visits
             case ProtocolStage.TOKEN_RESEND:
                 is_sender_unknown = step.spans[0].node == WORLD  # There is then no packet to show as a stage.
@@ -118,6 +118,7 @@ class Focus:
                 has_resend_stages = self.stops_at_visits and Layer.MESSAGES in self.layers
                 return not has_resend_stages
             case ProtocolStage.GATHER:
+                # While a problem keeps recurring, the phases are skipped, so only this step shows the change.
                 return step.hides_repeats or not self.stops_at_phases
 
 

@@ -1,4 +1,4 @@
-"""Chooses the events that are steps for the phases of a membership change: gather, commit, recovery, and the end."""
+"""Chooses the events at which the cursor stops during a membership change: gather, commit, recovery, and the end."""
 
 from __future__ import annotations
 
@@ -17,7 +17,8 @@ def is_membership_step(state: ClusterState, event: ev.Event, focus: Focus) -> bo
     """
     if not _marks_phase(state, event):
         return False
-    if focus.stops_at_phases_per_node or isinstance(event.body, totem.MessagesMulticast):
+    is_recovery_resend = isinstance(event.body, totem.MessagesMulticast)
+    if focus.stops_at_phases_per_node or is_recovery_resend:
         return True
     node = state.nodes[event.node]
     if node.state == GATHER:
@@ -27,12 +28,17 @@ def is_membership_step(state: ClusterState, event: ev.Event, focus: Focus) -> bo
 
 def is_first_to_gather(state: ClusterState, node: NodeSnapshot) -> bool:
     """Return whether a node begins a membership change, or is the first to mark a set of nodes as failed."""
-    others = [other for other in state.nodes.values() if other is not node and other.state in FORMING_STATES]
-    has_new_failures = not node.added_to_sets.isdisjoint(node.failed)
-    if not has_new_failures:
-        return not others and node.gather_reason != GatherReason.INTERFACE_CHANGE
-    has_partner = len(set(node.proc).difference(node.failed)) > 1
-    return has_partner and all(other.failed != node.failed for other in others)
+    forming_peers = [other for other in state.nodes.values() if other is not node and other.state in FORMING_STATES]
+    if not has_new_failures(node):
+        has_just_started = node.gather_reason == GatherReason.INTERFACE_CHANGE
+        return not forming_peers and not has_just_started
+    has_partner = len(set(node.proc) - set(node.failed)) > 1  # A node's proc set includes the node itself.
+    return has_partner and all(other.failed != node.failed for other in forming_peers)
+
+
+def has_new_failures(node: NodeSnapshot) -> bool:
+    """Return whether a node has just added another node to its fail set."""
+    return not node.added_to_sets.isdisjoint(node.failed)
 
 
 def _marks_phase(state: ClusterState, event: ev.Event) -> bool:
@@ -43,7 +49,8 @@ def _marks_phase(state: ClusterState, event: ev.Event) -> bool:
             return not state.is_simulated  # In a simulation, the step is the next event, which sends the join message.
         return body.state != OPERATIONAL  # `MembershipInstalled` represents the operational phase.
     if ev.is_sending_of(body, "memb_join"):
-        return state.is_simulated and state.nodes[event.node].state_since_ns == event.time_ns
+        has_just_entered_gather = state.nodes[event.node].state_since_ns == event.time_ns
+        return state.is_simulated and has_just_entered_gather
     if isinstance(body, totem.MessagesMulticast):
         return body.count > 0 and state.nodes[event.node].state == RECOVERY
     return isinstance(body, totem.MembershipInstalled) and not body.is_preexisting

@@ -38,16 +38,15 @@ def list_deliveries(state: ClusterState) -> list[Delivery]:
         if message is not None and not _is_in_regular_visit(state, message.source):
             deliveries.append(Delivery(nodeid, message))
     for message in _list_postponed_messages(state):
-        deliveries += (
-            Delivery(nodeid, message) for nodeid in message.recipients if has_message(state, nodeid, message)
-        )
+        holders = (nodeid for nodeid in message.recipients if has_message(state, nodeid, message))
+        deliveries.extend(Delivery(nodeid, message) for nodeid in holders)
     return sorted(deliveries, key=lambda delivery: (delivery.message.seq, delivery.node))
 
 
 def find_sent_message(state: ClusterState) -> MulticastProgress | None:
     """Return the message that was sent in the latest event, or None.
 
-    If the event ends stage 3 of a token visit, return the first message that was sent in that stage.
+    If the event ends the stage of a token visit in which new messages are sent, return the first of them.
     """
     event = state.last_event
     assert event is not None
@@ -75,9 +74,10 @@ def _list_postponed_messages(state: ClusterState) -> list[MulticastProgress]:
     """If the token has just left a node, return the messages that the node has sent or resent during the visit."""
     event = state.last_event
     visit = state.visit
-    if event is None or visit is None or not visit.sent_count or not visit.passed:
+    if event is None or visit is None or not visit.sent_count:
         return []
-    if event.node != visit.node or not ev.is_sending_of(event.body, "orf_token"):
+    sends_token = event.node == visit.node and ev.is_sending_of(event.body, "orf_token")
+    if not visit.passed or not sends_token:
         return []
     if event.time_ns != state.nodes[visit.node].last_token_ns:  # The node is only resending the token.
         return []

@@ -1,4 +1,4 @@
-"""Chooses the figures with which the outcome of a recording says how long the ring didn't work."""
+"""Measures how long the ring didn't work in a recording, for the summary at its end."""
 
 from __future__ import annotations
 
@@ -35,16 +35,19 @@ def measure_downtime(state: ClusterState, outcome: Step) -> Downtime:
         return Downtime()
     outages = list_outages(state.spans, outcome.moment.time_ns)
     supported = list(filter(_is_supported_by_logs, outages)) if state.is_from_logs else outages
-    might_span_gap = len(supported) < len(outages)
-    wait_ns = 0 if might_span_gap or outcome.token_wait_ns < SECOND else outcome.token_wait_ns
+    might_span_gap = len(supported) < len(outages)  # The longest wait might only be a gap in the logs.
+    is_wait_reportable = outcome.token_wait_ns >= SECOND and not might_span_gap
+    wait_ns = outcome.token_wait_ns if is_wait_reportable else 0
 
     totals_ns: Counter[int] = Counter()
     for outage in supported:
         totals_ns[outage.node] += outage.duration_ns
-    # One figure stands for all nodes that are named, so a node with a much shorter total would hide the longest.
-    threshold_ns = max(wait_ns + SECOND, max(totals_ns.values(), default=0) // 2)
+    # The shortest total is reported for all named nodes, so name only those with at least half of the longest total.
+    longest_total_ns = max(totals_ns.values(), default=0)
+    threshold_ns = max(wait_ns + SECOND, longest_total_ns // 2)
     nodes = tuple(node for node in sorted(totals_ns) if totals_ns[node] >= threshold_ns)
-    return Downtime(wait_ns, min((totals_ns[node] for node in nodes), default=0), nodes)
+    shortest_total_ns = min((totals_ns[node] for node in nodes), default=0)
+    return Downtime(wait_ns, shortest_total_ns, nodes)
 
 
 def _is_supported_by_logs(outage: Outage) -> bool:

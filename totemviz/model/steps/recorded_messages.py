@@ -1,9 +1,11 @@
 """Selects the captured messages that get steps, so that a busy capture takes about as many steps as a quiet one.
 
-As with the retransmissions of a simulation (see `state.retransmissions`), the first message of each kind is shown
-in full, and one step summarizes the repeats. That step is the last captured token pass before a fault, a membership
-change, or the end. The selection also records the *notable* periods. Stepping can skip all events outside these
-periods.
+The first message of each kind is *followed*, which means that the cursor stops as it is sent and delivered. The other
+messages are only counted in a *fold*. One step summarizes a fold, at the last captured token pass before a fault, a
+membership change, or the end.
+
+The selection also records the *notable* periods, which are the only times at which there can be a step. Their length
+is counted in laps of the token.
 """
 
 from __future__ import annotations
@@ -49,6 +51,12 @@ By default, a node waits five laps before it requests a retransmission.
 MIN_FOLDED_MESSAGES = 10
 """The minimum number of repeats for a summary step before a fault or a membership change. Fewer are carried over."""
 
+_DELIVERY_LAPS = 3
+"""How long a delivery can take to show. It is inferred only after the token's aru has covered the message twice."""
+
+_MAX_FOLLOWED_LAPS = MAX_RETRANSMIT_LAPS + 2
+"""How long a followed message can have steps, including its retransmission."""
+
 _FOLLOWED_PURPOSES = FOREGROUND_PURPOSES | BACKGROUND_PURPOSES
 
 
@@ -64,7 +72,7 @@ class FollowedMessage(NamedTuple):
 
     Attributes:
         has_all_stages: Whether the uneventful stages of its token visit are steps too.
-        changes_file: Whether it is one of the first operations on a file, which the rack shows.
+        changes_file: Whether it is one of the first operations on a file, which the view of writes shows.
     """
 
     has_all_stages: bool
@@ -95,17 +103,18 @@ class MessageSelection:
         self._items = timeline.iter_stored()
         self._is_complete = False
         self._contents = ContentReader()
-        self._kinds: set[_ContentKind] = set()
+        self._seen_kinds: set[_ContentKind] = set()
         self._highest_seqs: dict[totem.RingId, int] = {}
         self._undelivered: set[MessageKey] = set()
+        """The followed messages that the token's aru doesn't cover yet."""
         self._ring_id: totem.RingId | None = None
         self._passed_ns = since_ns
         """The time of the latest token pass that has been read."""
         self._token_seq = 0
-        self._fold: FoldedMessages | None = None
+        self._open_fold: FoldedMessages | None = None
         self._notable_starts_ns: list[int] = []
         self._notable_ends_ns: list[float] = []
-        self._notable_passes = 0
+        self._notable_passes_left = 0
         """The number of token passes until the last notable period ends."""
         self._mark_notable(laps=1)
 
@@ -135,10 +144,11 @@ class MessageSelection:
 
     def _mark_notable(self, laps: int) -> None:
         """Start a notable period at the latest token pass, or extend the current one, for at least `laps` more laps."""
-        if not self._notable_passes:
+        if not self._notable_passes_left:
             self._notable_starts_ns.append(self._passed_ns)
             self._notable_ends_ns.append(inf)
-        self._notable_passes = max(self._notable_passes, laps * max(1, len(self.timeline.start.nodes)))
+        passes_per_lap = max(1, len(self.timeline.start.nodes))
+        self._notable_passes_left = max(self._notable_passes_left, laps * passes_per_lap)
 
     def _read_run(self, run: CompactTokenRun) -> None:
         for time_ns, source, data in zip(run.times_ns, run.sources, run.datagrams, strict=True):
@@ -161,7 +171,8 @@ class MessageSelection:
                 self._ring_id = ring_id
             case ev.DatagramDropped(kind="mcast", sent=sent) if self.first_loss is None:
                 self._read_loss(self.timeline[sent])
-            case totem.RetransmitChecked(requested=(seq, *_)) if self.first_loss is None:  # It wasn't captured.
+            case totem.RetransmitChecked(requested=(seq, *_)) if self.first_loss is None:
+                # The capture shows only the request, and not the loss itself.
                 self.first_loss = self._ring_id, seq
                 self._follow(self.first_loss, FollowedMessage(has_all_stages=True))
             case Status(state=State.FORMING | State.TOKEN_TIMEOUT) if self.memberships.is_recurring:
@@ -185,10 +196,10 @@ class MessageSelection:
         }
         if confirmed:
             self._undelivered -= confirmed
-            self._mark_notable(laps=3)  # The delivery is inferred after the aru has been seen twice.
-        if self._notable_passes == 1:
+            self._mark_notable(laps=_DELIVERY_LAPS)
+        if self._notable_passes_left == 1:  # This pass ends the notable period.
             self._notable_ends_ns[-1] = time_ns
-        self._notable_passes = max(0, self._notable_passes - 1)
+        self._notable_passes_left = max(0, self._notable_passes_left - 1)
 
     def _read_multicast(self, time_ns: int, data: bytes) -> None:
         message = decode_multicast(data)
@@ -197,41 +208,43 @@ class MessageSelection:
             return
         key = message.ring_id, message.seq
         highest_seq = self._highest_seqs.get(message.ring_id)
-        if highest_seq is not None and seq_lte(message.seq, highest_seq):
+        is_retransmission = highest_seq is not None and seq_lte(message.seq, highest_seq)
+        if is_retransmission:
             if key != self.first_loss:
-                self._count(time_ns, retransmissions=1)
+                self._add_to_fold(time_ns, retransmissions=1)
             return
         self._highest_seqs[message.ring_id] = message.seq
         contents = self._contents.read(message)
         if has_purpose(contents, *SYNC_PURPOSES):
             self._mark_notable(laps=1)
-        if new_kinds := set(_iter_kinds(contents)) - self._kinds:
+        if new_kinds := set(_iter_kinds(contents)) - self._seen_kinds:
             purposes = {kind.purpose for kind in new_kinds}
-            has_new_purpose = bool(purposes - {kind.purpose for kind in self._kinds})
+            has_new_purpose = bool(purposes - {kind.purpose for kind in self._seen_kinds})
             changes_file = Purpose.FILE_CHANGE in purposes
             self._follow(key, FollowedMessage(has_all_stages=has_new_purpose, changes_file=changes_file))
-            self._kinds |= new_kinds
+            self._seen_kinds |= new_kinds
         else:
-            self._count(time_ns, messages=1, file_changes=int(has_purpose(contents, Purpose.FILE_CHANGE)))
+            file_changes = 1 if has_purpose(contents, Purpose.FILE_CHANGE) else 0
+            self._add_to_fold(time_ns, messages=1, file_changes=file_changes)
 
     def _read_loss(self, sent: ev.Event) -> None:
         message = decode_multicast(sent.body.data) if isinstance(sent.body, ev.DatagramSent) else None
         if message is None or message.encapsulated != wire.ORDINARY:
             return
         self.first_loss = message.ring_id, message.seq
-        fold = self._fold
+        fold = self._open_fold
         if self.first_loss not in self.followed and fold is not None:  # The message was just counted as a repeat.
-            self._fold = fold._replace(messages=fold.messages - 1) if fold.messages > 1 else None
+            self._open_fold = fold._replace(messages=fold.messages - 1) if fold.messages > 1 else None
         self._follow(self.first_loss, FollowedMessage(has_all_stages=True))
 
     def _follow(self, key: MessageKey, message: FollowedMessage) -> None:
         self.followed.setdefault(key, message)
         self._undelivered.add(key)
-        self._mark_notable(laps=MAX_RETRANSMIT_LAPS + 2)
+        self._mark_notable(laps=_MAX_FOLLOWED_LAPS)
 
-    def _count(self, time_ns: int, *, messages: int = 0, retransmissions: int = 0, file_changes: int = 0) -> None:
-        fold = self._fold or FoldedMessages(time_ns, time_ns)
-        self._fold = FoldedMessages(
+    def _add_to_fold(self, time_ns: int, *, messages: int = 0, retransmissions: int = 0, file_changes: int = 0) -> None:
+        fold = self._open_fold or FoldedMessages(time_ns, time_ns)
+        self._open_fold = FoldedMessages(
             fold.since_ns,
             time_ns,
             fold.messages + messages,
@@ -241,13 +254,15 @@ class MessageSelection:
 
     def _close_fold(self, *, is_last: bool) -> None:
         """Create a step for the pending repeats. Defer them if they are few or form only a short burst."""
-        fold = self._fold
-        if fold is None or not fold.messages or self._passed_ns < fold.since_ns:
+        fold = self._open_fold
+        if fold is None or not fold.messages:
+            return
+        if self._passed_ns < fold.since_ns:  # The step needs a token pass that follows the first message.
             return
         is_worth_step = fold.messages >= MIN_FOLDED_MESSAGES and fold.until_ns - fold.since_ns >= PAUSE_NS
         if is_last or is_worth_step:
             self.folds[self._passed_ns, self._token_seq] = fold
-            self._fold = None
+            self._open_fold = None
 
 
 def _iter_kinds(contents: Iterable[MessageContent]) -> Iterator[_ContentKind]:

@@ -10,7 +10,7 @@ from __future__ import annotations
 from totemviz.events import events as ev
 from totemviz.model.state.cluster import ClusterState
 from totemviz.model.state.node import NodeSnapshot
-from totemviz.model.steps.phases import is_first_to_gather
+from totemviz.model.steps.phases import has_new_failures, is_first_to_gather
 from totemviz.protocols.totem import effects as totem
 from totemviz.protocols.totem.states import GATHER, OPERATIONAL
 
@@ -24,19 +24,23 @@ def is_phase_step(state: ClusterState, event: ev.Event) -> bool:
     if isinstance(body, totem.MembershipInstalled) and body.is_preexisting:
         return False
     if isinstance(body, totem.MembershipInstalled) or node.state == OPERATIONAL:
+        # Only the first report of the new membership counts.
         return node.ring_id is not None and state.formed_rings.get(node.ring_id) == event.id
     if node.state == GATHER:
         return _is_gather_step(state, node)
-    others = state.list_ring_peers(event.node)
-    is_first = not any((other.ring_id, other.state) == (node.ring_id, node.state) for other in others)
-    return is_first and not any(other.has_later_ring_than(node) for other in others)
+    peers = state.list_ring_peers(event.node)
+    is_first = not any(peer.ring_id == node.ring_id and peer.state == node.state for peer in peers)
+    is_outdated = any(peer.has_later_ring_than(node) for peer in peers)
+    return is_first and not is_outdated
 
 
 def _is_gather_step(state: ClusterState, node: NodeSnapshot) -> bool:
-    has_new_failures = not node.added_to_sets.isdisjoint(node.failed)
-    if has_new_failures:
+    """Return whether a node in the gather state begins a membership change, or is the first to report a failure."""
+    if has_new_failures(node):
         return is_first_to_gather(state, node)
+    # Outside the gather state, a node's proc set contains only its members.
     previous_proc = set(node.proc) - node.added_to_sets
     was_gathering = bool(node.members) and previous_proc > set(node.members)
-    # A node that hangs in a later phase doesn't take part in this change.
-    return not was_gathering and all(other is node or other.state != GATHER for other in state.nodes.values())
+    # Only the gather state counts, because a node that hangs in a later phase doesn't take part in this change.
+    is_other_gathering = any(other is not node and other.state == GATHER for other in state.nodes.values())
+    return not was_gathering and not is_other_gathering

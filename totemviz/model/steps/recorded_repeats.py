@@ -19,22 +19,23 @@ class MembershipRepeats:
     def __init__(self) -> None:
         self.longest_series = 0
         self.is_recurring = False
-        self._counts: dict[RingId, int] = {}
-        self._latest_counts: dict[int, int] = {}
+        self._counts_by_ring: dict[RingId, int] = {}
+        self._counts_by_representative: dict[int, int] = {}
         """The count of the latest ring of each representative. A log might not list the other members."""
 
     def add(self, membership: MembershipInstalled) -> None:
         """Count a membership, unless another member has already reported it."""
         ring_id = membership.ring_id
-        if not ring_id.seq or membership.is_preexisting or ring_id in self._counts:
+        is_ring_unknown = not ring_id.seq
+        if is_ring_unknown or membership.is_preexisting or ring_id in self._counts_by_ring:
             return
         has_changed = bool(membership.joined or membership.left)
-        count = 0 if has_changed else self._latest_counts.get(ring_id.rep, 0) + 1
-        self._counts[ring_id] = count
-        self._latest_counts[ring_id.rep] = count
+        count = 0 if has_changed else self._counts_by_representative.get(ring_id.rep, 0) + 1
+        self._counts_by_ring[ring_id] = count
+        self._counts_by_representative[ring_id.rep] = count
         self.longest_series = max(self.longest_series, count)
         self.is_recurring = count >= MIN_REPEATS
 
     def get_count(self, ring_id: RingId | None) -> int:
         """Return the number of repeats in a row up to and including a ring, or 0 if the ring is unknown."""
-        return 0 if ring_id is None else self._counts.get(ring_id, 0)
+        return 0 if ring_id is None else self._counts_by_ring.get(ring_id, 0)

@@ -1,8 +1,9 @@
-"""Detects the protocol stages in a recording. They match a simulation's stages as far as the packets allow.
+"""Finds the events of a recording at which the cursor stops to show the progress of a protocol (a *stage*).
 
-A capture has too many messages to step through, so only the *followed* messages and the first lost message get steps.
-`recorded_messages` selects them. The stages of a token visit are known only for a captured node. For any other node,
-the steps show the packets that it sends. Start reading at `RecordedStages.find`.
+A capture has too many messages to step through, so `recorded_messages` selects a few to *follow*, including the first
+lost message. For a captured node, the steps show the four stages of its token visits: it receives the token, handles
+retransmit requests, sends new messages, and passes the token on. For any other node, they show the packets that it
+sends. Start reading at `RecordedStages.find`.
 """
 
 from __future__ import annotations
@@ -21,7 +22,7 @@ from totemviz.model.steps.recorded_deliveries import Delivery, find_sent_message
 from totemviz.model.steps.recorded_messages import MAX_RETRANSMIT_LAPS, MessageSelection
 from totemviz.model.steps.recorded_phases import PHASE_TYPES, is_phase_step
 from totemviz.model.steps.recorded_repeats import MIN_REPEATS
-from totemviz.model.steps.stages import VISIT_STAGE_TYPES, create_step, find_stage
+from totemviz.model.steps.stages import SENDING_STAGE, VISIT_STAGE_TYPES, create_step, find_stage
 from totemviz.model.steps.step import Step, StepKind
 from totemviz.protocols.totem import effects as totem
 from totemviz.protocols.totem.states import OPERATIONAL, RECOVERY
@@ -39,7 +40,7 @@ class RecordedStages:
 
     Attributes:
         state: The cluster state at the cursor.
-        cascade: The cascade steps up to the cursor, and the timeline in which to look ahead.
+        cascade: The steps for faults and their effects up to the cursor, and the timeline in which to look ahead.
         focus: Where the cursor stops in the picture.
         selection: The messages that have steps around the cursor.
     """
@@ -68,7 +69,8 @@ class RecordedStages:
             is_step = self.focus.stops_at_phases and is_phase_step(self.state, event)
         elif isinstance(body, ev.StallEnded):
             kind = StepKind.STALL
-            is_step = self.focus.follows_token and body.lasted_ns > STALL_FACTOR * self.state.earlier_stall_ns
+            is_longest_stall = body.lasted_ns > STALL_FACTOR * self.state.earlier_stall_ns
+            is_step = self.focus.follows_token and is_longest_stall
         elif isinstance(body, ev.CaptureGap):
             kind = StepKind.EVENT
             is_step = self.focus.stops_at_visits and body.lasted_ns != ev.UNKNOWN
@@ -111,7 +113,7 @@ class RecordedStages:
         return None
 
     def _is_showing_fault(self) -> bool:
-        """Return whether the rack is showing a fault, in which case stepping skips writes and token visits."""
+        """Return whether a picture about writes is showing a fault, during which it skips writes and token visits."""
         if not self.focus.is_detailed_rack:
             return False
         problems = self.state.spans.list_problems(self.state.time_ns)
@@ -122,7 +124,8 @@ class RecordedStages:
     def _can_show_messages(self) -> bool:
         """Return whether messages can have steps now. If the aru is stuck, further laps only repeat the request."""
         visit = self.state.visit
-        is_stuck = visit is not None and visit.stuck_hops > MAX_RETRANSMIT_LAPS * len(self.state.nodes)
+        max_hops = MAX_RETRANSMIT_LAPS * len(self.state.nodes)
+        is_stuck = visit is not None and visit.stuck_hops > max_hops
         return Layer.MESSAGES in self.focus.layers and not is_stuck
 
     def _is_followed(self, ring_id: totem.RingId, seq: int) -> bool:
@@ -227,16 +230,14 @@ class RecordedStages:
         if self.state.nodes[message.source].state == RECOVERY:
             return StepKind.MEMBERSHIP if self._is_first_recovered_in_visit(message) else None
         send_count = len(message.send_event_ids)
-        if send_count == 1 and self._is_followed(message.ring_id, message.seq):
-            return StepKind.MULTICAST
-        if send_count == 2 and self._is_first_loss(message.ring_id, message.seq):
-            return StepKind.MULTICAST
-        return None
+        is_followed_send = send_count == 1 and self._is_followed(message.ring_id, message.seq)
+        is_first_resend = send_count == 2 and self._is_first_loss(message.ring_id, message.seq)
+        return StepKind.MULTICAST if is_followed_send or is_first_resend else None
 
     def _will_send_in_visit(self, nodeid: int) -> bool:
-        """Return whether a node is in a captured token visit whose stage 3, which shows its messages, is yet to end."""
+        """Return whether a node is in a captured token visit, and a later stage of it will show its messages."""
         visit = self.state.visit
-        return visit is not None and visit.node == nodeid and visit.stage < 3
+        return visit is not None and visit.node == nodeid and visit.stage < SENDING_STAGE
 
     def _is_first_recovered_in_visit(self, message: MulticastProgress) -> bool:
         """Return whether `message` is the first one that its sender resends during a token visit of the recovery."""

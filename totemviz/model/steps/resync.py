@@ -1,7 +1,7 @@
 """The steps of a resync, in which pmxcfs brings outdated nodes up to date.
 
 The nodes compare their versions and choose a leader. The leader sends the entries that differ, and the outdated nodes
-store them.
+store them. The *watched file* is the file in /etc/pve from which the screen shows one line on each node.
 """
 
 from __future__ import annotations
@@ -21,6 +21,8 @@ from totemviz.model.state.watched_values import find_watched_line, read_watched_
 from totemviz.protocols.pmxcfs.effects import ChangeCommitted, DfsmModeChanged
 from totemviz.protocols.totem.config import ProtocolRule
 from totemviz.protocols.totem.effects import MessagesMulticast
+
+_MAX_NAMED_FILES = 2
 
 
 class ResyncStage(Enum):
@@ -51,10 +53,12 @@ def find_resync_stage(state: ClusterState) -> ResyncStage | None:
     match event.body:
         case MessagesMulticast():
             return _classify_multicast(state, sync, event)
-        case DfsmModeChanged(machine="dcdb", mode="UPDATE") if all(node.dcdb_mode != "UPDATE" for node in others):
-            return ResyncStage.LEADER_CHOSEN
-        case ChangeCommitted(rows=rows) if rows and all(node.version >= event.body.version for node in others):
-            return ResyncStage.ADOPTED
+        case DfsmModeChanged(machine="dcdb", mode="UPDATE"):
+            is_first = all(node.dcdb_mode != "UPDATE" for node in others)
+            return ResyncStage.LEADER_CHOSEN if is_first else None
+        case ChangeCommitted(rows=rows, version=version) if rows:
+            is_last = all(node.version >= version for node in others)
+            return ResyncStage.ADOPTED if is_last else None
     return None
 
 
@@ -65,7 +69,9 @@ def is_resync_step(state: ClusterState) -> bool:
     """
     stage = find_resync_stage(state)
     is_routine = state.is_simulated and not state.writes and ProtocolRule.STATE_TRANSFER not in state.missing_rules
-    return stage is ResyncStage.ADOPTED if is_routine else stage is not None
+    if is_routine:
+        return stage is ResyncStage.ADOPTED
+    return stage is not None
 
 
 def _classify_multicast(state: ClusterState, sync: FileSync, event: ev.Event) -> ResyncStage | None:
@@ -78,7 +84,8 @@ def _classify_multicast(state: ClusterState, sync: FileSync, event: ev.Event) ->
         return ResyncStage.SENT
     line = find_watched_line(state)
     updates_watched_file = line is not None and line.file_name in sync.updates
-    if Purpose.SYNC_COMPLETE in purposes and sync.update_count and not updates_watched_file:
+    has_sent_last_update = Purpose.SYNC_COMPLETE in purposes and sync.update_count > 0
+    if has_sent_last_update and not updates_watched_file:
         return ResyncStage.SENT
     announcers = list(sync.versions)
     is_last = bool(announcers) and announcers[-1] == event.node
@@ -116,17 +123,17 @@ def _describe_versions(state: ClusterState, sync: FileSync) -> list[str]:
     clauses = [
         f"{format_nodes(state, nodeids)} {pluralize(nodeids, 'has', 'have')} version {version}"
         for version, nodeids in sorted(holders.items(), reverse=True)
-        if version >= 0
+        if version != ev.UNKNOWN
     ]
     return [f"{', and '.join(clauses)}."] if clauses else []
 
 
 def _describe_tie(state: ClusterState, sync: FileSync) -> list[str]:
-    best = sync.versions.get(sync.leader)
-    rivals = [tree for nodeid, tree in sync.versions.items() if nodeid != sync.leader]
-    if best in rivals:
+    leader_tree = sync.versions.get(sync.leader)
+    other_trees = [tree for nodeid, tree in sync.versions.items() if nodeid != sync.leader]
+    if leader_tree in other_trees:
         return ["If the versions are equal, the lowest node ID wins."]
-    if best is not None and any(tree.version == best.version for tree in rivals):
+    if leader_tree is not None and any(tree.version == leader_tree.version for tree in other_trees):
         return ["If the versions are equal, the node with the latest change leads."]
     return ["The number of nodes that have a version doesn't matter."]
 
@@ -137,4 +144,4 @@ def _describe_updates(state: ClusterState, sync: FileSync) -> list[str]:
         value = format_value(read_watched_value(state, sync.leader))
         return [f"They include {line.file_name}, with {value}." if value else f"They include {line.file_name}."]
     names = list(dict.fromkeys(sync.updates))  # Files in different directories can have the same name.
-    return [f"They include {join_with_and(names[:2])}."]
+    return [f"They include {join_with_and(names[:_MAX_NAMED_FILES])}."]

@@ -1,7 +1,8 @@
 """Describes the state of the cluster when the cursor is between two steps.
 
 The text covers the worst ongoing problems. If there are none, it covers the outcome of the last incident or, failing
-that, the healthy ring.
+that, the healthy ring. A problem is a *span*, which is a period in which a part of the cluster is in one state. A
+*refusal* is a write or a command that has failed.
 """
 
 from __future__ import annotations
@@ -21,7 +22,7 @@ from totemviz.model.steps.focus import Focus
 from totemviz.model.steps.layers import Layer
 from totemviz.units import SECOND
 
-REPLY_NS = 3 * SECOND
+REFUSAL_DISPLAY_NS = 3 * SECOND
 """How long the headline reports a failed write or command."""
 
 
@@ -71,14 +72,16 @@ class Situation:
 
     def _describe_worse_effect(self, problems: list[Span]) -> list[str]:
         """Describe an earlier, more severe effect of an ongoing fault, unless a timer is running."""
-        if not problems or any(span.status.deadline_ns and span.row.timer for span in problems):
+        has_running_timer = any(span.status.deadline_ns and span.row.timer for span in problems)
+        if not problems or has_running_timer:
             return []
         roots = collect_roots(problems)
         incident = _list_last_incident(self._state, self._state.spans.event_id, self._focus.parts)
-        worse = [span for span in incident if span.rank < problems[0].rank and not roots.isdisjoint(span.roots)]
+        related = (span for span in incident if not roots.isdisjoint(span.roots))
+        worse = [span for span in related if span.rank < problems[0].rank]  # A lower rank is worse.
         if not worse:
             return []
-        # The recovery of the guests is what ends an incident.
+        # Prefer the downtime of the guests, because their recovery is what ends an incident.
         guests = select_spans(worse, State.GUEST_DOWN)
         worst = group_by_state(guests or worse)[0]
         return [f"Earlier, {self._phraser.describe_fully(worst)}."]
@@ -105,7 +108,7 @@ class Situation:
             return membership_text.describe_membership_step(state, latest.info.nodeid)
         if state.token.status == "lost":
             return token_text.describe_token_position(state, explains_holding=False)
-        if Layer.SYNC in self._focus.layers and state.find_resync(self._now_ns):  # The trail shows the details.
+        if Layer.SYNC in self._focus.layers and state.find_resync(self._now_ns):
             return ["A resync has found differences between the nodes' replicas of /etc/pve."]
         if self._write is not None and not self._write.is_finished:
             return [write_text.describe_pending_write(state, self._write)]
@@ -122,33 +125,34 @@ class Situation:
 def find_refusal(spans: SpanLog, now_ns: int) -> Span | None:
     """Return the failure of a write or a command if it is recent and no intervention has followed, or else None."""
     for span in reversed(spans):
-        if span.state is State.ACTION or now_ns - span.start_ns >= REPLY_NS:
+        if span.state is State.ACTION or now_ns - span.start_ns >= REFUSAL_DISPLAY_NS:
             break
         if span.row.is_refusal:
             return span
     return None
 
 
-# These functions are cached because they read all spans, which rarely change between frames. `version` is the
-# `event_id` of the span log, and only serves to invalidate the cache.
+# These functions are cached because they read all spans, which rarely change between frames. `last_change_id` is the
+# ID of the event that last changed a span, and only serves to invalidate the cache.
 
 
 @lru_cache(maxsize=1)
-def _list_last_incident(state: ClusterState, version: int, parts: frozenset[Part]) -> list[Span]:
+def _list_last_incident(state: ClusterState, last_change_id: int, parts: frozenset[Part]) -> list[Span]:
     """Return the periods of `parts` that have ended since the last intervention that had an effect."""
     periods = [period for period in list_periods(state.spans, state.time_ns) if period.is_outcome]
     actions = select_spans(list_roots(state.spans, periods), State.ACTION)
     since_ns = max((action.start_ns for action in actions), default=0)
     recent = (period for period in periods if period.end_ns is not None and period.end_ns >= since_ns)
-    return [period for period in recent if period.status.part in parts and not _is_old_reply(state, period)]
+    return [period for period in recent if period.status.part in parts and not _is_outdated_refusal(state, period)]
 
 
-def _is_old_reply(state: ClusterState, span: Span) -> bool:
+def _is_outdated_refusal(state: ClusterState, span: Span) -> bool:
     """Return whether a span is a failed command that would be mistaken for the reply to a later intervention."""
     action = state.last_intervention
     return span.state is State.COMMAND_FAILED and action is not None and span.id < action.id
 
 
 @lru_cache(maxsize=1)
-def _summarize_last_incident(state: ClusterState, version: int, parts: frozenset[Part]) -> list[str]:
-    return summarize(state.spans, _list_last_incident(state, version, parts), Phraser.with_labels(state, state.time_ns))
+def _summarize_last_incident(state: ClusterState, last_change_id: int, parts: frozenset[Part]) -> list[str]:
+    incident = _list_last_incident(state, last_change_id, parts)
+    return summarize(state.spans, incident, Phraser.with_labels(state, state.time_ns))

@@ -1,9 +1,11 @@
 """Groups identical state changes on different nodes into *waves*, each of which is shown as one step.
 
+Each change is the start or the end of a *span*, which is a period in which a part of a node is in one state. A span
+becomes *notable* once it has lasted longer than is routine for its state.
+
 The simulation doesn't run ahead of the cursor, so earlier events are used to predict which other nodes will make the
-same change. A wave stays open for these candidates until the `spread` time of its state has passed, or until a later
-change needs a step. If a candidate doesn't change, the step is late, so its headline includes the time of the change. A
-node that changes after the wave has closed gets a separate step.
+same change. A wave waits for these *candidates* until a later change needs a step, but at most for the `spread` time
+that is defined for its state. A node that changes after the wave has closed gets a separate step.
 """
 
 from __future__ import annotations
@@ -46,7 +48,10 @@ class Wave:
         """Return the earlier waves that must be shown first, because they caused this wave or are already notable."""
         causes = self._list_causes(waves)
         earlier = waves[: waves.index(self)]
-        return [wave for wave in earlier if wave in causes or min(wave._list_notable_times_ns()) <= now_ns]
+        return [wave for wave in earlier if wave in causes or wave._is_notable(now_ns)]
+
+    def _is_notable(self, now_ns: int) -> bool:
+        return min(self._list_notable_times_ns()) <= now_ns
 
     def _list_causes(self, waves: Sequence[Wave]) -> list[Wave]:
         causes = {cause for span in self.spans for cause in span.causes}
@@ -70,33 +75,33 @@ class Wave:
         first = self.spans[0]
         if not first.row.spread:
             return set()
-        current = log.list_current()
+        current_spans = log.list_current()
         if first.row.is_moment:  # An instantaneous state can't be predicted, so every node is a candidate.
-            return set(map(_get_node, current))
+            return set(map(_get_node, current_spans))
         if self.kind is StepKind.ENDS:
             # Expect a node to recover only if its ongoing causes also apply to the first node or are ending.
-            ending = {wave.spans[0].state for wave in waves if wave.kind is StepKind.ENDS}
-            harmless = _collect_ongoing_causes(first, log) | ending
-            alike = (other for other in current if _is_alike(other, first, first.row.spread))
-            return {_get_node(other) for other in alike if _collect_ongoing_causes(other, log) <= harmless}
-        nodeids = self._find_nodes_on_the_way(log, current)
-        for wave in self._list_causes(waves):
+            ending_states = {wave.spans[0].state for wave in waves if wave.kind is StepKind.ENDS}
+            harmless_states = _collect_ongoing_causes(first, log) | ending_states
+            alike = (other for other in current_spans if _is_alike(other, first, first.row.spread))
+            return {_get_node(other) for other in alike if _collect_ongoing_causes(other, log) <= harmless_states}
+        nodeids = self._find_nodes_with_precursor(log, current_spans)
+        for wave in self._list_causes(waves):  # A node that is expected to get a cause can also get its effect.
             if wave.kind is StepKind.BEGINS:
                 nodeids |= wave._find_candidates(log, waves)
-        nodeids &= {_get_node(other) for other in current if _can_become(other, first)}
+        nodeids &= {_get_node(other) for other in current_spans if _can_become(other, first)}
         return nodeids - {WORLD, *map(_get_node, self.spans)}
 
-    def _find_nodes_on_the_way(self, log: SpanLog, current: Sequence[Span]) -> set[int]:
+    def _find_nodes_with_precursor(self, log: SpanLog, current_spans: Sequence[Span]) -> set[int]:
         """Return the nodes that are in a state that caused or preceded the change on the wave's first node."""
         first = self.spans[0]
         causes = [cause for cause in log.list_causes(first) if cause.state is not State.ACTION]
         if any(_get_node(cause) == WORLD for cause in causes):  # A cause such as QNetd affects all nodes.
-            return set(map(_get_node, current))
+            return set(map(_get_node, current_spans))
         precursors = [cause for cause in causes if _get_node(cause) == _get_node(first)]
         if self.previous is not None and not self.previous.is_neutral:
             precursors.append(self.previous)
         nodeids = set()
-        for other in current:
+        for other in current_spans:
             if any(_is_alike(other, precursor, first.row.spread) for precursor in precursors):
                 nodeids.add(_get_node(other))
         return nodeids

@@ -1,7 +1,7 @@
 """Draws conclusions from combinations of log lines.
 
-The catalog explains one line at a time, so some of its meanings have a condition, such as "If the same numbers keep
-appearing". If the other lines show whether that condition holds, a report states the conclusion instead.
+The catalog of log messages explains one line at a time, so some of its meanings have a condition, such as "If the same
+numbers keep appearing". If the other lines show whether that condition holds, a report states the conclusion instead.
 """
 
 from __future__ import annotations
@@ -24,8 +24,9 @@ from totemviz.units import MS, SECOND
 _MIN_STUCK_LISTS = 5
 """The number of consecutive retransmit lists that indicate a stuck message. Random loss can account for fewer."""
 _MIN_CHANGING_LISTS = 3
+"""The number of different retransmit lists that indicate that the resent messages arrive."""
 _MAX_INCIDENT_NS = 3600 * SECOND
-_STARTS = (LogEvent.BOOTED, LogEvent.DAEMON_STARTED)
+_START_EVENTS = (LogEvent.BOOTED, LogEvent.DAEMON_STARTED)
 
 
 def explain_line(line: LogLine, logs: Logs) -> str:
@@ -36,13 +37,13 @@ def explain_line(line: LogLine, logs: Logs) -> str:
     return conclusion or line.message.meaning
 
 
-def _get_own_lines(line: LogLine, logs: Logs) -> list[LogLine]:
+def _get_host_lines(line: LogLine, logs: Logs) -> list[LogLine]:
     return logs.untimed if line.time_ns == NO_TIME else logs.by_host[line.host]
 
 
 def _iter_later_lines(line: LogLine, logs: Logs, within_ns: int) -> Iterator[LogLine]:
     """Iterate over the lines of the same host that follow `line` by at most `within_ns`."""
-    lines = _get_own_lines(line, logs)
+    lines = _get_host_lines(line, logs)
     first = bisect_left(lines, line.time_ns, key=attrgetter("time_ns"))
     end = bisect_right(lines, line.time_ns + within_ns, key=attrgetter("time_ns"))
     remaining = dropwhile(lambda other: other is not line, lines[first:end])
@@ -53,22 +54,25 @@ def _iter_later_lines(line: LogLine, logs: Logs, within_ns: int) -> Iterator[Log
 
 
 def _conclude_retransmissions(line: LogLine, logs: Logs) -> str:
-    """Return text that says whether a message is stuck in the retransmit list, or "" if there are too few lists."""
+    """Return text that says whether a message is stuck in the retransmit list, or "" if there are too few lists.
+
+    A *series* is a list of consecutive log lines whose retransmit lists contain the same message.
+    """
     nearby = [other for other in logs.iter_lines() if abs(other.time_ns - line.time_ns) <= _MAX_INCIDENT_NS]
     hosts = sorted({other.host for other in select_lines(nearby, LogEvent.RETRANSMIT)})
     nearby_by_host = group_by(nearby, lambda other: other.host)
-    by_host = {host: list_retransmissions(nearby_by_host[host]) for host in hosts}
-    all_series = list(chain(*by_host.values()))
+    series_by_host = {host: list_retransmissions(nearby_by_host[host]) for host in hosts}
+    all_series = list(chain(*series_by_host.values()))
     longest = max(all_series, key=_count_lists, default=[])
     if _count_lists(longest) >= _MIN_STUCK_LISTS:
-        last = longest[-1]
-        has_log_ended = _get_own_lines(last, logs)[-1].time_ns - last.time_ns <= MAX_ATTEMPT_NS
-        is_last = longest is by_host[last.host][-1] and has_log_ended and not last.has_other_values
-        sentences = [_describe_stuck_message(longest, is_last=is_last)]
+        last_line = longest[-1]
+        is_final_series = longest is series_by_host[last_line.host][-1] and not last_line.has_other_values
+        has_log_ended = _get_host_lines(last_line, logs)[-1].time_ns - last_line.time_ns <= MAX_ATTEMPT_NS
+        sentences = [_describe_stuck_message(longest, is_unresolved=is_final_series and has_log_ended)]
         if len(hosts) == 1:
             sentences.append(_name_suspect(hosts[0], logs))
         return " ".join(sentences)
-    if all_series and all(map(_keeps_changing, by_host.values())):
+    if all_series and all(map(_keeps_changing, series_by_host.values())):
         return (
             "A node has asked for these messages to be resent. The numbers keep changing, which suggests that packets "
             "are lost or delayed, and that the resent messages arrive."
@@ -77,6 +81,7 @@ def _conclude_retransmissions(line: LogLine, logs: Logs) -> str:
 
 
 def _count_lists(series: Sequence[LogLine]) -> int:
+    """Count the lists in a series. A line can stand for several repeats, which count only if they are identical."""
     return sum(1 if line.has_other_values else line.count for line in series)
 
 
@@ -91,13 +96,14 @@ def _keeps_changing(all_series: Sequence[list[LogLine]]) -> bool:
     first_seqs = {line.values["seq"] for line in lines}
     if len(first_seqs) < _MIN_CHANGING_LISTS or any(line.has_other_values for line in lines):
         return False
-    remaining = set.intersection(*map(_parse_list, lines[-_MIN_CHANGING_LISTS:]))
-    return not remaining and lines[-1].count == 1
+    stuck_seqs = set.intersection(*map(_parse_list, lines[-_MIN_CHANGING_LISTS:]))
+    is_last_repeated = lines[-1].count != 1
+    return not stuck_seqs and not is_last_repeated
 
 
-def _describe_stuck_message(series: Sequence[LogLine], *, is_last: bool) -> str:
+def _describe_stuck_message(series: Sequence[LogLine], *, is_unresolved: bool) -> str:
     finding = f"Message {series[0].values['seq']} is in at least {_count_lists(series):,} retransmit lists in a row"
-    if not is_last:
+    if not is_unresolved:
         return f"{finding}. During that time, the token got through, but a node didn't receive this message."
     lists = list(map(_parse_list, series))
     only_grows = lists[0] < lists[-1] and all(earlier <= later for earlier, later in pairwise(lists))
@@ -116,7 +122,8 @@ def _name_suspect(host: str, logs: Logs) -> str:
     """
     listings = select_lines(logs.iter_lines(), LogEvent.MEMBERS_LISTED, LogEvent.MEMBERS_SYNCING)
     member_count = max((int(line.values["count"]) for line in listings), default=0)
-    if 1 < member_count <= len(logs.by_host):
+    has_all_logs = 1 < member_count <= len(logs.by_host)
+    if has_all_logs:
         return f"Only the log of {host} has these lines, so suspect the node before it in the ring (by node ID)."
     return "If only this node logs the line, suspect the node before it in the ring (by node ID)."
 
@@ -139,7 +146,7 @@ def describe_same_members(timeouts: Sequence[LogLine], logs: Logs) -> str:
         waits_ns.append(wait_ns)
         # The consensus timeout starts over with each attempt, so a long wait can also end with the same members.
         consensus_ns = int(timeout.values.get("consensus_ms", 0)) * MS
-        if wait_ns >= consensus_ns + SECOND:
+        if wait_ns >= consensus_ns + SECOND:  # Timestamps can be in whole seconds.
             is_in_time = False
     if not waits_ns:
         return ""
@@ -149,11 +156,12 @@ def describe_same_members(timeouts: Sequence[LogLine], logs: Logs) -> str:
 
 def _find_unchanged_membership(timeout: LogLine, logs: Logs) -> LogLine | None:
     later = _iter_later_lines(timeout, logs, MAX_ATTEMPT_NS)
-    for line in select_lines(later, LogEvent.NEW_MEMBERSHIP, *_STARTS):
-        lists_changes = "Members" in line.text  # Old versions of corosync don't say who joined or left.
-        is_unchanged = line.event is LogEvent.NEW_MEMBERSHIP and lists_changes and not any(parse_changes(line))
-        return line if is_unchanged else None
-    return None
+    lines = select_lines(later, LogEvent.NEW_MEMBERSHIP, *_START_EVENTS)
+    if not lines or lines[0].event in _START_EVENTS:
+        return None
+    formed = lines[0]
+    lists_changes = "Members" in formed.text  # Old versions of corosync don't say who joined or left.
+    return formed if lists_changes and not any(parse_changes(formed)) else None
 
 
 def _describe_waits(waits_ns: Sequence[int]) -> str:

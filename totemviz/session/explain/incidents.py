@@ -1,4 +1,9 @@
-"""The parts of a report that describe incidents. They use the same tiles and sentences as a simulation."""
+"""The parts of a report that describe incidents, which are groups of related problems in a recording.
+
+An incident consists of *tiles*, the numbered boxes of the Timeline view. A tile is the start or the end of one state,
+and has a *span* for each node that was in that state. The report lists the main tiles as *steps*. A *period* joins the
+consecutive spans of a state on one node.
+"""
 
 from __future__ import annotations
 
@@ -24,7 +29,7 @@ from totemviz.units import SECOND
 MAX_STEPS = 16
 MAX_GUESTS = 10
 MAX_OTHER_INCIDENTS = 5
-_REQUESTS = (State.SHUTTING_DOWN, State.COROSYNC_DOWN)
+_REQUESTED_STOPS = (State.SHUTTING_DOWN, State.COROSYNC_DOWN)
 _RESULTS_OF_STOPPING = (State.REMOVED, State.OFF)
 _MARGIN_NS = 15 * SECOND
 """How far an incident's time window extends before its first step and after its last step."""
@@ -83,15 +88,16 @@ class RecordedIncidents:
 
     def _describe_other_fences(self, incident: Incident) -> str:
         """Return a sentence about the nodes that were fenced in other incidents, or "" if there are none."""
-        own = self._list_periods(incident)
-        fences = [period for period in select_spans(self._periods, State.FENCED) if period not in own]
+        own_periods = self._list_periods(incident)
+        fences = [period for period in select_spans(self._periods, State.FENCED) if period not in own_periods]
         return f"At another time, {self._phraser.describe_fully(fences)}." if fences else ""
 
     def _describe_start(self, incident: Incident) -> str:
         first = min(incident.tiles, key=lambda tile: tile.time_ns).span
         start_ns = self._epoch_ns + first.start_ns
         subject = "The worst incident" if len(self.ranked) > 1 else "The events"
-        if first.state is State.RESTARTED and not first.is_inferred and first.end_ns is not None:
+        is_logged_restart = first.state is State.RESTARTED and not first.is_inferred
+        if is_logged_restart and first.end_ns is not None:  # The node went down between its last line and its boot.
             boot = format_time(self._epoch_ns + first.end_ns, format_day(start_ns))
             return f"{subject} began between {format_time(start_ns)} and {boot}."
         return f"{subject} began {describe_time(start_ns)}."
@@ -107,11 +113,13 @@ class RecordedIncidents:
             addition = f"In addition, {self._phraser.describe_fully(others[0].spans)}."
 
         roots = [root.span for root in _list_roots(incident)]
-        needs_cause = all(root.row.is_symptom or root.row.always_has_cause for root in roots or [worst.span])
-        if {root.status.part for root in roots} == {Part.WATCHDOG}:
+        origins = roots or [worst.span]
+        is_cause_missing = all(origin.row.is_symptom or origin.row.always_has_cause for origin in origins)
+        begins_with_watchdog = {root.status.part for root in roots} == {Part.WATCHDOG}
+        if begins_with_watchdog:
             # This replaces the second sentence, which names the cause.
             sentences[1:2] = ["The watchdog was no longer being updated, but totemviz can't tell why."]
-        elif needs_cause and not addition:
+        elif is_cause_missing and not addition:
             sentences.append("The root cause is unknown.")
         if addition:
             sentences.append(addition)
@@ -143,7 +151,9 @@ class RecordedIncidents:
             # A node that is cut off can notice that, and lose quorum, just before the other nodes log its removal.
             time_ns = min([tile.time_ns, *(effect.time_ns for cause, effect in arrows if cause is tile)])
             prefix = f"{tile.number:2}  {format_time(self._epoch_ns + time_ns, day)} {mark}"
-            items.append(ReportItem(text, prefix, tuple(map(quote_line, self._find_lines(tile)[:1]))))
+            lines = self._find_lines(tile)
+            quotes = (quote_line(lines[0]),) if lines else ()
+            items.append(ReportItem(text, prefix, quotes))
         title = f"What happened on {day}" if day else "What happened"
         return ReportSection(f"{title} (≈ inferred, ← likely cause)", tuple(items))
 
@@ -162,7 +172,7 @@ class RecordedIncidents:
         isolated = {tile.span.node for tile in origins if tile.span.state is State.ISOLATED}
         # The log of an isolated node has already shown why it was silent.
         origins = [tile for tile in origins if not (tile.span.state is State.SILENT and tile.span.node in isolated)]
-        hints: dict[str, str] = {}
+        hints: dict[str, str] = {}  # The keys are the templates, so that each hint appears only once.
         for tile in _select_steps(incident):
             hint = self._choose_hint(tile)
             # Include a stall even if its cause is known, because that cause might be a harmless restart.
@@ -214,7 +224,7 @@ class RecordedIncidents:
 
         Such periods occur, for example, when nodes rejoin one at a time.
         """
-        lasting = {each.id: each.state for each in periods if each.get_duration_ns(self.end_ns) >= SECOND}
+        lasting = {period.id: period.state for period in periods if period.get_duration_ns(self.end_ns) >= SECOND}
         lasting_states = set(lasting.values())
 
         def matters(period: Span) -> bool:
@@ -258,7 +268,8 @@ def get_worst_state(incident: Incident) -> State:
 
 
 def _find_worst_tile(incident: Incident) -> Tile:
-    return (list_outcomes(incident.tiles) or incident.tiles)[0]
+    worst_first = list_outcomes(incident.tiles)
+    return worst_first[0] if worst_first else incident.tiles[0]
 
 
 def _list_roots(incident: Incident) -> list[Tile]:
@@ -274,19 +285,20 @@ def _rank_incident(incident: Incident) -> tuple[int, int]:
     If a node left the membership on request, the incident ranks the same as a stopped corosync.
     """
     worst = _find_worst_tile(incident)
-    has_request = any(root.span.state in _REQUESTS for root in worst.roots)
+    has_request = any(root.span.state in _REQUESTED_STOPS for root in worst.roots)
     is_requested = has_request and worst.span.state in _RESULTS_OF_STOPPING
     rank = get_rank(State.COROSYNC_DOWN) if is_requested else worst.span.rank
     return rank, -incident.start_ns
 
 
 def _list_earlier_host_problems(incident: Incident) -> list[Tile]:
-    """Return the problems that the affected hosts logged before the worst step. They never have an arrow."""
+    """Return the problems that the affected hosts logged before the worst step. They never count as causes."""
     worst = _find_worst_tile(incident)
     if worst.span.state is State.HOST_PROBLEM:
         return []
     nodes = collect_nodes(worst.spans)
-    problems = (tile for tile in incident.tiles[: worst.number] if tile.span.state is State.HOST_PROBLEM)
+    up_to_worst = incident.tiles[: worst.number]
+    problems = (tile for tile in up_to_worst if tile.span.state is State.HOST_PROBLEM)
     return [tile for tile in problems if nodes & collect_nodes(tile.spans)][:_MAX_HOST_PROBLEMS]
 
 

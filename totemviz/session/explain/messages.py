@@ -1,4 +1,7 @@
-"""The parts of a report that quote log lines: the meanings of notable messages, and the unrecognized errors."""
+"""The parts of a report that quote log lines: the meanings of notable messages, and the unrecognized errors.
+
+A *message* is an entry in the catalog of known log messages. Many lines can be occurrences of the same message.
+"""
 
 from __future__ import annotations
 
@@ -38,7 +41,17 @@ _EVENT_STATES: dict[LogEvent | None, State] = {
     LogEvent.RETRANSMIT: State.MESSAGE_RESENT,
     LogEvent.NEW_MEMBERSHIP: State.OK,
 }
-"""Maps each event to a state of equal severity. Other messages without a status rank just below all warnings."""
+"""Maps each event to a state of equal severity, for the messages that don't report a state themselves."""
+
+_DEFAULT_STATE = State.TOKEN_RESENT
+"""The state with which all other messages rank, which is just below all warnings."""
+
+
+class _Rank(NamedTuple):
+    """A sort key for log lines. The lines that the catalog marks as serious come first, and then the worst states."""
+
+    is_ordinary: bool
+    state_rank: int = 0
 
 
 class _Example(NamedTuple):
@@ -83,18 +96,18 @@ def group_by_message(lines: Iterable[LogLine]) -> dict[Message, list[LogLine]]:
     return groups
 
 
-def rank_line(line: LogLine) -> tuple[bool, int]:
+def rank_line(line: LogLine) -> _Rank:
     """Return a sort key that puts the most serious line first. Causes sort before their effects."""
     if line.is_serious:
-        return False, 0
-    states = [stated.state for stated in line.statuses] or [_EVENT_STATES.get(line.event, State.TOKEN_RESENT)]
-    return True, min(map(get_rank, states))
+        return _Rank(is_ordinary=False)
+    states = [stated.state for stated in line.statuses] or [_EVENT_STATES.get(line.event, _DEFAULT_STATE)]
+    return _Rank(is_ordinary=True, state_rank=min(map(get_rank, states)))
 
 
 def describe_message(lines: Sequence[LogLine], logs: Logs) -> str:
     """Return sentences that quote the earliest occurrence of a known log message and explain its meaning."""
-    line = min(lines, key=lambda each: each.time_ns)
-    count = sum(each.count for each in lines)
+    count = sum(line.count for line in lines)
+    line = min(lines, key=lambda line: line.time_ns)
     log = f"The log of {line.host}" if line.header.node else "The log"
     time = "" if line.time_ns == NO_TIME else f" {describe_time(line.time_ns)}"
     quote = _quote_inline(_shorten(line.text).rstrip(". "))
@@ -117,7 +130,8 @@ def build_errors_section(lines: Iterable[LogLine], focus_ns: int) -> ReportSecti
     groups = defaultdict(list)
     for line in lines:
         if line.is_unknown_error:
-            groups[re.sub(r"\d+", "", line.text)].append(line)
+            text_without_numbers = re.sub(r"\d+", "", line.text)
+            groups[text_without_numbers].append(line)
     examples = _select_examples(groups.values(), focus_ns, MAX_ERRORS)
     title = _add_count("Errors that totemviz doesn't recognize", len(examples), len(groups))
     quotes = tuple(example.quote() for example in examples)
@@ -134,8 +148,11 @@ def _select_examples(groups: Iterable[list[LogLine]], focus_ns: int, limit: int)
         return abs(line.time_ns - focus_ns)
 
     examples = [_Example(min(lines, key=measure_distance_ns), sum(line.count for line in lines)) for lines in groups]
-    examples.sort(key=lambda example: (example.line.is_routine, measure_distance_ns(example.line)))
-    return sorted(examples[:limit], key=lambda example: (example.line.time_ns, example.line.number))
+    examples.sort(key=lambda example: measure_distance_ns(example.line))
+    notable = [example for example in examples if not example.line.is_routine]
+    routine = [example for example in examples if example.line.is_routine]
+    selected = (notable + routine)[:limit]
+    return sorted(selected, key=lambda example: (example.line.time_ns, example.line.number))
 
 
 def _add_count(title: str, shown: int, total: int) -> str:

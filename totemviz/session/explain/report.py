@@ -1,6 +1,9 @@
 """The report of `totemviz explain`.
 
 A recording can be incomplete, so the report never says that something didn't happen, or that a cluster is healthy.
+
+The report lists the *steps* of the worst incident, and explains the other notable log lines. Those are grouped by
+*message*, which is an entry in the catalog of known log messages.
 """
 
 from __future__ import annotations
@@ -36,7 +39,7 @@ from totemviz.session.explain.messages import (
 
 _MAX_EXCERPT_LINES = 100
 """A file with at most this many lines is treated as an excerpt, in which every line is assumed to be relevant."""
-_MAX_LOOKUPS = 16
+_MAX_MESSAGES_WITHOUT_INCIDENT = 16
 """The maximum number of messages to explain if there is no incident. The report then focuses on the messages."""
 
 _PROGRESS_EVENTS = (LogEvent.DAEMON_STARTED, LogEvent.NEW_MEMBERSHIP, LogEvent.QUORUM_GAINED, LogEvent.GUEST_STARTED)
@@ -76,8 +79,7 @@ def _describe_incidents(inputs: Inputs, incidents: RecordedIncidents) -> tuple[s
     focus_ns = incidents.get_time_ns(worst)
     notable = _list_unexplained(inputs, incidents)
     opening = " ".join(filter(None, [incidents.write_opening(worst), _conclude(inputs, incidents)]))
-    # These lines can give the reason for a failure, but no step shows them.
-    reasons = [lines for lines in notable if lines[0].is_serious and not (lines[0].statuses or lines[0].event)]
+    reasons = [lines for lines in notable if _is_serious_without_step(lines[0])]
     if notable and is_minor(worst):
         quoted = _find_most_serious(notable)
         opening = describe_message(quoted, inputs.logs)
@@ -98,15 +100,20 @@ def _describe_incidents(inputs: Inputs, incidents: RecordedIncidents) -> tuple[s
     ]
 
 
+def _is_serious_without_step(line: LogLine) -> bool:
+    """Return whether a line can give the reason for a failure, although no step shows it."""
+    return line.is_serious and not line.statuses and not line.event
+
+
 def _conclude(inputs: Inputs, incidents: RecordedIncidents) -> str:
     """Return the conclusion about the worst incident, or "" unless it is a token timeout or has a stuck message."""
     worst = incidents.ranked[0]
     lines = [line for line in inputs.logs.iter_lines() if incidents.covers(worst, line.time_ns)]
     if get_worst_state(worst) is State.TOKEN_TIMEOUT:
         return describe_same_members(select_lines(lines, LogEvent.TOKEN_LOST), inputs.logs)
-    lists = select_lines(lines, LogEvent.RETRANSMIT)
-    if lists and any(tile.span.state is State.MESSAGE_STUCK for tile in worst.tiles):
-        return explain_line(lists[0], inputs.logs)
+    retransmit_lines = select_lines(lines, LogEvent.RETRANSMIT)
+    if retransmit_lines and any(tile.span.state is State.MESSAGE_STUCK for tile in worst.tiles):
+        return explain_line(retransmit_lines[0], inputs.logs)
     return ""
 
 
@@ -114,8 +121,9 @@ def _list_unexplained(inputs: Inputs, incidents: RecordedIncidents) -> list[list
     """Return the lines of each notable message that the steps of the worst incident don't cover."""
     worst = incidents.ranked[0]
     explained = group_by_message(incidents.list_explained_lines(worst))
-    events = _PROGRESS_EVENTS if _is_excerpt(inputs) else ()
-    groups = group_by_message(line for line in inputs.logs.iter_lines() if not line.is_routine or line.event in events)
+    wanted_events = _PROGRESS_EVENTS if _is_excerpt(inputs) else ()
+    wanted_lines = (line for line in inputs.logs.iter_lines() if not line.is_routine or line.event in wanted_events)
+    groups = group_by_message(wanted_lines)
     unexplained = []
     for message, lines in groups.items():
         has_step = any(_is_alike(message, other) for other in explained)
@@ -136,7 +144,9 @@ def _is_excerpt(inputs: Inputs) -> bool:
 
 def _is_alike(message: Message, other: Message) -> bool:
     """Return whether two messages state the same thing, as corosync and pmxcfs both do for a loss of quorum."""
-    return (message.event, message.statuses) == (other.event, other.statuses) and bool(other.event or other.statuses)
+    if not other.event and not other.statuses:
+        return False
+    return message.event == other.event and message.statuses == other.statuses
 
 
 def _describe_lines(inputs: Inputs) -> tuple[str, list[ReportSection]]:
@@ -159,7 +169,7 @@ def _describe_lines(inputs: Inputs) -> tuple[str, list[ReportSection]]:
         opening = "totemviz doesn't recognize an incident in this input. That doesn't rule one out."
         hints = [_UNEVENTFUL_LOG_HINT if lines else _UNEVENTFUL_CAPTURE_HINT]
     return opening, [
-        build_meanings_section(groups, inputs.logs, end_ns, _MAX_LOOKUPS),
+        build_meanings_section(groups, inputs.logs, end_ns, _MAX_MESSAGES_WITHOUT_INCIDENT),
         build_errors_section(lines, end_ns),
         make_bullet_section("What to check next", hints, "hints"),
     ]
@@ -171,12 +181,14 @@ def _describe_input(inputs: Inputs) -> Iterator[str]:
     nodes = inputs.timeline.start.nodes
     if logs.by_host or inputs.capture is not None:
         yield _describe_coverage(inputs)
-    if unmatched := [node.name for node in nodes if node.might_be and node.name != UNNAMED_NODE]:
+    unmatched = [node.name for node in nodes if node.might_be and node.name != UNNAMED_NODE]
+    missing = [node.name for node in nodes if node.name not in logs.by_host]
+    if unmatched:
         yield (
             f"The logs don't match {_name_some(unmatched)} to a node ID, so a node might appear under both its name "
             "and its ID. To avoid that, also pass corosync.conf."
         )
-    elif missing := [node.name for node in nodes if logs.by_host and node.name not in logs.by_host]:
+    elif logs.by_host and missing:
         yield f"Logs from {_name_some(missing)} are missing."
     if len(logs.untimed) > 1:
         yield f"Lines without a timestamp aren't in the timeline. To export a full log, run `{JOURNALCTL_COMMAND}`."
@@ -199,10 +211,12 @@ def _describe_coverage(inputs: Inputs) -> str:
     if inputs.logs.by_host:
         parts.append(f"log lines from {_name_some(list(inputs.logs.by_host))}")
     first_ns = min(bounds_ns)
+    last_ns = max(bounds_ns)
     zone = to_datetime(first_ns, inputs.merged.utc_offset_ns).tzname() or ""
-    period = f"{format_time(first_ns)} to {format_time(max(bounds_ns), format_day(first_ns))} {zone}"
-    if format_time(first_ns) == format_time(max(bounds_ns)):
+    if format_time(first_ns) == format_time(last_ns):
         period = f"only {format_time(first_ns)} {zone}"
+    else:
+        period = f"{format_time(first_ns)} to {format_time(last_ns, format_day(first_ns))} {zone}"
     return f"The input has {join_with_and(parts)}, and covers {period.strip()}."
 
 
@@ -223,5 +237,6 @@ def _build_json_fields(inputs: Inputs, incidents: RecordedIncidents, summary: st
         "summary": summary,
         "outcome": _build_json_outcome(incidents),
         "began": began.isoformat() if has_date(epoch_ns) else None,
+        # The sections fill these in. A section that is absent must still appear as an empty list.
         **dict.fromkeys(("hints", "other_incidents", "log_messages", "unrecognized_errors"), ()),
     }

@@ -1,4 +1,7 @@
-"""Describes a stalled membership change, which also blocks the healthy nodes."""
+"""Describes a stalled membership change, which also blocks the healthy nodes.
+
+An incident's *spans* are the periods in which a part of the cluster was in one state.
+"""
 
 from __future__ import annotations
 
@@ -15,12 +18,14 @@ from totemviz.units import SECOND
 
 def describe_stall(spans: Sequence[Span], phraser: Phraser) -> str:
     """Return a sentence about the longest stall in the spans of an incident, or "" if there is none."""
-    longest = select_longest(outage for outage in list_outages(spans, phraser.now_ns) if outage.has_stalled)
-    if not longest:
+    longest_outages = select_longest(outage for outage in list_outages(spans, phraser.now_ns) if outage.has_stalled)
+    if not longest_outages:
         return ""
-    nodes = phraser.name_nodes({outage.node for outage in longest})
-    wait = format_duration(longest[-1].duration_ns)
-    since_ns = longest[0].start_ns
+    nodes = phraser.name_nodes({outage.node for outage in longest_outages})
+    wait = format_duration(
+        longest_outages[-1].duration_ns
+    )  # The list is sorted, so every node waited at least this long.
+    since_ns = longest_outages[0].start_ns
     stops = [span for span in select_spans(spans, State.COROSYNC_DOWN) if abs(span.start_ns - since_ns) < SECOND]
     change = "A membership change"
     if stops:

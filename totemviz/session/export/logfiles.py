@@ -31,14 +31,15 @@ from totemviz.events.timeline import Timeline
 from totemviz.fileio.atomic import write_atomic
 from totemviz.protocols.totem.effects import Log, LogLevel
 from totemviz.sanitize import escape_controls
+from totemviz.units import US
 
 MAX_NODE_NAME_LENGTH = 200
 """Maximum length of the node name in a file name. File systems allow 255 bytes in total."""
 
 LEVEL_WIDTH = 7
 TAG_WIDTH = 6
-# Independent of the locale.
 MONTHS = ("Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec")
+"""The names of the months in logs. `strftime` would translate them for the locale."""
 
 _RELEVANT_TYPES = frozenset((Log, ProcessStarted, ClockSet, NodeAdded, RunStarted))
 """The events that affect the logs. One lookup skips the others, which make up nearly all of a run."""
@@ -95,18 +96,18 @@ def format_log_line(line: LogLine, epoch_s: int) -> str:
     `epoch_s` is the Unix time at the start of the run. Control characters aren't escaped.
     """
     log = line.log
-    timestamp = datetime.fromtimestamp(epoch_s, UTC) + timedelta(microseconds=(line.time_ns + line.ahead_ns) // 1000)
+    timestamp = datetime.fromtimestamp(epoch_s, UTC) + timedelta(microseconds=(line.time_ns + line.ahead_ns) // US)
     month = MONTHS[timestamp.month - 1]
     clock = f"{timestamp:%H:%M:%S}"
     if line.process == COROSYNC:
         milliseconds = timestamp.microsecond // 1000
         header = f"{month} {timestamp.day:02} {clock}.{milliseconds:03} [{line.pid}] {line.node} corosync"
         return f"{header} {log.level:<{LEVEL_WIDTH}} [{log.subsystem:<{TAG_WIDTH}}] {log.text}"
-    if line.process != PMXCFS:
-        pid = f"[{line.pid}]" if line.pid else ""
-        return f"{month} {timestamp.day:>2} {clock} {line.node} {line.process}{pid}: {log.text}"
-    header = f"{month} {timestamp.day:>2} {clock} {line.node} pmxcfs[{line.pid}]:"
-    return f"{header} [{log.subsystem}] {log.level}: {log.text}"
+    syslog_header = f"{month} {timestamp.day:>2} {clock} {line.node} {line.process}"
+    if line.process == PMXCFS:
+        return f"{syslog_header}[{line.pid}]: [{log.subsystem}] {log.level}: {log.text}"
+    pid = f"[{line.pid}]" if line.pid else ""
+    return f"{syslog_header}{pid}: {log.text}"
 
 
 def write_logs(timeline: Timeline, directory: Path, epoch_s: int, since_ns: int = 0) -> list[Path]:
@@ -126,15 +127,15 @@ def write_logs(timeline: Timeline, directory: Path, epoch_s: int, since_ns: int 
     Raises:
         OSError: A file can't be written.
     """
-    texts: dict[str, list[str]] = {}
+    lines_by_file: dict[str, list[str]] = {}
     for line in iter_log_lines(timeline):
         if line.time_ns < since_ns:
             continue
         node = re.sub(r"[^A-Za-z0-9_.-]", "_", line.node)[:MAX_NODE_NAME_LENGTH]
         text = escape_controls(format_log_line(line, epoch_s))
-        texts.setdefault(f"{line.process}-{node}.log", []).append(f"{text}\n")
+        lines_by_file.setdefault(f"{line.process}-{node}.log", []).append(f"{text}\n")
     directory.mkdir(parents=True, exist_ok=True)
-    paths = [directory / name for name in sorted(texts)]
+    paths = [directory / name for name in sorted(lines_by_file)]
     for path in paths:
-        write_atomic(path, "".join(texts[path.name]))
+        write_atomic(path, "".join(lines_by_file[path.name]))
     return paths

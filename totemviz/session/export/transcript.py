@@ -36,6 +36,7 @@ from totemviz.protocols.totem.wire import Mcast, WireError, decode
 from totemviz.units import SECOND
 
 MAX_DISPLAYED_BYTES = 16
+_TIME_WIDTH = 12
 
 _OMITTED_FIELDS: dict[type, tuple[str, ...]] = {
     ChangeApplied: ("entry", "gone"),
@@ -97,10 +98,11 @@ def narrate_timeline(timeline: Timeline, event_filter: TranscriptFilter = ALL_EV
     """
     state = ClusterState()
     is_condensed = event_filter.kinds is None
+    selected_ids = event_filter.events
     idle_visits = 0
     for visit in _group_by_token_visit(timeline):
         is_idle = is_condensed and all(map(is_idle_rotation_event, visit))
-        if is_idle and (event_filter.events is None or visit[0].id in event_filter.events):
+        if is_idle and (selected_ids is None or visit[0].id in selected_ids):
             idle_visits += 1
         for event in visit:
             state.apply(event)
@@ -108,7 +110,7 @@ def narrate_timeline(timeline: Timeline, event_filter: TranscriptFilter = ALL_EV
             if is_omitted or not event_filter.matches(event):
                 continue
             if idle_visits:
-                yield f"{'':14}  ⋮ {format_count(idle_visits, 'idle token visit')}"
+                yield f"{'':{_TIME_WIDTH}}    ⋮ {format_count(idle_visits, 'idle token visit')}"
                 idle_visits = 0
             yield _narrate_event(event, state, timeline)
 
@@ -117,7 +119,7 @@ def _narrate_event(event: Event, state: ClusterState, timeline: Timeline) -> str
     # For a token, the next event in the timeline shows whether it is a duplicate.
     is_token = getattr(event.body, "kind", "") == "orf_token"
     sentence = describe_event(event, state, timeline if is_token else None)
-    return f"{event.time_ns / SECOND:12.6f} s  {sentence}"
+    return f"{event.time_ns / SECOND:{_TIME_WIDTH}.6f} s  {sentence}"
 
 
 def _group_by_token_visit(timeline: Timeline) -> Iterator[list[Event]]:
@@ -169,7 +171,7 @@ def _format_datagram(data: bytes) -> str:
         return f"undecodable: {error}"
     fields = []
     for field in message.__struct_fields__:
-        if field in ("nodeid", "target"):
+        if field in ("nodeid", "target"):  # The line already names the sender and the recipient.
             continue
         value = getattr(message, field)
         if isinstance(message, Mcast) and field == "payload":
