@@ -1,6 +1,7 @@
 """How a problem differs in a rerun without one of the user's actions.
 
-The table of causes finds a path from an action to a problem, but it can't tell whether another action was needed too. A
+A problem is a *span*, which is a period in which a component is in one state, such as a node without quorum. The table
+of possible causes finds a path from an action to a problem, but it can't tell whether another action was needed too. A
 simulation can answer that by running again. `session/reruns.py` does the reruns.
 """
 
@@ -33,7 +34,7 @@ class ActionEffect(NamedTuple):
 
 @dataclass(frozen=True)
 class Problem:
-    """A `span` from a run's `history`, as of the virtual time `now_ns`. The span's state must have a tile."""
+    """A `span` from a run's `history`, as of the virtual time `now_ns`. Its state must have a label (`row.tile`)."""
 
     history: History
     span: Span
@@ -52,27 +53,37 @@ class Problem:
     def compare(self, rerun: History) -> ActionEffect | None:
         """Compare this problem with a rerun without one action, or return None if that allows no conclusion."""
         earlier = [span for span in self._list_occurrences(self.history) if span.id < self.span.id]
-        # In the rerun, the problem can end slightly sooner, but it must not be confused with an earlier occurrence.
-        after_earlier_ns = [(span.end_ns or 0) + 1 for span in earlier]
-        since_ns = max([self.span.start_ns - MARGIN_NS, *after_earlier_ns])
-        since_ns = min(since_ns, self.span.start_ns)
+        earliest_end_ns = self._find_earliest_end_ns(earlier)
         occurrences = self._list_occurrences(rerun)
-        for other in occurrences:
-            if (other.end_ns or rerun.end_ns) >= since_ns:
-                return self._compare_occurrence(other, rerun.end_ns)
-        if len(occurrences) > len(earlier) or self._has_substitute(rerun):
+        for occurrence in occurrences:
+            end_ns = occurrence.end_ns or rerun.end_ns
+            if end_ns >= earliest_end_ns:
+                return self._compare_occurrence(occurrence, rerun.end_ns)
+        has_occurred_sooner = len(occurrences) > len(earlier)
+        if has_occurred_sooner or self._has_substitute(rerun):
             return None
         verb = "recur" if occurrences else "occur"
         return self._describe_difference(f"doesn't {verb} in a rerun up to {format_seconds(rerun.end_ns)}")
 
+    def _find_earliest_end_ns(self, earlier: list[Span]) -> int:
+        """Return how early an occurrence in the rerun can end, and still count as this problem.
+
+        It can end slightly before this problem began, but it must outlast the `earlier` occurrences.
+        """
+        earliest_ns = self.span.start_ns - MARGIN_NS
+        for span in earlier:
+            earlier_end_ns = span.end_ns or 0
+            earliest_ns = max(earliest_ns, earlier_end_ns + 1)
+        return min(earliest_ns, self.span.start_ns)
+
     def _list_occurrences(self, history: History) -> list[Span]:
-        same = select_spans(history.spans, self.span.state)
-        return [span for span in same if span.subject == self.span.subject and span.is_notable(history.end_ns)]
+        same_state = select_spans(history.spans, self.span.state)
+        return [span for span in same_state if span.subject == self.span.subject and span.is_notable(history.end_ns)]
 
     def _has_substitute(self, rerun: History) -> bool:
-        """Return whether the part ends up in an equally serious state, such as `separated` instead of `removed`."""
-        current = rerun.spans.get_current(*self.span.key)
-        return current is not None and current.row.severity is self.span.row.severity
+        """Return whether the component ends in an equally serious state, such as `separated` instead of `removed`."""
+        final_span = rerun.spans.get_current(*self.span.key)
+        return final_span is not None and final_span.row.severity is self.span.row.severity
 
     def _compare_occurrence(self, other: Span, now_ns: int) -> ActionEffect:
         delay_ns = other.start_ns - self.span.start_ns
@@ -80,13 +91,14 @@ class Problem:
             return self._describe_difference(f"occurs {format_seconds(delay_ns)} later")
         own_ns = self.span.get_duration_ns(self.now_ns)
         other_ns = other.get_duration_ns(now_ns)
-        tolerance_ns = min(2 * MARGIN_NS, own_ns // 3)  # Both the CRM and the LRM have rounds.
+        # Each of the two HA daemons can shift the end by a round. For a short problem, a third less is significant.
+        tolerance_ns = min(2 * MARGIN_NS, own_ns // 3)
         if other.has_recovered and other_ns < own_ns - tolerance_ns:
             return self._describe_difference(f"lasts only {format_duration(other_ns)}")
-        return ActionEffect(False, f"“{self._label}” occurs even without this action.")
+        return ActionEffect(matters=False, text=f"“{self._label}” occurs even without this action.")
 
     def _describe_difference(self, predicate: str) -> ActionEffect:
-        return ActionEffect(True, f"Without this action, “{self._label}” {predicate}.")
+        return ActionEffect(matters=True, text=f"Without this action, “{self._label}” {predicate}.")
 
     @property
     def _label(self) -> str:

@@ -1,4 +1,7 @@
-"""Side-by-side comparison of two runs or two nodes."""
+"""Side-by-side comparison of two runs or two nodes.
+
+Faults and downtimes are read from the *spans*, each of which is a period in which a component was in one state.
+"""
 
 from __future__ import annotations
 
@@ -6,6 +9,7 @@ from collections import Counter
 from collections.abc import Callable
 from functools import partial
 from itertools import pairwise
+from typing import NamedTuple
 
 import msgspec
 
@@ -60,7 +64,8 @@ def find_first_difference(first: Timeline, second: Timeline) -> int | None:
     Event 0 is skipped, because it only holds the settings.
     """
     for index in range(1, min(len(first), len(second))):
-        if first[index] is not second[index] and first[index] != second[index]:
+        is_shared = first[index] is second[index]  # A branch shares events with its parent, and this test is faster.
+        if not is_shared and first[index] != second[index]:
             return index
     return None
 
@@ -98,19 +103,28 @@ def list_extra_actions(run: Timeline, other: Timeline, time_ns: int) -> list[Eve
     """Return the actions of the user or the scenario up to `time_ns` that are in `run` but not in `other`."""
     actions = _list_actions(run, time_ns)
     other_actions = _list_actions(other, time_ns)
-    extra = Counter(key for key, _ in actions) - Counter(key for key, _ in other_actions)
-    by_key = dict(actions)
-    return [by_key[key] for key in extra.elements()]
+    extra_counts = Counter(map(_identify_action, actions))
+    extra_counts.subtract(map(_identify_action, other_actions))
+    by_identity = {_identify_action(event): event for event in actions}
+    return [by_identity[identity] for identity in extra_counts.elements()]
 
 
-def _list_actions(timeline: Timeline, time_ns: int) -> list[tuple[object, Event]]:
-    """Return a (key, event) pair for each action up to `time_ns`. The same action has the same key in every run."""
-    actions: list[tuple[object, Event]] = []
-    for event in timeline[: timeline.position_at(time_ns) + 1]:
-        if isinstance(event.body, Intervened):
-            key = event.time_ns, event.body.action, repr(event.body.arguments)
-            actions.append((key, event))
-    return actions
+def _list_actions(timeline: Timeline, time_ns: int) -> list[Event]:
+    events = timeline[: timeline.position_at(time_ns) + 1]
+    return [event for event in events if isinstance(event.body, Intervened)]
+
+
+class _ActionIdentity(NamedTuple):
+    """The properties of an action that are the same in every run, unlike its event ID."""
+
+    time_ns: int
+    action: str
+    arguments: str
+
+
+def _identify_action(event: Event) -> _ActionIdentity:
+    assert isinstance(event.body, Intervened)
+    return _ActionIdentity(event.time_ns, event.body.action, repr(event.body.arguments))
 
 
 def _find_diverging_events(first: Timeline, second: Timeline, time_ns: int) -> tuple[Event | None, Event | None] | None:
@@ -125,14 +139,14 @@ def _find_diverging_events(first: Timeline, second: Timeline, time_ns: int) -> t
     return None
 
 
-def _describe_node(cluster: ClusterState, nodeid: int, now_ns: int) -> str:
-    node = cluster.nodes.get(nodeid)
+def _describe_node(state: ClusterState, nodeid: int, now_ns: int) -> str:
+    node = state.nodes.get(nodeid)
     if node is None:
         return "–"
     if node.is_powered_off:
         return "offline"
-    name_nodes = partial(format_nodes, cluster)
-    problems = [span for span in cluster.spans.list_problems(now_ns) if span.node == nodeid]
+    name_nodes = partial(format_nodes, state)
+    problems = [span for span in state.spans.list_problems(now_ns) if span.node == nodeid]
     faults = [span for span in problems if span.row.severity is Severity.FAULT]
     texts = [fill_wording(span.row.text, [span], name_nodes, now_ns) for span in faults[:MAX_NODE_PROBLEMS]]
     if texts:
@@ -144,7 +158,7 @@ def _describe_node(cluster: ClusterState, nodeid: int, now_ns: int) -> str:
 
 
 def _format_downtime(state: ClusterState, name: str, now_ns: int) -> str:
-    """Format a guest's total downtime, rounded down as in the headline, or return an empty string if it had none."""
+    """Format a guest's total downtime, rounded down, or return an empty string if it had none."""
     outages = [span for span in select_spans(state.spans, State.GUEST_DOWN) if span.status.name == name]
     downtime_ns = sum(span.get_duration_ns(now_ns) for span in outages)
     text = format_seconds(downtime_ns) if downtime_ns >= SECOND else format_duration(downtime_ns)
@@ -158,14 +172,20 @@ def _format_downtime(state: ClusterState, name: str, now_ns: int) -> str:
 
 def _format_membership_count(state: ClusterState, timeline: Timeline, now_ns: int) -> str:
     """Format the number of distinct memberships, without those in which a simulation's nodes first find each other."""
-    is_change: dict[object, bool] = {}
+    all_memberships = set()
+    startup_memberships = set()
     is_starting = state.is_simulated
     for event in timeline[: state.event_id + 1]:
-        if isinstance(body := event.body, totem.MembershipInstalled):
-            if body.left or event.time_ns >= STARTUP_NS:
-                is_starting = False
-            is_change.setdefault((body.ring_id, body.members), not is_starting)  # Every member reports it.
-    return str(sum(is_change.values()))
+        body = event.body
+        if not isinstance(body, totem.MembershipInstalled):
+            continue
+        if body.left or event.time_ns >= STARTUP_NS:
+            is_starting = False
+        membership = (body.ring_id, body.members)  # Every member reports it.
+        all_memberships.add(membership)
+        if is_starting:
+            startup_memberships.add(membership)
+    return str(len(all_memberships - startup_memberships))
 
 
 def _format_longest_token_gap(state: ClusterState, timeline: Timeline, now_ns: int) -> str:
@@ -193,7 +213,8 @@ def _format_fenced_nodes(state: ClusterState, timeline: Timeline, now_ns: int) -
     text = format_nodes(state, fenced)
     countdowns = select_spans(state.spans.list_current(), State.WATCHDOG_OVERDUE, State.WATCHDOG_EXPIRED)
     if threatened := sorted(collect_nodes(countdowns)):
-        text += f", {'and' if fenced else 'but'} the watchdog is counting down on {format_nodes(state, threatened)}"
+        conjunction = "and" if fenced else "but"
+        text += f", {conjunction} the watchdog is counting down on {format_nodes(state, threatened)}"
     return text
 
 
@@ -220,7 +241,8 @@ def _format_members(state: ClusterState, node: NodeSnapshot) -> str:
         return format_nodes(state, node.ring_members)
     if node.state == GATHER:
         return "not agreed yet"
-    return "–" if state.is_simulated or node.state == DaemonState.DOWN else UNKNOWN_VALUE
+    is_known_to_have_none = state.is_simulated or node.state == DaemonState.DOWN
+    return "–" if is_known_to_have_none else UNKNOWN_VALUE
 
 
 def _format_worst_problem(state: ClusterState, nodeid: int) -> str:

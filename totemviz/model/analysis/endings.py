@@ -36,19 +36,23 @@ def classify_ending(outcome: Outcome) -> Ending:
     is_split_brain = "split_brain" in outcome.states_s
     if outcome.fenced:
         return Ending(broken, is_split_brain, fenced=len(outcome.fenced))
+    # Partitions can merge in any order, so after a loss of quorum, the number of removals is a matter of chance.
+    removed = 0 if outcome.without_quorum_s else len(outcome.removed)
     return Ending(
         broken,
         is_split_brain,
         counting_down=len(outcome.pending_resets_s),
         inquorate=len(outcome.inquorate),
         lost_quorum=len(outcome.without_quorum_s),
-        removed=0 if outcome.without_quorum_s else len(outcome.removed),  # Partitions can merge in any order.
+        removed=removed,
     )
 
 
 def format_share(count: int, total: int) -> str:
     """Return a number of runs, such as `2 of 3 runs` or `all 3 runs`."""
-    return f"all {total} runs" if count == total > 1 else f"{count} of {format_count(total, 'run')}"
+    if count == total and total > 1:
+        return f"all {total} runs"
+    return f"{count} of {format_count(total, 'run')}"
 
 
 def describe_ending(outcomes: Sequence[Outcome], label: Callable[[str], str] = str) -> list[str]:
@@ -59,11 +63,13 @@ def describe_ending(outcomes: Sequence[Outcome], label: Callable[[str], str] = s
     first = outcomes[0]
 
     def describe(get_nodes: Callable[[Outcome], Iterable[str]], singular: str, plural: str = "") -> str:
+        """Return a clause about the nodes that `get_nodes` selects, with the predicate `singular` or `plural`."""
         names = [label(name) for name in get_nodes(first)]
-        node_count = len(first.letters)
-        if len(names) == node_count > 2:
+        node_count = len(first.letters)  # Every node has a letter.
+        are_always_same_nodes = all(list(map(label, get_nodes(outcome))) == names for outcome in outcomes)
+        if len(names) == node_count and node_count > 2:  # Two nodes are named, because "all 2 nodes" reads badly.
             subject = f"all {node_count} nodes"
-        elif all(list(map(label, get_nodes(outcome))) == names for outcome in outcomes):
+        elif are_always_same_nodes:
             subject = name_nodes(names)
         else:
             subject = f"{len(names)} of {node_count} nodes"

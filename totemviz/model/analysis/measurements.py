@@ -17,6 +17,8 @@ _WATCHDOG_EVENTS = (ev.WatchdogChanged, ev.NodeFenced, ev.NodePoweredOff)
 MEASURED_EVENTS = frozenset({*_WATCHDOG_EVENTS, ev.WriteStarted, ev.WriteFinished})
 """The types of the events that this module reads."""
 
+_HANGING_AFTER_NS = SECOND
+
 
 class WriteTimes(msgspec.Struct, frozen=True):
     """How long the writes to /etc/pve took, from the first fault on.
@@ -51,43 +53,55 @@ def measure_watchdog_margins_s(events: Iterable[ev.Event], now_ns: int) -> dict[
     for event in events:
         # Each of these events ends the running countdown, and an update of the watchdog begins the next one.
         if isinstance(event.body, _WATCHDOG_EVENTS) and event.node in expiries_ns:
-            margins_ns[event.node].append(expiries_ns.pop(event.node) - event.time_ns)
-        if isinstance(event.body, ev.WatchdogChanged) and event.body.reset_ns >= 0:
+            expiry_ns = expiries_ns.pop(event.node)
+            margins_ns[event.node].append(expiry_ns - event.time_ns)
+        if isinstance(event.body, ev.WatchdogChanged) and _is_counting_down(event.body):
             expiries_ns[event.node] = event.body.reset_ns - RESET_AFTER_EXPIRY_S * SECOND
             margins_ns.setdefault(event.node, [])
         if isinstance(event.body, ev.NodeFenced):
             margins_ns[event.node] = [0]
     for nodeid, expiry_ns in expiries_ns.items():
         margins_ns[nodeid].append(expiry_ns - now_ns)
-    return {nodeid: max(0, min(each_ns)) / SECOND for nodeid, each_ns in margins_ns.items()}
+    least_margins_ns = {nodeid: min(node_margins_ns) for nodeid, node_margins_ns in margins_ns.items()}
+    return {nodeid: max(0, margin_ns) / SECOND for nodeid, margin_ns in least_margins_ns.items()}
+
+
+def _is_counting_down(watchdog: ev.WatchdogChanged) -> bool:
+    return watchdog.reset_ns >= 0
 
 
 def measure_writes(events: Sequence[ev.Event], since_ns: int, now_ns: int, *, has_ha: bool) -> WriteTimes | None:
-    """Return the statistics of the requested writes, or else of HA's writes from `since_ns` on, or else None."""
+    """Return the statistics of the requested writes, or else of HA's writes, or None if there are neither.
+
+    `since_ns` is the time of the first fault. HA's earlier writes only provide the usual duration.
+    """
     finished = {event.body.write: event.body for event in events if isinstance(event.body, ev.WriteFinished)}
     # Each of these maps the number of a write to its start time.
     requested: dict[int, int] = {}
-    before: dict[int, int] = {}
-    after: dict[int, int] = {}
+    ha_before_fault: dict[int, int] = {}
+    ha_after_fault: dict[int, int] = {}
     for event in events:
         if not isinstance(event.body, ev.WriteStarted):
             continue
         if event.body.is_requested:
             requested[event.body.write] = event.time_ns
-        elif has_ha and dirname(event.body.path) != "nodes":  # A new node creates its own directory there.
-            if event.time_ns < since_ns:
-                before[event.body.write] = event.time_ns
-            else:
-                after[event.body.write] = event.time_ns
+            continue
+        creates_node_directory = dirname(event.body.path) == "nodes"  # A new node does this, even without HA.
+        if not has_ha or creates_node_directory:
+            continue
+        if event.time_ns < since_ns:
+            ha_before_fault[event.body.write] = event.time_ns
+        else:
+            ha_after_fault[event.body.write] = event.time_ns
     if requested:
         return _summarize_writes(requested, finished, since_ns, now_ns)
-    if not after:
+    if not ha_after_fault:
         return None
     return msgspec.structs.replace(
-        _summarize_writes(after, finished, since_ns, now_ns),
+        _summarize_writes(ha_after_fault, finished, since_ns, now_ns),
         by_ha=True,
         failed=0,  # HA's attempts to take a lock fail routinely.
-        usual_s=_summarize_writes(before, finished, 0, now_ns).median_s,
+        usual_s=_summarize_writes(ha_before_fault, finished, since_ns, now_ns).median_s,
     )
 
 
@@ -103,7 +117,7 @@ def _summarize_writes(
         since_s=since_ns / SECOND,
         succeeded=len(durations_s),
         failed=len(ended) - len(durations_s),
-        hanging=sum(wait_ns > SECOND for wait_ns in waits_ns),
+        hanging=sum(wait_ns > _HANGING_AFTER_NS for wait_ns in waits_ns),
         median_s=median(durations_s) if durations_s else None,
         longest_s=max(durations_s, default=None),
         usual_s=None,

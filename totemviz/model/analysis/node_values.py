@@ -8,10 +8,13 @@ from totemviz.events.status import Part
 from totemviz.formatting import format_duration
 from totemviz.model.narration.formatting import format_node_state, format_pmxcfs_mode, format_votes
 from totemviz.model.state.cluster import ClusterState
-from totemviz.model.state.node import DaemonState, NodeSnapshot
+from totemviz.model.state.node import NO_TIME, DaemonState, NodeSnapshot
 from totemviz.units import SECOND
 
 UNKNOWN_VALUE = "?"
+
+_COROSYNC_LABELS = ("ring id", "aru", "seq", "queue")
+"""The values that exist only while corosync is running."""
 
 
 def format_if_known(number: int) -> str:
@@ -20,13 +23,13 @@ def format_if_known(number: int) -> str:
 
 
 def _format_token_timer(node: NodeSnapshot) -> str:
-    return f"until {node.token_deadline_ns / SECOND:.3f} s" if node.token_deadline_ns >= 0 else "not running"
+    return f"until {node.token_deadline_ns / SECOND:.3f} s" if node.is_token_timer_running else "not running"
 
 
 def _format_fsync(node: NodeSnapshot) -> str:
     if node.is_in_fsync:
         return "waits"
-    return format_duration(node.last_fsync_ns) if node.last_fsync_ns >= 0 else "–"
+    return "–" if node.last_fsync_ns == NO_TIME else format_duration(node.last_fsync_ns)
 
 
 def _format_quorum(node: NodeSnapshot) -> str:
@@ -34,6 +37,11 @@ def _format_quorum(node: NodeSnapshot) -> str:
         return "–"
     mark = "✓" if node.quorate else "✖"
     return f"{format_votes(node)} {mark}".strip()
+
+
+def _format_recorded_ring_id(node: NodeSnapshot) -> str:
+    is_known = node.ring_id is not None and node.ring_id.seq != 0  # A log might not show the ring ID.
+    return str(node.ring_id) if is_known else UNKNOWN_VALUE
 
 
 def _format_recorded_pmxcfs(node: NodeSnapshot) -> str:
@@ -58,8 +66,8 @@ _NODE_VALUE_FORMATTERS: dict[str, Callable[[NodeSnapshot], str]] = {
 """Functions that format each value of a node, by its label in the node table."""
 
 _RECORDED_VALUE_FORMATTERS: dict[str, Callable[[NodeSnapshot], str]] = {
-    **{name: _NODE_VALUE_FORMATTERS[name] for name in ("state", "aru", "seq")},
-    "ring id": lambda node: str(node.ring_id) if node.ring_id and node.ring_id.seq else UNKNOWN_VALUE,
+    **{label: _NODE_VALUE_FORMATTERS[label] for label in ("state", "aru", "seq")},
+    "ring id": _format_recorded_ring_id,
     "pmxcfs": _format_recorded_pmxcfs,
     "quorum": lambda node: UNKNOWN_VALUE if node.quorate is None else _format_quorum(node),
 }
@@ -70,11 +78,15 @@ def format_node_values(state: ClusterState, nodeid: int) -> dict[str, str]:
     """Return the values to display for a node, keyed by label."""
     formatters = _NODE_VALUE_FORMATTERS if state.is_simulated else _RECORDED_VALUE_FORMATTERS
     node = state.nodes[nodeid]
-    values = {name: format_value(node) for name, format_value in formatters.items()}
+    values = {label: format_value(node) for label, format_value in formatters.items()}
     if node.state == DaemonState.DOWN:
-        values |= dict.fromkeys(values.keys() & {"ring id", "aru", "seq", "queue"}, "–")
-    for name, part in (("disk", Part.DISK), ("pmxcfs", Part.PMXCFS)):
-        span = state.spans.get_current(nodeid, part)
-        if span is not None and not span.is_neutral:
-            values[name] = span.row.labels[-1]
+        for label in _COROSYNC_LABELS:
+            if label in values:
+                values[label] = "–"
+    # If the disk or pmxcfs has reported a problem, the problem replaces the usual value.
+    for label, part in (("disk", Part.DISK), ("pmxcfs", Part.PMXCFS)):
+        current_state = state.spans.get_current(nodeid, part)
+        if current_state is not None and not current_state.is_neutral:
+            shortest_description = current_state.row.labels[-1]
+            values[label] = shortest_description
     return values

@@ -1,19 +1,21 @@
 """Builds the `Outcome` of a simulation or a recording from its spans.
 
-`totemviz.session.outcome` adds the figures that only a simulation can measure.
+A *span* is a time in which a component is in one state, and its *owner* is the node or guest that it belongs to. A
+*period* joins consecutive spans of the same state. `totemviz.session.outcome` adds the figures that only a simulation
+can measure.
 """
 
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterable, Iterator
+from collections.abc import Collection, Iterable, Iterator
 
 from totemviz.events.actions import describe_action
 from totemviz.events.events import WORLD
 from totemviz.events.state_table import get_rank
 from totemviz.events.status import Part, State
 from totemviz.model.analysis.outcome import ChainStep, Outcome
-from totemviz.model.analysis.tiles import list_incidents
+from totemviz.model.analysis.tiles import Tile, list_incidents
 from totemviz.model.narration.clauses import Phraser
 from totemviz.model.narration.formatting import list_node_labels
 from totemviz.model.narration.stall_text import describe_longest_stall
@@ -34,13 +36,14 @@ def build_outcome(state: ClusterState, now_ns: int, *, since_ns: int = 0) -> Out
         now_ns: The time at which the run ends.
         since_ns: The end of the startup. A state that began earlier doesn't count, unless it lasts until `now_ns`.
     """
-    periods = [each for each in list_periods(state.spans, now_ns) if each.start_ns >= since_ns or each.end_ns is None]
-    groups = group_by_state(periods)
+    all_periods = list_periods(state.spans, now_ns)
+    periods = [period for period in all_periods if period.start_ns >= since_ns or period.end_ns is None]
+    by_state = {group[0].state.value: group for group in group_by_state(periods)}
 
-    def total_s(*states: State) -> dict[str, float]:
+    def sum_by_owner_s(*states: State) -> dict[str, float]:
         return _sum_durations_s(state, select_spans(periods, *states), now_ns)
 
-    def list_now(*states: State) -> tuple[str, ...]:
+    def list_owners_in(*states: State) -> tuple[str, ...]:
         return _name_owners(state, select_spans(state.spans.list_current(), *states))
 
     sentences = summarize(state.spans, periods, Phraser.with_host_names(state, now_ns), start_id=0)
@@ -51,21 +54,23 @@ def build_outcome(state: ClusterState, now_ns: int, *, since_ns: int = 0) -> Out
         summary=" ".join(filter(None, sentences)),
         duration_s=now_ns / SECOND,
         letters=_list_letters(state),
-        states_s={group[0].state.value: _sum_durations_s(state, group, now_ns) for group in groups},
-        inferred=tuple(group[0].state.value for group in groups if any(span.is_inferred for span in group)),
-        fenced=tuple(total_s(State.FENCED)),
-        removed=tuple(total_s(State.REMOVED)),
-        without_quorum_s=total_s(State.NO_QUORUM, State.AWAITING_QUORUM),
+        states_s={name: _sum_durations_s(state, group, now_ns) for name, group in by_state.items()},
+        inferred=tuple(name for name, group in by_state.items() if any(span.is_inferred for span in group)),
+        fenced=tuple(sum_by_owner_s(State.FENCED)),
+        removed=tuple(sum_by_owner_s(State.REMOVED)),
+        without_quorum_s=sum_by_owner_s(State.NO_QUORUM, State.AWAITING_QUORUM),
         quorate=_list_quorate(state),
-        inquorate=list_now(State.NO_QUORUM, State.AWAITING_QUORUM),
-        forming=list_now(State.TOKEN_TIMEOUT, State.FORMING, State.SERVICES_SYNCING),
-        offline=list_now(State.OFF, State.FENCED, State.BOOT_STALLED),
-        without_corosync=list_now(State.COROSYNC_DOWN, State.COROSYNC_EXITED),
-        hanging=list_now(State.COROSYNC_PAUSED, State.COROSYNC_BLOCKED, State.FROZEN),
-        without_pmxcfs=list_now(State.PMXCFS_DOWN, State.PMXCFS_FAILED, State.PMXCFS_PAUSED, State.PMXCFS_BLOCKED),
+        inquorate=list_owners_in(State.NO_QUORUM, State.AWAITING_QUORUM),
+        forming=list_owners_in(State.TOKEN_TIMEOUT, State.FORMING, State.SERVICES_SYNCING),
+        offline=list_owners_in(State.OFF, State.FENCED, State.BOOT_STALLED),
+        without_corosync=list_owners_in(State.COROSYNC_DOWN, State.COROSYNC_EXITED),
+        hanging=list_owners_in(State.COROSYNC_PAUSED, State.COROSYNC_BLOCKED, State.FROZEN),
+        without_pmxcfs=list_owners_in(
+            State.PMXCFS_DOWN, State.PMXCFS_FAILED, State.PMXCFS_PAUSED, State.PMXCFS_BLOCKED
+        ),
         pending_resets_s=_list_pending_resets_s(state, now_ns),
-        downtime_s=total_s(State.GUEST_DOWN),
-        guests_down=list_now(State.GUEST_DOWN),
+        downtime_s=sum_by_owner_s(State.GUEST_DOWN),
+        guests_down=list_owners_in(State.GUEST_DOWN),
         guarantees=list_guarantees(state),
         chain=list_chain(state, now_ns, since_ns=since_ns),
         without_effect=tuple(_iter_actions_without_effect(state, now_ns)),
@@ -84,26 +89,34 @@ def _iter_actions_without_effect(state: ClusterState, now_ns: int) -> Iterator[s
 def _has_kept_members(state: ClusterState, since_ns: int) -> bool:
     """Return whether a token timeout was the worst problem of a simulation, and no node left or joined."""
     spans = [span for span in state.spans if span.start_ns >= since_ns and not span.is_neutral]
-    is_worst = all(span.rank >= get_rank(State.TOKEN_TIMEOUT) for span in spans)
-    joins = select_spans(spans, State.JOINED)
-    is_forming = any(span.end_ns is None for span in select_spans(spans, State.FORMING))
-    return is_worst and has_harmless_timeout(spans) and not (joins or is_forming)
+    has_worse_problem = any(span.rank < get_rank(State.TOKEN_TIMEOUT) for span in spans)  # A lower rank is worse.
+    has_join = bool(select_spans(spans, State.JOINED))
+    is_still_forming = any(span.end_ns is None for span in select_spans(spans, State.FORMING))
+    if has_worse_problem or has_join or is_still_forming:
+        return False
+    return has_harmless_timeout(spans)
 
 
 def list_chain(state: ClusterState, now_ns: int, *, since_ns: int = 0) -> tuple[ChainStep, ...]:
-    """Return the tiles of all incidents from `since_ns` to `now_ns`, oldest first."""
+    """Return the steps of all incidents from `since_ns` to `now_ns`, oldest first."""
     tiles = [tile for incident in list_incidents(state.spans, now_ns) for tile in incident.tiles]
-    return tuple(
-        ChainStep(
-            time_s=tile.time_ns / SECOND,
-            kind=tile.kind,
-            text=" ".join(tile.describe(lambda nodeids: " ".join(list_node_labels(state, nodeids)), now_ns)),
-            nodes=_name_owners(state, (span for span in tile.spans if span.node != WORLD)),
-            count=tile.count,
-            spread_s=tile.spread_ns / SECOND,
-        )
-        for tile in sorted(tiles, key=lambda tile: tile.time_ns)
-        if tile.spans[-1].start_ns >= since_ns
+    tiles.sort(key=lambda tile: tile.time_ns)
+    # A step counts if its latest occurrence began after the startup.
+    return tuple(_create_chain_step(state, tile, now_ns) for tile in tiles if tile.spans[-1].start_ns >= since_ns)
+
+
+def _create_chain_step(state: ClusterState, tile: Tile, now_ns: int) -> ChainStep:
+    def format_nodes(nodeids: Collection[int]) -> str:
+        return " ".join(list_node_labels(state, nodeids))
+
+    node_spans = [span for span in tile.spans if span.node != WORLD]
+    return ChainStep(
+        time_s=tile.time_ns / SECOND,
+        kind=tile.kind,
+        text=" ".join(tile.describe(format_nodes, now_ns)),
+        nodes=_name_owners(state, node_spans),
+        count=tile.count,
+        spread_s=tile.spread_ns / SECOND,
     )
 
 
@@ -133,11 +146,12 @@ def _has_removed(state: ClusterState, peer: int, nodeid: int) -> bool:
 
 
 def _list_pending_resets_s(state: ClusterState, now_ns: int) -> dict[str, float]:
-    return {
-        node.info.name: left_ns / SECOND
-        for nodeid, node in sorted(state.nodes.items())
-        if (left_ns := measure_time_to_reset_ns(state.spans, nodeid, now_ns)) is not None
-    }
+    resets_s = {}
+    for nodeid, node in sorted(state.nodes.items()):
+        left_ns = measure_time_to_reset_ns(state.spans, nodeid, now_ns)
+        if left_ns is not None:
+            resets_s[node.info.name] = left_ns / SECOND
+    return resets_s
 
 
 def _sum_durations_s(state: ClusterState, spans: Iterable[Span], now_ns: int) -> dict[str, float]:

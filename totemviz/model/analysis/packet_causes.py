@@ -1,6 +1,7 @@
 """The causes of a packet, a message, or a write, found by following `Event.cause`.
 
-A timeout results from something that didn't happen, so `Event.cause` can't explain it. `why` uses spans for that.
+A timeout results from something that didn't happen, so `Event.cause` can't explain it. `why` handles those cases. A
+*milestone* is an event that is worth showing in an explanation, unlike routine work such as passing the token.
 """
 
 from __future__ import annotations
@@ -41,7 +42,8 @@ def trace_causes(timeline: Timeline, event_id: int) -> list[ev.Event]:
     token_holders: list[int] = []  # The node of each token visit since the last milestone.
     while len(path) < MAX_CAUSES and not _has_too_many_laps(token_holders):
         cause_id = _find_cause(timeline, event)
-        if not 0 <= cause_id < event.id or _is_previous_round(timeline[cause_id], event):
+        has_cause = 0 <= cause_id < event.id
+        if not has_cause or _is_previous_round(timeline[cause_id], event):
             break
         event = timeline[cause_id]
         path.append(event)
@@ -61,12 +63,12 @@ def _has_too_many_laps(token_holders: list[int]) -> bool:
 
 def _is_previous_round(cause: ev.Event, event: ev.Event) -> bool:
     """Return whether a cause has only scheduled the next round of a daemon, which would have run anyway."""
-    is_lasting = isinstance(cause.body, ev.Intervened | ev.ProcessBlocked)
-    return event.time_ns - cause.time_ns > MIN_ROUND_NS and not is_lasting
+    has_lasting_effect = isinstance(cause.body, ev.Intervened | ev.ProcessBlocked)
+    return event.time_ns - cause.time_ns > MIN_ROUND_NS and not has_lasting_effect
 
 
 def _is_idle(body: ev.Body) -> bool:
-    """Return whether an event shows that the LRM was healthy or the ring was idle, so nothing earlier is to blame."""
+    """Return whether an event shows that HA was healthy or the ring was idle, so nothing earlier is to blame."""
     if isinstance(body, totem.TokenReleased):
         return body.reason == totem.HOLD_TIME_OVER
     return isinstance(body, ev.WatchdogFed)
@@ -84,8 +86,8 @@ def _iter_earlier_stages(timeline: Timeline, event: ev.Event) -> Iterator[ev.Eve
     """Yield the previous stage of a message, if that explains an event better than the token that triggered it."""
     node = event.node
     match event.body:
-        case totem.MessageOrdered(numbers=(*_, number)):
-            yield from _search(timeline, event, totem.MessageSubmitted, node, number=number)
+        case totem.MessageOrdered(numbers=(*_, last_number)):  # One packet can carry several messages.
+            yield from _search(timeline, event, totem.MessageSubmitted, node, number=last_number)
         case totem.PacketDelivered(source=sender, seq=seq) | CpgDelivered(nodeid=sender, seq=seq) if sender == node:
             yield from _search(timeline, event, totem.MessageOrdered, node, seq=seq)
         case pmxcfs.ChangeApplied(nodeid=sender, count=count) if _follows_shared_packet(timeline, event):
@@ -116,7 +118,9 @@ def _follows_shared_packet(timeline: Timeline, event: ev.Event) -> bool:
 
     The last message in such a packet might belong to another client.
     """
-    delivery = timeline[max(0, event.cause)].body
+    if event.cause == ev.NO_CAUSE:
+        return False
+    delivery = timeline[event.cause].body
     if not isinstance(delivery, CpgDelivered):
         return False
     ordered = next(_search(timeline, event, totem.MessageOrdered, delivery.nodeid, seq=delivery.seq), None)
@@ -132,7 +136,8 @@ def _iter_losses(timeline: Timeline, before: ev.Event, seqs: set[int]) -> Iterat
         match event.body:
             case totem.StateEntered(state=MembershipState.RECOVERY) if event.node == before.node:
                 return  # Each membership numbers its messages from 1.
-            case ev.DatagramDropped(kind="mcast", sent=sent) if sent >= 0:
-                message = decode_multicast(getattr(timeline[sent].body, "data", b""))
+            case ev.DatagramDropped(kind="mcast", sent=send_id) if send_id != ev.UNKNOWN:
+                sending = timeline[send_id].body
+                message = decode_multicast(sending.data) if isinstance(sending, ev.DatagramSent) else None
                 if message and message.seq in seqs:
                     yield event

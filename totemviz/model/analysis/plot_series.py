@@ -1,4 +1,7 @@
-"""The time series of the Timeline view's plots."""
+"""The time series of the Timeline view's plots, such as how long the nodes wait for the token.
+
+An *open* wait is one that has begun and hasn't ended yet.
+"""
 
 from __future__ import annotations
 
@@ -50,17 +53,18 @@ class PlotSeries:
         self.messages_sent = CountSeries()
         self.messages_resent = CountSeries()
         self.tokens_resent = CountSeries()
-        self._timeouts = [Timeouts(0)]
+        self._timeouts = [Timeouts(since_ns=0)]
         self._timeouts_ms_by_node: dict[int, dict[str, int]] = {}
-        self._stopped: set[int] = set()
+        self._stopped_nodes: set[int] = set()
         """The nodes whose corosync doesn't read tokens. A capture still shows the tokens that are sent to them."""
         self._highest_seqs: dict[totem.RingId, int] = {}
         """The highest seq in each ring's token. It grows by one for each new message."""
-        self._submitted: dict[int, int] = {}
-        """The number of each node's latest message."""
-        self._ordered: dict[int, int] = {}
-        """The number of the latest message that has left each node's send queue."""
-        # A new ring can lose its first token, but a recording might not show the tokens of that ring at all.
+        self._last_submitted_number: dict[int, int] = {}
+        """The serial number of the latest message that has entered each node's send queue."""
+        self._last_sent_number: dict[int, int] = {}
+        """The serial number of the latest message that has left each node's send queue."""
+        # In a simulation, a new membership begins the wait for its first token. A recording might never show that
+        # token, so no wait begins there.
         end_token_wait = self.token_waits.restart if includes_open_waits else self.token_waits.stop
         self.handlers: dict[type, Callable[[ev.Event, Any], object]] = {
             Status: self._on_status,
@@ -87,7 +91,7 @@ class PlotSeries:
         return self._timeouts[count - 1]
 
     def _on_run_started(self, event: ev.Event, body: ev.RunStarted) -> None:
-        timeouts_ms = {} if event.inferred else body.timeouts_ms
+        timeouts_ms = {} if event.inferred else body.timeouts_ms  # Timeouts that are only assumed count as unknown.
         self._timeouts_ms_by_node = {node.nodeid: timeouts_ms for node in body.nodes}
         self._record_timeouts(0)
 
@@ -97,9 +101,9 @@ class PlotSeries:
         self._record_timeouts(event.time_ns)
 
     def _record_timeouts(self, time_ns: int) -> None:
-        known = [each for each in self._timeouts_ms_by_node.values() if each.get("token", 0) > 0]
-        tokens_ms = {each["token"] for each in known}
-        hold_ms = max((each.get("hold", 0) for each in known), default=0)
+        known = [timeouts for timeouts in self._timeouts_ms_by_node.values() if timeouts.get("token", 0) > 0]
+        tokens_ms = {timeouts["token"] for timeouts in known}
+        hold_ms = max((timeouts.get("hold", 0) for timeouts in known), default=0)
         token_ms = min(tokens_ms, default=0)
         self._timeouts.append(Timeouts(time_ns, token_ms * MS, hold_ms * MS, differs_by_node=len(tokens_ms) > 1))
 
@@ -107,12 +111,12 @@ class PlotSeries:
         node = event.node
         match status:
             case Status(Part.COROSYNC, State.OK):
-                self._stopped.discard(node)
+                self._stopped_nodes.discard(node)
             case Status(Part.COROSYNC, State.UNKNOWN):
-                self._stopped.discard(node)
+                self._stopped_nodes.discard(node)
                 self.token_waits.open_waits.pop(node, None)
-            case Status(Part.COROSYNC) if not get_row(status.state).is_moment:
-                self._stopped.add(node)
+            case Status(Part.COROSYNC) if not get_row(status.state).is_moment:  # This is a lasting problem.
+                self._stopped_nodes.add(node)
                 self.token_waits.stop(node, event.time_ns)
             case Status(Part.TOKEN, State.TOKEN_TIMEOUT):
                 self._add_timed_out_wait(event)
@@ -122,16 +126,17 @@ class PlotSeries:
     def _add_timed_out_wait(self, event: ev.Event) -> None:
         """Record the wait that a timeout implies, if the timeline has no tokens from which to measure it."""
         token_ns = self.get_timeouts(event.time_ns).token_ns
-        if token_ns and not self._highest_seqs:
+        has_tokens = bool(self._highest_seqs)
+        if token_ns and not has_tokens:
             since_ns = self.token_waits.open_waits.setdefault(event.node, event.time_ns - token_ns)
             self.token_waits.add_wait(since_ns, event.time_ns)
 
     def _on_token_received(self, event: ev.Event, body: totem.TokenReceived) -> None:
-        if event.node not in self._stopped:
+        if event.node not in self._stopped_nodes:
             self.token_waits.restart(event.node, event.time_ns)
-        count = body.seq - self._highest_seqs.setdefault(body.ring_id, body.seq)
-        if count > 0:
-            self.messages_sent.add(event.time_ns, count)
+        previous_seq = self._highest_seqs.setdefault(body.ring_id, body.seq)
+        if body.seq > previous_seq:
+            self.messages_sent.add(event.time_ns, body.seq - previous_seq)
             self._highest_seqs[body.ring_id] = body.seq
 
     def _on_token_released(self, event: ev.Event, body: totem.TokenReleased) -> None:
@@ -155,18 +160,20 @@ class PlotSeries:
             return
         if isinstance(body, ev.ProcessStarted):  # It is unknown when the previous process stopped waiting.
             self.token_waits.open_waits.pop(event.node, None)
-        self._submitted.pop(event.node, None)
-        self._ordered.pop(event.node, None)
+        self._last_submitted_number.pop(event.node, None)
+        self._last_sent_number.pop(event.node, None)
         self._record_queue_depth(event.time_ns)
 
     def _on_message_submitted(self, event: ev.Event, body: totem.MessageSubmitted) -> None:
-        self._submitted[event.node] = body.number
+        self._last_submitted_number[event.node] = body.number
         self._record_queue_depth(event.time_ns)
 
     def _on_message_ordered(self, event: ev.Event, body: totem.MessageOrdered) -> None:
-        if body.numbers and event.node in self._submitted:
-            self._ordered[event.node] = body.numbers[-1]
+        if body.numbers and event.node in self._last_submitted_number:
+            self._last_sent_number[event.node] = body.numbers[-1]
             self._record_queue_depth(event.time_ns)
 
     def _record_queue_depth(self, time_ns: int) -> None:
-        self.queue_depth.add(time_ns, sum(self._submitted.values()) - sum(self._ordered.values()))
+        submitted_count = sum(self._last_submitted_number.values())
+        sent_count = sum(self._last_sent_number.values())
+        self.queue_depth.add(time_ns, submitted_count - sent_count)

@@ -1,7 +1,11 @@
 """Tiles, which group the notable spans into the numbered steps of an incident.
 
+A *span* is a period in which a component is in one state, or an action by the user. It is *notable* if the state is
+abnormal and lasts longer than is routine. A *tile* is a box in the Timeline view, such as "C disk hangs", and stands
+for the start or the end of equivalent spans on one or more nodes.
+
 A tile is numbered when it first becomes notable, so later events never change its number. Everything that is specific
-to a state comes from `states.toml`.
+to a state comes from its entry in `states.toml`, which is `Span.row`.
 """
 
 from __future__ import annotations
@@ -13,9 +17,9 @@ from dataclasses import dataclass, field
 from enum import IntEnum
 from functools import cached_property
 from itertools import chain
-from typing import Any
+from typing import Any, NamedTuple
 
-from totemviz.events.actions import describe_action_tile, get_action_row
+from totemviz.events.actions import describe_action_tile
 from totemviz.events.events import EventId
 from totemviz.events.state_table import Severity, load_table
 from totemviz.events.status import Part, State
@@ -64,9 +68,9 @@ class Tile:
 
     Attributes:
         edge: Whether the tile is about the start of its spans or about their end.
-        spans: The spans for all affected nodes and all occurrences. They have the same `Span.fact`.
+        spans: The spans for all affected nodes and all occurrences. They record the same fact, apart from the node.
         causes: The earlier tiles that led directly to its first occurrence.
-        origin: The tiles that show the `Span.roots` of each of its spans. It is empty for a root or a recovery.
+        origin: The tiles for the root causes that all its spans share. It is empty for a root or a recovery.
         number: Its position in the incident, from 1.
         restated: The spans that have no tile because they only restate this tile, such as the `disk_hung` span that
             follows the action to hang a disk.
@@ -128,10 +132,12 @@ class Tile:
 
         For an instantaneous state that recurs, this is the total number of occurrences instead.
         """
-        continuations = {span.end_id for span in self.spans}
-        counts = Counter(_get_owner(span) for span in self.spans if span.id not in continuations)
-        most = max(counts.values())
-        return len(self.spans) if most > 1 and self.span.row.is_moment else most
+        continuation_ids = {span.end_id for span in self.spans}  # A span that directly follows another isn't new.
+        counts = Counter(_get_owner(span) for span in self.spans if span.id not in continuation_ids)
+        highest_count = max(counts.values())
+        if highest_count > 1 and self.span.row.is_moment:
+            return len(self.spans)
+        return highest_count
 
     @cached_property
     def roots(self) -> frozenset[Tile]:
@@ -150,13 +156,13 @@ class Tile:
             return describe_action_tile(self.span.intervention, format_nodes)
         row = self.span.row
         title = load_table().parts[self.span.status.part].title
-        lines = row.end_tile if self.edge is Edge.END else row.tile
-        if not lines:
-            lines = f"{{who}} {title}", row.labels[-1]
+        templates = row.end_tile if self.edge is Edge.END else row.tile
+        if not templates:
+            templates = f"{{who}} {title}", _get_shortest_label(self.span)
         names = {span.status.name for span in self.spans}
         overrides = {"name": f"{len(names)} guests"} if len(names) > 1 else {}
-        subject, verb = (fill_wording(line, self.spans, format_nodes, now_ns, **overrides) for line in lines)
-        return [subject or title, verb or row.labels[-1]]
+        subject, verb = (fill_wording(line, self.spans, format_nodes, now_ns, **overrides) for line in templates)
+        return [subject or title, verb or _get_shortest_label(self.span)]
 
 
 @dataclass(eq=False)
@@ -211,20 +217,28 @@ class Incident:
         roots = [tile for tile in ancestors if not tile.causes]
         actions = [tile for tile in self.tiles if tile.is_action]
         writes = [tile for tile in self.tiles if tile.span.status.part is Part.CLIENT]
-        tiers = (
-            outcomes[:1],
-            roots[:1],
+        worst_outcome = outcomes[:1]
+        first_root = roots[:1]
+        first_tile = self.tiles[:1]
+        last_action = actions[-1:]
+        steps_between = sorted([*ancestors, *self._list_resolved_problems(roots)], key=lambda tile: tile.number)
+        worst_first = sorted(self.tiles, key=lambda tile: tile.span.rank)
+        tiers = (  # A tile can be in several tiers, and the first one counts.
+            worst_outcome,
+            first_root,
             [tile for tile in outcomes if tile not in writes],
             roots,
-            self.tiles[:1],
-            actions[-1:],
-            self._list_recoveries(outcomes[:1]),
-            sorted([*ancestors, *self._list_resolved_problems(roots)], key=_prefer_early_faults),
+            first_tile,
+            last_action,
+            self._list_recoveries(worst_outcome),
+            _select_faults(steps_between),
+            steps_between,
             outcomes,
             writes,
             self._list_recoveries(outcomes),
             actions,
-            sorted(self.tiles, key=lambda tile: (tile.span.row.severity is not Severity.FAULT, tile.span.rank)),
+            _select_faults(worst_first),
+            worst_first,
         )
         return list(dict.fromkeys(chain.from_iterable(tiers)))
 
@@ -242,6 +256,10 @@ class Incident:
         return sorted(self.ranking[:limit], key=lambda tile: tile.number)
 
 
+def _get_shortest_label(span: Span) -> str:
+    return span.row.labels[-1]
+
+
 def _import_networkx() -> Any:
     import networkx  # noqa: PLC0415 - The import is slow, and a healthy cluster doesn't need it.
 
@@ -253,15 +271,23 @@ def _rank_arrow(cause: Tile, effect: Tile) -> tuple[int, int]:
     return effect.number, -cause.number
 
 
-def _prefer_early_faults(tile: Tile) -> tuple[bool, int]:
-    return tile.span.row.severity is not Severity.FAULT, tile.number
+def _select_faults(tiles: list[Tile]) -> list[Tile]:
+    return [tile for tile in tiles if tile.span.row.severity is Severity.FAULT]
+
+
+def _rank_problem(tile: Tile) -> tuple[int, bool]:
+    """Return a sort key that puts the worst state first, and a lasting problem before one that has recovered."""
+    return tile.span.rank, tile.spans[-1].has_recovered
 
 
 def list_outcomes(tiles: Iterable[Tile]) -> list[Tile]:
     """Return the tiles for the worst problems, followed by the worst membership problem and client problem."""
     problems = [tile for tile in tiles if tile.is_problem and tile.span.is_outcome]
-    problems.sort(key=lambda tile: (tile.span.rank, tile.spans[-1].has_recovered))
-    outcomes = [tile for tile in problems[:_MAX_WORST_OUTCOMES] if tile.span.rank == problems[0].span.rank]
+    if not problems:
+        return []
+    problems.sort(key=_rank_problem)
+    worst_rank = problems[0].span.rank
+    outcomes = [tile for tile in problems[:_MAX_WORST_OUTCOMES] if tile.span.rank == worst_rank]
     for part in _OUTCOME_PARTS:
         of_part = [tile for tile in problems if tile.span.status.part is part]
         if of_part:
@@ -272,8 +298,8 @@ def list_outcomes(tiles: Iterable[Tile]) -> list[Tile]:
 def list_incidents(spans: SpanLog, now_ns: int) -> list[Incident]:
     """Return the incidents that a timeline's spans show by the virtual time `now_ns`, oldest first."""
     builder = _TileBuilder(spans)
-    for time_ns, _, edge, span_id in sorted(_iter_notable_edges(spans, now_ns)):
-        builder.add(spans[span_id], edge, time_ns)
+    for notable in sorted(_iter_notable_edges(spans, now_ns)):
+        builder.add(spans[notable.span_id], notable.edge, notable.time_ns)
     return builder.incidents
 
 
@@ -284,15 +310,23 @@ def measure_spread_ns(spans: Iterable[Span], edge: Edge) -> int:
     return spread_ns if spread_ns >= SAME_TIME_NS else 0
 
 
-def _iter_notable_edges(spans: SpanLog, now_ns: int) -> Iterator[tuple[int, EventId, Edge, EventId]]:
-    """Yield (time, event ID, edge, span ID) for the moments at which a span became notable or its part recovered."""
+class _NotableEdge(NamedTuple):
+    """The moment at which a span became notable, or its component recovered. These sort in time order."""
+
+    time_ns: int
+    event_id: EventId
+    edge: Edge
+    span_id: EventId
+
+
+def _iter_notable_edges(spans: SpanLog, now_ns: int) -> Iterator[_NotableEdge]:
     notable = [span for span in spans if span.is_notable(now_ns)]
     if not all(_is_ordinary_use(span) for span in notable):
         notable = [span for span in notable if not _is_ordinary_use(span)]
     for span in notable:
-        yield span.notable_ns, span.id, Edge.START, span.id
+        yield _NotableEdge(span.notable_ns, span.id, Edge.START, span.id)
         if span.has_recovered:
-            yield Edge.END.get_time_ns(span), Edge.END.get_event_id(span), Edge.END, span.id
+            yield _NotableEdge(Edge.END.get_time_ns(span), Edge.END.get_event_id(span), Edge.END, span.id)
 
 
 def _is_ordinary_use(span: Span) -> bool:
@@ -320,39 +354,44 @@ class _TileBuilder:
         self._now_ns = now_ns
         if edge is Edge.END:
             self._ends[span.id] = self._add_end(span)
-        elif span.state is not State.ACTION or _is_injected(span):
-            self._find_tiles([span.id])
+        elif span.state is not State.ACTION or span.is_injected:
+            self._get_or_add_tiles([span.id])
 
-    def _find_tiles(self, span_ids: Iterable[EventId]) -> list[Tile]:
+    def _get_or_add_tiles(self, span_ids: Iterable[EventId]) -> list[Tile]:
         """Return the tiles that represent the given spans, creating them if necessary. Causes are created first."""
         tiles = []
         for span_id in span_ids:
             if span_id not in self._starts:
-                self._starts[span_id] = []  # The state that replaces a brief cause can depend on this span.
+                self._starts[span_id] = []  # This ends the recursion if a span's causes lead back to the span.
                 self._starts[span_id] = self._add_start(self._spans[span_id])
             tiles += self._starts[span_id]
         return list(dict.fromkeys(tiles))
 
     def _add_start(self, span: Span) -> list[Tile]:
-        causes = self._find_tiles(span.causes)
-        settled = skip_transition(self._spans, span)
-        if settled is not span:
-            return self._find_tiles([settled.id]) or causes
-        if span.has_ended(self._now_ns) and not span.is_notable(self._now_ns):
+        causes = self._get_or_add_tiles(span.causes)
+        successor = skip_transition(self._spans, span)
+        if successor is not span:  # The span was only a brief transition to another problem.
+            return self._get_or_add_tiles([successor.id]) or causes
+        was_routine = span.has_ended(self._now_ns) and not span.is_notable(self._now_ns)
+        if was_routine:
             return causes
         if span.row.tile or not causes:
-            origin = frozenset(self._find_tiles(span.roots))
+            origin = frozenset(self._get_or_add_tiles(span.roots))
             return [self._place(Tile(Edge.START, [span], causes, origin))]
-        for cause in causes:
-            if cause.is_action and self._spans[span.causes[0]].state is State.ACTION:
-                cause.restated.append(span)
+        # The state has no tile of its own, because it only restates its cause.
+        first_cause = self._spans[span.causes[0]]
+        if first_cause.state is State.ACTION:
+            for cause in causes:
+                if cause.is_action:
+                    cause.restated.append(span)
         return causes
 
     def _add_end(self, span: Span) -> list[Tile]:
-        repairs = self._find_tiles(span.ended_by)
+        repairs = self._get_or_add_tiles(span.ended_by)
         # Without a repair, the span has ended because its causes have ended.
         lasting_causes = [cause for cause in span.causes if not span.is_triggered_by(self._spans[cause])]
-        causes = repairs or [tile for cause in lasting_causes for tile in self._ends.get(cause, ())]
+        ended_causes = [tile for cause in lasting_causes for tile in self._ends.get(cause, ())]
+        causes = repairs or ended_causes
         restates_repair = repairs and not span.row.tile
         if restates_repair or not span.row.end_tile:
             return causes
@@ -379,7 +418,7 @@ class _TileBuilder:
         return self.incidents[-1]
 
     def _begins_incident(self, tile: Tile, latest: Incident) -> bool:
-        is_first_fault = _is_injected(tile.span) and not latest.tiles[0].is_action
+        is_first_fault = tile.span.is_injected and not latest.tiles[0].is_action
         return is_first_fault or tile.time_ns - latest.end_ns > INCIDENT_GAP_NS
 
 
@@ -389,7 +428,7 @@ def _is_same_step(earlier: Tile, tile: Tile) -> bool:
         return False
     if _is_simultaneous(earlier, tile):
         return True
-    if tile.span.state is State.KNET_DOWN:
+    if tile.span.state is State.KNET_DOWN:  # Both ends report the same link, so links are compared instead of nodes.
         return _collect_links(tile) <= _collect_links(earlier)
     subject = tile.span.subject
     return any(span.subject == subject for span in earlier.spans)
@@ -408,15 +447,10 @@ def _merge(earlier: Tile, tile: Tile) -> None:
     # The first span defines the tile, so it stays first.
     insort(earlier.spans, tile.span, lo=1, key=lambda span: (edge.get_time_ns(span), edge.get_event_id(span)))
     if _is_simultaneous(earlier, tile):
-        known = [cause for cause in tile.causes if cause.number < earlier.number]
-        earlier.causes = list(dict.fromkeys([*earlier.causes, *known]))
+        preceding_causes = [cause for cause in tile.causes if cause.number < earlier.number]
+        earlier.causes = list(dict.fromkeys([*earlier.causes, *preceding_causes]))
 
 
 def _get_owner(span: Span) -> int | str:
     """Return the node or guest that a span belongs to."""
     return span.node or span.status.name
-
-
-def _is_injected(span: Span) -> bool:
-    """Return whether a span is an intervention, excluding normal operations such as writes."""
-    return span.intervention is not None and get_action_row(span.intervention).tile is not None

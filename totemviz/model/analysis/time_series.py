@@ -13,6 +13,7 @@ RESOLUTION_NS = 10 * MS
 """Samples that are closer together than this are merged, which limits the memory for a busy ring."""
 
 _BLOCK_SIZE = 64
+"""The number of values in one level of a `PeakSeries` that one value in the next level summarizes."""
 _LEVEL_COUNT = 3
 
 
@@ -26,6 +27,7 @@ class PeakSeries:
         self._times_ns: list[int] = []
         # Level 0 has the samples. Each higher level has the maximum of each block of the level below it.
         self._levels: list[list[int]] = [[] for _ in range(_LEVEL_COUNT)]
+        self._samples = self._levels[0]
 
     def add(self, time_ns: int, value: int) -> None:
         """Add a sample at the virtual time `time_ns`, which must not be earlier than that of the previous sample.
@@ -52,12 +54,13 @@ class PeakSeries:
         peak = 0
         for level in self._levels:
             # The next level covers the whole blocks, so only the samples before and after them are read here.
-            first_block = (first + _BLOCK_SIZE - 1) // _BLOCK_SIZE
+            first_block = (first + _BLOCK_SIZE - 1) // _BLOCK_SIZE  # This rounds up.
             end_block = end // _BLOCK_SIZE
             if first_block >= end_block or level is self._levels[-1]:
                 return max(peak, max(level[first:end], default=0))
-            edges = level[first : first_block * _BLOCK_SIZE] + level[end_block * _BLOCK_SIZE : end]
-            peak = max(peak, max(edges, default=0))
+            before_blocks = level[first : first_block * _BLOCK_SIZE]
+            after_blocks = level[end_block * _BLOCK_SIZE : end]
+            peak = max([peak, *before_blocks, *after_blocks])
             first = first_block
             end = end_block
         return peak
@@ -72,19 +75,20 @@ class LevelSeries(PeakSeries):
     def __init__(self) -> None:
         super().__init__()
         self._last_values: list[int] = []
+        """The final value of each sample. If several values were merged into a sample, it differs from their peak."""
 
     def add(self, time_ns: int, value: int) -> None:
         if self._times_ns and time_ns - self._times_ns[-1] < RESOLUTION_NS:
             self._last_values[-1] = value
-            if value <= self._levels[0][-1]:
+            if value <= self._samples[-1]:
                 return  # The peak stays as it is.
         else:
             self._last_values.append(value)
         super().add(time_ns, value)
 
     def get_peak(self, start_ns: int, end_ns: int) -> int:
-        before = bisect_left(self._times_ns, start_ns) - 1
-        initial_value = self._last_values[before] if before >= 0 else 0
+        earlier_count = bisect_left(self._times_ns, start_ns)
+        initial_value = self._last_values[earlier_count - 1] if earlier_count else 0
         return max(super().get_peak(start_ns, end_ns), initial_value)
 
 
@@ -105,19 +109,23 @@ class LongestWaitSeries(PeakSeries):
         super().__init__()
         self.open_waits: dict[int, int] = {}
         self._includes_open_waits = includes_open_waits
-        # The long waits that aren't part of a longer one. Both lists of times are sorted.
+        # The waits that exceed `RESOLUTION_NS` and aren't contained in a longer one. Both lists of times are sorted.
         self._starts_ns: list[int] = []
         self._ends_ns: list[int] = []
-        # Until the latest sample ends, a wait that is at most this long changes nothing.
         self._sample_end_ns = -1
+        """A wait that ends before this time is merged into the latest sample."""
         self._negligible_ns = -1
+        """Merging a wait that is at most this long changes nothing."""
 
     def restart(self, node: int, time_ns: int) -> None:
         """Begin a wait for the node with the ID `node` at the virtual time `time_ns`, and end its previous wait."""
         start_ns = self.open_waits.get(node)
         self.open_waits[node] = time_ns
+        if start_ns is None:
+            return
         # This runs for every token visit. On a busy ring, most waits are too short to change the latest sample.
-        if start_ns is not None and (time_ns >= self._sample_end_ns or time_ns - start_ns > self._negligible_ns):
+        is_negligible = time_ns < self._sample_end_ns and time_ns - start_ns <= self._negligible_ns
+        if not is_negligible:
             self.add_wait(start_ns, time_ns)
 
     def stop(self, node: int, time_ns: int) -> None:
@@ -129,9 +137,9 @@ class LongestWaitSeries(PeakSeries):
         """Record a completed wait between two virtual times. Add waits in the order of their ends."""
         self.add(end_ns, end_ns - start_ns)
         self._sample_end_ns = self._times_ns[-1] + RESOLUTION_NS
-        self._negligible_ns = min(self._levels[0][-1], RESOLUTION_NS)
+        self._negligible_ns = min(self._samples[-1], RESOLUTION_NS)
         if end_ns - start_ns > RESOLUTION_NS:
-            while self._starts_ns and self._starts_ns[-1] >= start_ns:
+            while self._starts_ns and self._starts_ns[-1] >= start_ns:  # The new wait contains this one.
                 self._starts_ns.pop()
                 self._ends_ns.pop()
             self._starts_ns.append(start_ns)
@@ -139,8 +147,9 @@ class LongestWaitSeries(PeakSeries):
 
     def get_peak(self, start_ns: int, end_ns: int) -> int:
         # A wait is sampled when it ends, so a wait that outlasts the period must be measured separately.
-        spanning = bisect_left(self._ends_ns, end_ns)
-        since_ns = self._starts_ns[spanning] if spanning < len(self._starts_ns) else end_ns
+        index = bisect_left(self._ends_ns, end_ns)
+        has_later_wait = index < len(self._ends_ns)
+        since_ns = self._starts_ns[index] if has_later_wait else end_ns
         if self._includes_open_waits and self.open_waits:
             since_ns = min(since_ns, *self.open_waits.values())
         return max(super().get_peak(start_ns, end_ns), end_ns - since_ns)
@@ -173,7 +182,9 @@ class CountSeries:
 
         Times are accurate to `RESOLUTION_NS`.
         """
-        return self._totals[bisect_left(self._times_ns, end_ns)] - self._totals[bisect_left(self._times_ns, start_ns)]
+        total_at_start = self._totals[bisect_left(self._times_ns, start_ns)]
+        total_at_end = self._totals[bisect_left(self._times_ns, end_ns)]
+        return total_at_end - total_at_start
 
     def get_peak(self, start_ns: int, end_ns: int) -> int:
         """Return the most occurrences in any second that ends between the virtual times `start_ns` and `end_ns`.
@@ -183,7 +194,8 @@ class CountSeries:
         times_ns = self._times_ns
         totals = self._totals
         for index in range(max(0, self._rate_count - 1), len(times_ns)):  # The last sample might have grown.
-            first = bisect_right(times_ns, times_ns[index] - SECOND)
-            self._rates.add(times_ns[index], totals[index + 1] - totals[first])
+            window_start = bisect_right(times_ns, times_ns[index] - SECOND)
+            count_in_second = totals[index + 1] - totals[window_start]
+            self._rates.add(times_ns[index], count_in_second)
         self._rate_count = len(times_ns)
         return max(self._rates.get_peak(start_ns, end_ns), self.get_count(end_ns - SECOND, end_ns))

@@ -1,6 +1,8 @@
 """The "Explain why" command: what to explain, and its causes as lines of text.
 
-A state is explained by the ancestors of its span. Any other event is explained by `packet_causes`.
+The *topic* of an explanation is a change of a state, or any other event. A *span* is a period in which a component is
+in one state, and a change is explained by the spans that led to it. Any other event is explained by `packet_causes`. A
+*tile* is one numbered step of an incident in the Timeline view.
 """
 
 from __future__ import annotations
@@ -39,6 +41,9 @@ SAME_LINE_NS = SECOND
 """Nodes that reach a state within this time share a line of an explanation."""
 
 UNCOLLAPSED_FINAL_EVENTS = 3
+"""The number of events at the end of a path of causes that are listed even if they are routine."""
+
+_STAMP_WIDTH = len("12345.678901 s")
 
 _CRITICAL_PARTS = (Part.WATCHDOG, Part.GUEST, Part.HA, Part.PMXCFS)
 """The parts whose ongoing problems, such as a pending reset, are included in the explanation of an outcome."""
@@ -115,21 +120,22 @@ def choose_topic(
 ) -> Topic:
     """Return the topic to explain when the user asks "why?" at the event `cursor_id` and the time `now_ns`.
 
-    The current `step` or the selected event has priority, followed by the worst outcome of the latest incident, and
-    then by the result of the latest action. `history` must be up to date.
+    The narrated `step` that is on the screen, or the event `picked_id` that the user has selected, has priority. Next
+    is the worst outcome of the latest incident, and then the result of the latest action. `history` must be up to date.
     """
     if step is not None and step.spans:
         first, *others = history.spans.refresh(step.spans)
         is_recovery = step.kind is StepKind.ENDS and first.row.end_tile is not None
         return Change(first, Edge.END if is_recovery else Edge.START, tuple(others))
     event: ev.Event = history.timeline[cursor_id]
-    own = find_topic(history, event)
-    is_at_change = isinstance(own, Change) and event.time_ns == now_ns
+    event_topic = find_topic(history, event)
+    is_at_change = isinstance(event_topic, Change) and event.time_ns == now_ns
     is_direct_effect = _follows_recent_action(history.timeline, event, now_ns)
-    is_at_outcome = step is not None and step.kind is StepKind.OUTCOME
     is_selected = step is not None or cursor_id == picked_id
-    if not is_at_outcome and (is_selected or is_at_change or is_direct_effect):
-        return own
+    is_about_event = is_selected or is_at_change or is_direct_effect
+    is_at_outcome = step is not None and step.kind is StepKind.OUTCOME
+    if is_about_event and not is_at_outcome:
+        return event_topic
     tiles = [tile for tile in history.find_incident(now_ns).tiles if tile.time_ns <= now_ns]
     return _find_result(history, tiles, event, now_ns)
 
@@ -149,9 +155,11 @@ def find_topic(history: History, event: ev.Event) -> Topic:
 
 def _is_symptom_of(change: Change, event: ev.Event) -> bool:
     span = change.span
-    if change.edge is Edge.END or (span.node, span.status.part) != (event.node, _SYMPTOMS[type(event.body)]):
+    is_same_part = span.node == event.node and span.status.part is _SYMPTOMS[type(event.body)]
+    if change.edge is Edge.END or not is_same_part:
         return False
-    return span.start_ns <= event.time_ns <= (span.end_ns or event.time_ns)
+    end_ns = span.end_ns or event.time_ns
+    return span.start_ns <= event.time_ns <= end_ns
 
 
 def _is_report_of(change: Change, event: ev.Event) -> bool:
@@ -167,37 +175,45 @@ def _is_report_of(change: Change, event: ev.Event) -> bool:
 
 def _rank_change(change: Change, event: ev.Event) -> tuple[bool, int]:
     """Return a sort key that puts the changes reported before `event` last, and otherwise sorts by severity."""
-    return change.event_id < event.id, change.span.rank
+    was_reported_before = change.event_id < event.id
+    return was_reported_before, change.span.rank
 
 
 def _follows_recent_action(timeline: Timeline, event: ev.Event, now_ns: int) -> bool:
-    root = trace_causes(timeline, event.id)[0]
+    root, *_ = trace_causes(timeline, event.id)
     return isinstance(root.body, ev.Intervened) and now_ns - root.time_ns <= DIRECT_EFFECT_NS
 
 
-def _find_result(history: History, tiles: list[Tile], current: ev.Event, now_ns: int) -> Topic:
+def _find_result(history: History, tiles: list[Tile], current_event: ev.Event, now_ns: int) -> Topic:
     """Return the incident's outcome, or a pending reset if that is worse.
 
     If the incident was over before the latest action, return that action's result.
     """
-    begun = [span for span in history.spans if span.id <= current.id and span.is_notable(now_ns)]
+    begun = [span for span in history.spans if span.id <= current_event.id and span.is_notable(now_ns)]
     ongoing = [span for span in begun if not span.has_ended(now_ns)]
     actions = select_spans(begun, State.ACTION)
-    if actions and not ongoing and all(tile.last_ns < actions[-1].start_ns for tile in tiles):
-        return _find_reply(history.timeline, actions[-1], current)
+    if actions and not ongoing:
+        latest_action = actions[-1]
+        if all(tile.last_ns < latest_action.start_ns for tile in tiles):
+            return _find_reply(history.timeline, latest_action, current_event)
     if not tiles:
-        return current
+        return current_event
+    return _find_worst_change(tiles, ongoing, now_ns)
+
+
+def _find_worst_change(tiles: list[Tile], ongoing: list[Span], now_ns: int) -> Change:
+    """Return the worst result among an incident's tiles, together with the `ongoing` problems that are related."""
     countdowns = select_spans(ongoing, State.WATCHDOG_OVERDUE)
     worst, *others = _rank_results(tiles, countdowns)
     writes = [tile for tile in others if tile.span.status.part is Part.CLIENT]
     # If the outcome has directly affected the user's write, the write's explanation includes the outcome.
-    worst = next((tile for tile in writes if worst in tile.causes), worst)
-    reached = [span for span in worst.spans if worst.edge.get_time_ns(span) <= now_ns]
-    span = max(reached, key=lambda span: span.get_duration_ns(now_ns))
-    candidates = [other for other in ongoing if other.status.part in _CRITICAL_PARTS]
+    chosen = next((tile for tile in writes if worst in tile.causes), worst)
+    reached = [span for span in chosen.spans if chosen.edge.get_time_ns(span) <= now_ns]
+    longest = max(reached, key=lambda span: span.get_duration_ns(now_ns))
+    candidates = [span for span in ongoing if span.status.part in _CRITICAL_PARTS]
     candidates += [tile.span for tile in writes]
-    related = [other for other in candidates if span.shares_root_with(other)]
-    return Change(span, worst.edge, (*related, *countdowns))
+    related = [span for span in candidates if longest.shares_root_with(span)]
+    return Change(longest, chosen.edge, (*related, *countdowns))
 
 
 def _rank_results(tiles: list[Tile], countdowns: list[Span]) -> list[Tile]:
@@ -211,9 +227,9 @@ def _rank_results(tiles: list[Tile], countdowns: list[Span]) -> list[Tile]:
     return sorted(results, key=lambda tile: tile.span.rank)
 
 
-def _find_reply(timeline: Timeline, action: Span, current: ev.Event) -> Topic:
+def _find_reply(timeline: Timeline, action: Span, current_event: ev.Event) -> Topic:
     """Return the end of the write that an action began, or else the action."""
-    following = timeline.iter_range(action.id, current.id + 1)
+    following = timeline.iter_range(action.id, current_event.id + 1)
     for event in takewhile(lambda event: event.time_ns - action.start_ns <= DIRECT_EFFECT_NS, following):
         if isinstance(event.body, ev.WriteFinished) and event.body.is_requested and event.node == action.node:
             return event
@@ -262,7 +278,8 @@ def explain(
         return list(_explain_event(cursor, topic))
     effects = effects or {}
     needed = [history.spans[action] for action, effect in effects.items() if effect.matters]
-    phraser = Phraser(history.names, now_ns or history.end_ns, not history.is_simulation)
+    is_recorded = not history.is_simulation
+    phraser = Phraser(history.names, now_ns or history.end_ns, is_recorded)
     reasons = []
     for group in _group_spans([*_list_causes(history, topic), *needed]):
         first = group[0]
@@ -304,9 +321,11 @@ def _group_spans(spans: list[Span]) -> list[list[Span]]:
     latest_groups: dict[object, list[Span]] = {}
     by_id = {span.id: span for span in spans}
     for _, span in sorted(by_id.items()):
-        key = span.fact, frozenset(span.roots) - {span.id}
-        group = latest_groups.get(key)
-        if group is None or span.state is State.ACTION or span.start_ns - group[0].start_ns > SAME_LINE_NS:
+        other_roots = frozenset(span.roots) - {span.id}  # A span without a cause is its own root.
+        key = span.fact, other_roots
+        group = latest_groups.get(key, [])
+        is_close_in_time = bool(group) and span.start_ns - group[0].start_ns <= SAME_LINE_NS
+        if not is_close_in_time or span.state is State.ACTION:  # Each action gets its own line.
             group = []
             groups.append(group)
             latest_groups[key] = group
@@ -321,9 +340,10 @@ def _describe_spans(history: History, cursor: Cursor, spans: list[Span], phraser
     if first.state is State.ACTION:
         return Reason(phraser.to_sentence(describe_event(event, cursor.state)), event, tile=tile)
     if tile is not None and tile.span.state is first.state:  # Otherwise, the other nodes would seem to be unaffected.
-        spans = [*spans, *(span for span in tile.spans if abs(span.start_ns - first.start_ns) < SAME_TIME_NS)]
-    mark = "≈ " if first.is_inferred else ""
-    text = mark + phraser.to_sentence(phraser.describe(spans))
+        simultaneous = [span for span in tile.spans if abs(span.start_ns - first.start_ns) < SAME_TIME_NS]
+        spans = [*spans, *simultaneous]
+    inferred_mark = "≈ " if first.is_inferred else ""
+    text = inferred_mark + phraser.to_sentence(phraser.describe(spans))
     if not first.has_ended(phraser.now_ns):
         text = f"{text} {phraser.describe_timer(spans)}".strip()
     return Reason(text, event, first.row.meaning, tile, measure_spread_ns(spans, Edge.START))
@@ -332,18 +352,19 @@ def _describe_spans(history: History, cursor: Cursor, spans: list[Span], phraser
 def _explain_event(cursor: Cursor, event: ev.Event) -> Iterator[Reason]:
     """Yield the causes of an event. Routine events, such as token hops, are only counted."""
     path = trace_causes(cursor.timeline, event.id)
-    past = cursor.fork(cursor.timeline, path[0].id)
-    always_shown = {path[0].id, *(step.id for step in path[-UNCOLLAPSED_FINAL_EVENTS:])}
-    collapsed = 0
-    for step in path:
-        if step.id not in always_shown and not is_milestone(step):
-            collapsed += 1
+    root = path[0]
+    replay = cursor.fork(cursor.timeline, root.id)
+    always_shown_ids = {root.id, *(cause.id for cause in path[-UNCOLLAPSED_FINAL_EVENTS:])}
+    routine_count = 0
+    for cause in path:
+        if cause.id not in always_shown_ids and not is_milestone(cause):
+            routine_count += 1
             continue
-        if collapsed:
-            yield Reason(f"⋮ {format_count(collapsed, 'routine step')}")
-            collapsed = 0
-        past.move_to(step.id)
-        yield Reason(describe_event(step, past.state, cursor.timeline), step)
+        if routine_count:
+            yield Reason(f"⋮ {format_count(routine_count, 'routine step')}")
+            routine_count = 0
+        replay.move_to(cause.id)
+        yield Reason(describe_event(cause, replay.state, cursor.timeline), cause)
 
 
 def explain_event(timeline: Timeline, event_id: ev.EventId) -> list[str]:
@@ -358,7 +379,7 @@ def explain_event(timeline: Timeline, event_id: ev.EventId) -> list[str]:
     cursor.move_to(0)
     lines = []
     for reason in explain(history, cursor, find_topic(history, timeline[event_id])):
-        stamp = "" if reason.event is None else f"{reason.event.time_ns / SECOND:12.6f} s"
+        stamp = "" if reason.event is None else f"{reason.event.time_ns / SECOND:.6f} s"
         spread = f" (The last one followed {format_duration(reason.spread_ns)} later.)" if reason.spread_ns else ""
-        lines.append(f"{stamp:14}  {reason.text}{spread}")
+        lines.append(f"{stamp:>{_STAMP_WIDTH}}  {reason.text}{spread}")
     return lines

@@ -1,7 +1,8 @@
 """Advances a cursor until a breakpoint triggers.
 
 Breakpoints are edge-triggered. They pause playback when their condition changes from false to true, so resuming doesn't
-immediately pause again.
+immediately pause again. A *cursor* is a position in a timeline of events, with the cluster state at that position. A
+*timed* condition, such as `token.age > 2s`, can also become true between two events.
 """
 
 from __future__ import annotations
@@ -46,13 +47,15 @@ def run_to_breakpoint(
     Returns:
         The text of the breakpoint that triggered and the time at which it did, or None if none did.
     """
-    timed = [condition for condition in breakpoints.values() if condition.timed]
-    was_true = {text: condition.is_true(cursor.state, None, begin_ns) for text, condition in breakpoints.items()}
+    timed_conditions = [condition for condition in breakpoints.values() if condition.timed]
+    was_true = {
+        text: condition.is_true(cursor.state, event=None, now_ns=begin_ns) for text, condition in breakpoints.items()
+    }
     timeline = cursor.timeline
     now_ns = begin_ns
     while cursor.position < target:
         event = timeline[cursor.position + 1]
-        if pause_reason := _find_timed_trigger(cursor, timed, was_true, now_ns, event.time_ns):
+        if pause_reason := _find_timed_trigger(cursor, timed_conditions, was_true, now_ns, event.time_ns):
             return pause_reason
         cursor.move_to(event.id)
         now_ns = max(now_ns, event.time_ns)
@@ -60,7 +63,7 @@ def run_to_breakpoint(
         if triggered is not None:
             return PauseReason(triggered, now_ns)
     if until_ns is not None:
-        return _find_timed_trigger(cursor, timed, was_true, now_ns, until_ns)
+        return _find_timed_trigger(cursor, timed_conditions, was_true, now_ns, until_ns)
     return None
 
 
@@ -75,30 +78,31 @@ def _find_event_trigger(
         if became_true and triggered is None:
             triggered = text
         # A condition on the event itself is over after that event, so the next such event triggers it again.
-        was_true[text] = is_true and condition.is_true(cursor.state, None, now_ns)
+        was_true[text] = is_true and condition.is_true(cursor.state, event=None, now_ns=now_ns)
     return triggered
 
 
 def _find_timed_trigger(
     cursor: Cursor, conditions: list[Condition], was_true: dict[str, bool], begin_ns: int, end_ns: int
 ) -> PauseReason | None:
-    """Find the first condition that the passage of time alone makes true before `end_ns`.
-
-    The exact time is found by bisection. Returns None if no condition becomes true.
-    """
+    """Return the first condition that the passage of time alone makes true before `end_ns`, or None."""
+    last_ns = end_ns - 1
+    if last_ns < begin_ns:
+        return None
     triggers = []
     for condition in conditions:
-        if was_true[condition.text]:
-            continue
-        low = begin_ns
-        high = end_ns - 1
-        if high < low or not condition.is_true(cursor.state, None, high):
-            continue
-        while low < high:
-            middle = (low + high) // 2
-            if condition.is_true(cursor.state, None, middle):
-                high = middle
-            else:
-                low = middle + 1
-        triggers.append(PauseReason(condition.text, low))
+        if not was_true[condition.text] and condition.is_true(cursor.state, event=None, now_ns=last_ns):
+            time_ns = _find_first_true_ns(condition, cursor, begin_ns, last_ns)
+            triggers.append(PauseReason(condition.text, time_ns))
     return min(triggers, key=lambda trigger: trigger.time_ns, default=None)
+
+
+def _find_first_true_ns(condition: Condition, cursor: Cursor, low_ns: int, high_ns: int) -> int:
+    """Find the time at which a condition becomes true, by bisection. The condition must be true at `high_ns`."""
+    while low_ns < high_ns:
+        middle_ns = (low_ns + high_ns) // 2
+        if condition.is_true(cursor.state, event=None, now_ns=middle_ns):
+            high_ns = middle_ns
+        else:
+            low_ns = middle_ns + 1
+    return low_ns

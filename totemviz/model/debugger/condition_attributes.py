@@ -9,7 +9,7 @@ from totemviz.events.events import Event
 from totemviz.events.status import Part
 from totemviz.model.state.cluster import ClusterState
 from totemviz.model.state.multicasts import NO_ARU
-from totemviz.model.state.node import DaemonState, NodeSnapshot
+from totemviz.model.state.node import NO_TIME, DaemonState, NodeSnapshot
 from totemviz.model.state.stalls import find_stall
 from totemviz.model.state.watchdog_timer import measure_time_to_reset_ns
 from totemviz.model.state.writes import WriteProgress
@@ -33,8 +33,7 @@ class EvaluationContext(NamedTuple):
 
 
 def _elapsed_ns(since_ns: int, context: EvaluationContext) -> int:
-    """Return the time since `since_ns`, or 0 if `since_ns` is negative (not set)."""
-    return context.now_ns - since_ns if since_ns >= 0 else 0
+    return 0 if since_ns == NO_TIME else context.now_ns - since_ns
 
 
 def _measure_stall_ns(node: NodeSnapshot, context: EvaluationContext) -> int:
@@ -43,13 +42,13 @@ def _measure_stall_ns(node: NodeSnapshot, context: EvaluationContext) -> int:
 
 
 def _count_nodes_at_stage(write: WriteProgress, stage: str) -> int:
-    """Return the number of nodes on which all changes of a write have reached `stage`."""
+    """Return the number of nodes on which all changes of a write have reached `stage`, such as `applied`."""
     reached = [set(getattr(change, stage)) for change in write.changes]
     return len(set.intersection(*reached)) if reached else 0
 
 
 def _is_unsent(write: WriteProgress) -> bool:
-    has_sequence_number = bool(write.changes) and write.changes[0].seq >= 0
+    has_sequence_number = bool(write.changes) and write.changes[0].is_ordered
     return not write.failed and not has_sequence_number
 
 
@@ -58,6 +57,18 @@ def _is_in_progress(write: WriteProgress, state: ClusterState) -> bool:
         return False
     running_nodes = sum(node.pmxcfs_alive for node in state.nodes.values())
     return not write.is_finished or _count_nodes_at_stage(write, "applied") < running_nodes
+
+
+def _get_token_aru(state: ClusterState, context: EvaluationContext) -> int | None:
+    token = state.current_token
+    if token is None or token.aru == NO_ARU:
+        return None
+    return token.aru
+
+
+def _measure_write_age_ns(write: WriteProgress, context: EvaluationContext) -> int:
+    end_ns = write.finished_ns if write.is_finished else context.now_ns
+    return end_ns - write.started_ns
 
 
 class ConditionAttribute(NamedTuple):
@@ -131,17 +142,15 @@ NODE_ATTRIBUTES = {
     "corosync": ConditionAttribute(BOOLEAN, "Whether corosync is running.", lambda node, context: node.corosync_alive),
     "pmxcfs": ConditionAttribute(BOOLEAN, "Whether pmxcfs is running.", lambda node, context: node.pmxcfs_alive),
 }
+"""The names that can follow `node(...).`, or stand alone inside `some(...)` and `every(...)`."""
+
 TOKEN_ATTRIBUTES = {
     "seq": ConditionAttribute(
         NUMBER,
         "The highest sequence number that has been used.",
         lambda state, context: token.seq if (token := state.current_token) else None,
     ),
-    "aru": ConditionAttribute(
-        NUMBER,
-        "The token's aru.",
-        lambda state, context: token.aru if (token := state.current_token) and token.aru != NO_ARU else None,
-    ),
+    "aru": ConditionAttribute(NUMBER, "The token's aru.", _get_token_aru),
     "rtr": ConditionAttribute(
         NUMBER,
         "The number of retransmit requests.",
@@ -162,11 +171,7 @@ TOKEN_ATTRIBUTES = {
 WRITE_ATTRIBUTES = {
     "done": ConditionAttribute(BOOLEAN, "Whether the write has returned.", lambda write, context: write.is_finished),
     "failed": ConditionAttribute(BOOLEAN, "Whether the write has failed.", lambda write, context: write.failed),
-    "age": ConditionAttribute(
-        TIME,
-        "How long the write took, or has taken so far.",
-        lambda write, context: (write.finished_ns if write.is_finished else context.now_ns) - write.started_ns,
-    ),
+    "age": ConditionAttribute(TIME, "How long the write took, or has taken so far.", _measure_write_age_ns),
     "delivered": ConditionAttribute(
         NUMBER,
         "The number of nodes to which the write was delivered.",
@@ -183,6 +188,7 @@ WRITE_ATTRIBUTES = {
         lambda write, context: _count_nodes_at_stage(write, "durable"),
     ),
 }
+
 CLUSTER_ATTRIBUTES = {
     "time": ConditionAttribute(TIME, "The time since the start of the run.", lambda state, context: context.now_ns),
     "rings": ConditionAttribute(

@@ -58,7 +58,9 @@ _DURATION = r"(?P<number>\d+(?:\.\d+)?)\s?(?P<unit>ns|us|µs|ms|min|m|s)"
 _TIME = rf"(?:{_DURATION}|(?P<time_of_day>{TIME_OF_DAY_PATTERN}))"
 _STRING_OR_TIME_LITERAL = re.compile(rf"{_STRING}|(?<![\w.]){_TIME}(?![\w:])")
 _BARE_TIME = re.compile(rf"\s*{_TIME}\s*")
-_PLACEHOLDERS = "abcdefghijklmnopqrstuvwxyz"
+_PLACEHOLDER_LETTERS = "abcdefghijklmnopqrstuvwxyz"
+"""Each time literal is replaced by a name with the next of these letters."""
+_MAX_QUOTED_LENGTH = 40
 
 _COMPARISONS: dict[type, Callable[[Any, Any], bool]] = {
     ast.Eq: operator.eq,
@@ -103,8 +105,10 @@ def compile_condition(text: str, nodes: Sequence[NodeInfo]) -> Condition:
     Raises:
         ConditionError: The condition is invalid.
     """
-    compiler = _Compiler(f"time >= {text}" if _BARE_TIME.fullmatch(text) else text, nodes)
-    return Condition(text.strip(), compiler.compile(), compiler.timed)
+    expression = f"time >= {text}" if _BARE_TIME.fullmatch(text) else text
+    compiler = _Compiler(expression, nodes)
+    evaluate = compiler.compile()
+    return Condition(text.strip(), evaluate, compiler.timed)
 
 
 class CompiledExpression(NamedTuple):
@@ -120,15 +124,27 @@ class CompiledExpression(NamedTuple):
     evaluate: Evaluator
     constant: Any = None
 
+    @property
+    def is_constant(self) -> bool:
+        """Whether the expression is a literal."""
+        return self.constant is not None
+
 
 class _Compiler:
-    """A type checker and compiler for one condition."""
+    """A type checker and compiler for one condition.
+
+    A `syntax` parameter is a part of the syntax tree. Errors point to its column. A node is always a cluster node.
+
+    Attributes:
+        timed: Whether the expressions compiled so far depend on the current time.
+    """
 
     def __init__(self, text: str, nodes: Sequence[NodeInfo]) -> None:
         self.text = text
         self.nodes = nodes
         self.timed = False
-        self._column_offset = 0
+        self._indent = 0
+        """The number of leading spaces, which the parser doesn't see."""
         # Python can't parse time literals, so they are replaced by names. These map the names to nanoseconds.
         self._durations: dict[str, int] = {}
         self._times_of_day: dict[str, int] = {}
@@ -139,53 +155,55 @@ class _Compiler:
         source = _STRING_OR_TIME_LITERAL.sub(self._replace_time_literal, self.text)
         if not source.strip():
             raise ConditionError("The condition is empty. Enter a condition such as node(2).state == GATHER.")
-        self._column_offset = len(source) - len(source.lstrip())
+        self._indent = len(source) - len(source.lstrip())
         try:
             return self._compile_boolean(ast.parse(source.strip(), mode="eval").body)
         except ConditionError:
             raise
         except (SyntaxError, ValueError, MemoryError) as error:
-            column = (getattr(error, "offset", None) or 1) + self._column_offset
+            column = (getattr(error, "offset", None) or 1) + self._indent
             raise ConditionError(
                 f"“{self.text}”, column {column}: Invalid syntax. Use a form such as node(2).state == GATHER."
             ) from None
         except RecursionError:
-            raise ConditionError(f"“{self.text[:40]}…” is nested too deeply. Simplify the condition.") from None
+            start = self.text[:_MAX_QUOTED_LENGTH]
+            raise ConditionError(f"“{start}…” is nested too deeply. Simplify the condition.") from None
 
     def _replace_time_literal(self, match: re.Match[str]) -> str:
         """Replace a literal such as `2.5s` with a Python name of the same length, to preserve columns."""
         count = len(self._durations) + len(self._times_of_day)
         literal = match.group()
-        if match["string"] or count >= len(_PLACEHOLDERS):
+        if match["string"] or count >= len(_PLACEHOLDER_LETTERS):
             return literal
-        name = f"_{_PLACEHOLDERS[count]}".ljust(len(literal), "_")
+        name = f"_{_PLACEHOLDER_LETTERS[count]}".ljust(len(literal), "_")
         if match["time_of_day"]:
             self._times_of_day[name] = parse_time_of_day(match["time_of_day"])
         else:
             self._durations[name] = round(float(match["number"]) * UNITS_NS[match["unit"]])
         return name
 
-    def _make_error(self, node: ast.AST, message: str) -> ConditionError:
-        column = getattr(node, "col_offset", 0) + 1 + self._column_offset
+    def _make_error(self, syntax: ast.AST, message: str) -> ConditionError:
+        column = getattr(syntax, "col_offset", 0) + 1 + self._indent
         return ConditionError(f"“{self.text.strip()}”, column {column}: {message}")
 
-    def _compile_boolean(self, node: ast.AST) -> Evaluator:
+    def _compile_boolean(self, syntax: ast.AST) -> Evaluator:
         """Compile an expression that is used as a truth value.
 
         Inside `some(...)` and `every(...)`, a bare `GATHER` is short for `state == GATHER`.
         """
-        term = self._compile_expression(node)
-        if self._in_quantifier and term.constant is not None and term.kind in NODE_ATTRIBUTES:
+        term = self._compile_expression(syntax)
+        is_node_value = term.is_constant and term.kind in NODE_ATTRIBUTES  # The type is named after its attribute.
+        if self._in_quantifier and is_node_value:
             attribute = NODE_ATTRIBUTES[term.kind]
             return lambda context: attribute.get(context.node, context) == term.constant
-        if term.constant is not None or term.kind in ENUM_VALUES:
-            raise self._make_error(node, "This value is always true. Use a comparison such as some(state == GATHER).")
+        if term.is_constant or term.kind in ENUM_VALUES:
+            raise self._make_error(syntax, "This value is always true. Use a comparison such as some(state == GATHER).")
         if term.kind == BOOLEAN:
             return term.evaluate
-        return lambda context: (term.evaluate(context) or 0) > 0
+        return lambda context: (term.evaluate(context) or 0) > 0  # A number or a time is true if it is positive.
 
-    def _compile_expression(self, node: ast.AST) -> CompiledExpression:
-        match node:
+    def _compile_expression(self, syntax: ast.AST) -> CompiledExpression:
+        match syntax:
             case ast.BoolOp(op=op, values=values):
                 operands = [self._compile_boolean(value) for value in values]
                 combine = all if isinstance(op, ast.And) else any
@@ -195,51 +213,55 @@ class _Compiler:
                 return CompiledExpression(BOOLEAN, lambda context: not inner(context))
             case ast.Compare(left=left, ops=[op], comparators=[right]) if type(op) in _COMPARISONS:
                 return self._compile_comparison(
-                    node, self._compile_expression(left), _COMPARISONS[type(op)], self._compile_expression(right)
+                    syntax, self._compile_expression(left), _COMPARISONS[type(op)], self._compile_expression(right)
                 )
             case ast.Call(func=ast.Name(id=name), args=args):
-                return self._compile_call(node, name, args)
+                return self._compile_call(syntax, name, args)
             case ast.Attribute(value=owner, attr=attribute):
-                return self._compile_attribute(node, owner, attribute)
+                return self._compile_attribute(syntax, owner, attribute)
             case ast.Name(id=name):
-                return self._compile_name(node, name)
+                return self._compile_name(syntax, name)
             case ast.Constant(value=bool() as truth):
                 return _make_constant(BOOLEAN, truth)
             case ast.Constant(value=int() | float() as number):
                 return _make_constant(NUMBER, number)
             case ast.Constant(value=str() as text):
                 return _make_constant(TEXT, text)
-        raise self._make_error(node, "This isn't allowed in a condition. Use == != < <= > >=, and, or, or not.")
+        raise self._make_error(syntax, "This isn't allowed in a condition. Use == != < <= > >=, and, or, or not.")
 
     def _compile_comparison(
-        self, node: ast.AST, left: CompiledExpression, test: Callable[[Any, Any], bool], right: CompiledExpression
+        self, syntax: ast.AST, left: CompiledExpression, test: Callable[[Any, Any], bool], right: CompiledExpression
     ) -> CompiledExpression:
         """Compile a comparison of two values of the same type, and reject one that can never change."""
-        if left.constant is not None and right.constant is not None:
-            raise self._make_error(node, "Both sides are constants. Use a value that changes, as in time > 5s.")
+        if left.is_constant and right.is_constant:
+            raise self._make_error(syntax, "Both sides are constants. Use a value that changes, as in time > 5s.")
         for other, literal in ((left, right), (right, left)):
-            if literal.constant is not None and (error := self._check_literal(other.kind, literal)):
-                raise self._make_error(node, error)
-        if left.constant is None and right.constant is None and left.kind != right.kind:
-            raise self._make_error(node, f"Can't compare a {left.kind} with a {right.kind}.")
+            if not literal.is_constant:
+                continue
+            if mismatch := self._describe_mismatch(other.kind, literal):
+                raise self._make_error(syntax, mismatch)
+        has_literal = left.is_constant or right.is_constant
+        if not has_literal and left.kind != right.kind:
+            raise self._make_error(syntax, f"Can't compare a {left.kind} with a {right.kind}.")
         return CompiledExpression(BOOLEAN, _make_comparison(left.evaluate, test, right.evaluate))
 
-    def _check_literal(self, kind: str, literal: CompiledExpression) -> str:
+    def _describe_mismatch(self, kind: str, literal: CompiledExpression) -> str:
         """Return why a literal can't be compared with a value of type `kind`, or "" if it can."""
         if kind in ENUM_VALUES:
             if literal.constant in ENUM_VALUES[kind]:
                 return ""
             return f"Unknown {kind}. Use one of these: {', '.join(ENUM_VALUES[kind])}"
-        if kind == TIME and literal.kind == NUMBER and literal.constant:
+        is_zero = not literal.constant  # Zero can be compared with any type.
+        if kind == TIME and literal.kind == NUMBER and not is_zero:
             return f"A time needs a unit, such as {literal.constant}s or {literal.constant}ms."
         if kind == NODEID and literal.kind in (NUMBER, TEXT):
             is_no_node = literal.constant == 0
             return "" if is_no_node or self._find_node_id(literal.constant) else self._format_unknown_node()
-        if literal.kind != kind and literal.constant:  # Zero can be compared with any type.
+        if literal.kind != kind and not is_zero:
             return f"Can't compare a {kind} with a {literal.kind}."
         return ""
 
-    def _compile_name(self, node: ast.AST, name: str) -> CompiledExpression:
+    def _compile_name(self, syntax: ast.AST, name: str) -> CompiledExpression:
         if self._in_quantifier and name in NODE_ATTRIBUTES:
             return self._compile_lookup(NODE_ATTRIBUTES[name], lambda context: context.node)
         if name in CLUSTER_ATTRIBUTES:
@@ -258,24 +280,25 @@ class _Compiler:
                 return _make_constant(kind, name)
         if (nodeid := self._find_node_id(name)) is not None:
             return _make_constant(NODEID, nodeid)
-        known = f"{', '.join(CLUSTER_ATTRIBUTES)}, {FUNCTIONS_HELP}"
+        valid_names = f"{', '.join(CLUSTER_ATTRIBUTES)}, {FUNCTIONS_HELP}"
         raise self._make_error(
-            node, f"Unknown name “{name}”. Use a state such as GATHER, an event kind, or one of these: {known}"
+            syntax, f"Unknown name “{name}”. Use a state such as GATHER, an event kind, or one of these: {valid_names}"
         )
 
     def _find_node_id(self, identifier: object) -> int | None:
         return next((info.nodeid for info in self.nodes if identifier in (info.nodeid, info.letter, info.name)), None)
 
-    def _resolve_node(self, node: ast.AST) -> int:
+    def _resolve_node(self, syntax: ast.AST) -> int:
         """Return the ID of the node that an argument refers to by ID, letter, or name."""
-        nodeid = self._find_node_id(getattr(node, "id", None) or getattr(node, "value", None))
+        identifier = syntax.id if isinstance(syntax, ast.Name) else getattr(syntax, "value", None)
+        nodeid = self._find_node_id(identifier)
         if nodeid is None:
-            raise self._make_error(node, self._format_unknown_node())
+            raise self._make_error(syntax, self._format_unknown_node())
         return nodeid
 
     def _format_unknown_node(self) -> str:
-        known = ", ".join(f"{info.nodeid} ({info.label})" for info in self.nodes)
-        return f"Unknown node. The nodes are {known}."
+        valid_nodes = ", ".join(f"{info.nodeid} ({info.label})" for info in self.nodes)
+        return f"Unknown node. The nodes are {valid_nodes}."
 
     def _compile_lookup(self, attribute: ConditionAttribute, get_owner: Evaluator) -> CompiledExpression:
         if attribute.kind == TIME:
@@ -287,13 +310,13 @@ class _Compiler:
 
         return CompiledExpression(attribute.kind, evaluate)
 
-    def _compile_attribute(self, node: ast.AST, owner: ast.AST, name: str) -> CompiledExpression:
-        table, get_owner = self._compile_owner(node, owner)
+    def _compile_attribute(self, syntax: ast.AST, owner: ast.AST, name: str) -> CompiledExpression:
+        table, get_owner = self._compile_owner(syntax, owner)
         if name not in table:
-            raise self._make_error(node, f"Unknown attribute “{name}”. Use one of these: {', '.join(table)}")
+            raise self._make_error(syntax, f"Unknown attribute “{name}”. Use one of these: {', '.join(table)}")
         return self._compile_lookup(table[name], get_owner)
 
-    def _compile_owner(self, node: ast.AST, owner: ast.AST) -> tuple[dict[str, ConditionAttribute], Evaluator]:
+    def _compile_owner(self, syntax: ast.AST, owner: ast.AST) -> tuple[dict[str, ConditionAttribute], Evaluator]:
         """Return the attributes of the expression before a dot, and the function that evaluates it."""
         match owner:
             case ast.Name(id="token"):
@@ -303,9 +326,9 @@ class _Compiler:
                 return NODE_ATTRIBUTES, lambda context: context.state.nodes.get(nodeid)
             case ast.Call(func=ast.Name(id="write"), args=[ast.Constant(value=int(number))]):
                 return WRITE_ATTRIBUTES, lambda context: context.state.writes.get(number)
-        raise self._make_error(node, "Only node(…), write(…), and token have attributes, as in node(2).state.")
+        raise self._make_error(syntax, "Only node(…), write(…), and token have attributes, as in node(2).state.")
 
-    def _compile_call(self, node: ast.AST, name: str, args: list[ast.expr]) -> CompiledExpression:
+    def _compile_call(self, syntax: ast.AST, name: str, args: list[ast.expr]) -> CompiledExpression:
         match name, args:
             case "some" | "every", [inner]:
                 return self._compile_quantifier(all if name == "every" else any, inner)
@@ -317,8 +340,9 @@ class _Compiler:
             case "happened", [ast.Name(id=kind), *node_args] if kind in PACKET_LABELS and len(node_args) < 2:
                 return self._compile_event_test("datagram_sent", node_args, lambda body: body.kind == kind)
             case "fsync" | "blocked" | "quorate", [argument]:  # Short for `node(...).NAME`.
-                return self._compile_attribute(node, ast.Call(ast.Name("node"), [argument], []), name)
-        raise self._make_error(node, f"Unknown function or wrong arguments. Use one of these: {FUNCTIONS_HELP}")
+                owner = ast.Call(func=ast.Name("node"), args=[argument], keywords=[])
+                return self._compile_attribute(syntax, owner, name)
+        raise self._make_error(syntax, f"Unknown function or wrong arguments. Use one of these: {FUNCTIONS_HELP}")
 
     def _compile_quantifier(self, combine: Callable[[Iterable[Any]], bool], inner: ast.expr) -> CompiledExpression:
         """Compile a condition that is tested on each node. `combine` is `any` or `all`."""

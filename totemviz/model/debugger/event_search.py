@@ -8,18 +8,21 @@ from totemviz.events.timeline import Timeline
 from totemviz.model.debugger.conditions import ConditionError, compile_condition
 from totemviz.model.debugger.cursor import Cursor
 
+ANY_NODE = 0
 
-def find_last_event(timeline: Timeline, kind: str, node: int = 0, until: int | None = None) -> int | None:
+
+def find_last_event(timeline: Timeline, kind: str, node: int = ANY_NODE, until: int | None = None) -> int | None:
     """Return the ID of the latest event of a given kind, or None if there is none.
 
     Args:
         timeline: The timeline to search.
         kind: The event kind in snake case, such as `node_fenced`.
-        node: The ID of the event's node, or 0 for any node.
+        node: The ID of the event's node, or `ANY_NODE`.
         until: The ID of the last event to consider, or None for the end of the timeline.
     """
-    for event in timeline.iter_before(len(timeline) if until is None else until + 1):
-        if node in (0, event.node) and ev.get_event_kind(event.body) == kind:
+    end_id = len(timeline) if until is None else until + 1
+    for event in timeline.iter_before(end_id):
+        if node in (ANY_NODE, event.node) and ev.get_event_kind(event.body) == kind:
             return event.id
     return None
 
@@ -53,7 +56,8 @@ def _seek(cursor: Cursor, option: str, condition_text: str) -> int:
         condition = compile_condition(condition_text, cursor.timeline.start.nodes)
     except ConditionError as error:
         raise UserError(f"{option} {error}") from None
-    if (event_id := cursor.seek(condition)) is None:
+    event_id = cursor.seek(condition)
+    if event_id is None:
         raise UserError(
             f"{option} {condition_text}: This point is never reached. Use an earlier time or another condition."
         )
@@ -65,5 +69,7 @@ def get_wall_time_range(timeline: Timeline, event_ids: range) -> tuple[int, int]
 
     `event_ids` must not be empty.
     """
-    start_ns = timeline.start.effective_epoch_ns
-    return start_ns + timeline[event_ids.start].time_ns, start_ns + timeline[event_ids.stop - 1].time_ns
+    epoch_ns = timeline.start.effective_epoch_ns
+    first_event = timeline[event_ids.start]
+    last_event = timeline[event_ids.stop - 1]
+    return epoch_ns + first_event.time_ns, epoch_ns + last_event.time_ns

@@ -1,4 +1,8 @@
-"""Determines which copies of a packet have arrived, and which are still in flight."""
+"""Determines which copies of a packet have arrived, and which are still in flight.
+
+A multicast has one copy for each recipient. A simulation reports the arrival of every copy. A capture doesn't, so its
+arrivals are inferred from each node's aru, the sequence number up to which the node has all messages.
+"""
 
 from __future__ import annotations
 
@@ -11,7 +15,7 @@ from totemviz.model.state.multicasts import MulticastProgress, NodeSet
 from totemviz.units import MS
 
 MAX_SEARCHED_EVENTS = 1000
-_ARRIVALS = ev.DatagramReceived, ev.DatagramQueued
+_ARRIVAL_EVENTS = (ev.DatagramReceived, ev.DatagramQueued)
 _ASSUMED_LATENCY_NS = MS
 """How long a captured message counts as in flight. A capture doesn't show the arrivals at other nodes."""
 
@@ -31,30 +35,34 @@ def list_arrivals(state: ClusterState, timeline: Timeline, since_id: int) -> dic
     return {
         (event.body.sent, event.node): event.id
         for event in events
-        if isinstance(event.body, _ARRIVALS) and event.node in running
+        if isinstance(event.body, _ARRIVAL_EVENTS) and event.node in running
     }
 
 
 def _iter_recorded_arrivals(state: ClusterState) -> Iterator[tuple[int, int]]:
     """Yield (ID of the latest send event, node ID) for each node that is known to have a recorded message."""
     for message in state.multicasts.messages.values():
-        if message.send_event_ids:
-            for nodeid in _find_holders(state, message):
-                yield message.send_event_ids[-1], nodeid
+        if not message.send_event_ids:
+            continue
+        latest_send_id = message.send_event_ids[-1]
+        for nodeid in _find_holders(state, message):
+            yield latest_send_id, nodeid
 
 
 def find_awaiting_nodes(state: ClusterState, message: MulticastProgress, now_ns: int) -> NodeSet:
     """Return the nodes whose copy of a message is still in flight.
 
-    On a real network, a message often arrives before its sender has passed the token on. The steps show that delivery
-    after the sender's turn, so the copy counts as being on its way until then.
+    On a real network, a message often arrives before its sender has passed the token on. The program presents the
+    sender's token visit first and the arrival afterward, so the copy counts as in flight until that visit ends.
     """
-    if state.is_simulated or state.multicasts.count_hops_since_sent(message):
+    has_token_moved_on = state.multicasts.count_hops_since_sent(message) != 0
+    if state.is_simulated or has_token_moved_on:
         return message.in_flight
     recipients = message.recipients - message.lost
     sender_has_token = state.token.node == message.source and state.token.status in ("at", "held")
     is_just_sent = state.event_id in message.send_event_ids
-    if is_just_sent or (sender_has_token and not message.recovery_seq):
+    is_resent_in_recovery = message.recovery_seq != 0
+    if is_just_sent or (sender_has_token and not is_resent_in_recovery):
         return recipients
     if now_ns - message.sent_ns >= _ASSUMED_LATENCY_NS:
         return frozenset()

@@ -1,7 +1,7 @@
 """Follows the causes of a span: back to its root causes, or through the spans that currently keep it open.
 
-The states themselves are reported, so they are facts. The causes come from a table of possible causes, so with several
-faults, they are only likely.
+A span is a period in which a component, such as a node's disk, is in one state. The states are reported, so they are
+facts. The causes come from a table of possible causes, so with several faults, they are only likely.
 """
 
 from __future__ import annotations
@@ -11,14 +11,16 @@ from totemviz.model.state.spans import Span, SpanLog
 
 
 def list_ancestors(spans: SpanLog, span: Span) -> list[Span]:
-    """Return all spans that lie between `span` and its roots, including the roots, oldest first."""
+    """Return all spans that lie between `span` and its root causes, including those, oldest first."""
     found: set[EventId] = set()
     pending = set(span.causes)
     while pending:
         cause = spans[pending.pop()]
         found.add(cause.id)
         pending |= set(cause.causes) - found
-    return [spans[span_id] for span_id in sorted(found) if span.shares_root_with(spans[span_id])]
+    ancestors = [spans[span_id] for span_id in sorted(found)]
+    # An intermediate cause can also stem from other faults, which didn't lead to this span.
+    return [ancestor for ancestor in ancestors if span.shares_root_with(ancestor)]
 
 
 def trace_wait(spans: SpanLog, span: Span, now_ns: int) -> list[Span]:
@@ -29,7 +31,7 @@ def trace_wait(spans: SpanLog, span: Span, now_ns: int) -> list[Span]:
     chain = [span]
     while True:
         causes = spans.find_causes(chain[-1], since_ns=now_ns + 1)  # This excludes the spans that end at `now_ns`.
-        unseen = [cause for cause in causes if cause not in chain]
-        if not unseen:
-            return chain[1:]
-        chain.append(unseen[0])
+        next_cause = next((cause for cause in causes if cause not in chain), None)
+        if next_cause is None:
+            return chain[1:]  # The chain begins with `span` itself.
+        chain.append(next_cause)

@@ -12,7 +12,7 @@ from typing import NamedTuple
 from totemviz.model.state.cluster_data import ClusterData
 from totemviz.protocols.totem.effects import RingId
 from totemviz.protocols.totem.states import GATHER
-from totemviz.protocols.totem.wire import CommitToken
+from totemviz.protocols.totem.wire import CommitEntry, CommitToken
 
 
 class CommitRow(NamedTuple):
@@ -50,26 +50,39 @@ def read_commit_table(state: ClusterData, nodeids: Collection[int]) -> CommitTab
     a member has since returned to gather or accepted another membership, because that token can't complete its laps.
     """
     tokens = {nodeid: node.commit_token for nodeid, node in state.nodes.items() if node.commit_token is not None}
-    if not (ring_ids := [tokens[nodeid].ring_id for nodeid in nodeids if nodeid in tokens]):
+    ring_ids = [tokens[nodeid].ring_id for nodeid in nodeids if nodeid in tokens]
+    if not ring_ids:
         return None
-    newest = max(ring_ids, key=lambda ring_id: ring_id.seq)
-    token = max((token for token in tokens.values() if token.ring_id == newest), key=lambda token: token.token_seq)
-    return _read_token(state, token)
+    newest_ring_id = max(ring_ids, key=lambda ring_id: ring_id.seq)
+    copies = [token for token in tokens.values() if token.ring_id == newest_ring_id]
+    latest_copy = max(copies, key=lambda token: token.token_seq)
+    if _is_abandoned(state, latest_copy):
+        return None
+    return CommitTable(latest_copy.ring_id, latest_copy.nodeid, _read_rows(latest_copy))
 
 
-def _read_token(state: ClusterData, token: CommitToken) -> CommitTable | None:
-    newest = token.ring_id
-    others = (state.nodes[nodeid].ring_id for nodeid in token.addr if nodeid in state.nodes)
-    if any(ring_id != newest and ring_id.seq >= newest.seq for ring_id in filter(None, others)):
-        return None
-    entries = {nodeid: entry for nodeid, entry in zip(token.addr, token.entries, strict=True) if entry.ring_id.rep}
-    if state.is_simulated and any(state.nodes[nodeid].state == GATHER for nodeid in entries):
-        return None
+def _list_filled_entries(token: CommitToken) -> dict[int, CommitEntry]:
+    """Return the entries that the members have filled in, by node ID. An empty entry names no representative."""
+    return {nodeid: entry for nodeid, entry in zip(token.addr, token.entries, strict=True) if entry.ring_id.rep}
+
+
+def _is_abandoned(state: ClusterData, token: CommitToken) -> bool:
+    """Return whether a member has accepted a competing ring, or has returned to gather after filling in its row."""
+    members = [state.nodes[nodeid] for nodeid in token.addr if nodeid in state.nodes]
+    other_ring_ids = [node.ring_id for node in members if node.ring_id and node.ring_id != token.ring_id]
+    if any(ring_id.seq >= token.ring_id.seq for ring_id in other_ring_ids):
+        return True
+    return state.is_simulated and any(state.nodes[nodeid].state == GATHER for nodeid in _list_filled_entries(token))
+
+
+def _read_rows(token: CommitToken) -> tuple[CommitRow, ...]:
+    entries = _list_filled_entries(token)
     rows = []
     for nodeid in token.addr:
-        if (entry := entries.get(nodeid)) is None:
-            rows.append(CommitRow(nodeid, None, 0, range(0)))
+        entry = entries.get(nodeid)
+        if entry is None:
+            rows.append(CommitRow(nodeid, old_ring_id=None, aru=0, lacks=range(0)))
             continue
-        highest = max(other.aru for other in entries.values() if other.ring_id == entry.ring_id)
-        rows.append(CommitRow(nodeid, entry.ring_id, entry.aru, range(entry.aru + 1, highest + 1)))
-    return CommitTable(token.ring_id, token.nodeid, tuple(rows))
+        highest_aru = max(other.aru for other in entries.values() if other.ring_id == entry.ring_id)
+        rows.append(CommitRow(nodeid, entry.ring_id, entry.aru, lacks=range(entry.aru + 1, highest_aru + 1)))
+    return tuple(rows)

@@ -1,4 +1,4 @@
-"""Copies the parts of the cluster state, for the checkpoints of a cursor."""
+"""Copies the parts of the cluster state, so that earlier states can be kept for stepping backward."""
 
 import copy
 from typing import TypeVar

@@ -1,6 +1,11 @@
 """Updates the delivery log and the files in the cluster state.
 
 `ClusterState` calls these handlers after those in the other modules, so they see the effects of the same event.
+
+The *delivery log* lists what Totem has delivered on each node: messages, and the membership changes (*configurations*)
+between them. A packet capture doesn't show deliveries, so they are inferred from each node's aru, the sequence number
+up to which it has all messages. A *replica* is one node's copy of /etc/pve. The *watched line* is the line of a file
+that the views display for every node.
 """
 
 from __future__ import annotations
@@ -57,7 +62,7 @@ def _record_sync_message(state: ClusterData, message: Message) -> None:
     group = state.files.groups.get(message.sender, ())
     sync = advance_sync(state.file_syncs.get(ring_id), message, group, state.time_ns)
     in_use = {node.ring_id for node in state.nodes.values()}
-    state.file_syncs = {each: old for each, old in state.file_syncs.items() if each in in_use}
+    state.file_syncs = {ring: ring_sync for ring, ring_sync in state.file_syncs.items() if ring in in_use}
     if sync is not None:
         state.file_syncs[ring_id] = sync
 
@@ -83,13 +88,14 @@ def on_membership_installed(state: ClusterData, event: ev.Event, body: totem.Mem
     if state.is_simulated or state.is_from_logs:
         return
     has_traffic = state.deliveries.latest_sent is not None or state.deliveries.get_latest(event.node) is not None
-    if event.inferred or has_traffic:  # Otherwise, the event is from a log that begins before the capture.
+    is_logged_before_capture = not event.inferred and not has_traffic
+    if not is_logged_before_capture:
         state.multicasts.install_ring(event.node, body.ring_id, ev.UNKNOWN)  # Only a log might show the new ring.
         _infer_deliveries(state)
 
 
 def on_token_passed(state: ClusterData, event: ev.Event, body: totem.TokenPassed) -> None:
-    """Compare the replicas once per lap if they have changed."""
+    """Compare the replicas once per lap of the token if they have changed."""
     if not state.files.unchecked:
         return
     membership = state.deliveries.get_membership(event.node)
@@ -101,36 +107,40 @@ def on_token_passed(state: ClusterData, event: ev.Event, body: totem.TokenPassed
 
 def _infer_deliveries(state: ClusterData) -> None:
     """Add to each node's log what a capture shows it to have, and update `has_uninferred_deliveries`."""
-    latest = state.deliveries.latest_sent
+    latest_sent = state.deliveries.latest_sent
     state.has_uninferred_deliveries = False
     for nodeid in state.nodes:
-        received = state.multicasts.receive_states.get(nodeid)
-        if received is None:
+        receive_state = state.multicasts.receive_states.get(nodeid)
+        if receive_state is None:
             state.deliveries.remove_node(nodeid)
             state.files.forget_captured(nodeid)
             continue
-        _infer_configurations(state, nodeid, received.ring_id)
-        aru = _infer_node_deliveries(state, nodeid, received.ring_id)
-        if latest is not None and latest.membership.ring_id == received.ring_id and aru < latest.seq:
+        _infer_configurations(state, nodeid, receive_state.ring_id)
+        aru = _infer_node_deliveries(state, nodeid, receive_state.ring_id)
+        if latest_sent is None or latest_sent.membership.ring_id != receive_state.ring_id:
+            continue
+        if aru < latest_sent.seq:
             state.has_uninferred_deliveries = True
 
 
 def _infer_configurations(state: ClusterData, nodeid: int, ring_id: totem.RingId) -> None:
     """If a node has moved to another ring, record the rest of its old ring and the configurations that follow."""
-    old = state.deliveries.get_membership(nodeid)
+    previous = state.deliveries.get_membership(nodeid)
     installed = state.latest_membership
-    if old is not None:
-        if old.ring_id == ring_id or ring_id.seq < old.ring_id.seq:
+    if previous is not None:
+        if previous.ring_id == ring_id or ring_id.seq < previous.ring_id.seq:
             return  # A node's own log can still name its previous ring after another log has reported the new one.
-        _infer_node_deliveries(state, nodeid, old.ring_id)
+        _infer_node_deliveries(state, nodeid, previous.ring_id)
     members = state.nodes[nodeid].members
     if installed is not None and installed.ring_id == ring_id:
         members = installed.members
         stayed = tuple(member for member in members if member not in installed.joined)
-        if old is not None and nodeid in stayed:
-            transitional = totem.ConfigurationChange(True, ring_id, stayed, installed.left, ())
+        if previous is not None and nodeid in stayed:
+            transitional = totem.ConfigurationChange(
+                transitional=True, ring_id=ring_id, members=stayed, left=installed.left, joined=()
+            )
             state.deliveries.record_configuration(state.event_id, nodeid, transitional)
-    regular = totem.ConfigurationChange(False, ring_id, members, (), ())
+    regular = totem.ConfigurationChange(transitional=False, ring_id=ring_id, members=members, left=(), joined=())
     state.deliveries.record_configuration(state.event_id, nodeid, regular)
 
 
@@ -204,18 +214,18 @@ def on_dfsm_mode_changed(state: ClusterData, event: ev.Event, body: pmxcfs.DfsmM
 
 def on_change_applied(state: ClusterData, event: ev.Event, body: pmxcfs.ChangeApplied) -> None:
     """Apply a change to the replica of the event's node, and record whether it is the result of a user's write."""
-    if body.operation == "rename" and body.entry is not None and body.nodeid == event.node:
+    is_own_rename = body.operation == "rename" and body.nodeid == event.node
+    if is_own_rename and body.entry is not None:  # A write ends by renaming its temporary file.
         for write, _ in state.write_tracker.find_changes_by_count(body.nodeid, body.count):
-            if write.operation == "write" and not write.content:  # The command has created the content as it ran.
+            if write.operation == "write" and not write.content:  # The content wasn't known when the write began.
                 state.files.watch_write(event.node, write.path, body.entry.data)
     path = state.files.record_applied(event.node, body)
     if path is None:
         return
     for write, index in state.write_tracker.find_changes_by_count(body.nodeid, body.count):
         if write.path in (path, body.path):  # The other operations concern a lock or a temporary file.
-            state.files.record_write_applied(
-                event.node, write, index, path, state.deliveries.get_membership(event.node)
-            )
+            membership = state.deliveries.get_membership(event.node)
+            state.files.record_write_applied(event.node, write, index, path, membership)
 
 
 def on_change_committed(state: ClusterData, event: ev.Event, body: pmxcfs.ChangeCommitted | pmxcfs.TreeLoaded) -> None:

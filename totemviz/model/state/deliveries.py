@@ -1,8 +1,8 @@
 """What each node has delivered, in the order in which it did so: messages, and the configurations between them.
 
-The order comes from the `PacketDelivered` events, never from sequence numbers, because a simulation can switch the
-ordering rule off. A capture has no such events. Real corosync delivers every message up to its aru, so the deliveries
-in a capture are inferred from that.
+A *configuration* is Totem's term for a membership change. The order comes from the `PacketDelivered` events, never from
+sequence numbers, because a simulation can switch the ordering rule off. A capture has no such events. Real corosync
+delivers every message up to its aru ("all received up to"), so the deliveries in a capture are inferred from that.
 
 Memory is bounded. Each node keeps its latest deliveries. File changes and configurations are called *notable*, and are
 also kept in a second list, because a burst of internal messages would otherwise push them out.
@@ -28,12 +28,18 @@ MAX_NOTABLE_DELIVERIES = 24
 MAX_SENT_MESSAGES = 2048
 """The number of sent messages to remember. A message that is delivered later than that has an unknown content."""
 
+UNSEEN_EVENT_ID = -1
+"""The `Membership.event_id` of a membership whose installation wasn't seen."""
+
+_ANY_SENDER = 0
+_UNREADABLE_CONTENTS = (MessageContent(Purpose.UNREADABLE),)
+
 
 class Membership(msgspec.Struct, frozen=True, gc=False):
     """One lifetime of a ring. After a power failure, a ring ID can be used again.
 
     Attributes:
-        event_id: The ID of the event in which the first node installed the membership, or -1 if that wasn't seen.
+        event_id: The ID of the event in which the first node installed the membership, or `UNSEEN_EVENT_ID`.
         members: The node IDs, which are empty if they are unknown.
     """
 
@@ -60,6 +66,11 @@ class Message(msgspec.Struct, frozen=True, gc=False, eq=False):
     def file_changes(self) -> list[MessageContent]:
         """The contents that change a file in /etc/pve, apart from locks and the status files of the HA services."""
         return [content for content in self.contents if content.purpose is Purpose.FILE_CHANGE]
+
+    @property
+    def has_file_operation(self) -> bool:
+        """Whether the message changes anything in /etc/pve, even if that is only a lock or a status file."""
+        return any(content.operation for content in self.contents)
 
 
 class Configuration(msgspec.Struct, frozen=True, gc=False):
@@ -99,8 +110,12 @@ class _NodeLog(msgspec.Struct):
     """The deliveries of one node.
 
     Attributes:
+        count: The number of deliveries so far, including the forgotten ones.
         highest_seq: The highest sequence number that the node has delivered in `membership`.
         last_received: The `Delivery.number` of the latest message that reached the node's pmxcfs.
+        membership: The node's current membership, or None if its corosync has none.
+        recent: The latest deliveries of any kind.
+        notable: The latest file changes and configurations.
     """
 
     count: int = 0
@@ -154,8 +169,8 @@ class DeliveryLog:
     def list_deliveries(self, nodeid: int) -> list[Delivery]:
         """Return the deliveries of a node that are still remembered, from the oldest to the latest."""
         log = self._logs.get(nodeid, _EMPTY_LOG)
-        older = (delivery for delivery in log.notable if delivery.number < log.recent[0].number)
-        return [*older, *log.recent]
+        before_recent = (delivery for delivery in log.notable if delivery.number < log.recent[0].number)
+        return [*before_recent, *log.recent]
 
     def find_oldest_notable(self, nodeid: int) -> Delivery | None:
         """Return a node's oldest remembered file change or configuration, or None if it has forgotten none."""
@@ -177,13 +192,10 @@ class DeliveryLog:
         """Return the highest sequence number that a node has delivered in its membership, or 0."""
         return self._logs.get(nodeid, _EMPTY_LOG).highest_seq
 
-    def find_message(self, ring_id: RingId | None, seq: int, sender: int = 0) -> Message | None:
-        """Return the message with a sequence number in a ring, or None if it wasn't seen or has been forgotten.
-
-        If `sender` is 0, a message from any node matches.
-        """
+    def find_message(self, ring_id: RingId | None, seq: int, sender: int = _ANY_SENDER) -> Message | None:
+        """Return the message with a sequence number in a ring, or None if it wasn't seen or has been forgotten."""
         for message in self._sent.get((ring_id, seq), ()):
-            if sender in (0, message.sender):
+            if sender in (_ANY_SENDER, message.sender):
                 return message
         return None
 
@@ -191,7 +203,7 @@ class DeliveryLog:
         """Return the contents of an encoded multicast, or of the old message that it resends in recovery."""
         packet = _decode_original(datagram)
         if packet is None:
-            return (MessageContent(Purpose.UNREADABLE),)
+            return _UNREADABLE_CONTENTS
         message = self.find_message(packet.ring_id, packet.seq, packet.system_from)
         return ContentReader().read(packet) if message is None else message.contents
 
@@ -205,7 +217,7 @@ class DeliveryLog:
         return self.latest_sent
 
     def _add_message(self, ring_id: RingId, seq: int, sender: int, contents: tuple[MessageContent, ...]) -> Message:
-        membership = self._memberships.get(ring_id) or Membership(-1, ring_id, ())
+        membership = self._memberships.get(ring_id) or Membership(UNSEEN_EVENT_ID, ring_id, members=())
         message = Message(membership, seq, sender, contents)
         if len(self._sent) >= MAX_SENT_MESSAGES:
             newer_half = list(self._sent.items())[MAX_SENT_MESSAGES // 2 :]
@@ -216,11 +228,11 @@ class DeliveryLog:
     def record_delivered(self, nodeid: int, body: PacketDelivered, *, has_receiver: bool) -> None:
         """Append a message to a node's log, and check its place against the logs of the other nodes.
 
-        `has_receiver` says whether the node's pmxcfs is in its group.
+        `has_receiver` says whether the node's pmxcfs is in its CPG group, and so receives the message.
         """
         message = self.find_message(body.ring_id, body.seq, body.source)
         if message is None:
-            message = self._add_message(body.ring_id, body.seq, body.source, (MessageContent(Purpose.UNREADABLE),))
+            message = self._add_message(body.ring_id, body.seq, body.source, _UNREADABLE_CONTENTS)
         log = self._logs[nodeid]
         # As long as all nodes deliver unique numbers in ascending order, they can't disagree.
         if body.seq <= log.highest_seq or len(self._sent[body.ring_id, body.seq]) > 1:
@@ -248,7 +260,7 @@ class DeliveryLog:
         """
         start = backlog_start or self._logs.get(nodeid, _EMPTY_LOG).last_received + 1
         items = (item for number, item in self.list_deliveries(nodeid) if number >= start)
-        return [item for item in items if isinstance(item, Message) and any(each.operation for each in item.contents)]
+        return [item for item in items if isinstance(item, Message) and item.has_file_operation]
 
     def _find_conflict(self, nodeid: int, message: Message) -> OrderConflict | None:
         """Return the first disagreement with another node that results if a node delivers `message` next, or None."""
@@ -272,13 +284,14 @@ class DeliveryLog:
         """Append a configuration to a node's log. After a regular one, the node delivers the new ring's messages."""
         log = self._logs[nodeid]
         if body.transitional:
-            log.append(Configuration(log.membership, True, body.members, body.left), is_notable=True)
+            transitional = Configuration(log.membership, is_transitional=True, members=body.members, left=body.left)
+            log.append(transitional, is_notable=True)
             return
         if body.ring_id not in self._memberships:
             self._memberships[body.ring_id] = Membership(event_id, body.ring_id, body.members)
         log.membership = self._memberships[body.ring_id]
         log.highest_seq = 0
-        log.append(Configuration(log.membership, False, body.members), is_notable=True)
+        log.append(Configuration(log.membership, is_transitional=False, members=body.members), is_notable=True)
         self._forget_old_memberships()
 
     def remove_node(self, nodeid: int) -> None:
@@ -290,7 +303,9 @@ class DeliveryLog:
     def _forget_old_memberships(self) -> None:
         in_use = {log.membership.ring_id for log in self._logs.values() if log.membership is not None}
         if self._memberships.keys() - in_use:  # After a power failure, a ring ID can be used again.
-            self._memberships = {ring_id: each for ring_id, each in self._memberships.items() if ring_id in in_use}
+            self._memberships = {
+                ring_id: membership for ring_id, membership in self._memberships.items() if ring_id in in_use
+            }
             self._sent = {(ring_id, seq): sent for (ring_id, seq), sent in self._sent.items() if ring_id in in_use}
 
     def infer_deliveries(self, nodeid: int, ring_id: RingId, aru: int) -> list[Message]:
@@ -298,7 +313,8 @@ class DeliveryLog:
         log = self._logs[nodeid]
         if log.membership is None or log.membership.ring_id != ring_id or aru <= log.highest_seq:
             return []
-        seqs = range(max(log.highest_seq, aru - MAX_SENT_MESSAGES) + 1, aru + 1)
+        forgotten_seq = aru - MAX_SENT_MESSAGES  # No message up to this number can still be remembered.
+        seqs = range(max(log.highest_seq, forgotten_seq) + 1, aru + 1)
         messages = [message for seq in seqs if (message := self.find_message(ring_id, seq))]
         for message in messages:
             log.append(message, is_notable=bool(message.file_changes))
@@ -309,4 +325,6 @@ class DeliveryLog:
 def _decode_original(datagram: bytes) -> wire.Mcast | None:
     """Return the multicast in a packet. If recovery has wrapped a message of the old ring, return that message."""
     packet = decode_multicast(datagram)
-    return decode_multicast(packet.payload) if packet and packet.encapsulated == wire.ENCAPSULATED else packet
+    if packet and packet.encapsulated == wire.ENCAPSULATED:
+        return decode_multicast(packet.payload)
+    return packet

@@ -17,6 +17,7 @@ from totemviz.model.state.deliveries import Membership, Message
 from totemviz.model.state.node import NodeSnapshot
 from totemviz.units import SECOND
 
+NO_LEADER = 0
 MAX_NAMED_UPDATES = 16
 RECENT_SYNC_NS = SECOND
 """How long a synchronization is still shown after it has ended."""
@@ -28,6 +29,11 @@ class TreeVersion(NamedTuple):
 
     version: int
     mtime: int
+
+    @property
+    def is_known(self) -> bool:
+        """Whether the message showed the version."""
+        return self.version >= 0
 
 
 class SyncRole(StrEnum):
@@ -45,7 +51,7 @@ class FileSync(NamedTuple):
     Attributes:
         participants: The IDs of the nodes in the pmxcfs group. For a capture, these are all members of the ring.
         versions: The version that each participant has announced so far, by node ID.
-        leader: The ID of the node whose tree all others adopt, or 0 if that isn't decided or known yet.
+        leader: The ID of the node whose tree all others adopt, or `NO_LEADER` if that isn't decided or known yet.
         updates: The names of the first entries that the leader has sent. The root entry holds only the version, and is
             left out.
         update_count: The number of entries that the leader has sent, without the root.
@@ -56,19 +62,23 @@ class FileSync(NamedTuple):
     membership: Membership
     participants: tuple[int, ...]
     versions: Mapping[int, TreeVersion]
-    leader: int = 0
+    leader: int = NO_LEADER
     updates: tuple[str, ...] = ()
     update_count: int = 0
     finished_ns: int = -1
     earlier_outdated: frozenset[tuple[int, TreeVersion]] = frozenset()
 
     @property
+    def leader_tree(self) -> TreeVersion | None:
+        """The version that the leader has announced, or None if there is no leader or the message wasn't seen."""
+        return self.versions.get(self.leader)
+
+    @property
     def outdated_versions(self) -> frozenset[tuple[int, TreeVersion]]:
         """The (node ID, version) pairs of the nodes whose announced version differs from the leader's."""
-        best = self.versions.get(self.leader)
-        if best is None:
+        if self.leader_tree is None:
             return frozenset()
-        return frozenset((nodeid, version) for nodeid, version in self.versions.items() if version != best)
+        return frozenset((nodeid, tree) for nodeid, tree in self.versions.items() if tree != self.leader_tree)
 
     @property
     def is_finished(self) -> bool:
@@ -83,7 +93,7 @@ class FileSync(NamedTuple):
     @property
     def has_differences(self) -> bool:
         """Whether the messages so far show that the trees of the participants weren't equal."""
-        known_versions = {tree for tree in self.versions.values() if tree.version >= 0}
+        known_versions = {tree for tree in self.versions.values() if tree.is_known}
         return self.update_count > 0 or len(known_versions) > 1
 
     def is_decided(self, nodes: Mapping[int, NodeSnapshot]) -> bool:
@@ -91,10 +101,11 @@ class FileSync(NamedTuple):
 
         The `leader` attribute is set earlier, as soon as the last node has sent its version.
         """
-        if not self.leader:
+        if self.leader == NO_LEADER:
             return False
         if self.is_finished or self.update_count > 0:
             return True
+        # A node stays in the mode `START_SYNC` until it has received all versions.
         return any(nodes[nodeid].dcdb_mode != "START_SYNC" for nodeid in self.participants if nodeid in nodes)
 
     def list_outdated(self) -> list[int]:
@@ -110,21 +121,22 @@ class FileSync(NamedTuple):
 
     def might_have_updated(self, node: NodeSnapshot) -> bool:
         """Return whether a node was sent a newer tree, but nothing shows whether it has adopted that tree."""
-        own = self.versions.get(node.info.nodeid)
-        best = self.versions.get(self.leader)
-        was_outdated = own is not None and own != best
-        return self.is_finished and was_outdated and not node.dcdb_mode
+        own_tree = self.versions.get(node.info.nodeid)
+        was_outdated = own_tree is not None and own_tree != self.leader_tree
+        is_mode_unknown = not node.dcdb_mode
+        return self.is_finished and was_outdated and is_mode_unknown
 
     def find_role(self, node: NodeSnapshot, *, is_simulated: bool) -> SyncRole | None:
         """Return the role of a node that has announced its version, or None if the leader's version isn't known."""
-        best = self.versions.get(self.leader)
         if node.info.nodeid == self.leader:
             return SyncRole.LEADER
-        if best is None or best.version < 0:
+        leader_tree = self.leader_tree
+        if leader_tree is None or not leader_tree.is_known:
             return None
-        if self.versions[node.info.nodeid] == best:
+        if self.versions[node.info.nodeid] == leader_tree:
             return SyncRole.EQUAL
-        has_adopted = node.version >= best.version if is_simulated else node.dcdb_mode == "SYNCED"
+        # A recording doesn't show a node's current version.
+        has_adopted = node.version >= leader_tree.version if is_simulated else node.dcdb_mode == "SYNCED"
         return SyncRole.UPDATED if self.is_finished and has_adopted else SyncRole.OLDER
 
 
@@ -137,19 +149,19 @@ def advance_sync(sync: FileSync | None, message: Message, group: Collection[int]
     for content in message.contents:
         if content.purpose is Purpose.SYNC_START:
             participants = tuple(sorted(group or message.membership.members))
-            earlier = sync.earlier_outdated | sync.outdated_versions if sync else frozenset()
-            sync = FileSync(message.membership, participants, {}, earlier_outdated=earlier)
+            earlier = (sync.earlier_outdated | sync.outdated_versions) if sync else frozenset()
+            sync = FileSync(message.membership, participants, versions={}, earlier_outdated=earlier)
         elif sync is not None and content.is_complete:
             sync = _add_content(sync, message.sender, content, time_ns)
     return sync
 
 
 def _select_leader(participants: Collection[int], versions: Mapping[int, TreeVersion]) -> int:
-    """Return the ID of the node with the newest tree, or 0 unless the versions of all participants are known."""
+    """Return the ID of the node with the newest tree, or `NO_LEADER` unless all versions are known."""
     if not participants or any(nodeid not in versions for nodeid in participants):
-        return 0
+        return NO_LEADER
     if any(tree.version == UNKNOWN for tree in versions.values()):
-        return 0
+        return NO_LEADER
     # In a tie, `max` returns the lowest node ID (`dcdb.c: dcdb_select_leader`).
     return max(sorted(versions), key=lambda nodeid: versions[nodeid])
 

@@ -1,7 +1,8 @@
 """The contents of /etc/pve on each node.
 
 A node loads its tree from disk, changes it as messages arrive, and can replace it with the leader's tree. The trees are
-built from the rows in pmxcfs events. Recordings don't contain these rows, so they have no trees.
+built from the rows of config.db that pmxcfs events carry. Each row is one file or directory, and names its parent by
+inode. Recordings don't contain these rows, so they have no trees.
 """
 
 from __future__ import annotations
@@ -29,16 +30,18 @@ class Replica:
         self.entries: dict[str, TreeEntry] = {}
         self.fingerprint = 0
         self.exact_fingerprint = 0
-        self._paths = {ROOT_INODE: ""}
+        self._paths_by_inode = {ROOT_INODE: ""}
         self._is_shared = False
+        """Whether another replica uses the same dicts, so that they must be copied before a change."""
         children: dict[int, list[TreeEntry]] = {}
         for row in rows:
             if row.inode != ROOT_INODE:
                 children.setdefault(row.parent, []).append(row)
-        pending = children.pop(ROOT_INODE, [])
-        for entry in pending:
+        # An entry's path depends on its directory, so the list grows as the loop reaches each directory.
+        parents_first = children.pop(ROOT_INODE, [])
+        for entry in parents_first:
             self._add(entry)
-            pending += children.pop(entry.inode, ())  # A directory's contents are added after it.
+            parents_first += children.pop(entry.inode, ())
 
     def copy(self) -> Replica:
         """Return an independent copy. Both replicas share their entries until one of them changes."""
@@ -53,27 +56,31 @@ class Replica:
         """Apply a file operation, and return the path that it leaves changed. For a rename, that is the new path."""
         if self._is_shared:
             self.entries = dict(self.entries)
-            self._paths = dict(self._paths)
+            self._paths_by_inode = dict(self._paths_by_inode)
             self._is_shared = False
-        self._remove(change.gone)
+        self._remove(change.gone)  # This is the deleted inode, if any.
         if change.entry is None or change.entry.inode == ROOT_INODE:
             return change.path
-        self._remove(change.entry.inode)
+        self._remove(change.entry.inode)  # After a rename, the inode is still listed under its old path.
         return self._add(change.entry)
 
     def _add(self, entry: TreeEntry) -> str:
-        directory = self._paths.get(entry.parent, "")  # pmxcfs renames only empty directories, so this is current.
+        # pmxcfs renames only empty directories, so the stored path of a parent is never outdated.
+        directory = self._paths_by_inode.get(entry.parent, "")
         path = f"{directory}/{entry.name}" if directory else entry.name
         if path in self.entries:
             self._remove(self.entries[path].inode)
         self.entries[path] = entry
-        self._paths[entry.inode] = path
+        self._paths_by_inode[entry.inode] = path
         self._toggle_in_fingerprints(path, entry)
         return path
 
     def _remove(self, inode: int) -> None:
-        if inode != ROOT_INODE and (path := self._paths.pop(inode, None)) is not None:
-            self._toggle_in_fingerprints(path, self.entries.pop(path))
+        if inode == ROOT_INODE or inode not in self._paths_by_inode:
+            return
+        path = self._paths_by_inode.pop(inode)
+        entry = self.entries.pop(path)
+        self._toggle_in_fingerprints(path, entry)
 
     def _toggle_in_fingerprints(self, path: str, entry: TreeEntry) -> None:
         """Add an entry to the fingerprints, or remove it if they include it. XOR does both, in any order."""

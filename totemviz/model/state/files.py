@@ -1,4 +1,8 @@
-"""The files on all nodes: each node's replica of /etc/pve, and which replicas contain the user's writes."""
+"""The files on all nodes: each node's copy (*replica*) of /etc/pve, and which replicas contain the user's writes.
+
+A simulation reports every change to a replica. A packet capture shows only the files that its messages write. In both
+cases, the views display one line of one file for every node, which is called the *watched line*.
+"""
 
 from __future__ import annotations
 
@@ -28,6 +32,9 @@ MAX_LOST_WRITES = 16
 
 _MAX_LATER_ENTRIES = 16
 _MAX_CAPTURED_FILES = 256
+
+_ChangeId = tuple[int, int, int]
+"""The sender's node ID, the PID of its pmxcfs, and that process's message count, which together identify a change."""
 
 
 class CapturedFile(msgspec.Struct, frozen=True, gc=False):
@@ -107,8 +114,8 @@ class FileTracker:
         self.unknown_disks: set[int] = set()
         self._regrouping: set[int] = set()
         """The nodes whose pmxcfs has yet to react to a change of its group."""
-        self._backlogs: dict[int, dict[tuple[int, int, int], int]] = {}
-        """The changes that each node has yet to apply. Each (node ID, PID, count) maps to its `Delivery.number`."""
+        self._backlogs: dict[int, dict[_ChangeId, int]] = {}
+        """The changes that each node has yet to apply, oldest first, each with its `Delivery.number`."""
 
     def copy(self) -> FileTracker:
         """Return an independent copy of the tracker."""
@@ -128,8 +135,9 @@ class FileTracker:
 
     def find_competing_guest(self, write: WriteProgress) -> GuestPath | None:
         """Return the guest that has the VMID for which a write was refused, according to the replica on its node."""
-        refused = next((change.path for change in write.changes if change.result == -Errno.EEXIST), "")
-        wanted = parse_guest_path(refused.partition(".tmp.")[0])
+        refused_path = next((change.path for change in write.changes if change.result == -Errno.EEXIST), "")
+        final_path, _, _ = refused_path.partition(".tmp.")  # The refusal can concern the temporary file.
+        wanted = parse_guest_path(final_path)
         if wanted is None or write.node not in self.replicas:
             return None
         guests = filter(None, map(parse_guest_path, self.replicas[write.node].entries))
@@ -145,7 +153,8 @@ class FileTracker:
 
     def find_backlog_start(self, nodeid: int) -> int | None:
         """Return the `Delivery.number` of the oldest change that a node has yet to apply, or None if there is none."""
-        return next(iter(self._backlogs.get(nodeid, {}).values()), None)
+        backlog = self._backlogs.get(nodeid, {})
+        return next(iter(backlog.values()), None)
 
     # The watched line
 
@@ -180,7 +189,8 @@ class FileTracker:
             adopted = {(nodeid, path): file for (owner, path), file in self.captured.items() if owner == message.sender}
             self.captured |= adopted
         for change in message.file_changes:
-            if not change.is_complete or change.offset or change.operation in ("mkdir", "mtime"):
+            keeps_start_of_file = change.offset != 0 or change.operation in ("mkdir", "mtime")
+            if not change.is_complete or keeps_start_of_file:
                 continue
             previous = self.captured.pop((nodeid, change.path), None)
             if change.operation == "rename":
@@ -190,7 +200,8 @@ class FileTracker:
             elif change.operation != "delete":
                 self.captured[nodeid, change.path] = CapturedFile(change.data[:MAX_KEPT_BYTES], message.sender)
         while len(self.captured) > _MAX_CAPTURED_FILES:
-            del self.captured[next(iter(self.captured))]
+            oldest_key = next(iter(self.captured))
+            del self.captured[oldest_key]
 
     def forget_captured(self, nodeid: int) -> None:
         """Forget which files a node of a capture has, because it might have lost or replaced them."""
@@ -204,7 +215,7 @@ class FileTracker:
             self.joined_groups[nodeid, body.group] = body.members
         else:
             self.forget_groups(nodeid, body.group)
-        if body.group == wire.DCDB_GROUP:
+        if body.group == wire.DCDB_GROUP:  # This group replicates /etc/pve.
             self.groups[nodeid] = tuple(member.nodeid for member in body.members)
             self.unchecked.add(nodeid)
             self.diverged.discard(nodeid)  # The synchronization that follows can repair the node.
@@ -224,18 +235,25 @@ class FileTracker:
 
     def record_delivered(self, nodeid: int, body: CpgDelivered, number: int) -> None:
         """Record that corosync has passed a message to a node's pmxcfs. `number` is its `Delivery.number`."""
-        if body.group == wire.DCDB_GROUP and (count := wire.read_change_count(body.payload)) is not None:
-            self._backlogs.setdefault(nodeid, {})[body.nodeid, body.pid, count] = number
+        if body.group != wire.DCDB_GROUP:
+            return
+        count = wire.read_change_count(body.payload)
+        if count is not None:  # Otherwise, the message isn't a change.
+            backlog = self._backlogs.setdefault(nodeid, {})
+            backlog[body.nodeid, body.pid, count] = number
 
     # Replicas
 
     def record_applied(self, nodeid: int, body: pmxcfs.ChangeApplied) -> str | None:
         """Apply a change to a node's replica. Return the path that it leaves changed, or None if nothing changed."""
         backlog = self._backlogs.get(nodeid, {})
-        while (body.nodeid, body.pid, body.count) in backlog:  # A resync has replaced any earlier changes.
-            del backlog[next(iter(backlog))]
+        change_id = (body.nodeid, body.pid, body.count)
+        while change_id in backlog:  # Any changes before this one were replaced by a resync, so they are dropped too.
+            oldest_id = next(iter(backlog))
+            del backlog[oldest_id]
         replica = self.replicas.get(nodeid)
-        if replica is None or (body.entry is None and not body.gone):
+        changes_tree = body.entry is not None or bool(body.gone)
+        if replica is None or not changes_tree:
             return None
         path = replica.apply(body)
         self.unchecked.add(nodeid)
@@ -260,7 +278,7 @@ class FileTracker:
         if stored.change == change:
             self.stored[write.write] = replace(stored, holders=stored.holders | {nodeid}, is_lost=False)
         if len(self.stored) > MAX_TRACKED_WRITES:
-            oldest = next(each for each in self.stored.values() if not each.is_lost)
+            oldest = next(other for other in self.stored.values() if not other.is_lost)
             del self.stored[oldest.write]
 
     def _find_holders(self, path: str, entry: TreeEntry) -> frozenset[int]:
@@ -282,7 +300,8 @@ class FileTracker:
 
     def record_tree_replaced(self, nodeid: int, rows: Iterable[TreeEntry]) -> None:
         """Record that a node has loaded its tree from disk or adopted the leader's tree, with the entries `rows`."""
-        replica = self.replicas[nodeid] = Replica(rows)
+        replica = Replica(rows)
+        self.replicas[nodeid] = replica
         self.diverged.discard(nodeid)
         self.unknown_disks.discard(nodeid)
         self.unchecked.update(self.replicas)

@@ -1,4 +1,7 @@
-"""Selects the writes and messages that the steps and the views follow, as opposed to background traffic."""
+"""Selects the writes and messages whose progress the program shows to the user.
+
+These *followed* writes and messages are those that an action started directly. All others are *background* traffic.
+"""
 
 from __future__ import annotations
 
@@ -45,7 +48,9 @@ def find_current_write(state: ClusterData) -> WriteProgress | None:
         return state.writes[state.write_step.write]
 
     def rank(write: WriteProgress) -> tuple[bool, int, bool]:
-        return not write.is_finished, write.finished_ns, write.node == state.token.node
+        is_in_progress = not write.is_finished
+        has_token = write.node == state.token.node
+        return is_in_progress, write.finished_ns, has_token
 
     return max(list_recent_writes(state), key=rank, default=None)
 
@@ -59,7 +64,8 @@ def list_followed_writes(state: ClusterData, *, awaits_flush: bool = False) -> l
     for write in list_recent_writes(state):
         if is_background(state, write):
             continue
-        if not write.is_finished or (awaits_flush and _is_unflushed(state, write)):
+        is_waiting_for_disks = awaits_flush and write.is_finished and _is_unflushed(state, write)
+        if not write.is_finished or is_waiting_for_disks:
             followed.append(write)
     return followed
 
@@ -70,11 +76,11 @@ def _is_unflushed(state: ClusterData, write: WriteProgress) -> bool:
         return False
     if state.time_ns - write.finished_ns >= MAX_FLUSH_WAIT_NS:
         return False
-    change = write.changes[-1]
+    last_change = write.changes[-1]
     for nodeid in state.nodes[write.node].members:
-        if nodeid in change.lost:
+        if nodeid in last_change.lost:
             continue
         node = state.nodes[nodeid]
-        if node.pmxcfs_alive and is_flush_pending(change, node):
+        if node.pmxcfs_alive and is_flush_pending(last_change, node):
             return True
     return False

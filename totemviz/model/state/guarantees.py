@@ -2,6 +2,9 @@
 
 Call `check_guarantees` with a cluster state. A guarantee is pending while a packet or a repair can still restore it, so
 a normal delay never counts as broken. The checks rely only on events, and use a bounded amount of memory.
+
+A *replica* is the copy of /etc/pve that a running pmxcfs has in memory. Replicas are compared by their fingerprints,
+which are hashes of their contents. The *holders* of a write are the nodes that have it.
 """
 
 from __future__ import annotations
@@ -66,6 +69,9 @@ class Verdict(NamedTuple):
 _HOLDING = Verdict(GuaranteeStatus.HOLDING)
 _UNKNOWN = Verdict(GuaranteeStatus.UNKNOWN)
 
+_SPARE_LAPS = 2
+"""The laps of the token that are allowed for a node to notice a gap, and for its request to appear."""
+
 
 def check_guarantees(state: ClusterData) -> dict[Guarantee, Verdict]:
     """Return the verdict on each guarantee, in the order in which they are displayed."""
@@ -92,7 +98,8 @@ def _check_files(state: ClusterData) -> Verdict:
         behind = _find_outliers(state, sorted(replicas), is_exact=True)
         behind += _find_differing_databases(state)
         return Verdict(GuaranteeStatus.PENDING, behind) if behind else _HOLDING
-    if diverged := [nodeid for nodeid in sorted(state.files.diverged) if _differs_from_group(state, nodeid)]:
+    diverged = [nodeid for nodeid in sorted(state.files.diverged) if _differs_from_group(state, nodeid)]
+    if diverged:
         return Verdict(GuaranteeStatus.BROKEN, tuple(diverged))
     pairs = _list_quorate_pairs(state)
     is_split = any(replicas[one].fingerprint != replicas[other].fingerprint for one, other in pairs)
@@ -113,10 +120,13 @@ def _find_differing_databases(state: ClusterData) -> tuple[int, ...]:
             offline[nodeid] = node.durable_version
         elif not node.pmxcfs_alive and state.spans.get_state(nodeid, Part.PMXCFS) is State.PMXCFS_DOWN:
             stopped[nodeid] = node.version
-    compared = stopped if running or stopped else offline
-    newest = max((running or compared).values(), default=0)
-    differing = {nodeid for nodeid, version in compared.items() if version != newest}
-    differing |= {nodeid for nodeid, version in offline.items() if version > newest}
+    if running or stopped:
+        newest = max((running or stopped).values())
+        differing = {nodeid for nodeid, version in stopped.items() if version != newest}
+        differing |= {nodeid for nodeid, version in offline.items() if version > newest}
+    else:
+        newest = max(offline.values(), default=0)
+        differing = {nodeid for nodeid, version in offline.items() if version != newest}
     for write in state.files.stored.values():  # A node with a higher version can still lack this write.
         if running and write.holders.isdisjoint(running):
             differing |= write.holders
@@ -126,15 +136,23 @@ def _find_differing_databases(state: ClusterData) -> tuple[int, ...]:
 def _list_quorate_pairs(state: ClusterData) -> list[tuple[int, int]]:
     """Return one node ID from each side, for every pair of separate partitions that both have quorum."""
     quorate = (nodeid for nodeid in state.files.replicas if _has_current_quorum(state, nodeid))
-    by_members = {state.nodes[nodeid].members: nodeid for nodeid in quorate}
-    pairs = combinations(by_members, 2)
-    return [(by_members[one], by_members[other]) for one, other in pairs if set(one).isdisjoint(other)]
+    node_by_partition = {state.nodes[nodeid].members: nodeid for nodeid in quorate}
+    pairs = []
+    for one, other in combinations(node_by_partition, 2):
+        if set(one).isdisjoint(other):
+            pairs.append((node_by_partition[one], node_by_partition[other]))
+    return pairs
 
 
 def _find_outliers(state: ClusterData, nodeids: list[int], *, is_exact: bool = False) -> tuple[int, ...]:
-    """Return the nodes whose files differ from those of most of `nodeids`. In a tie, the newer files are the norm."""
-    replicas = {nodeid: state.files.replicas[nodeid] for nodeid in nodeids}
-    fingerprints = {nodeid: one.exact_fingerprint if is_exact else one.fingerprint for nodeid, one in replicas.items()}
+    """Return the nodes whose files differ from those of most of `nodeids`. In a tie, the newer files are the norm.
+
+    If `is_exact` is true, a difference in the metadata counts too.
+    """
+    fingerprints = {}
+    for nodeid in nodeids:
+        replica = state.files.replicas[nodeid]
+        fingerprints[nodeid] = replica.exact_fingerprint if is_exact else replica.fingerprint
     counts = Counter(fingerprints.values())
     if len(counts) < 2:
         return ()
@@ -176,7 +194,10 @@ def _outlasts_any_merge(state: ClusterData, write: StoredWrite) -> bool:
     """Return whether the nodes that have a write are part of every quorum, and have newer versions than the others."""
     holders = [node for nodeid, node in state.nodes.items() if nodeid in write.holders]
     others = [node for nodeid, node in state.nodes.items() if nodeid not in write.holders]
-    if not holders or (others and _might_reach_quorum(state, sum(node.info.votes for node in others))):
+    if not holders:
+        return False
+    other_votes = sum(node.info.votes for node in others)
+    if others and _might_reach_quorum(state, other_votes):
         return False
     return all(other.version < holder.version for other in others for holder in holders)
 
@@ -189,16 +210,21 @@ def _might_reach_quorum(state: ClusterData, votes: int) -> bool:
     has_half = 2 * votes >= sum(node.info.votes for node in nodes)
     # With two nodes, `pvecm expected 1` is the usual response to a failure, so either node might continue alone.
     can_win_tie = len(nodes) == 2 or (state.run is not None and "auto_tie_breaker" in state.run.quorum_options)
-    return (has_half and can_win_tie) or any(0 < node.quorum <= votes for node in nodes)
+    known_quorums = [node.quorum for node in nodes if node.quorum > 0]
+    has_enough_votes = any(votes >= quorum for quorum in known_quorums)
+    return has_enough_votes or (has_half and can_win_tie)
 
 
 def _check_guests(state: ClusterData) -> Verdict:
     guests = state.guests.values()
-    if owners := {nodeid for guest in guests for nodeid in guest.ran_twice_on}:
+    owners = {nodeid for guest in guests for nodeid in guest.ran_twice_on}
+    if owners:
         return Verdict(GuaranteeStatus.BROKEN, tuple(sorted(owners)))
     if not state.is_simulated:
         return _UNKNOWN
-    if guests and (quorate_pairs := _list_quorate_pairs(state)):
+    if not guests:
+        return _HOLDING
+    if quorate_pairs := _list_quorate_pairs(state):
         return Verdict(GuaranteeStatus.PENDING, tuple(sorted(quorate_pairs[0])))
     failed = {guest.home for guest in guests if guest.state in ("fence", "recovery")}
     return Verdict(GuaranteeStatus.PENDING, tuple(sorted(failed))) if failed else _HOLDING
@@ -216,13 +242,13 @@ def check_replicas(state: ClusterData, membership: Membership) -> None:
     idle = [nodeid for nodeid in running if _is_idle(state, nodeid)]
     _compare_groups(state, membership, idle)
     missing = [write for write in files.stored.values() if write.is_acknowledged and not write.holders]
-    undecided = False
+    is_any_write_pending = False
     for write in missing:
         if _can_still_arrive(state, write):
-            undecided = True
+            is_any_write_pending = True
         elif not write.is_lost:
             files.mark_lost(write, state.time_ns)
-    if len(idle) == len(running) and not undecided:
+    if len(idle) == len(running) and not is_any_write_pending:
         files.unchecked.difference_update(membership.members)
 
 
@@ -232,8 +258,10 @@ def _compare_groups(state: ClusterData, membership: Membership, idle: list[int])
     for group in dict.fromkeys(files.groups.get(nodeid) for nodeid in idle):
         peers = [nodeid for nodeid in idle if files.groups.get(nodeid) == group]
         # A group that still lists a removed node is about to change, and the synchronization then repairs it.
-        if len(peers) > 1 and set(group or ()) <= set(membership.members):
-            files.diverged = files.diverged.difference(peers).union(_find_outliers(state, peers))
+        is_group_current = set(group or ()) <= set(membership.members)
+        if len(peers) > 1 and is_group_current:
+            files.diverged.difference_update(peers)
+            files.diverged.update(_find_outliers(state, peers))
 
 
 def check_writes_without_replicas(state: ClusterData) -> None:
@@ -259,18 +287,23 @@ def _can_still_deliver(state: ClusterData, membership: Membership) -> bool:
     """Return whether a member lacks a message that is in flight or that it has requested, or has yet to request."""
     if any(state.deliveries.get_membership(nodeid) is not membership for nodeid in membership.members):
         return True  # A member is still in recovery.
-    laps_until_requested = state.get_limit("miss_count_const") + 2
+    # A node requests a message after it has missed it in `miss_count_const` laps.
+    laps_until_requested = state.get_limit("miss_count_const") + _SPARE_LAPS
+    member_count = len(membership.members)
     for message in state.multicasts.messages.values():
-        if message.ring_id == membership.ring_id and len(message.delivered) < len(membership.members):
-            is_young = state.multicasts.count_hops_since_sent(message) <= laps_until_requested * len(membership.members)
-            if is_young or message.in_flight or message.requested_by:
-                return True
+        if message.ring_id != membership.ring_id or len(message.delivered) >= member_count:
+            continue
+        might_be_requested = state.multicasts.count_hops_since_sent(message) <= laps_until_requested * member_count
+        if might_be_requested or message.in_flight or message.requested_by:
+            return True
     return False
 
 
 def _can_still_arrive(state: ClusterData, write: StoredWrite) -> bool:
     """Return whether a write that no node has can still be applied, after a recovery or after a delay in pmxcfs."""
-    return not state.files.replicas or any(
+    if not state.files.replicas:
+        return True
+    return any(
         state.files.has_backlog(nodeid) or state.deliveries.get_membership(nodeid) == write.membership
         for nodeid in state.files.replicas
     )

@@ -1,4 +1,4 @@
-"""The placement of one guest at a point in a timeline. Its outages are in the spans."""
+"""The placement of one guest at a point in a timeline."""
 
 from __future__ import annotations
 

@@ -16,7 +16,7 @@ def on_lrm_state_changed(state: ClusterData, event: ev.Event, body: ev.LrmStateC
 
 
 def on_watchdog_fed(state: ClusterData, event: ev.Event, body: ev.WatchdogFed) -> None:
-    """Record that the LRM has renewed its HA lock."""
+    """Record that the LRM has renewed its HA lock. It updates the watchdog only after it has done so."""
     state.get_or_add_node(event).ha_lock_renewed_ns = event.time_ns
 
 
@@ -46,7 +46,7 @@ def on_guest_started(state: ClusterData, event: ev.Event, body: ev.GuestStarted)
     guest = _get_guest(state, body.guest)
     guest = replace(guest, runs_on=(*guest.runs_on, event.node))
     if body.twice:
-        guest = replace(guest, ran_twice_on=tuple(sorted({*guest.ran_twice_on, *guest.runs_on})))
+        guest = _mark_as_run_twice(guest, guest.runs_on)
     state.guests[body.guest] = guest
 
 
@@ -54,7 +54,12 @@ def on_status(state: ClusterData, event: ev.Event, body: Status) -> None:
     """Record that a guest runs twice. This can happen without a start, when a frozen host continues."""
     if body.state is State.GUEST_TWICE:
         guest = _get_guest(state, body.name)
-        state.guests[body.name] = replace(guest, ran_twice_on=tuple(sorted({*guest.ran_twice_on, *body.peers})))
+        state.guests[body.name] = _mark_as_run_twice(guest, body.peers)
+
+
+def _mark_as_run_twice(guest: GuestSnapshot, nodeids: tuple[int, ...]) -> GuestSnapshot:
+    all_nodeids = {*guest.ran_twice_on, *nodeids}
+    return replace(guest, ran_twice_on=tuple(sorted(all_nodeids)))
 
 
 def on_guest_stopped(state: ClusterData, event: ev.Event, body: ev.GuestStopped) -> None:

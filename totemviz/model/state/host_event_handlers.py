@@ -1,4 +1,8 @@
-"""Updates the cluster state for events about the run, the hosts, their daemons, and their links."""
+"""Updates the cluster state for events about the run, the hosts, their daemons, and their links.
+
+A `Status` event reports the state of one *part* of a node, such as its corosync or its disk. `state.spans` keeps the
+history of these states. In a recording of a real cluster, a part can become unknown, for example when its log ends.
+"""
 
 from __future__ import annotations
 
@@ -9,7 +13,7 @@ from totemviz.events.status import Part, State, Status
 from totemviz.model.state import ha_event_handlers
 from totemviz.model.state.cluster_data import ClusterData
 from totemviz.model.state.multicasts import MulticastTracker
-from totemviz.model.state.node import JOINED_MODES, DaemonState
+from totemviz.model.state.node import JOINED_MODES, NO_TIME, DaemonState
 from totemviz.model.state.token import TokenPosition
 from totemviz.protocols.corosync.effects import DaemonExited
 
@@ -25,7 +29,7 @@ def on_run_started(state: ClusterData, event: ev.Event, body: ev.RunStarted) -> 
     state.is_article_model = body.host_model == "article"
     state.is_recorded = body.world == "recorded"
     state.is_simulated = body.world == "simulated"
-    state.is_from_logs = not state.is_simulated and not body.transport
+    state.is_from_logs = not state.is_simulated and not body.transport  # Only packets reveal the transport.
     state.multicasts = MulticastTracker(state.is_simulated)
     for info in body.nodes:
         state.add_node(info)
@@ -47,7 +51,8 @@ def on_node_added(state: ClusterData, event: ev.Event, body: ev.NodeAdded) -> No
         return  # Logs named the node before a capture showed it.
     if state.run is not None:
         state.run = replace(state.run, nodes=(*state.run.nodes, body.info))
-    state.add_node(body.info).is_added = True
+    node = state.add_node(body.info)
+    node.is_added = True
 
 
 def on_timeouts_changed(state: ClusterData, event: ev.Event, body: ev.TimeoutsChanged) -> None:
@@ -57,7 +62,8 @@ def on_timeouts_changed(state: ClusterData, event: ev.Event, body: ev.TimeoutsCh
     for node in changed:
         node.token_ms = body.timeouts_ms.get("token", 0)
         node.own_timeouts_ms = body.timeouts_ms
-    if state.run is not None and all(node.own_timeouts_ms == body.timeouts_ms for node in state.nodes.values()):
+    do_all_agree = all(node.own_timeouts_ms == body.timeouts_ms for node in state.nodes.values())
+    if state.run is not None and do_all_agree:
         state.run = replace(state.run, timeouts_ms=body.timeouts_ms, limits=body.limits)
         for node in state.nodes.values():
             node.own_timeouts_ms = {}
@@ -66,7 +72,7 @@ def on_timeouts_changed(state: ClusterData, event: ev.Event, body: ev.TimeoutsCh
 def on_intervened(state: ClusterData, event: ev.Event, body: ev.Intervened) -> None:
     """Record an action by the user or the scenario.
 
-    A power loss is applied immediately, because stepping stops at this event.
+    A power loss is applied immediately, because the program pauses at this event and must already show its effect.
     """
     state.spans.apply(event)
     if state.last_action is not None and state.last_action.is_scripted != body.is_scripted:
@@ -143,7 +149,7 @@ def on_node_powered_off(state: ClusterData, event: ev.Event, body: ev.Body) -> N
     """Stop all processes and guests of the node. In a simulation, an event for each of them follows."""
     node = state.get_or_add_node(event)
     node.is_powered_off = True
-    node.fsync_since_ns = -1
+    node.fsync_since_ns = NO_TIME
     node.lrm_state = ""
     node.crm_state = ""
     _stop_corosync(state, event, "killed")
@@ -171,7 +177,7 @@ def on_process_started(state: ClusterData, event: ev.Event, body: ev.ProcessStar
         node.pmxcfs_alive = True
         node.dcdb_mode = ""
     elif body.process == "corosync":
-        _stop_corosync(state, event, "")  # A recording might not show the end of the previous process.
+        _stop_corosync(state, event, reason="")  # A recording might not show the end of the previous process.
         node.corosync_alive = True
         node.enter(DaemonState.STARTING, "links are coming up", event.time_ns)
 
@@ -180,10 +186,10 @@ def on_process_killed(state: ClusterData, event: ev.Event, body: ev.ProcessKille
     """Record that corosync or pmxcfs has died on the node."""
     node = state.get_or_add_node(event)
     if body.process == "pmxcfs":
-        node.fsync_since_ns = -1
+        node.fsync_since_ns = NO_TIME
         on_pmxcfs_exited(state, event, body)
     elif body.process == "corosync":
-        node.fsync_since_ns = -1
+        node.fsync_since_ns = NO_TIME
         _stop_corosync(state, event, "killed")
 
 
@@ -203,9 +209,10 @@ def _stop_corosync(state: ClusterData, event: ev.Event, reason: str) -> None:
     node = state.get_or_add_node(event)
     if node.state == DaemonState.DOWN:
         return
-    if state.token.node == event.node and state.token.status in ("at", "held", "waiting"):
-        # A capture might not show that the node has passed the token on.
-        state.move_token(TokenPosition("lost" if state.is_simulated else "none", event.node, 0, event.time_ns))
+    has_token = state.token.node == event.node and state.token.status in ("at", "held", "waiting")
+    if has_token:
+        status = "lost" if state.is_simulated else "none"  # A capture might not show that the token was passed on.
+        state.move_token(TokenPosition(status, event.node, since_ns=event.time_ns))
     node.corosync_alive = False
     node.enter(DaemonState.DOWN, reason, event.time_ns)
     node.forget_membership()

@@ -1,4 +1,9 @@
-"""Updates the cluster state for events about the membership and quorum."""
+"""Updates the cluster state for events about the membership and quorum.
+
+To form a membership, the nodes go through the gather, commit, and recovery states. In gather, they exchange join
+messages until they agree on two sets: the nodes that they know (`proc`), and those that they consider `failed`. A
+recording of a real cluster can lack some nodes, whose state is then inferred from what the others report.
+"""
 
 from __future__ import annotations
 
@@ -7,8 +12,8 @@ from msgspec.structs import replace
 from totemviz.events import events as ev
 from totemviz.events.multicast_dissector import decode_if_valid
 from totemviz.model.state.cluster_data import ClusterData
-from totemviz.model.state.node import FORMING_STATES, NodeSnapshot
-from totemviz.model.state.token import AruReadings
+from totemviz.model.state.node import FORMING_STATES, NO_TIME, DaemonState, NodeSnapshot
+from totemviz.model.state.token import NO_NODE, AruReadings
 from totemviz.protocols.corosync import effects as corosync
 from totemviz.protocols.totem import effects as totem
 from totemviz.protocols.totem import wire
@@ -25,11 +30,11 @@ def on_state_entered(state: ClusterData, event: ev.Event, body: totem.StateEnter
     was_installed = node.members_ring_id == body.ring_id  # A log can report the membership before the packets show it.
     if body.state == GATHER:
         _enter_gather(state, node, body)
-    elif state.is_simulated or node.seq != ev.UNKNOWN:  # A recording shows the token only where it was captured.
+    elif state.is_simulated or node.has_seen_token:  # A recording shows the token only where it was captured.
         node.arm_token_timer(event.time_ns)
     if body.state == OPERATIONAL:
         _enter_operational(state, node, body)
-    elif not state.token.node or state.token.node == event.node:
+    elif state.token.node in (NO_NODE, event.node):
         state.clear_token()
     if node.ring_id != body.ring_id:
         node.last_token = None
@@ -58,9 +63,9 @@ def _enter_gather(state: ClusterData, node: NodeSnapshot, body: totem.StateEnter
     node.failed = body.failed
     node.answered = frozenset({nodeid})
     node.commit_token = None
-    node.token_deadline_ns = -1
+    node.token_deadline_ns = NO_TIME
     if body.reason == ev.UNKNOWN:  # A capture might have missed the first join messages.
-        node.consensus_deadline_ns = -1
+        node.consensus_deadline_ns = NO_TIME
     else:
         node.consensus_deadline_ns = state.time_ns + state.get_timeout_ms(nodeid, "consensus") * MS
     state.multicasts.discard_provisional(nodeid)
@@ -82,15 +87,18 @@ def on_membership_installed(state: ClusterData, event: ev.Event, body: totem.Mem
     _install(node, body)
     if state.is_simulated:
         return
-    if body.ring_id.seq and not body.is_preexisting:  # A log might not show the ring ID.
+    is_ring_id_known = body.ring_id.seq != 0  # A log might not show it.
+    if is_ring_id_known and not body.is_preexisting:
         state.new_memberships.setdefault(body.ring_id, body)
     if len(body.members) == 1:  # The token of a single-node ring never appears in a capture.
-        node.token_deadline_ns = -1
+        node.token_deadline_ns = NO_TIME
     has_token_left = state.token.node in body.left or state.token.target in body.left
-    if has_token_left or body.members == (state.token.node,):
+    is_token_holder_alone = body.members == (state.token.node,)
+    if has_token_left or is_token_holder_alone:
         state.clear_token()
-    for peer in state.nodes.values():
-        if peer is not node and peer.info.nodeid in body.members and not _shows_membership(peer, body.ring_id):
+    peers = [peer for peer in state.nodes.values() if peer is not node and peer.info.nodeid in body.members]
+    for peer in peers:
+        if not _shows_membership(peer, body.ring_id):
             _infer_membership(state, peer, body)
     _note_formed_ring(state, node, body.ring_id)
 
@@ -114,7 +122,7 @@ def _install(node: NodeSnapshot, membership: totem.MembershipInstalled) -> None:
 
 def _shows_membership(node: NodeSnapshot, ring_id: totem.RingId) -> bool:
     """Return whether a recording has the node's own events for a ring, or for a later one."""
-    if node.ring_id is None or node.is_inferred or not node.state:
+    if node.ring_id is None or node.is_inferred or node.state == DaemonState.UNKNOWN:
         return False
     if node.ring_id == ring_id:
         return node.state == OPERATIONAL or node.last_token is not None
@@ -138,13 +146,19 @@ def record_membership_packet(state: ClusterData, event: ev.Event, body: ev.Datag
     if isinstance(message, wire.Join):
         state.joins[event.id] = message
         if len(state.joins) > MAX_PENDING_JOINS + len(state.packets_in_flight):
-            kept = {sent for sent, _ in state.packets_in_flight}
-            kept.update(list(state.joins)[-MAX_PENDING_JOINS // 2 :])
-            state.joins = {sent: join for sent, join in state.joins.items() if sent in kept}
+            _forget_old_joins(state)
     elif isinstance(message, wire.CommitToken):
         state.get_or_add_node(event).commit_token = message
         for nodeid, entry in zip(message.addr, message.entries, strict=True):
             state.multicasts.advance_aru(nodeid, entry.ring_id, entry.aru)
+
+
+def _forget_old_joins(state: ClusterData) -> None:
+    """Keep only the join messages that are in flight, and the newer half of the allowed number."""
+    in_flight_ids = {send_id for send_id, _ in state.packets_in_flight}
+    recent_ids = list(state.joins)[-MAX_PENDING_JOINS // 2 :]
+    kept_ids = in_flight_ids.union(recent_ids)
+    state.joins = {send_id: join for send_id, join in state.joins.items() if send_id in kept_ids}
 
 
 def record_join_read(state: ClusterData, event: ev.Event, body: ev.DatagramReceived) -> None:
@@ -160,9 +174,9 @@ def record_join_read(state: ClusterData, event: ev.Event, body: ev.DatagramRecei
 
 
 def record_socket_flush(node: NodeSnapshot, drop: ev.Event) -> None:
-    """Undo the effect of the join message that caused `drop`.
+    """Undo the effect of a join message if reading it has caused the packet drop `drop`.
 
-    Corosync ignores that message (`totemsrp.c: pause_flush`).
+    After a pause, corosync ignores the join message that it reads, and empties its socket (`totemsrp.c: pause_flush`).
     """
     if drop.cause == node.last_answer_id:
         node.answered = node.previously_answered

@@ -1,13 +1,15 @@
 """The delivery state of each multicast message: who sent it, who received it, and who missed it.
 
-A node *has* a message when Totem has delivered it there (the `packet_delivered` event). Delivery is in total order, so
-the node then also has all earlier messages. This is what ✓ means in both the ring diagram and the table of writes.
+Each ring numbers its messages. A node's *aru* ("all received up to") is the sequence number up to which it has all of
+them. A node first *receives* a message from the network, and Totem then *delivers* it in the agreed order. When a new
+ring forms, its *recovery* phase resends the messages of the old ring that some members lack.
 """
 
 from __future__ import annotations
 
 import copy
 from collections.abc import Collection
+from typing import NamedTuple
 
 import msgspec
 
@@ -35,9 +37,7 @@ NO_ARU = 0xFFFFFFFF
 class MulticastProgress(msgspec.Struct):
     """The progress of one multicast message toward each member of the ring.
 
-    For a recording, only captured packets are known, and `delivered` stays empty.
-
-    Each `NodeSet` contains node IDs.
+    For a recording, only captured packets are known, and `delivered` stays empty. Each `NodeSet` contains node IDs.
 
     Attributes:
         ring_id: The ring in which the message was first sent.
@@ -93,7 +93,8 @@ class MulticastProgress(msgspec.Struct):
     @property
     def is_delayed(self) -> bool:
         """Whether an action has delayed every copy that is still on its way to another node."""
-        copies = {(self.send_event_ids[-1], target) for target in self.in_flight - {self.source}}
+        targets = self.in_flight - {self.source}
+        copies = {(self.send_event_ids[-1], target) for target in targets}
         return bool(copies) and copies <= self.delayed
 
 
@@ -113,6 +114,13 @@ class ReceiveState(msgspec.Struct):
     previous_ring_id: RingId | None = None
     previous_aru: int = ev.UNKNOWN
     token_aru: int = 0
+
+
+class _RecoveryResend(NamedTuple):
+    """A transmission of an old message by the node `sender`, during the recovery phase of the ring `new_ring_id`."""
+
+    new_ring_id: RingId
+    sender: int
 
 
 class MulticastTracker:
@@ -135,9 +143,9 @@ class MulticastTracker:
         self.receive_states: dict[int, ReceiveState] = {}
         self.safe: dict[RingId, int] = {}
         self._prune_threshold = PRUNE_MARGIN
-        self._by_event: dict[int, MulticastProgress] = {}
-        self._recovery_resends: dict[int, tuple[RingId, int]] = {}
-        """The forming ring and the sender's node ID, by the ID of each event that resent a message in recovery."""
+        self._by_send_event: dict[int, MulticastProgress] = {}
+        self._recovery_resends: dict[int, _RecoveryResend] = {}
+        """The transmissions in recovery, by the ID of the send event."""
 
     def copy(self) -> MulticastTracker:
         """Return an independent copy of the tracker."""
@@ -146,8 +154,8 @@ class MulticastTracker:
         clone.receive_states = {
             nodeid: copy.copy(receive_state) for nodeid, receive_state in self.receive_states.items()
         }
-        clone._by_event = {
-            event_id: clone.messages[message.ring_id, message.seq] for event_id, message in self._by_event.items()
+        clone._by_send_event = {
+            event_id: clone.messages[message.ring_id, message.seq] for event_id, message in self._by_send_event.items()
         }
         return clone
 
@@ -167,7 +175,7 @@ class MulticastTracker:
 
     def find_by_event(self, send_event_id: int) -> MulticastProgress | None:
         """Return the message that a `DatagramSent` event sent, or None if it isn't tracked."""
-        return self._by_event.get(send_event_id)
+        return self._by_send_event.get(send_event_id)
 
     def record_delayed(self, send_event_id: int, target: int) -> None:
         """Record that an action has delayed the copy of a packet for one node. Only messages are tracked."""
@@ -188,8 +196,11 @@ class MulticastTracker:
 
         `new_ring_id` is the ring that is forming. If it is None, the result is empty.
         """
-        resends = (event_id for event_id, each in self._recovery_resends.items() if each == (new_ring_id, nodeid))
-        return tuple(sorted({self._by_event[event_id].seq for event_id in resends}))
+        seqs = set()
+        for event_id, resend in self._recovery_resends.items():
+            if resend.new_ring_id == new_ring_id and resend.sender == nodeid:
+                seqs.add(self._by_send_event[event_id].seq)
+        return tuple(sorted(seqs))
 
     def get_aru(self, nodeid: int, ring_id: RingId | None, at_least: int = ev.UNKNOWN) -> int:
         """Return the sequence number up to which a node has every message of a ring (its "all received up to" value).
@@ -207,7 +218,7 @@ class MulticastTracker:
         else:
             return ev.UNKNOWN
         aru = max(aru, at_least, self.safe.get(ring_id, ev.UNKNOWN))
-        while (next_message := self.messages.get((ring_id, aru + 1))) is not None and nodeid in next_message.received:
+        while (ring_id, aru + 1) in self.messages and nodeid in self.messages[ring_id, aru + 1].received:
             aru += 1
         return aru
 
@@ -216,7 +227,7 @@ class MulticastTracker:
         receive_state = self.receive_states.get(nodeid)
         own_ring_id = receive_state.ring_id if receive_state else None
         aru = self.get_aru(nodeid, own_ring_id)
-        if aru < 0:
+        if aru == ev.UNKNOWN:
             return (), ()
         missing = []
         waiting = []
@@ -236,17 +247,17 @@ class MulticastTracker:
         `aru` is the sequence number up to which the node has all messages of the new ring, or `UNKNOWN`. Nothing
         changes if the node is already in that ring.
         """
-        old = self.receive_states.get(nodeid)
-        if old is not None and old.ring_id == ring_id:
+        previous = self.receive_states.get(nodeid)
+        if previous is not None and previous.ring_id == ring_id:
             return
         if self.simulated:  # A ring ID can be reused after a power failure, and the new ring must start empty.
             self._forget_old_rings()
         for message in self.messages.values():
             message.provisional -= {nodeid}
-        if old is None:
+        if previous is None:
             self.receive_states[nodeid] = ReceiveState(ring_id, aru)
         else:
-            self.receive_states[nodeid] = ReceiveState(ring_id, aru, old.ring_id, old.aru)
+            self.receive_states[nodeid] = ReceiveState(ring_id, aru, previous.ring_id, previous.aru)
         self._forget_old_rings()
 
     def remove_node(self, nodeid: int) -> None:
@@ -284,21 +295,23 @@ class MulticastTracker:
         latest = {(message.ring_id, message.is_user_write): message for message in self.messages.values()}
         lowest_aru: dict[RingId, int] = {}
         for member in self.receive_states.values():
-            if member.aru >= 0:
+            if member.aru != ev.UNKNOWN:
                 lowest_aru[member.ring_id] = min(member.aru, lowest_aru.get(member.ring_id, member.aru))
         for message in list(self.messages.values()):
             is_unconfirmed = message.seq > lowest_aru.get(message.ring_id, message.seq)
             if is_unconfirmed or message.in_flight or message.lacking:
                 continue
             is_latest = message is latest[message.ring_id, message.is_user_write]
-            if not is_latest and self.count_hops_since_sent(message) > 1:
+            is_just_sent = self.count_hops_since_sent(message) <= 1
+            if not is_latest and not is_just_sent:
                 self._forget(message)
+        # Waiting until the table has doubled keeps the cost per message constant.
         self._prune_threshold = 2 * len(self.messages) + PRUNE_MARGIN
 
     def _forget(self, message: MulticastProgress) -> None:
         del self.messages[message.ring_id, message.seq]
         for event_id in message.send_event_ids:
-            del self._by_event[event_id]
+            del self._by_send_event[event_id]
             self._recovery_resends.pop(event_id, None)
 
     def _forget_old_rings(self) -> None:
@@ -368,9 +381,9 @@ class MulticastTracker:
         if message.send_event_ids:
             self._record_resent(event, message, recovery_seq)
         message.send_event_ids = (*message.send_event_ids, event.id)
-        self._by_event[event.id] = message
+        self._by_send_event[event.id] = message
         if recovery_ring is not None:
-            self._recovery_resends[event.id] = recovery_ring, event.node
+            self._recovery_resends[event.id] = _RecoveryResend(recovery_ring, event.node)
 
     def _record_resent(self, event: ev.Event, message: MulticastProgress, recovery_seq: int) -> None:
         message.source = event.node
@@ -387,7 +400,7 @@ class MulticastTracker:
         if len(message.send_event_ids) == MAX_RECORDED_SENDS and not self.simulated:
             first_id, forgotten_id, *later_ids = message.send_event_ids
             message.send_event_ids = (first_id, *later_ids)
-            del self._by_event[forgotten_id]
+            del self._by_send_event[forgotten_id]
             self._recovery_resends.pop(forgotten_id, None)
 
     def record_received(self, event: ev.Event, send_event_id: int, ring_id: RingId | None, state: str) -> None:
@@ -399,22 +412,22 @@ class MulticastTracker:
 
         Args:
             event: The event in which the node read the packet.
-            send_event_id: The ID of the event that sent the packet. If it is negative, `event.cause` is used.
+            send_event_id: The ID of the event that sent the packet. If it is `UNKNOWN`, `event.cause` is used.
             ring_id: The ring of the receiving node, or None if it has none.
             state: The Totem state of the receiving node, such as `OPERATIONAL`.
         """
-        message = self._by_event.get(send_event_id if send_event_id >= 0 else event.cause)
+        message = self._by_send_event.get(event.cause if send_event_id == ev.UNKNOWN else send_event_id)
         if message is None:
             return
-        recovery_ring, _ = self._recovery_resends.get(send_event_id, (None, 0))
-        if recovery_ring is not None:
-            is_accepted = ring_id == recovery_ring and state == RECOVERY
+        recovery_resend = self._recovery_resends.get(send_event_id)
+        if recovery_resend is not None:
+            is_accepted = ring_id == recovery_resend.new_ring_id and state == RECOVERY
         else:
             is_accepted = ring_id == message.ring_id and state in (OPERATIONAL, GATHER)
         if self.simulated and not is_accepted:
             self.record_lost(event.node, send_event_id)
             return
-        if recovery_ring is not None and event.node not in message.received:
+        if recovery_resend is not None and event.node not in message.received:
             message.provisional |= {event.node}
         message.received |= {event.node}
         message.in_flight -= {event.node}
@@ -437,7 +450,7 @@ class MulticastTracker:
 
         `send_event_id` is the ID of the event that sent the message. A message that isn't tracked is ignored.
         """
-        if (message := self._by_event.get(send_event_id)) is not None:
+        if (message := self._by_send_event.get(send_event_id)) is not None:
             message.in_flight -= {event.node}
 
     def record_lost(self, target: int, send_event_id: int) -> None:
@@ -446,7 +459,7 @@ class MulticastTracker:
         `send_event_id` is the ID of the event that sent the message. Nothing changes unless the message was in flight
         to that node, or was waiting in its socket.
         """
-        message = self._by_event.get(send_event_id)
+        message = self._by_send_event.get(send_event_id)
         if message is not None and target in message.recipients - message.received:
             message.in_flight -= {target}
             message.lost |= {target}

@@ -1,4 +1,4 @@
-"""The protocol state of one node at a point in a timeline. The node's faults are in the spans."""
+"""The protocol state of one node at a point in a timeline. The history of its faults is in `ClusterState.spans`."""
 
 from __future__ import annotations
 
@@ -12,6 +12,9 @@ from totemviz.protocols.totem import effects as totem
 from totemviz.protocols.totem import wire
 from totemviz.protocols.totem.states import COMMIT, GATHER, OPERATIONAL, RECOVERY, MembershipState
 from totemviz.units import MS, SECOND
+
+NO_TIME = -1
+"""The time of something that hasn't happened, and the deadline of a timer that isn't running."""
 
 STARTUP_NS = 5 * SECOND
 """The time within which the nodes of a new simulation find each other."""
@@ -34,12 +37,13 @@ class DaemonState(StrEnum):
 class NodeSnapshot(msgspec.Struct):
     """The state of one node at a point in a timeline.
 
-    A time of -1 means that something hasn't happened, or that a timer isn't running. What a recording doesn't show is
-    `UNKNOWN`, None, or empty. Copies of a node share the values of its fields, so never change a value in place.
+    What a recording doesn't show is `UNKNOWN`, None, or empty. Copies of a node share the values of its fields, so
+    never change a value in place.
     """
 
     info: NodeInfo
     token_ms: int
+    """The token timeout that is in effect on the node."""
     own_timeouts_ms: dict[str, int] = {}
     """The node's timeouts if they differ from those of the cluster."""
 
@@ -80,7 +84,7 @@ class NodeSnapshot(msgspec.Struct):
     """The ID of the event in which the node last read such a join message."""
     previously_answered: frozenset[int] = frozenset()
     """The value of `answered` before that event."""
-    consensus_deadline_ns: int = -1
+    consensus_deadline_ns: int = NO_TIME
     commit_token: wire.CommitToken | None = None
     """The commit token that this node last sent, until the new ring has formed or failed."""
 
@@ -88,13 +92,14 @@ class NodeSnapshot(msgspec.Struct):
 
     last_token: totem.TokenReceived | totem.TokenPassed | None = None
     """The token as this node last received or passed it in its current ring."""
-    last_token_ns: int = -1
-    previous_visit_ns: int = -1
+    last_token_ns: int = NO_TIME
+    previous_visit_ns: int = NO_TIME
     """The time at which the node passed the token on in the visit before its latest one."""
-    token_armed_ns: int = -1
+    token_armed_ns: int = NO_TIME
     """When the token timer was last started. A running timer keeps its deadline if `token_ms` changes."""
-    token_deadline_ns: int = -1
+    token_deadline_ns: int = NO_TIME
     aru_readings: AruReadings | None = None
+    """The token's aru ("all received up to") at the node's last two token visits."""
     aru: int = UNKNOWN
     """The sequence number up to which the node has received all messages."""
     seq: int = UNKNOWN
@@ -104,7 +109,7 @@ class NodeSnapshot(msgspec.Struct):
     has_test_message: bool = False
     """Whether the user has requested a test message since the node last emptied its send queue."""
     sent_last_visit: int = 0
-    """The number of messages that the node sent or resent in its last complete token visit. It is part of the fcc."""
+    """The number of messages that the node sent or resent in its last complete token visit, for flow control."""
 
     # Quorum
 
@@ -133,10 +138,11 @@ class NodeSnapshot(msgspec.Struct):
     disk: str = ""
     """The name of the disk profile."""
     ignores_fsync: bool = False
-    fsync_since_ns: int = -1
-    last_fsync_ns: int = -1
+    fsync_since_ns: int = NO_TIME
+    """When the running fsync began."""
+    last_fsync_ns: int = NO_TIME
     """How long the last fsync took."""
-    last_disk_io_ns: int = -1
+    last_disk_io_ns: int = NO_TIME
     wal_bytes: int = 0
     """How much of SQLite's write-ahead log is in use. A checkpoint empties the log."""
     last_wrote_wal: bool = True
@@ -147,9 +153,11 @@ class NodeSnapshot(msgspec.Struct):
     # High availability
 
     lrm_state: str = ""
+    """The state of the local resource manager, which runs the node's guests."""
     crm_state: str = ""
+    """The state of the cluster resource manager, which can become the HA master."""
     crm_since_ns: int = 0
-    ha_lock_renewed_ns: int = -1
+    ha_lock_renewed_ns: int = NO_TIME
 
     @property
     def ring_members(self) -> tuple[int, ...]:
@@ -167,9 +175,19 @@ class NodeSnapshot(msgspec.Struct):
         return frozenset(self.proc).difference(self.failed, self.answered)
 
     @property
+    def has_seen_token(self) -> bool:
+        """Whether the events show the token on this node. A recording shows it only where it was captured."""
+        return self.seq != UNKNOWN
+
+    @property
+    def is_token_timer_running(self) -> bool:
+        """Whether the token timeout is known to be counting down."""
+        return self.token_deadline_ns != NO_TIME
+
+    @property
     def is_in_fsync(self) -> bool:
         """Whether a process on the node is waiting for fsync to return."""
-        return self.fsync_since_ns >= 0
+        return self.fsync_since_ns != NO_TIME
 
     @property
     def replicates_files(self) -> bool:
@@ -198,12 +216,12 @@ class NodeSnapshot(msgspec.Struct):
         self.members = ()
         self.commit_token = None
         self.aru_readings = None
-        self.token_deadline_ns = -1
+        self.token_deadline_ns = NO_TIME
 
     def forget_token(self) -> None:
         """Clear what the node's token visits have shown, because a recording no longer has them."""
         self.last_token = None
         self.aru_readings = None
-        self.token_deadline_ns = -1
+        self.token_deadline_ns = NO_TIME
         self.seq = UNKNOWN
         self.aru = UNKNOWN

@@ -1,4 +1,7 @@
-"""Groups the nodes by membership. Only nodes that share one deliver the same messages, so each group gets a table."""
+"""Groups the nodes into *blocks* by membership, for the table that compares their orders of delivery.
+
+Only nodes that share a membership deliver the same messages, so each block gets its own table.
+"""
 
 from __future__ import annotations
 
@@ -24,40 +27,49 @@ def list_order_blocks(state: ClusterData) -> list[OrderBlock]:
     Nodes whose corosync isn't running are listed with the largest group that has one of their former peers.
     """
     blocks = _group_members(state)
-    blocks.sort(key=lambda block: (-len(block.nodeids), min(block.nodeids)))
-    blocks.append(OrderBlock(None, ()))  # This block takes the nodes that fit nowhere else.
+    blocks.sort(key=lambda block: (-len(block.nodeids), min(block.nodeids)))  # The largest block comes first.
     members = {nodeid for block in blocks for nodeid in block.nodeids}
+    leftovers = OrderBlock(membership=None, nodeids=())
+    blocks.append(leftovers)
     for nodeid in sorted(state.nodes.keys() - members):
         index = _choose_block(state, nodeid, blocks)
         nodeids = tuple(sorted((*blocks[index].nodeids, nodeid)))
         blocks[index] = blocks[index]._replace(nodeids=nodeids)
     occupied = [block for block in blocks if block.nodeids]
-    return sorted(occupied, key=lambda block: block.nodeids) if occupied else blocks
+    if not occupied:
+        return [leftovers]  # Even a cluster without nodes gets a table.
+    return sorted(occupied, key=lambda block: block.nodeids)
 
 
 def _choose_block(state: ClusterData, nodeid: int, blocks: Sequence[OrderBlock]) -> int:
-    """Return the index of the first block with a former peer of a node, or else the index of the last block."""
+    """Return the index of the block for a node without a membership. The last block is for nodes that fit no other."""
     latest = state.deliveries.get_latest(nodeid)
-    membership = latest.item.membership if latest else None
-    if membership is None or not membership.members:
-        return 0  # The former peers are unknown.
+    former_membership = latest.item.membership if latest else None
+    if former_membership is None or not former_membership.members:
+        return 0  # The former peers are unknown, so the node joins the largest block.
+    former_peers = set(former_membership.members)
     for index, block in enumerate(blocks):
-        if not set(membership.members).isdisjoint(block.nodeids):
+        if former_peers.intersection(block.nodeids):
             return index
     return len(blocks) - 1
 
 
 def _group_members(state: ClusterData) -> list[OrderBlock]:
     """Return a block for each current membership. A newer membership takes its members from the older ones."""
-    current = {nodeid: membership for nodeid in state.nodes if (membership := state.deliveries.get_membership(nodeid))}
-    memberships = {membership.event_id: membership for membership in current.values()}
-    unassigned = set(current)
+    memberships_by_node = {}
+    for nodeid in state.nodes:
+        if membership := state.deliveries.get_membership(nodeid):
+            memberships_by_node[nodeid] = membership
+    distinct = {membership.event_id: membership for membership in memberships_by_node.values()}
+    newest_first = sorted(distinct.values(), key=lambda membership: membership.event_id, reverse=True)
+    unassigned = set(memberships_by_node)
     blocks = []
-    for _, membership in sorted(memberships.items(), reverse=True):
-        installed = {nodeid for nodeid in unassigned if current[nodeid] is membership}
+    for membership in newest_first:
+        installed = {nodeid for nodeid in unassigned if memberships_by_node[nodeid] is membership}
         listed = unassigned.intersection(membership.members)
-        expected = {nodeid for nodeid in listed if not _has_skipped(state, nodeid, membership.ring_id)}
-        if nodeids := installed | expected:
+        about_to_install = {nodeid for nodeid in listed if not _has_skipped(state, nodeid, membership.ring_id)}
+        nodeids = installed | about_to_install
+        if nodeids:
             blocks.append(OrderBlock(membership, tuple(sorted(nodeids))))
             unassigned -= nodeids
     return blocks
@@ -65,8 +77,8 @@ def _group_members(state: ClusterData) -> list[OrderBlock]:
 
 def _has_skipped(state: ClusterData, nodeid: int, ring_id: RingId) -> bool:
     """Return whether a simulated node has moved on to a later ring without installing the membership of this one."""
-    own = state.nodes[nodeid].ring_id
-    installed = state.nodes[nodeid].members_ring_id
-    if not state.is_simulated or own is None or installed is None:
+    latest_ring = state.nodes[nodeid].ring_id
+    installed_ring = state.nodes[nodeid].members_ring_id
+    if not state.is_simulated or latest_ring is None or installed_ring is None:
         return False
-    return installed.seq < ring_id.seq < own.seq
+    return installed_ring.seq < ring_id.seq < latest_ring.seq

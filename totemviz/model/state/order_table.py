@@ -1,7 +1,9 @@
 """The deliveries of several nodes, lined up in columns so that agreement shows as columns of equal cells.
 
-The columns are in the order of the sequence numbers. Each node's own deliveries fill its cells in the order in which
-they really happened. If a node delivered two messages in the wrong order, its cells don't match their columns.
+Each row is a node. Each column is an *item*: a message, or a membership change, which Totem calls a *configuration*.
+A transitional configuration ends the old membership, and a regular one begins the new membership. The columns are in
+the order of the sequence numbers. Each node's own deliveries fill its cells in the order in which they really happened.
+If a node delivered two messages in the wrong order, its cells don't match their columns.
 """
 
 from __future__ import annotations
@@ -16,7 +18,15 @@ from msgspec.structs import astuple
 
 from totemviz.events.status import Part
 from totemviz.model.state.cluster_data import ClusterData
-from totemviz.model.state.deliveries import MAX_RECENT_DELIVERIES, Configuration, Delivery, Membership, Message
+from totemviz.model.state.deliveries import (
+    MAX_RECENT_DELIVERIES,
+    UNSEEN_EVENT_ID,
+    Configuration,
+    Delivery,
+    Membership,
+    Message,
+)
+from totemviz.model.state.multicasts import MessageKey
 from totemviz.model.state.order_blocks import OrderBlock
 from totemviz.model.state.stalls import find_stall
 from totemviz.protocols.pmxcfs.linux_errno import Errno
@@ -30,10 +40,11 @@ class _SortKey(NamedTuple):
 
     membership_event_id: int
     seq: float
-    nodeid: int
+    nodeid: int = 0
 
 
-_BEFORE_ALL = _SortKey(-1, -inf, 0)
+_BEFORE_ALL = _SortKey(UNSEEN_EVENT_ID, -inf)
+_NAME_ERRORS = (-Errno.EEXIST, -Errno.ENOENT)
 
 
 class Absence(Enum):
@@ -81,16 +92,19 @@ def summarize_order_inputs(state: ClusterData) -> object:
     )
 
 
-def find_rejected_packets(state: ClusterData) -> set[tuple[RingId | None, int]]:
+def find_rejected_packets(state: ClusterData) -> set[MessageKey]:
     """Return the ring ID and sequence number of each message whose operations pmxcfs has rejected.
 
     Only errors about a name count, because a disk error can be limited to one node.
     """
-    writes = (write for write in state.writes.values() if not write.succeeded)
-    errors = (-Errno.EEXIST, -Errno.ENOENT)
-    find_changes = state.write_tracker.find_changes_in_packet
-    packets = {(each.ring_id, each.seq) for write in writes for each in write.changes if each.result in errors}
-    return {packet for packet in packets if all(change.result in errors for _, change in find_changes(*packet))}
+    changes = [change for write in state.writes.values() if not write.succeeded for change in write.changes]
+    with_error = {(change.ring_id, change.seq) for change in changes if change.result in _NAME_ERRORS}
+    rejected = set()
+    for ring_id, seq in with_error:
+        carried = state.write_tracker.find_changes_in_packet(ring_id, seq)
+        if all(change.result in _NAME_ERRORS for _, change in carried):
+            rejected.add((ring_id, seq))
+    return rejected
 
 
 def find_unapplied_packets(state: ClusterData) -> dict[tuple[RingId | None, int, int], Absence]:
@@ -99,15 +113,15 @@ def find_unapplied_packets(state: ClusterData) -> dict[tuple[RingId | None, int,
     The keys are (ring ID, sequence number, node ID).
     """
     outcomes = {}
-    failed = {nodeid for nodeid, node in state.nodes.items() if node.dcdb_mode == "ERROR"}
+    nodes_in_error = {nodeid for nodeid, node in state.nodes.items() if node.dcdb_mode == "ERROR"}
     overwritten_by_path: dict[str, set[int]] = {}
     for write in reversed(state.writes.values()):
         overwritten_on = overwritten_by_path.setdefault(write.path, set())  # These nodes have applied a later write.
         for change in write.changes:
-            if write.failed and change.version < 0:  # pmxcfs discards a delivered change if it has lost quorum.
+            if write.failed and not change.was_applied:  # pmxcfs discards a delivered change if it has lost quorum.
                 dropped_on = set(change.delivered)
             else:
-                dropped_on = failed & (change.delivered.keys() - change.applied)
+                dropped_on = nodes_in_error & (change.delivered.keys() - change.applied)
             for nodeid in sorted(dropped_on.union(change.skipped)):
                 if nodeid in change.copied:
                     outcome = Absence.COPIED
@@ -130,6 +144,7 @@ def _find_stalled_backlog(state: ClusterData, nodeid: int) -> int | None:
 
 
 def _is_notable(item: Item) -> bool:
+    """Return whether an item is of a kind that the delivery logs remember for longer than other messages."""
     return isinstance(item, Configuration) or bool(item.file_changes)
 
 
@@ -151,12 +166,7 @@ class OrderTable:
                 self._unreceived[nodeid] = state.deliveries.list_unreceived(nodeid, backlog_start)
 
         logs = {nodeid: state.deliveries.list_deliveries(nodeid) for nodeid in block.nodeids}
-        self._sort_keys: dict[Item, _SortKey] = {}
-        for log in logs.values():
-            items = [delivery.item for delivery in log]
-            for item, following in zip_longest(items, items[1:]):
-                if item not in self._sort_keys:
-                    self._sort_keys[item] = _create_sort_key(item, following)
+        self._sort_keys = _create_sort_keys(logs)
         self._cells = {nodeid: self._fill_cells(log) for nodeid, log in logs.items()}
         """What each node has delivered in each column, by node ID and column."""
 
@@ -164,8 +174,10 @@ class OrderTable:
         for message in self._list_unfinished(block):
             self._sort_keys.setdefault(message, _create_sort_key(message))
             columns.add(message)
-        columns -= self._align_transitional_columns(logs, columns)
-        self.columns = sorted((item for item in self._sort_keys if item in columns), key=self._sort_keys.__getitem__)
+        unused_columns = self._align_transitional_columns(logs, columns)
+        columns -= unused_columns
+        in_stable_order = [item for item in self._sort_keys if item in columns]
+        self.columns = sorted(in_stable_order, key=self._sort_keys.__getitem__)
 
     def _select_remembered(self, logs: Mapping[int, Sequence[Delivery]]) -> set[Item]:
         """Return the items that are recent enough to be covered by every node's delivery log."""
@@ -173,8 +185,10 @@ class OrderTable:
         recent_limit = _BEFORE_ALL
         notable_limit = _BEFORE_ALL
         for nodeid, log in logs.items():
-            if log and log[-1].number > MAX_RECENT_DELIVERIES:
-                recent_limit = max(recent_limit, self._sort_keys[log[-MAX_RECENT_DELIVERIES].item])
+            delivery_count = log[-1].number if log else 0
+            if delivery_count > MAX_RECENT_DELIVERIES:
+                oldest_recent = log[-MAX_RECENT_DELIVERIES]
+                recent_limit = max(recent_limit, self._sort_keys[oldest_recent.item])
             if oldest := self._state.deliveries.find_oldest_notable(nodeid):
                 notable_limit = max(notable_limit, self._sort_keys[oldest.item])
         remembered = set()
@@ -187,6 +201,7 @@ class OrderTable:
 
     def _align_transitional_columns(self, logs: Mapping[int, Sequence[Delivery]], columns: set[Item]) -> set[Item]:
         """Put the transitional configurations with which partitions merge in one column. Return the unused columns."""
+        # This maps each new membership's configuration to the transitional one that precedes it on each node.
         merges: dict[Item, dict[int, Configuration]] = {}
         for nodeid, log in logs.items():
             for (_, item), (_, following) in pairwise(log):
@@ -201,7 +216,8 @@ class OrderTable:
             for nodeid, item in items.items():
                 self._cells[nodeid][largest] = self._cells[nodeid].pop(item)
             unused |= set(items.values()) - {largest}
-        return unused - {column for cells in self._cells.values() for column in cells}
+        still_filled = {column for cells in self._cells.values() for column in cells}
+        return unused - still_filled
 
     def _fill_cells(self, log: Sequence[Delivery]) -> dict[Item, Delivery]:
         """Return a node's deliveries by column. The nth delivery goes to the nth of the columns that the node has."""
@@ -239,7 +255,8 @@ class OrderTable:
         is_next = self.columns.index(following) == self.columns.index(message) + 1
         is_last = self._state.deliveries.find_message(message.membership.ring_id, message.seq + 1) is None
         has_missed = any(following in cells and message not in cells for cells in self._cells.values())
-        return is_next and is_last and has_missed and following.membership == message.membership
+        is_same_membership = following.membership == message.membership
+        return is_same_membership and is_next and is_last and has_missed
 
     def get_outcome(self, nodeid: int, column: Item) -> Item | Absence:
         """Return the same as `get_cell`, but for a message that pmxcfs didn't apply, return what became of it."""
@@ -273,8 +290,8 @@ class OrderTable:
         progress = state.multicasts.messages.get((column.membership.ring_id, column.seq))
         if progress is not None and nodeid in progress.delivered:
             return column
-        own = state.deliveries.get_membership(nodeid)
-        if own is None or own.event_id > column.membership.event_id:
+        membership = state.deliveries.get_membership(nodeid)
+        if membership is None or membership.event_id > column.membership.event_id:
             return Absence.NEVER
         if progress is None:
             return Absence.MISSING
@@ -285,13 +302,25 @@ class OrderTable:
         return Absence.MISSING if is_missing else Absence.ON_ITS_WAY
 
 
+def _create_sort_keys(logs: Mapping[int, Sequence[Delivery]]) -> dict[Item, _SortKey]:
+    """Return the position of each item, according to the first log that has it."""
+    sort_keys = {}
+    for log in logs.values():
+        items = [delivery.item for delivery in log]
+        for item, following in zip_longest(items, items[1:]):
+            if item not in sort_keys:
+                sort_keys[item] = _create_sort_key(item, following)
+    return sort_keys
+
+
 def _create_sort_key(item: Item, following: Item | None = None) -> _SortKey:
     """Return the position of an item. `following` is the node's next delivery, if there is one."""
-    event_id = item.membership.event_id if item.membership else -1
+    event_id = item.membership.event_id if item.membership else UNSEEN_EVENT_ID
     if isinstance(item, Message):
         return _SortKey(event_id, item.seq, item.sender)
     if not item.is_transitional:
-        return _SortKey(event_id, -inf, 0)
+        return _SortKey(event_id, -inf)  # A regular configuration precedes all messages of its membership.
     # Old messages that follow a gap are delivered after the transitional configuration.
     next_seq = following.seq if isinstance(following, Message) else inf
-    return _SortKey(event_id, next_seq - 0.5, min(item.members, default=0))
+    just_before_next = next_seq - 0.5
+    return _SortKey(event_id, just_before_next, min(item.members, default=0))

@@ -1,7 +1,7 @@
 """Finds the outages of each node, which are the periods in which it had no working ring.
 
-An outage consists of consecutive spans of one node. For example, the token times out, a new membership forms, and
-corosync synchronizes its services.
+A *span* is a period in which a component of a node is in one state. An outage consists of consecutive spans of one
+node. For example, the token times out, a new membership forms, and corosync synchronizes its services.
 """
 
 from __future__ import annotations
@@ -49,7 +49,8 @@ def list_outages(spans: Iterable[Span], now_ns: int) -> list[Outage]:
 def select_longest(outages: Iterable[Outage]) -> list[Outage]:
     """Return the longest outage and those that were less than a second shorter, longest first."""
     ranked = sorted(outages, key=lambda outage: (outage.duration_ns, outage.node, outage.start_ns), reverse=True)
-    return [outage for outage in ranked if ranked[0].duration_ns - outage.duration_ns < SECOND]
+    longest_ns = max((outage.duration_ns for outage in ranked), default=0)
+    return [outage for outage in ranked if longest_ns - outage.duration_ns < SECOND]
 
 
 def _group_consecutive(spans: Iterable[Span]) -> list[list[Span]]:
@@ -71,11 +72,13 @@ def _group_consecutive(spans: Iterable[Span]) -> list[list[Span]]:
 def _create_outage(spans: list[Span], now_ns: int) -> Outage:
     first, *later = spans
     last = spans[-1]
+    has_sync_stalled = State.SERVICES_SYNCING in collect_states(spans)
+    has_timed_out_again = State.TOKEN_TIMEOUT in collect_states(later)
     return Outage(
         node=first.node,
         start_ns=first.start_ns,
         duration_ns=sum(span.get_duration_ns(now_ns) for span in spans),
-        has_stalled=State.SERVICES_SYNCING in collect_states(spans) or State.TOKEN_TIMEOUT in collect_states(later),
+        has_stalled=has_sync_stalled or has_timed_out_again,
         has_known_end=last.has_recovered or _is_logged_stall(last),
         unconfirmed_ns=sum(span.get_duration_ns(now_ns) for span in spans if not _is_logged_stall(span)),
     )

@@ -1,4 +1,4 @@
-"""Groups repeated retransmissions. The first message is shown in full, and one step summarizes the rest."""
+"""Groups repeated retransmissions. The user sees the first message in full, and one summary of the rest."""
 
 from __future__ import annotations
 
@@ -19,8 +19,7 @@ class RetransmissionSeries(NamedTuple):
         first: The message that is shown in full.
         repeats: The number of retransmissions of other messages.
         latest_ns: The time of the latest repeat.
-        step_id: The ID of the event at which a step summarizes the repeats, or None until then. Later repeats get no
-            step.
+        step_id: The ID of the event at which the summary is shown, or None until then. Later repeats aren't shown.
     """
 
     first: MessageKey

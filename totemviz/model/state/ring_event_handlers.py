@@ -1,11 +1,17 @@
-"""Updates the cluster state for events about the token, messages, and packets."""
+"""Updates the cluster state for events about the token, messages, and packets.
+
+A token *visit* at a node has four stages: the node receives the token, handles retransmit requests, sends messages, and
+passes the token on. The token's `seq` is the highest sequence number in use. Its `aru` ("all received up to") is lower
+while a node lacks a message, and `aru_addr` then names that node.
+"""
 
 from __future__ import annotations
 
 from totemviz.events import events as ev
 from totemviz.model.state import kept_copies, membership_event_handlers
 from totemviz.model.state.cluster_data import ClusterData
-from totemviz.model.state.token import InFlightPacket, TokenPosition, TokenVisit
+from totemviz.model.state.node import NO_TIME
+from totemviz.model.state.token import NO_NODE, InFlightPacket, TokenPosition, TokenVisit
 from totemviz.protocols.totem import effects as totem
 from totemviz.protocols.totem.config import ProtocolRule
 from totemviz.protocols.totem.seq import U32_MASK, seq_lt
@@ -18,17 +24,18 @@ def on_token_received(state: ClusterData, event: ev.Event, body: totem.TokenRece
     """Record that the token has reached the event's node, start a new `state.visit`, and restart the token timeout."""
     node = state.get_or_add_node(event)
     hop_ns = _measure_hop_ns(state.visit, event, body)
-    lowered_by = _find_unseen_gap(state, body) if body.aru_addr and state.is_recorded else 0
+    lowered_by = _find_lowering_node(state, body) if body.aru_addr and state.is_recorded else NO_NODE
     stuck_hops = _count_stuck_hops(state.visit, body) if body.aru != body.seq else 0
     state.visit = TokenVisit(
-        event.node, event.time_ns, 1, body, hop_ns=hop_ns, lowered_by=lowered_by, stuck_hops=stuck_hops
+        event.node, event.time_ns, stage=1, received=body, hop_ns=hop_ns, lowered_by=lowered_by, stuck_hops=stuck_hops
     )
-    state.move_token(TokenPosition("at", event.node, 0, event.time_ns))
+    state.move_token(TokenPosition("at", event.node, since_ns=event.time_ns))
     state.multicasts.record_token(event.node, body.ring_id, body.aru)
     kept_copies.record_reading(state, node, body)
     node.arm_token_timer(event.time_ns)
-    if event.inferred and node.seq == ev.UNKNOWN:  # The first token in a capture might be a duplicate.
-        node.token_deadline_ns = -1
+    is_first_captured_token = event.inferred and node.seq == ev.UNKNOWN
+    if is_first_captured_token:  # It might be a duplicate, which doesn't restart the timer.
+        node.token_deadline_ns = NO_TIME
     node.seq = body.seq
     node.aru = body.my_aru
     node.last_token = body
@@ -52,16 +59,19 @@ def _count_stuck_hops(previous: TokenVisit | None, token: totem.TokenReceived) -
         return 0
     if previous.received.aru == previous.received.seq:
         return 0
-    return previous.stuck_hops + ((token.token_seq - previous.received.token_seq) & U32_MASK)
+    new_hops = (token.token_seq - previous.received.token_seq) & U32_MASK  # The counter grows at each hop, and wraps.
+    return previous.stuck_hops + new_hops
 
 
-def _find_unseen_gap(state: ClusterData, token: totem.TokenReceived) -> int:
-    """Return the ID of the node that lowered the aru for a lost message since the last captured visit, or 0."""
+def _find_lowering_node(state: ClusterData, token: totem.TokenReceived) -> int:
+    """Return the ID of the node that lowered the aru for a lost message since the last captured visit, if any."""
     passed = state.visit.passed if state.visit else None
     if passed is None or (passed.aru_addr, passed.aru) == (token.aru_addr, token.aru):
-        return 0
-    message = state.multicasts.messages.get((token.ring_id, token.aru + 1))
-    return token.aru_addr if message is not None and token.aru_addr in message.lost else 0
+        return NO_NODE
+    first_lacking = state.multicasts.messages.get((token.ring_id, token.aru + 1))
+    if first_lacking is not None and token.aru_addr in first_lacking.lost:
+        return token.aru_addr
+    return NO_NODE
 
 
 def on_token_ignored(state: ClusterData, event: ev.Event, body: totem.TokenIgnored) -> None:
@@ -101,7 +111,7 @@ def on_intervened(state: ClusterData, event: ev.Event, body: ev.Intervened) -> N
 def on_message_submitted(state: ClusterData, event: ev.Event, body: totem.MessageSubmitted) -> None:
     """Count a new message in the node's send queue, and advance the write that it carries, if any."""
     node = state.get_or_add_node(event)
-    node.queue = max(node.queue, 0) + 1
+    node.queue = max(node.queue, 0) + 1  # `UNKNOWN` counts as an empty queue.
     state.write_tracker.record_submitted(event, body)
 
 
@@ -125,7 +135,7 @@ def on_packet_delivered(state: ClusterData, event: ev.Event, body: totem.PacketD
     sequence number.
     """
     node = state.get_or_add_node(event)
-    is_aru_known = body.ring_id == node.ring_id and node.aru >= 0
+    is_aru_known = body.ring_id == node.ring_id and node.aru != ev.UNKNOWN
     # A node that left recovery too early delivers new messages although it still lacks older ones.
     has_gap = state.is_simulated and is_aru_known and body.seq > node.aru + 1
     is_ordered = not has_gap and ProtocolRule.TOTAL_ORDER not in state.missing_rules
@@ -143,7 +153,7 @@ def on_packet_delivered(state: ClusterData, event: ev.Event, body: totem.PacketD
 def on_messages_multicast(state: ClusterData, event: ev.Event, body: totem.MessagesMulticast) -> None:
     """Record stage 3 of a token visit, in which the event's node sends messages."""
     node = state.get_or_add_node(event)
-    # The event counts only the active queue, but regular messages also wait during recovery and synchronization.
+    # `body.queued` omits the regular messages that wait during a recovery, so a simulation keeps its own count.
     node.queue = max(node.queue, 0) if state.is_simulated else body.queued
     if body.count:
         if body.queued <= 0:
@@ -157,9 +167,10 @@ def on_messages_multicast(state: ClusterData, event: ev.Event, body: totem.Messa
 def on_token_passed(state: ClusterData, event: ev.Event, body: totem.TokenPassed) -> None:
     """Record stage 4 of a token visit, in which the event's node passes the token on or, on an idle ring, holds it."""
     node = state.get_or_add_node(event)
-    if event.inferred and event.cause == ev.NO_CAUSE and node.token_deadline_ns >= 0:
-        node.arm_token_timer(event.time_ns)  # The capture doesn't show the token's arrival.
-        state.move_token(TokenPosition("at", event.node, 0, event.time_ns))
+    is_arrival_uncaptured = event.inferred and event.cause == ev.NO_CAUSE
+    if is_arrival_uncaptured and node.token_deadline_ns != NO_TIME:
+        node.arm_token_timer(event.time_ns)
+        state.move_token(TokenPosition("at", event.node, since_ns=event.time_ns))
     node.aru = body.my_aru
     node.seq = body.seq
     node.last_token = body
@@ -224,7 +235,7 @@ def on_datagram_queued(state: ClusterData, event: ev.Event, body: ev.DatagramQue
     elif body.kind == "memb_join" and body.sent in state.joins:
         state.queued_joins[body.sent, event.node] = state.joins[body.sent]
     elif body.kind == "orf_token" and _is_token_in_flight(state, body.source, event.node):
-        state.move_token(TokenPosition("waiting", event.node, 0, event.time_ns))
+        state.move_token(TokenPosition("waiting", event.node, since_ns=event.time_ns))
 
 
 def on_datagram_dropped(state: ClusterData, event: ev.Event, body: ev.DatagramDropped) -> None:
@@ -237,26 +248,29 @@ def on_datagram_dropped(state: ClusterData, event: ev.Event, body: ev.DatagramDr
         state.multicasts.record_lost(body.target, body.sent)
     elif body.kind == "orf_token":
         position = _find_token(state, body.source)
-        # A corosync that resumes can discard what has waited in its socket.
+        # When a blocked corosync resumes, it can discard what has waited in its socket.
         is_discarded = position.status == "waiting" and position.node == body.target and not was_in_flight
-        is_last_copy = _is_token_in_flight(state, body.source, body.target) and not _has_copy(state, body)
+        is_last_copy = _is_token_in_flight(state, body.source, body.target) and not _has_copy_in_flight(state, body)
         if is_discarded or is_last_copy:
             state.move_token(TokenPosition("lost", body.source, body.target, event.time_ns, resends=position.resends))
 
 
-def _has_copy(state: ClusterData, drop: ev.DatagramDropped) -> bool:
+def _has_copy_in_flight(state: ClusterData, drop: ev.DatagramDropped) -> bool:
     """Return whether another copy of a dropped token is in flight. A token from an earlier lap can't replace it."""
     route = (drop.kind, drop.source, drop.target)
-    tokens = (each for each in state.packets_in_flight.values() if (each.kind, each.source, each.target) == route)
+    packets = state.packets_in_flight.values()
+    tokens = (packet for packet in packets if (packet.kind, packet.source, packet.target) == route)
     return any(token.since_ns >= state.nodes[drop.source].last_token_ns for token in tokens)
 
 
 def _find_token(state: ClusterData, nodeid: int) -> TokenPosition:
     """Return the position of the token of a node's membership, or else of the token that moved last."""
     node = state.nodes.get(nodeid)
-    if state.token.node == nodeid or node is None or node.ring_id is None or node.state != OPERATIONAL:
+    if node is None or state.token.node == nodeid:
         return state.token
-    return state.tokens.get(node.ring_id, state.token)
+    if node.state == OPERATIONAL and node.ring_id is not None:
+        return state.tokens.get(node.ring_id, state.token)
+    return state.token
 
 
 def _is_token_in_flight(state: ClusterData, source: int, target: int) -> bool:

@@ -1,4 +1,8 @@
-"""Which nodes share a ring, and where the token of each ring is."""
+"""Which nodes share a ring, and where the token of each ring is.
+
+While a membership changes, the nodes disagree about it. Each group of nodes is therefore taken from the view of one
+node, which is called its *witness*.
+"""
 
 from __future__ import annotations
 
@@ -53,23 +57,27 @@ def group_rings(state: ClusterState) -> list[RingGroup]:
     """
     running = [node for node in state.nodes.values() if node.state in (OPERATIONAL, *FORMING_STATES)]
     stalled = {nodeid for nodeid in state.nodes if find_stall(state.spans, nodeid, Part.COROSYNC)}
-    running.sort(key=lambda node: (node.info.nodeid in stalled, -node.state_since_ns, node.is_inferred))
+    observed = [node for node in running if not node.is_inferred]
+    inferred = [node for node in running if node.is_inferred]
+    newest_first = sorted([*observed, *inferred], key=lambda node: node.state_since_ns, reverse=True)
+    responsive_nodes = [node for node in newest_first if node.info.nodeid not in stalled]
+    stalled_nodes = [node for node in newest_first if node.info.nodeid in stalled]
     unassigned = set(state.nodes)
     groups = []
-    for witness in running:
+    for witness in (*responsive_nodes, *stalled_nodes):
         nodeid = witness.info.nodeid
         if nodeid not in unassigned:
             continue
         members = _find_members(state, witness)
-        # When corosync resumes, its view of the membership changes just before it is reported as running.
         if nodeid in stalled:
+            # A corosync that resumes changes its view just before it is reported as running, so both views count.
             assigned = state.nodes.keys() - unassigned
             if assigned & members.union(witness.members):
                 continue
         groups.append(_create_group(state, witness, members & unassigned))
         unassigned -= members
     if unassigned:
-        groups.append(RingGroup(tuple(sorted(unassigned)), RingStatus.NONE, min(unassigned)))
+        groups.append(RingGroup(tuple(sorted(unassigned)), RingStatus.NONE, witness=min(unassigned)))
     return sorted(groups, key=lambda group: group.nodeids[0])
 
 
@@ -77,12 +85,13 @@ def _find_members(state: ClusterState, node: NodeSnapshot) -> set[int]:
     """Return the IDs of the nodes that are in a node's ring or in the ring that it is forming, including its own."""
     nodeid = node.info.nodeid
     is_forming = node.state in FORMING_STATES
-    listed = set(node.proc).difference(node.failed) if is_forming and node.proc else set(node.members)
+    has_proposal = is_forming and bool(node.proc)  # It consists of the known nodes (`proc`) that haven't failed.
+    listed = set(node.proc).difference(node.failed) if has_proposal else set(node.members)
     if not listed:  # A recording might show only the ring ID.
-        listed = {other for other, peer in state.nodes.items() if peer.ring_id == node.ring_id}
+        listed = {peer_id for peer_id, peer in state.nodes.items() if peer.ring_id == node.ring_id}
     members = listed & state.nodes.keys()
     if is_forming:  # A proposal also names nodes that don't hear it, or that reject it.
-        members = {peer for peer in members if not _excludes(state.nodes[peer], nodeid)}
+        members = {peer_id for peer_id in members if not _excludes(state.nodes[peer_id], nodeid)}
     if node.state == GATHER:
         members |= _find_late_members(state, members).difference(node.failed)
     return members | {nodeid}
@@ -126,4 +135,7 @@ def _create_group(state: ClusterState, witness: NodeSnapshot, nodeids: set[int])
 def _find_latest_token(nodes: list[NodeSnapshot]) -> totem.TokenReceived | totem.TokenPassed | None:
     # A node that passes the token increments its `token_seq`, which breaks a tie between equal times.
     sightings = {(node.last_token_ns, node.last_token.token_seq): node.last_token for node in nodes if node.last_token}
-    return sightings[max(sightings)] if sightings else None
+    if not sightings:
+        return None
+    latest_time_and_seq = max(sightings)
+    return sightings[latest_time_and_seq]

@@ -1,4 +1,7 @@
-"""Lists a node's latest messages as *slots*, one for each sequence number, whether or not the message has arrived."""
+"""Lists a node's latest messages as *slots*, one for each sequence number, whether or not the message has arrived.
+
+A node's aru ("all received up to") is the sequence number up to which it has every message. Totem delivers only those.
+"""
 
 from __future__ import annotations
 
@@ -7,7 +10,6 @@ from enum import Enum, auto
 from itertools import islice
 from typing import NamedTuple
 
-from totemviz.events.events import UNKNOWN
 from totemviz.model.state.cluster_data import ClusterData
 from totemviz.model.state.deliveries import Message
 from totemviz.model.state.multicasts import MulticastProgress
@@ -51,7 +53,7 @@ def list_slots(state: ClusterData, nodeid: int, count: int) -> list[Slot]:
     membership = state.deliveries.get_membership(nodeid)
     if membership is None:
         return []
-    iter_pending = _iter_pending if state.is_simulated else _infer_pending
+    iter_pending = _iter_simulated_pending if state.is_simulated else _iter_captured_pending
     pending = list(islice(iter_pending(state, nodeid, membership.ring_id), count))
     delivered = list(islice(_iter_delivered_backward(state, nodeid), count - len(pending)))
     return [*reversed(delivered), *pending]
@@ -61,15 +63,18 @@ def _iter_delivered_backward(state: ClusterData, nodeid: int) -> Iterator[Slot]:
     later_seq = 0
     for number, item in reversed(state.deliveries.list_deliveries(nodeid)):
         if isinstance(item, Message):
-            if item.seq + 1 < later_seq and not state.is_simulated:
+            precedes_gap = item.seq + 1 < later_seq
+            if precedes_gap and not state.is_simulated:
                 return  # A gap in the capture would look like a gap on the node.
             later_seq = item.seq
             yield Slot(SlotStatus.DELIVERED, item.seq, item)
-        elif not item.is_transitional and number > 1:  # The first membership in a capture isn't necessarily new.
+            continue
+        is_first_delivery = number == 1  # The first membership in a capture isn't necessarily new.
+        if not item.is_transitional and not is_first_delivery:
             yield Slot(SlotStatus.NEW_RING)
 
 
-def _iter_pending(state: ClusterData, nodeid: int, ring_id: RingId) -> Iterator[Slot]:
+def _iter_simulated_pending(state: ClusterData, nodeid: int, ring_id: RingId) -> Iterator[Slot]:
     """Yield the slots of the messages that a simulated node hasn't delivered."""
     delivered_seq = min(state.multicasts.get_aru(nodeid, ring_id), state.deliveries.get_highest_seq(nodeid))
     for (ring, seq), progress in state.multicasts.messages.items():
@@ -90,12 +95,12 @@ def _is_known_to_lack(node: NodeSnapshot, message: MulticastProgress) -> bool:
     Only a capture from that node can show whether a retransmission has arrived.
     """
     nodeid = node.info.nodeid
-    if node.seq == UNKNOWN:
+    if not node.has_seen_token:
         return nodeid in message.lost
     return nodeid in message.missed_by - message.received
 
 
-def _infer_pending(state: ClusterData, nodeid: int, ring_id: RingId) -> Iterator[Slot]:
+def _iter_captured_pending(state: ClusterData, nodeid: int, ring_id: RingId) -> Iterator[Slot]:
     """Yield the slots for captured messages that aren't in a node's delivery log yet.
 
     The delivery log is updated only when the token is passed.
@@ -107,8 +112,11 @@ def _infer_pending(state: ClusterData, nodeid: int, ring_id: RingId) -> Iterator
     node = state.nodes[nodeid]
     token = node.last_token if node.ring_id == ring_id else None
     missing = {seq for seq in seqs if _is_known_to_lack(node, messages[ring_id, seq])}
-    if token and token.aru_addr == nodeid and aru <= token.aru < token.seq:
-        missing.add(token.aru + 1)  # The node has lowered the aru, and hasn't received the message since.
+    if token is not None:
+        has_lowered_aru = token.aru_addr == nodeid and token.aru < token.seq
+        has_caught_up = aru > token.aru
+        if has_lowered_aru and not has_caught_up:
+            missing.add(token.aru + 1)
     for seq in sorted(seqs | missing):
         progress = messages.get((ring_id, seq))
         follows_gap = bool(missing) and seq > min(missing)

@@ -1,10 +1,14 @@
-"""Updates the cluster state for events about pmxcfs, config.db, and the disks."""
+"""Updates the cluster state for events about pmxcfs, config.db, and the disks.
+
+A change to /etc/pve is *applied* when it is in the memory of pmxcfs, *committed* when SQLite has written it to the page
+cache, and *durable* when it is on the disk. SQLite writes each change to its write-ahead log (WAL) first.
+"""
 
 from __future__ import annotations
 
 from totemviz.events import events as ev
 from totemviz.model.state.cluster_data import ClusterData
-from totemviz.model.state.node import JOINED_MODES, NodeSnapshot
+from totemviz.model.state.node import JOINED_MODES, NO_TIME, NodeSnapshot
 from totemviz.protocols.pmxcfs import effects as pmxcfs
 
 # pmxcfs
@@ -13,9 +17,10 @@ from totemviz.protocols.pmxcfs import effects as pmxcfs
 def on_dfsm_mode_changed(state: ClusterData, event: ev.Event, body: pmxcfs.DfsmModeChanged) -> None:
     """Record the mode in which pmxcfs replicates /etc/pve. After a failure, an uncommitted change stays in memory."""
     node = state.get_or_add_node(event)
-    is_outdated = node.dcdb_mode == "DISCONNECTED" and body.mode in JOINED_MODES  # pmxcfs was blocked until now.
-    if body.machine != "dcdb" or is_outdated:
+    if body.machine != "dcdb":  # The other state machine replicates status data instead of files.
         return
+    if node.dcdb_mode == "DISCONNECTED" and body.mode in JOINED_MODES:
+        return  # pmxcfs was blocked, and is still handling what it received before corosync exited.
     node.dcdb_mode = body.mode
     if body.mode == "ERROR":
         state.write_tracker.record_commit_failed(event, node.committed_version)
@@ -54,12 +59,13 @@ def on_change_committed(state: ClusterData, event: ev.Event, body: pmxcfs.Change
     if body.version != node.durable_version:
         state.write_tracker.record_committed(event, body)
     _record_database(state, event, body)
-    if not body.rows:
+    has_whole_tree = bool(body.rows)
+    if not has_whole_tree:
         state.databases.record_committed(event.node)
         return
     state.databases.record_tree(event.node, body.rows)
     if state.syncs_every_commit(event.node):
-        _mark_durable(state, event, node)  # The sync of this update came before its version was known.
+        _mark_durable(state, event, node)  # The fsync has already happened, before the new version was reported.
         state.databases.record_flushed(event.node)
 
 
@@ -83,7 +89,7 @@ def on_disk_io(state: ClusterData, event: ev.Event, body: pmxcfs.DiskIo) -> None
 
 
 def on_fsync_started(state: ClusterData, event: ev.Event, body: ev.FsyncStarted) -> None:
-    """Record that an fsync has begun. If pmxcfs called it, pending writes reach `SYNCING`."""
+    """Record that an fsync has begun. If pmxcfs called it, its writes reach `WriteStage.SYNCING`."""
     state.get_or_add_node(event).fsync_since_ns = event.time_ns
     if body.process == "pmxcfs":
         state.write_tracker.record_sync_started(event)
@@ -94,7 +100,7 @@ def on_fsync_started(state: ClusterData, event: ev.Event, body: ev.FsyncStarted)
 def on_fsync_finished(state: ClusterData, event: ev.Event, body: ev.FsyncFinished) -> None:
     """Record the end of an fsync, and the changes that it has made durable."""
     node = state.get_or_add_node(event)
-    node.fsync_since_ns = -1
+    node.fsync_since_ns = NO_TIME
     node.last_fsync_ns = body.took_ns
     if node.ignores_fsync or node.only_wal_header_written:
         return
@@ -115,7 +121,8 @@ def on_disk_written_back(state: ClusterData, event: ev.Event, body: ev.DiskWritt
 
 
 def _mark_durable(state: ClusterData, event: ev.Event, node: NodeSnapshot) -> None:
-    node.durable_version = node.committed_version if node.dcdb_mode == "ERROR" else node.version
+    has_commit_failed = node.dcdb_mode == "ERROR"  # The latest version then exists only in memory.
+    node.durable_version = node.committed_version if has_commit_failed else node.version
     state.write_tracker.record_synced(event, node.durable_version)
 
 
@@ -134,15 +141,15 @@ def on_disk_changed(state: ClusterData, event: ev.Event, body: ev.DiskChanged) -
     node = state.get_or_add_node(event)
     if body.profile != node.disk:
         node.disk = body.profile
-        node.last_fsync_ns = -1
+        node.last_fsync_ns = NO_TIME
 
 
 def on_disk_faulted(state: ClusterData, event: ev.Event, body: ev.DiskFaulted) -> None:
     """Record that the disk ignores fsync, if that is the fault.
 
-    This is stored separately because the disk's span shows only its worst fault.
+    This is stored separately because the disk's status reports only its worst fault.
     """
-    if body.fault == "lies":
+    if body.fault == "lies":  # The disk confirms an fsync without storing the data.
         state.get_or_add_node(event).ignores_fsync = True
 
 

@@ -1,4 +1,7 @@
-"""Reads the watched line from the three places where a node stores it: pmxcfs, the page cache, and the disk."""
+"""Reads the watched line from the three places where a node stores it: pmxcfs, the page cache, and the disk.
+
+The *watched line* is the line of a file in /etc/pve that the views display for every node, such as `memory: 4096`.
+"""
 
 from __future__ import annotations
 
@@ -7,7 +10,7 @@ from typing import NamedTuple
 from totemviz.events.status import Part, State
 from totemviz.model.state.cluster_data import ClusterData
 from totemviz.model.state.followed_writes import list_recent_writes
-from totemviz.model.state.watched_line import Presence, WatchedLine, WatchedValue
+from totemviz.model.state.watched_line import NO_WRITER, Presence, WatchedLine, WatchedValue
 from totemviz.model.state.watched_values import read_from_tree, read_watched_value
 
 
@@ -49,11 +52,12 @@ def read_stored_values(state: ClusterData, nodeid: int, line: WatchedLine) -> St
     if node.dcdb_mode == "UPDATE" and is_committing:  # pmxcfs reports the leader's tree only after the fsync.
         cache = WatchedValue(Presence.UNKNOWN)
     written = _list_written_values(state, line)
+    latest_written = written[0] if written else None
 
     def keep_writer_if_new(value: WatchedValue) -> WatchedValue:
-        is_latest = bool(written) and value == written[0]
-        is_unflushed = value in written and value != disk
-        return value if is_latest or is_unflushed else value._replace(writer=0)
+        is_recent_and_unflushed = value in written and value != disk
+        is_new = value == latest_written or is_recent_and_unflushed
+        return value if is_new else value._replace(writer=NO_WRITER)
 
     return StoredValues(keep_writer_if_new(memory), keep_writer_if_new(cache), keep_writer_if_new(disk))
 

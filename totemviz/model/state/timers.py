@@ -22,6 +22,7 @@ from totemviz.units import MS
 
 MAX_LOOKBACK_EVENTS = 4_000
 HOLD_CANCELED = "hold canceled"
+"""The `TokenReleased.reason` if another node has asked for the token that is held on an idle ring."""
 
 
 class RunningTimer(NamedTuple):
@@ -47,11 +48,14 @@ def find_timeout(node: NodeSnapshot, state: ClusterState) -> RunningTimer | None
         name = totem.TotemTimer.CONSENSUS
         since_ns = node.state_since_ns
         deadline_ns = node.consensus_deadline_ns
+    elif ProtocolRule.TOKEN_TIMEOUT in state.missing_rules:
+        return None
     else:
         name = totem.TotemTimer.TOKEN_LOSS
         since_ns = node.token_armed_ns
-        deadline_ns = -1 if ProtocolRule.TOKEN_TIMEOUT in state.missing_rules else node.token_deadline_ns
-    if deadline_ns <= since_ns or state.are_timeouts_assumed:
+        deadline_ns = node.token_deadline_ns
+    is_running = deadline_ns > since_ns
+    if not is_running or state.are_timeouts_assumed:
         return None
     return RunningTimer(name.value, deadline_ns - since_ns, deadline_ns)
 
@@ -70,28 +74,30 @@ def list_running_timers(node: NodeSnapshot, state: ClusterState, timeline: Timel
     timers: list[RunningTimer] = []
 
     def add(timer: totem.TotemTimer, conf_key: str, since_ns: int | None) -> None:
+        """Add a timer with the length that corosync.conf gives it, unless its start or its length is unknown."""
         length_ns = state.get_timeout_ms(node.info.nodeid, conf_key) * MS
         if since_ns is not None and length_ns:
             timers.append(RunningTimer(timer.value, length_ns, since_ns + length_ns))
 
     first_token_ns = _find_first_token_ns(node, state, timeline)
-    if node.token_deadline_ns >= 0:
+    if node.is_token_timer_running:
         length_ns = node.token_deadline_ns - node.token_armed_ns
         if length_ns != node.token_ms * MS:  # The timeouts have changed, but running timers keep their old lengths.
             return (RunningTimer(totem.TotemTimer.TOKEN_LOSS.value, length_ns, node.token_deadline_ns),)
-        token_ns = node.token_armed_ns if first_token_ns is None else first_token_ns
-        add(totem.TotemTimer.TOKEN_LOSS, "token", token_ns)
-        add(totem.TotemTimer.TOKEN_WARNING, "token_warning", _find_warning_timer_start(node, state, timeline, token_ns))
+        token_since_ns = node.token_armed_ns if first_token_ns is None else first_token_ns
+        warning_since_ns = _find_warning_timer_start(node, state, timeline, token_since_ns)
+        add(totem.TotemTimer.TOKEN_LOSS, "token", token_since_ns)
+        add(totem.TotemTimer.TOKEN_WARNING, "token_warning", warning_since_ns)
     if node.state == GATHER:
-        join_ns, gather_ns = _find_gather_timer_starts(node, state, timeline)
-        add(totem.TotemTimer.JOIN, "join", join_ns)
-        if gather_ns is not None and node.consensus_deadline_ns > gather_ns:
-            length_ns = node.consensus_deadline_ns - gather_ns  # A reload doesn't change a running timer.
+        join_since_ns, consensus_since_ns = _find_gather_timer_starts(node, state, timeline)
+        add(totem.TotemTimer.JOIN, "join", join_since_ns)
+        if consensus_since_ns is not None and node.consensus_deadline_ns > consensus_since_ns:
+            length_ns = node.consensus_deadline_ns - consensus_since_ns  # The timer might predate a reload.
             timers.append(RunningTimer(totem.TotemTimer.CONSENSUS.value, length_ns, node.consensus_deadline_ns))
     elif node.state in (OPERATIONAL, RECOVERY):
-        sent_ns, held_ns = _find_token_timer_starts(node, state, timeline)
-        add(totem.TotemTimer.TOKEN_RETRANSMIT, "token_retransmit", _get_latest(sent_ns, first_token_ns))
-        add(totem.TotemTimer.HOLD_RETRANSMIT, "hold", held_ns)
+        retransmit_since_ns, hold_since_ns = _find_token_timer_starts(node, state, timeline)
+        add(totem.TotemTimer.TOKEN_RETRANSMIT, "token_retransmit", _get_latest(retransmit_since_ns, first_token_ns))
+        add(totem.TotemTimer.HOLD_RETRANSMIT, "hold", hold_since_ns)
     return tuple(timers)
 
 
@@ -104,7 +110,7 @@ def _find_first_token_ns(node: NodeSnapshot, state: ClusterState, timeline: Time
     if node.state != RECOVERY:
         return None
     for event in _iter_events_backward(node, state, timeline, node.token_armed_ns):
-        if ev.is_sending_of(event.body, "orf_token") and event.cause >= 0:
+        if ev.is_sending_of(event.body, "orf_token") and event.cause != ev.NO_CAUSE:
             cause = timeline[event.cause].body
             if isinstance(cause, ev.DatagramReceived) and cause.kind == "memb_commit_token":
                 return event.time_ns
@@ -140,6 +146,7 @@ def _find_token_timer_starts(
     As in real corosync, a message from another node doesn't stop the retransmit timer. Timelines don't record whether
     that quirk (`only_token_ends_resending`) was turned off.
     """
+    # The search runs backward, so these describe what has happened after the current event.
     has_hold_ended = False
     canceled_ns = None
     for event in _iter_events_backward(node, state, timeline):

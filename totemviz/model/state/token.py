@@ -1,4 +1,8 @@
-"""The position of the token, the current token visit, the aru readings, and the packets in flight."""
+"""The position of the token, the current token visit, the aru readings, and the packets in flight.
+
+The token has three main fields. `seq` is the highest sequence number in use, `aru` ("all received up to") claims that
+all nodes have the messages up to that number, and `rtr` lists the messages whose retransmission is requested.
+"""
 
 from __future__ import annotations
 
@@ -8,6 +12,9 @@ import msgspec
 
 from totemviz.events.events import UNKNOWN
 from totemviz.protocols.totem import effects as totem
+
+NO_NODE = 0
+"""The value of a field that holds a node ID, if there is no such node."""
 
 
 class AruReadings(NamedTuple):
@@ -44,7 +51,7 @@ class TokenVisit(msgspec.Struct):
         multicast: Stage 3, in which the node sends new messages.
         passed: Stage 4, in which the node passes the token on.
         hop_ns: How long the token took from the previous node, or 0 if that is unknown or the node held it.
-        lowered_by: In a capture, the uncaptured node that has just lowered the aru after it lost a message, or 0.
+        lowered_by: In a capture, the uncaptured node that has just lowered the aru after a loss, or `NO_NODE`.
         stuck_hops: The number of hops for which the token's aru has stayed at the same value below its seq.
     """
 
@@ -56,7 +63,7 @@ class TokenVisit(msgspec.Struct):
     multicast: totem.MessagesMulticast | None = None
     passed: totem.TokenPassed | None = None
     hop_ns: int = 0
-    lowered_by: int = 0
+    lowered_by: int = NO_NODE
     stuck_hops: int = 0
 
     @property
@@ -80,18 +87,18 @@ class TokenPosition(msgspec.Struct, frozen=True):
     """The current position of a token.
 
     Attributes:
-        status: One of `none` (there is no ring), `at` (being processed), `held` (by the representative), `flying` (from
-            `node` to `target`), `waiting` (in the socket of a blocked node), or `lost` (dropped, or its holder
+        status: One of `none` (there is no ring), `at` (being processed), `held` (paused on an idle ring), `flying`
+            (from `node` to `target`), `waiting` (in the socket of a blocked node), or `lost` (dropped, or its holder
             crashed).
-        node: The ID of the node that has the token or last sent it, or 0.
-        target: The ID of the node to which the token goes next, or 0.
+        node: The ID of the node that has the token or last sent it, or `NO_NODE`.
+        target: The ID of the node to which the token goes next, or `NO_NODE`.
         since_ns: The virtual time at which this status began.
         resends: How often the token was sent again after it was lost on this hop.
     """
 
     status: str = "none"
-    node: int = 0
-    target: int = 0
+    node: int = NO_NODE
+    target: int = NO_NODE
     since_ns: int = 0
     resends: int = 0
 

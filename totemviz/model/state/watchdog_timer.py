@@ -18,6 +18,9 @@ _RESET_DELAYS_NS = {
 def measure_time_to_reset_ns(spans: SpanLog, nodeid: int, now_ns: int) -> int | None:
     """Return how long a node has left unless its watchdog is updated, or None if no countdown is running."""
     span = spans.get_current(nodeid, Part.WATCHDOG)
-    if span is None or span.state not in _RESET_DELAYS_NS or span.status.deadline_ns is None:
+    if span is None or span.state not in _RESET_DELAYS_NS:
         return None
-    return max(0, span.status.deadline_ns + _RESET_DELAYS_NS[span.state] - now_ns)
+    if span.status.deadline_ns is None:  # A log might not show the deadline.
+        return None
+    reset_ns = span.status.deadline_ns + _RESET_DELAYS_NS[span.state]
+    return max(0, reset_ns - now_ns)

@@ -17,8 +17,12 @@ from totemviz.events.message_contents import MAX_KEPT_BYTES
 from totemviz.protocols.pmxcfs.vmlist import parse_guest_path
 
 DEFAULT_KEY = "memory"
+NO_WRITER = 0
 
 _GUEST_HEADING = re.compile(r"(?:vm|ct): ?\d+")
+"""The first line of a guest's section in the HA configuration, such as `vm: 110`."""
+_MAX_UNDECODABLE_SHARE = 0.1
+"""A file counts as binary if a larger share of its characters isn't valid UTF-8."""
 
 
 class WatchedLine(NamedTuple):
@@ -29,14 +33,14 @@ class WatchedLine(NamedTuple):
         key: The line's first word, or the text before its colon. Without such a line, the file's first line is shown.
         is_pinned: Whether the scenario named the line, so that it doesn't follow the writes.
         occurrence: The number of earlier lines with the same key, such as those in other sections.
-        removed: The text of the line if the latest write has only removed it, or else "".
+        removed_text: The text of the line if the latest write has removed it without adding another, or else "".
     """
 
     path: str
     key: str = DEFAULT_KEY
     is_pinned: bool = False
     occurrence: int = 0
-    removed: str = ""
+    removed_text: str = ""
 
     @lru_cache(maxsize=64)  # noqa: B019 - Each frame reads the same few files many times.
     def select(self, content: bytes) -> WatchedValue:
@@ -44,8 +48,9 @@ class WatchedLine(NamedTuple):
         lines = _split_lines(content)
         if not lines:
             return WatchedValue(Presence.BINARY_FILE if _is_binary(content) else Presence.EMPTY_FILE)
-        if self.removed:  # Another line would seem to be the subject of the write.
-            return WatchedValue(Presence.PRESENT if self.removed in lines else Presence.REMOVED, self.removed)
+        if self.removed_text:  # Showing a different line instead would suggest that the write had changed that one.
+            presence = Presence.PRESENT if self.removed_text in lines else Presence.REMOVED
+            return WatchedValue(presence, self.removed_text)
         matching = [index for index, line in enumerate(lines) if self._has_key(line)]
         index = matching[self.occurrence] if self.occurrence < len(matching) else 0
         return WatchedValue(Presence.PRESENT, lines[index], section=_find_section(lines, index))
@@ -86,13 +91,13 @@ class WatchedValue(NamedTuple):
 
     Attributes:
         text: The line, or "" unless it is `PRESENT` or `REMOVED`. It is untrusted text.
-        writer: The ID of the node that last changed the file, or 0 if there is no file.
+        writer: The ID of the node that last changed the file, or `NO_WRITER` if there is no file.
         section: The guest whose section of the HA configuration has the line, such as `vm:110`, or "".
     """
 
     presence: Presence
     text: str = ""
-    writer: int = 0
+    writer: int = NO_WRITER
     section: str = ""
 
     @property
@@ -103,7 +108,7 @@ class WatchedValue(NamedTuple):
 
 def _is_binary(content: bytes) -> bool:
     text = content[:MAX_KEPT_BYTES].decode(errors="replace")
-    return text.count("\N{REPLACEMENT CHARACTER}") > len(text) / 10
+    return text.count("\N{REPLACEMENT CHARACTER}") > len(text) * _MAX_UNDECODABLE_SHARE
 
 
 def _split_lines(content: bytes) -> list[str]:
@@ -112,7 +117,8 @@ def _split_lines(content: bytes) -> list[str]:
 
 
 def _read_key(line: str) -> str:
-    return re.split(r"[\s:=]", line, maxsplit=1)[0]
+    key, *_ = re.split(r"[\s:=]", line, maxsplit=1)
+    return key
 
 
 def _find_section(lines: list[str], index: int) -> str:
@@ -128,35 +134,64 @@ def has_line(content: bytes, line: str) -> bool:
     return line in _split_lines(content)
 
 
-def _index_lines(content: bytes) -> dict[tuple[str, int], str]:
-    """Return the lines of a file by (key, occurrence)."""
+class _LineId(NamedTuple):
+    """Identifies a line in different versions of a file. The fields are the same as in `WatchedLine`."""
+
+    key: str
+    occurrence: int
+
+
+class _Preference(NamedTuple):
+    """How well a changed line represents a write. A greater value is better, and earlier fields matter more."""
+
+    is_added: bool
+    is_added_or_removed: bool
+    has_preferred_key: bool
+    has_default_key: bool
+
+
+def _index_lines(content: bytes) -> dict[_LineId, str]:
     counts: Counter[str] = Counter()
     lines = {}
     for line in _split_lines(content):
         key = _read_key(line)
-        lines[key, counts[key]] = line
+        lines[_LineId(key, counts[key])] = line
         counts[key] += 1
     return lines
 
 
-def choose_line(path: str, old: bytes, new: bytes, current: str) -> WatchedLine:
-    """Return a line that a write changes from the content `old` to `new`.
+def _find_extra_texts(lines: dict[_LineId, str], other_lines: dict[_LineId, str]) -> set[str]:
+    """Return the texts that occur more often in `lines` than in `other_lines`."""
+    other_counts = Counter(other_lines.values())
+    return {text for text, count in Counter(lines.values()).items() if count > other_counts[text]}
 
-    Prefer an added line, then a removed line, and then a moved line. Within each group, prefer the key `current`.
+
+def choose_line(path: str, old_content: bytes, new_content: bytes, preferred_key: str) -> WatchedLine:
+    """Return the line that best shows what a write has changed in a file.
+
+    Prefer an added line, then a removed line, and then a moved line. Within each group, prefer `preferred_key`.
     """
-    before = _index_lines(old)
-    after = _index_lines(new)
-    added = Counter(after.values()) - Counter(before.values())
-    removed = Counter(before.values()) - Counter(after.values())
+    old_lines = _index_lines(old_content)
+    new_lines = _index_lines(new_content)
+    added_texts = _find_extra_texts(new_lines, old_lines)
+    removed_texts = _find_extra_texts(old_lines, new_lines)
 
-    def rank(line_id: tuple[str, int]) -> tuple[bool, ...]:
-        key, _ = line_id
-        is_added = after.get(line_id) in added
-        is_removed = before.get(line_id) in removed
-        return is_added, is_added or is_removed, key == current, key == DEFAULT_KEY
+    def rate(line_id: _LineId) -> _Preference:
+        is_added = new_lines.get(line_id) in added_texts
+        is_removed = old_lines.get(line_id) in removed_texts
+        return _Preference(
+            is_added=is_added,
+            is_added_or_removed=is_added or is_removed,
+            has_preferred_key=line_id.key == preferred_key,
+            has_default_key=line_id.key == DEFAULT_KEY,
+        )
 
-    changed = [line_id for line_id in after | before if before.get(line_id) != after.get(line_id)]
-    key, occurrence = max(changed, key=rank, default=(current, 0))
-    old_line = before.get((key, occurrence), "")
-    is_only_removed = not added and old_line not in after.values()
-    return WatchedLine(path, key, occurrence=occurrence, removed=old_line if is_only_removed else "")
+    line_ids = [*new_lines, *old_lines]  # In a tie, the earliest line of the new content wins.
+    changed = [line_id for line_id in line_ids if old_lines.get(line_id) != new_lines.get(line_id)]
+    chosen = max(changed, key=rate, default=_LineId(preferred_key, occurrence=0))
+    line = WatchedLine(path, chosen.key, occurrence=chosen.occurrence)
+    old_text = old_lines.get(chosen, "")
+    is_gone = old_text not in new_lines.values()
+    if is_gone and not added_texts:
+        return line._replace(removed_text=old_text)
+    return line

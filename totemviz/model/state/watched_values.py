@@ -1,4 +1,8 @@
-"""Determines which line is watched, and reads its value on each node."""
+"""Determines which line is watched, and reads its value on each node.
+
+The *watched line* is the line of a file in /etc/pve that the views display for every node, such as `memory: 4096`. Its
+*key* is its first word. A *replica* is one node's copy of /etc/pve.
+"""
 
 from __future__ import annotations
 
@@ -19,11 +23,14 @@ FIRST_KEY = "cores"
 """
 
 
-def choose_lost_line(state: ClusterData, write: StoredWrite, current: str) -> WatchedLine:
-    """Return a line in which a lost write differs from the file that remains, preferring the key `current`."""
-    replicas = state.files.replicas
-    remaining = read_content(state, min(replicas), WatchedLine(write.path)) if replicas else b""
-    return choose_line(write.path, remaining, write.content, current)._replace(removed="")
+def choose_lost_line(state: ClusterData, write: StoredWrite, preferred_key: str) -> WatchedLine:
+    """Return a line in which a lost write differs from the file that remains."""
+    remaining_content = b""
+    if state.files.replicas:
+        first_nodeid = min(state.files.replicas)  # No node has the write, so any node will do.
+        remaining_content = read_content(state, first_nodeid, WatchedLine(write.path))
+    line = choose_line(write.path, remaining_content, write.content, preferred_key)
+    return line._replace(removed_text="")  # The write is lost, so it hasn't removed anything.
 
 
 def read_content(state: ClusterData, nodeid: int, line: WatchedLine) -> bytes:
@@ -40,7 +47,8 @@ def find_watched_line(state: ClusterData) -> WatchedLine | None:
     if state.files.watched is not None or not state.is_simulated:
         return state.files.watched
     guest = next(iter(state.guests.values()), None)
-    return WatchedLine(DEFAULT_FILE if guest is None else f"{guest.vmid}.conf", FIRST_KEY)
+    path = DEFAULT_FILE if guest is None else f"{guest.vmid}.conf"
+    return WatchedLine(path, FIRST_KEY)
 
 
 def find_watched_path(state: ClusterData, nodeid: int, line: WatchedLine | None = None) -> str:
@@ -55,8 +63,8 @@ def _find_path(state: ClusterData, tree: Replica, line: WatchedLine) -> str:
     if line.path in tree.entries:
         return line.path
     for node in state.nodes.values():
-        for kind in ("qemu-server", "lxc"):
-            path = f"nodes/{node.info.name}/{kind}/{line.file_name}"
+        for guest_directory in ("qemu-server", "lxc"):
+            path = f"nodes/{node.info.name}/{guest_directory}/{line.file_name}"
             if path in tree.entries and line.matches(path):
                 return path
     return ""
@@ -93,4 +101,5 @@ def _might_apply_writes(state: ClusterData, nodeid: int) -> bool:
     """Return whether pmxcfs on a recorded node might have applied the writes that corosync received."""
     node = state.nodes.get(nodeid)
     has_left = node is not None and (node.is_powered_off or node.dcdb_mode == "LEFT")
-    return not has_left and state.spans.get_state(nodeid, Part.PMXCFS) in NEUTRAL_STATES
+    has_known_problem = state.spans.get_state(nodeid, Part.PMXCFS) not in NEUTRAL_STATES
+    return not has_left and not has_known_problem

@@ -1,7 +1,10 @@
 """Follows each write to /etc/pve through the events of pmxcfs, Totem, and the disks.
 
-A run can contain thousands of writes, and a cursor keeps many snapshots. The tracker therefore uses copy-on-write:
-`copy` duplicates only a few dicts, and a write is duplicated when one of the copies changes it.
+One *write* consists of several operations, or *changes*, such as creating a temporary file and renaming it. Each
+operation passes through the stages of `WriteStage`.
+
+A run can contain thousands of writes, and many copies of the state are kept for stepping backward. The tracker
+therefore uses copy-on-write: `copy` duplicates only a few dicts, and a write is duplicated when one copy changes it.
 """
 
 from __future__ import annotations
@@ -55,14 +58,15 @@ class WriteTracker:
         self.last_step: WriteStageRecord | None = None
         self.latest_stages: dict[tuple[int, WriteStage], WriteStageRecord] = {}
         self._unshared_writes: set[int] = set()
+        """The numbers of the writes that no other tracker refers to, so that they can be changed in place."""
         # Each layer has its own ID for an operation, so the operation moves from one table to the next.
         self._by_call: dict[tuple[int, int], _Refs] = {}
         """The operations by (node ID, ID of the system call)."""
         self._by_count: dict[tuple[int, int], _Refs] = {}
         """The operations by (node ID, pmxcfs message count)."""
-        self._by_event: dict[ev.EventId, _Refs] = {}
+        self._by_send_event: dict[ev.EventId, _Refs] = {}
         """The operations that Totem hasn't accepted yet, by the ID of the event in which pmxcfs last sent them."""
-        self._by_number: dict[tuple[int, int], _Refs] = {}
+        self._by_queue_number: dict[tuple[int, int], _Refs] = {}
         """The operations in Totem's send queue, by (node ID, `MessageSubmitted.number`)."""
         self._by_seq: dict[tuple[totem.RingId | None, int], _Refs] = {}
         """The operations by (ring ID, sequence number of their packet)."""
@@ -117,9 +121,10 @@ class WriteTracker:
             self._by_call[event.node, body.call_id] = (_ChangeRef(body.write, len(changes)),)
             changes.append(FileOperationProgress(body.operation, body.path))
         elif body.path.startswith(_STORAGE_LOCK_PREFIX) and body.operation != "delete":
-            latest = self._find_reservation(event.node)
-            if latest is not None:  # A waiting command sets the mtime to test for expiry.
-                self._get_mutable_write(latest.write).awaited_lock = body.path if body.operation == "mtime" else ""
+            reservation = self._find_reservation(event.node)
+            if reservation is not None:
+                is_waiting = body.operation == "mtime"  # A waiting command sets the lock's mtime to test for expiry.
+                self._get_mutable_write(reservation.write).awaited_lock = body.path if is_waiting else ""
 
     def on_fuse_called(self, event: ev.Event, body: pmxcfs.FuseCalled) -> None:
         """Rename a tracked `write` operation to `truncate` if pmxcfs received it without data. Ignore other calls."""
@@ -130,19 +135,19 @@ class WriteTracker:
     def on_change_queued(self, event: ev.Event, body: pmxcfs.ChangeQueued) -> None:
         """Record that pmxcfs has queued the message of an operation, which is the stage `CALLED`."""
         refs = self._by_call.get((event.node, body.call_id), ())
-        _store(self._by_count, (event.node, body.count), refs)
-        _store(self._by_event, event.id, refs)
+        _set_or_remove(self._by_count, (event.node, body.count), refs)
+        _set_or_remove(self._by_send_event, event.id, refs)
         self._record_stage(event, WriteStage.CALLED, refs)
 
     def record_retry(self, event: ev.Event) -> None:
         """Keep tracking an operation when a timer expires and pmxcfs retries sending it to corosync."""
-        refs = self._by_event.pop(event.cause, ())
-        _store(self._by_event, event.id, refs)
+        refs = self._by_send_event.pop(event.cause, ())
+        _set_or_remove(self._by_send_event, event.id, refs)
 
     def record_submitted(self, event: ev.Event, body: totem.MessageSubmitted) -> None:
         """Record the stage `QUEUED`, in which the message of a write's operation waits in Totem for the token."""
-        refs = self._by_event.pop(event.cause, ())
-        _store(self._by_number, (event.node, body.number), refs)
+        refs = self._by_send_event.pop(event.cause, ())
+        _set_or_remove(self._by_queue_number, (event.node, body.number), refs)
         for ref in refs:
             self._get_mutable_change(ref).submitted_ns = event.time_ns
         self._record_stage(event, WriteStage.QUEUED, refs)
@@ -154,8 +159,8 @@ class WriteTracker:
         """
         refs: list[_ChangeRef] = []
         for number in body.numbers:
-            refs += self._by_number.pop((event.node, number), ())
-        _store(self._by_seq, (ring_id, body.seq), refs)
+            refs += self._by_queue_number.pop((event.node, number), ())
+        _set_or_remove(self._by_seq, (ring_id, body.seq), refs)
         for ref in refs:
             change = self._get_mutable_change(ref)
             change.ring_id = ring_id
@@ -224,13 +229,16 @@ class WriteTracker:
     def record_committed(self, event: ev.Event, body: pmxcfs.ChangeCommitted) -> None:
         """Record the stage `CACHED` on the event's node, where SQLite has written an operation to the page cache."""
         unsynced = self._unsynced.get(event.node, ())
-        if unsynced and self._get_change(unsynced[-1]).get_version(event.node) == body.version:
+        if not unsynced:
+            return
+        latest_change = self._get_change(unsynced[-1])
+        if latest_change.get_version(event.node) == body.version:  # Otherwise, the commit is for an untracked write.
             self._record_stage(event, WriteStage.CACHED, unsynced)
 
     def record_commit_failed(self, event: ev.Event, committed_version: int) -> None:
         """Record that no flush can make the operations after `committed_version` durable on the event's node."""
         committed, _ = self._split_unsynced(event.node, committed_version)
-        _store(self._unsynced, event.node, committed)
+        _set_or_remove(self._unsynced, event.node, committed)
 
     def _split_unsynced(self, nodeid: int, version: int) -> tuple[list[_ChangeRef], list[_ChangeRef]]:
         """Split the operations that aren't on a node's disk yet into those up to `version` and those after it."""
@@ -255,7 +263,7 @@ class WriteTracker:
         durable, later = self._split_unsynced(event.node, version)
         for ref in durable:
             self._get_mutable_change(ref).durable[event.node] = event.time_ns
-        _store(self._unsynced, event.node, later)
+        _set_or_remove(self._unsynced, event.node, later)
         self._record_stage(event, WriteStage.DURABLE, durable)
 
     # Restarts and resyncs
@@ -271,9 +279,8 @@ class WriteTracker:
         for write in self.writes.values():
             if not write.changes:
                 continue
-            last = write.changes[-1]
-            was_applied = last.version >= 0 and not last.failed
-            if was_applied:
+            last_change = write.changes[-1]
+            if last_change.was_applied and not last_change.failed:
                 self._compare_with_entry(event, write, entries.get(write.path))
 
     def _compare_with_entry(self, event: ev.Event, write: WriteProgress, entry: TreeEntry | None) -> None:
@@ -284,16 +291,18 @@ class WriteTracker:
             elif write.changes[-1].operation != "delete":
                 self._record_lost(event, write.write, kept=())
             return
-        # The entry comes from this operation. A later operation might only have deleted a lock.
-        last = max((index for index, change in enumerate(write.changes) if change.operation != "delete"), default=0)
-        version = write.changes[last].version
-        if entry.version == version and entry.writer == write.node:
+        # A final `delete` might only remove a lock, so the entry comes from the last of the other operations.
+        indexes = [index for index, change in enumerate(write.changes) if change.operation != "delete"]
+        final_index = max(indexes, default=0)
+        final_version = write.changes[final_index].version
+        if entry.version == final_version and entry.writer == write.node:
             self._record_copied(event, write.write)
-        elif entry.version <= version:  # Otherwise, the file was overwritten later, so this write no longer matters.
-            kept = [index for index in range(last) if write.changes[index].version == entry.version]
+        elif entry.version <= final_version:  # Otherwise, the file was overwritten, so this write no longer matters.
+            kept = [index for index in range(final_index) if write.changes[index].version == entry.version]
             self._record_lost(event, write.write, kept)
 
     def _record_copied(self, event: ev.Event, number: int) -> None:
+        """Record that the event's node has a write's result, even if it never applied the operations itself."""
         node = event.node
         for index, change in enumerate(self._get_mutable_write(number).changes):
             if node not in change.applied:
@@ -311,7 +320,8 @@ class WriteTracker:
                 change.lost.setdefault(node, event.time_ns)
                 change.applied.pop(node, None)
                 change.durable.pop(node, None)
-        _store(self._unsynced, node, [ref for ref in self._unsynced.get(node, ()) if ref.write != number])
+        of_other_writes = [ref for ref in self._unsynced.get(node, ()) if ref.write != number]
+        _set_or_remove(self._unsynced, node, of_other_writes)
 
     # The reply
 
@@ -330,7 +340,7 @@ class WriteTracker:
             self._record_stage(event, WriteStage.FINISHED, [_ChangeRef(body.write, WHOLE_WRITE)])
 
 
-def _store(table: dict[_Key, _Refs], key: _Key, refs: Sequence[_ChangeRef]) -> None:
+def _set_or_remove(table: dict[_Key, _Refs], key: _Key, refs: Sequence[_ChangeRef]) -> None:
     """Store operations under a key. An earlier entry is replaced or removed, because IDs can be reused."""
     if refs:
         table[key] = tuple(refs)

@@ -1,7 +1,8 @@
 """The progress of each write to /etc/pve: FUSE, queued, ordered, delivered, applied, and durable.
 
 Only writes that the user or a scenario requested are tracked. The lock renewals that HA makes on each node every 10
-seconds are not. `write_tracker` updates these records.
+seconds are not. One *write* consists of several operations, or *changes*: typically, the client creates a temporary
+file, fills it, and renames it. `write_tracker` updates these records.
 """
 
 from __future__ import annotations
@@ -17,6 +18,9 @@ _RESERVED_CONFIG = b"lock: create\n"
 REMOVING_OPERATIONS = ("delete", "rename")
 """The operations after which the path no longer exists."""
 
+NOT_REACHED = -1
+"""The value of a time or a number until the write reaches the stage that sets it."""
+
 WHOLE_WRITE = -1
 """The value of `WriteStageRecord.change` for a stage that concerns the write as a whole."""
 
@@ -24,8 +28,7 @@ WHOLE_WRITE = -1
 class FileOperationProgress(msgspec.Struct):
     """The progress of one replicated operation, such as a create or a rename, that is part of a write to /etc/pve.
 
-    Times and numbers are -1 until the operation reaches the stage that sets them. Each dict maps a node ID to the
-    virtual time at which the node reached the stage.
+    Each dict maps a node ID to the virtual time at which the node reached the stage.
 
     Attributes:
         operation: The name of the operation, such as `write` or `rename`.
@@ -47,11 +50,11 @@ class FileOperationProgress(msgspec.Struct):
 
     operation: str
     path: str = ""
-    submitted_ns: int = -1
+    submitted_ns: int = NOT_REACHED
     ring_id: totem.RingId | None = None
-    seq: int = -1
-    ordered_ns: int = -1
-    version: int = -1
+    seq: int = NOT_REACHED
+    ordered_ns: int = NOT_REACHED
+    version: int = NOT_REACHED
     result: int | None = None
     delivered: dict[int, int] = {}
     skipped: dict[int, int] = {}
@@ -63,8 +66,9 @@ class FileOperationProgress(msgspec.Struct):
 
     def copy(self) -> FileOperationProgress:
         """Return an independent copy."""
-        tables = ("delivered", "skipped", "applied", "copied", "durable", "lost", "versions")
-        return msgspec.structs.replace(self, **{name: dict(getattr(self, name)) for name in tables})
+        dict_fields = ("delivered", "skipped", "applied", "copied", "durable", "lost", "versions")
+        copies = {name: dict(getattr(self, name)) for name in dict_fields}
+        return msgspec.structs.replace(self, **copies)
 
     def get_version(self, nodeid: int) -> int:
         """Return the version of /etc/pve after the operation on a node.
@@ -80,9 +84,19 @@ class FileOperationProgress(msgspec.Struct):
         return self.result is not None and self.result < 0
 
     @property
+    def is_ordered(self) -> bool:
+        """Whether the message has a sequence number."""
+        return self.seq != NOT_REACHED
+
+    @property
     def is_queued(self) -> bool:
         """Whether the message is waiting in Totem's send queue."""
-        return self.submitted_ns >= 0 and self.seq < 0
+        return self.submitted_ns != NOT_REACHED and not self.is_ordered
+
+    @property
+    def was_applied(self) -> bool:
+        """Whether pmxcfs has handled the operation on any node, with or without success."""
+        return self.version != NOT_REACHED
 
 
 class WriteProgress(msgspec.Struct):
@@ -93,7 +107,7 @@ class WriteProgress(msgspec.Struct):
         node: The ID of the node on which the client runs.
         path: The path of the file, relative to /etc/pve.
         started_ns: The virtual time at which the write began.
-        finished_ns: The virtual time at which the write ended, or -1 if it hasn't ended.
+        finished_ns: The virtual time at which the write ended, or `NOT_REACHED`.
         result: The result, which is negative for an error number, or None if the call hasn't returned.
         changes: The operations so far, in order.
         content: The start of the bytes to write, or b"" if they aren't known in advance.
@@ -104,7 +118,7 @@ class WriteProgress(msgspec.Struct):
     node: int
     path: str
     started_ns: int
-    finished_ns: int = -1
+    finished_ns: int = NOT_REACHED
     result: int | None = None
     changes: list[FileOperationProgress] = []
     content: bytes = b""
@@ -118,7 +132,7 @@ class WriteProgress(msgspec.Struct):
     @property
     def is_finished(self) -> bool:
         """Whether the write has ended, with or without success."""
-        return self.finished_ns >= 0
+        return self.finished_ns != NOT_REACHED
 
     @property
     def failed(self) -> bool:
@@ -143,17 +157,20 @@ class WriteProgress(msgspec.Struct):
 
     def list_effective_changes(self) -> list[FileOperationProgress]:
         """Return the operations that change more than the temporary file."""
-        return [each for each in self.changes if each.operation == "rename" or not self.uses_temporary_file(each)]
+        return [
+            change for change in self.changes if change.operation == "rename" or not self.uses_temporary_file(change)
+        ]
 
     def find_final_change(self) -> FileOperationProgress | None:
         """Return the operation that completes the write, or None if the client hasn't requested it."""
-        changes = [each for each in self.list_effective_changes() if each.operation in (self.operation, "rename")]
+        final_operations = (self.operation, "rename")
+        changes = [change for change in self.list_effective_changes() if change.operation in final_operations]
         return changes[-1] if changes else None
 
     def get_version(self) -> int:
-        """Return the version of /etc/pve that the write has produced, which is its place in the order, or else -1."""
+        """Return the version of /etc/pve that the write has produced, or `NOT_REACHED`."""
         change = self.find_final_change()
-        return change.version if change else -1
+        return change.version if change else NOT_REACHED
 
     def list_durable_nodes(self) -> list[int]:
         """Return the IDs of the nodes whose disks have the operation that completes the write."""
