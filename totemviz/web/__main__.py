@@ -45,7 +45,9 @@ def main(directory: Path, url: str, source: str, serve: bool, port: int) -> None
             click.echo(f"Serving on http://127.0.0.1:{server.server_port}{addresses.root_path} (press Ctrl+C to stop).")
             server.serve_forever()
     except (UserError, OSError) as error:
-        message = f"{error.filename or directory}: {error.strerror}" if isinstance(error, OSError) else error
+        message = str(error)
+        if isinstance(error, OSError):
+            message = f"{error.filename or directory}: {error.strerror}"
         click.echo(escape_controls(f"totemviz.web: {message}"), err=True)
         sys.exit(2)
 

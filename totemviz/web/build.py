@@ -24,7 +24,9 @@ from totemviz.web.previews import PREVIEW_PREFIX, record_lesson_previews, write_
 
 WEB_PACKAGE = Path(__file__).parent
 
-RELEASE_GLOB = f"totemviz-{'[0-9a-f]' * 12}"
+_DIGEST_LENGTH = 12
+
+RELEASE_GLOB = f"totemviz-{'[0-9a-f]' * _DIGEST_LENGTH}"
 """Matches the release directories of a site."""
 
 KEPT_RELEASES = 2
@@ -64,21 +66,28 @@ def build_site(directory: Path, addresses: Addresses, log: Callable[[str], None]
         manual_pages = build_manual(directory / "manual", addresses)
         asyncio.run(write_link_preview(directory / "link-preview.png", dependencies))
         assets = {path.name: path.read_bytes() for path in (WEB_PACKAGE / "site").iterdir()}
-        assets |= read_page_assets() | asyncio.run(record_lesson_previews())
-        assets |= _read_runtime(dependencies) | bundles.result()
+        assets |= read_page_assets()
+        assets |= asyncio.run(record_lesson_previews())
+        assets |= _read_runtime(dependencies)
+        assets |= bundles.result()
 
     service_worker = assets.pop(SERVICE_WORKER).decode()
     digest = hashlib.sha256(b"".join(assets[name] for name in sorted(assets))).hexdigest()
-    release = f"totemviz-{digest[:12]}"
+    release = f"totemviz-{digest[:_DIGEST_LENGTH]}"
     precached = [name for name in sorted(assets) if not name.startswith(ON_DEMAND_PREFIXES)]
     download_mb = {
         "simulator": _measure_download_mb(assets, precached),
         "analyzer": _measure_download_mb(assets, [name for name in assets if name.startswith(ANALYZER_PREFIXES)]),
     }
     pages = render_pages(addresses, release, download_mb, manual_pages)
-    offline_files = [".", "index.html", "analyze.html", *(f"{release}/{name}" for name in precached)]
-    pages[SERVICE_WORKER] = service_worker.replace("[]", json.dumps(offline_files)).replace("RELEASE", release)
+    pages[SERVICE_WORKER] = _fill_in_service_worker(service_worker, release, precached)
     _write_release(directory, release, assets, pages)
+
+
+def _fill_in_service_worker(template: str, release: str, precached: list[str]) -> str:
+    """Replace the script's placeholders, `[]` and `RELEASE`, with the files for offline use and the release's name."""
+    offline_files = [".", "index.html", "analyze.html", *(f"{release}/{name}" for name in precached)]
+    return template.replace("[]", json.dumps(offline_files)).replace("RELEASE", release)
 
 
 def _write_release(directory: Path, release: str, assets: Mapping[str, bytes], pages: Mapping[str, str]) -> None:
@@ -88,7 +97,7 @@ def _write_release(directory: Path, release: str, assets: Mapping[str, bytes], p
         (directory / release / name).write_bytes(content)
     for name, text in pages.items():
         (directory / name).write_text(text, encoding="utf-8")
-    (directory / release).touch()
+    (directory / release).touch()  # Mark it as the newest release, even if it already existed.
     releases = sorted(directory.glob(RELEASE_GLOB), key=lambda path: path.stat().st_mtime)
     for outdated in releases[:-KEPT_RELEASES]:
         shutil.rmtree(outdated)

@@ -104,8 +104,9 @@ def write_bundles(directory: str, analyzer_modules: Mapping[str, ModuleType]) ->
     later = _compile_modules(remaining_modules, next_to_sources=True) | app_sources
     rare = _read_uncompiled_libraries(start | later)
     bundles = {"later": later, "rare": rare, "start": start}
-    index = {_module_name(path): name for name, files in bundles.items() for path in files}
+    index = {_derive_module_name(path): name for name, files in bundles.items() for path in files}
     start[MODULE_INDEX] = json.dumps(index).encode()
+    # The analyzer needs the package's own tables, but not the lessons, which are in `_data`.
     tables = {path: content for path, content in app_data.items() if path.endswith(".toml") and "/_data/" not in path}
     bundles["analyzer"] = _compile_modules(analyzer_modules) | tables | {MODULE_INDEX: start[MODULE_INDEX]}
     for name, files in (bundles | recordings).items():
@@ -135,7 +136,11 @@ def _pop_recordings(app_files: dict[str, bytes]) -> dict[str, dict[str, bytes]]:
 def _read_uncompiled_libraries(bundled: Mapping[str, bytes]) -> dict[str, bytes]:
     """Return the sources of the library modules whose bytecode isn't among the `bundled` files."""
     sources = _read_files(LIBRARY_ROOT, "*.py")
-    return {path: content for path, content in sources.items() if f"{path}c" not in bundled}
+    return {path: content for path, content in sources.items() if _get_pyc_path(path) not in bundled}
+
+
+def _get_pyc_path(source_path: str) -> str:
+    return source_path.removesuffix(".py") + ".pyc"
 
 
 def install_bundle_finder(fetch_bundle: Callable[[str], None], on_import: Callable[[int], None]) -> None:
@@ -157,7 +162,7 @@ def install_bundle_finder(fetch_bundle: Callable[[str], None], on_import: Callab
                 return None
             search_path = None if path is None else list(path)
             spec = PathFinder.find_spec(name, search_path)
-            if spec is None or spec.origin is None:
+            if spec is None or spec.origin is None:  # Without an origin, only the package's directory exists.
                 fetch_bundle(bundle_by_module[name])
                 invalidate_caches()
                 spec = PathFinder.find_spec(name, search_path)
@@ -184,7 +189,7 @@ def _compile_modules(modules: Mapping[str, ModuleType], *, next_to_sources: bool
             code = compile(Path(origin).read_bytes(), origin, "exec", dont_inherit=True, optimize=optimize)
             if not is_app:
                 code = _strip_line_numbers(code)
-            path = cache_from_source(origin) if next_to_sources and is_app else f"{origin}c"
+            path = cache_from_source(origin) if next_to_sources and is_app else _get_pyc_path(origin)
             files[path] = UNCHECKED_PYC_HEADER + marshal.dumps(code)
     return files
 
@@ -199,15 +204,16 @@ def _read_files(root: str, pattern: str = "*") -> FileContents:
     return {
         str(path): path.read_bytes()
         for path in Path(root).rglob(pattern)
-        if path.is_file() and not {"__pycache__", "tests"} & {*path.parts}
+        if path.is_file() and {"__pycache__", "tests"}.isdisjoint(path.parts)
     }
 
 
-def _module_name(path: str) -> str:
+def _derive_module_name(path: str) -> str:
     """Return the dotted name of the module that a source, bytecode, or library file contains."""
     for root in (f"{LIBRARY_ROOT}/site-packages/", f"{LIBRARY_ROOT}/", f"{APP_ROOT}/"):
         if path.startswith(root):
-            name = path.removeprefix(root).replace("__pycache__/", "").split(".")[0]
+            relative_path = path.removeprefix(root).replace("__pycache__/", "")
+            name, _, _ = relative_path.partition(".")
             return name.removesuffix("/__init__").replace("/", ".")
     raise ValueError(path)
 

@@ -33,6 +33,9 @@ RUNTIME_FILE_PATTERN = re.compile(
 )
 """Matches the files of the npm packages that the site needs."""
 
+_CACHE_KEY_LENGTH = 12
+_MAX_ERROR_LENGTH = 500
+
 
 def fetch_dependencies(log: Callable[[str], None]) -> Path:
     """Return the cache directory that holds the dependencies, after downloading them if necessary.
@@ -44,9 +47,7 @@ def fetch_dependencies(log: Callable[[str], None]) -> Path:
     Raises:
         UserError: npm or pip failed.
     """
-    options = repr((RUNTIME_FILE_PATTERN.pattern, PIP_PLATFORM_OPTIONS)).encode()
-    cache_key = hashlib.sha256(PYTHON_REQUIREMENTS.read_bytes() + NPM_MANIFEST.read_bytes() + options).hexdigest()[:12]
-    cache = Path(user_cache_dir("totemviz", appauthor=False)) / f"web-{cache_key}"
+    cache = Path(user_cache_dir("totemviz", appauthor=False)) / f"web-{_compute_cache_key()}"
     if cache.is_dir():
         return cache
     log("Downloading packages...")
@@ -62,6 +63,13 @@ def fetch_dependencies(log: Callable[[str], None]) -> Path:
         (runtime / "licenses.txt").write_bytes(b"\n\n".join(path.read_bytes() for path in sorted(licenses)))
         staging.rename(cache)
     return cache
+
+
+def _compute_cache_key() -> str:
+    """Return a hash of everything that determines the downloaded files."""
+    options = repr((RUNTIME_FILE_PATTERN.pattern, PIP_PLATFORM_OPTIONS)).encode()
+    digest = hashlib.sha256(PYTHON_REQUIREMENTS.read_bytes() + NPM_MANIFEST.read_bytes() + options).hexdigest()
+    return digest[:_CACHE_KEY_LENGTH]
 
 
 def _install_npm_packages(prefix: Path, runtime: Path, library: Path) -> None:
@@ -102,9 +110,10 @@ def run_build_tool(*command: str | os.PathLike[str]) -> None:
         UserError: The program exited with an error. The message has the last line of its output.
         OSError: The program can't be started.
     """
-    name = os.fspath(command[0])
+    name, *arguments = (os.fspath(word) for word in command)
     program = shutil.which(name) or name  # Windows doesn't find npm.cmd without its extension.
-    result = subprocess.run([program, *command[1:]], capture_output=True, text=True, errors="replace", check=False)
-    if result.returncode:
-        lines = (result.stderr or result.stdout).strip().splitlines() or [f"exit code {result.returncode}"]
-        raise UserError(f"{Path(command[0]).name} failed: {lines[-1][:500]}")
+    result = subprocess.run([program, *arguments], capture_output=True, text=True, errors="replace", check=False)
+    if result.returncode != 0:
+        lines = (result.stderr or result.stdout).strip().splitlines()
+        reason = lines[-1] if lines else f"exit code {result.returncode}"
+        raise UserError(f"{Path(name).name} failed: {reason[:_MAX_ERROR_LENGTH]}")

@@ -1,7 +1,8 @@
 """Turns each figure of the manual into the markup for `figures.js`, which lets the reader step through it.
 
 In Markdown, a figure is an animated image that is directly followed by a numbered list, with one caption for each of
-its frames. The image's metadata has a saved run for each frame. Without JavaScript, the image and the list remain.
+its frames. The image's metadata has a saved run for each frame. A share string is such a run, encoded for a URL.
+Without JavaScript, the image and the list remain.
 """
 
 from __future__ import annotations
@@ -18,11 +19,13 @@ from totemviz.sim.scenario import parse_scenario
 
 FIGURE = re.compile(r"(?m)^!\[(?P<title>.*)\]\((?P<stem>.+)\.svg\)\n\n(?P<captions>1\. .*\n(?:.+\n)*)")
 _LIST_MARKER = re.compile(r"(?m)^\d+\. ")
+_PICTURE_TIME_S = 2
+_WORDS_PER_SECOND = 4
 
 
 def measure_reading_time_s(caption: str) -> float:
     """Return how long to show a step, so that the reader can finish its caption and look at its picture."""
-    return round(2 + len(caption.split()) / 4, 1)
+    return round(_PICTURE_TIME_S + len(caption.split()) / _WORDS_PER_SECOND, 1)
 
 
 def list_share_strings(image: Path) -> list[str]:
@@ -45,9 +48,11 @@ def add_figure_players(markdown: str, directory: Path, simulator_url: str) -> st
         wide = f"{figure['stem']}.svg"
         narrow = f"{figure['stem']}-narrow.svg"
         title = escape(figure["title"])
-        if not (runs := list_share_strings(directory / wide)):
-            return figure[0]
-        captions = (" ".join(caption.split()) for caption in _LIST_MARKER.split(figure["captions"])[1:])
+        runs = list_share_strings(directory / wide)
+        if not runs:  # This is an ordinary image that happens to precede a list.
+            return figure.group()
+        _, *list_items = _LIST_MARKER.split(figure["captions"])
+        captions = (" ".join(item.split()) for item in list_items)
         items = (
             f'<li data-link="{simulator_url}{SHARE_URL_FRAGMENT}{run}" '
             f'data-seconds="{measure_reading_time_s(caption)}">{MarkdownIt().renderInline(caption)}</li>'

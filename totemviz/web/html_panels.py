@@ -3,6 +3,9 @@
 Each action becomes a button with a `data-key` attribute (the Textual name of a key), a `data-command` attribute (the ID
 of a command), a `data-option` attribute (an index into a list), or a `data-node` attribute (a node in the fault menu).
 A glossary term becomes a button with a `data-definition` attribute, which works without Python.
+
+Besides the simulator, three screens can show a lesson. The dial screen varies one setting, the stall screen plays out a
+blocked disk, and the puzzle screen lets the learner tamper with packets in one level of a game.
 """
 
 from __future__ import annotations
@@ -10,7 +13,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from html import escape
 from itertools import pairwise
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, TypeVar
 
 from textual.command import CommandPalette
 from textual.containers import VerticalScroll
@@ -41,6 +44,8 @@ if TYPE_CHECKING:
     from totemviz.tui.app import TotemvizApp
     from totemviz.tui.simulator.screen import SimulatorScreen
 
+_Screen = TypeVar("_Screen")
+
 COMMANDS_SHOWN_ELSEWHERE = ("step.back", "step.next", "play", "write", "fault", "back", "lesson.next", "page.down")
 """The commands that need no button below the lesson, because the toolbar or the lesson text has one."""
 
@@ -68,9 +73,9 @@ def render_page_state(app: TotemvizApp) -> dict[str, Any]:
         "controls": [],
         "buttonLabels": {"left": "◀ Back", "right": "Step ▶", "x": "Inject fault"},
     }
-    if host := next((each for each in reversed(app.screen_stack) if isinstance(each, LessonHostScreen)), None):
+    if host := _find_screen(reversed(app.screen_stack), LessonHostScreen):
         return state | _render_dial_or_stall(host)
-    if puzzle := next((each for each in app.screen_stack if isinstance(each, PuzzleScreen)), None):
+    if puzzle := _find_screen(app.screen_stack, PuzzleScreen):
         level = puzzle.game.level
         return state | {
             "headline": f"{puzzle.text.headline} {puzzle.text.detail}",
@@ -78,10 +83,19 @@ def render_page_state(app: TotemvizApp) -> dict[str, Any]:
             "controls": _list_controls(puzzle, app.workspace.keymap),
             "lesson": _render_puzzle(puzzle, app.workspace.keymap),
         }
-    start = next((each for each in app.screen_stack if isinstance(each, StartScreen)), None)
-    if start is not None and (screen is start or screen.is_modal):
+    start = _find_screen(app.screen_stack, StartScreen)
+    if start is not None and _is_visible(start, app):
         return state | {"headline": "", "lessonInfo": {}, "lesson": _render_start_menu(start)}
     return state | _render_simulator(app)
+
+
+def _find_screen(screens: Iterable[Screen[Any]], screen_type: type[_Screen]) -> _Screen | None:
+    return next((screen for screen in screens if isinstance(screen, screen_type)), None)
+
+
+def _is_visible(screen: Screen[Any], app: TotemvizApp) -> bool:
+    """Return whether a screen is on top, or a dialog is, which leaves the screen visible behind it."""
+    return app.screen is screen or app.screen.is_modal
 
 
 def _render_dial_or_stall(host: LessonHostScreen[Any]) -> dict[str, Any]:
@@ -109,8 +123,7 @@ def _render_dial_or_stall(host: LessonHostScreen[Any]) -> dict[str, Any]:
 
 def _render_simulator(app: TotemvizApp) -> dict[str, Any]:
     run = app.workspace.lesson
-    is_simulator_visible = app.screen is app.simulator or app.screen.is_modal
-    is_lesson_visible = run is not None and is_simulator_visible
+    is_lesson_visible = run is not None and _is_visible(app.simulator, app)
     return {
         "headline": "" if app.workspace.playback.is_moving else app.simulator.narration.text,
         "lessonInfo": {"name": run.lesson.name, "summary": run.lesson.summary} if run is not None else {},
@@ -268,7 +281,7 @@ def _render_markdown(text: str, keymap: Keymap | None = None) -> str:
             definition = f'data-definition="{escape(GLOSSARY[term])}"'
             buttons[start] = f'<button class="term" popovertarget="definition" {definition}>{escape(words)}</button>'
         elif keymap and style == CODE_STYLE and (command := commands.get(words)):
-            label = words.rpartition(" ▸ ")[2]  # The button runs the command without the command palette.
+            _, _, label = words.rpartition(" ▸ ")  # The button runs the command without the command palette.
             buttons[start] = _render_command(keymap, command.id, label)
     return _render_text(content, buttons)
 
@@ -283,12 +296,13 @@ def _render_text(content: object, replacements: Mapping[int, str] | None = None)
     position = 0
     tones = {start: tone for start, _, tone in list_colored_spans(content)}
     for start, end, style in content.spans:
-        if start >= position:
-            tag = "small" if "dim" in str(style) else "b"
-            html += escape(content.plain[position:start])
-            span = (replacements or {}).get(start) or f"<{tag}>{escape(content.plain[start:end])}</{tag}>"
-            html += f'<span class="tone-{tones[start]}">{span}</span>' if start in tones else span
-            position = end
+        if start < position:  # This span overlaps the previous one.
+            continue
+        tag = "small" if "dim" in str(style) else "b"
+        html += escape(content.plain[position:start])
+        span = (replacements or {}).get(start) or f"<{tag}>{escape(content.plain[start:end])}</{tag}>"
+        html += f'<span class="tone-{tones[start]}">{span}</span>' if start in tones else span
+        position = end
     return html + escape(content.plain[position:])
 
 

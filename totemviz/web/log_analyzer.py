@@ -1,4 +1,7 @@
-"""The Python side of the log analyzer, which renders a report as HTML and as a forum post."""
+"""The Python side of the website's log analyzer, which renders a report as HTML and as a forum post.
+
+The input is a log or a corosync.conf. The report on a log comes with a chart, which is a picture of its timeline.
+"""
 
 from __future__ import annotations
 
@@ -88,11 +91,12 @@ def _analyze(inputs: Inputs, theme: Theme) -> dict[str, Any]:
 
 def _render_forum_post(report: Report, chart: TimelinePicture | None) -> tuple[str, str]:
     """Return the report as Markdown and as HTML, with a link to the analyzer that includes the chart, if any."""
-    url = os.environ.get("TOTEMVIZ_PAGE", "") + ANALYZER_PAGE
+    site_url = os.environ.get("TOTEMVIZ_PAGE", "")
+    url = site_url + ANALYZER_PAGE
     label = "Analyzed with totemviz"
     if chart is not None:
         content = msgspec.json.encode((report.headline, chart))
-        url += CHART_FRAGMENT + base64.urlsafe_b64encode(zlib.compress(content, 9)).decode()
+        url += CHART_FRAGMENT + base64.urlsafe_b64encode(zlib.compress(content, zlib.Z_BEST_COMPRESSION)).decode()
         label = "View the timeline of this outage"
     markdown = "\n".join(render_markdown(report))
     html = "".join(_render_report(report, short=True))
@@ -110,7 +114,8 @@ def _render_report(report: Report, *, short: bool = False) -> Iterator[str]:
             yield f"<h3>{escape(section.title)}</h3>"
         yield "<ul>"
         for item in section.items:
-            timestamp = f"<time>{escape(item.prefix)}</time> " if item.prefix.strip("-") else ""
+            is_plain_bullet = not item.prefix.strip("-")
+            timestamp = "" if is_plain_bullet else f"<time>{escape(item.prefix)}</time> "
             yield f"<li>{timestamp}{_render_inline(item.text)}{_render_preformatted(item.lines)}</li>"
         yield f"</ul>{_render_preformatted(section.table)}"
 

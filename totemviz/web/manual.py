@@ -1,4 +1,4 @@
-"""Builds the manual with Zensical.
+"""Builds the manual with Zensical, a static site generator.
 
 The pages in `assets/docs` are written to be read on GitHub. Before the build, their links to lesson files are changed
 to open the lesson in the browser, and each picture that has a narrow variant uses that variant on a phone. A
@@ -26,9 +26,10 @@ from totemviz.web.pages import TEMPLATES, Addresses, render_shared_css
 
 NARROW_SUFFIX = "-narrow.svg"
 _LESSON_LINK = re.compile(r"\]\((?:\.\./)+lessons/([\w-]+)\.toml\)")
+# A dial is an experiment that shows the effect of one setting.
 _DIAL_LINK = re.compile(r"\]\((?:\.\./)+lessons/dials/([\w-]+)\.toml\)")
 _SIMULATOR_LINK = re.compile(r"\]\((#(?:lesson|dial|run)=)")
-_WEBSITE_ONLY = re.compile(r"<!-- website: (.*?) -->", re.DOTALL)
+_WEBSITE_ONLY = re.compile(r"<!-- website: (?P<text>.*?) -->", re.DOTALL)
 _PICTURE = re.compile(r"(?m)^!\[([^\]]*)\]\(([^)]+)\.svg\)$")
 
 
@@ -50,14 +51,8 @@ def build_manual(directory: Path, addresses: Addresses) -> list[str]:
     assets = find_lessons_dir().with_name("assets")
     with TemporaryDirectory(prefix="totemviz-") as temporary:
         project = Path(temporary)
-        shutil.copytree(assets / "docs", project / "docs")
+        _write_pages(project / "docs", assets / "docs")
         _configure_theme(project, assets / "zensical.toml", addresses)
-        shutil.copytree(find_lessons_dir() / "assignments", project / "docs/assignments")
-        paper = paper_differences.render_markdown(paper_differences.render_quirk_demo_links)
-        (project / "docs/accuracy/totem-paper.md").write_text(paper, encoding="utf-8")
-        for page in (project / "docs").rglob("*.md"):
-            depth = len(page.relative_to(project / "docs").parts)
-            page.write_text(_adapt_page(page, "../" * depth), encoding="utf-8")
         run_build_tool(
             sys.executable, "-m", "zensical", "build", "--strict", "--config-file", project / "zensical.toml"
         )
@@ -66,6 +61,17 @@ def build_manual(directory: Path, addresses: Addresses) -> list[str]:
         shutil.copytree(project / "site", directory, dirs_exist_ok=True)
         pages = (page.relative_to(project / "site") for page in (project / "site").rglob("*.html"))
         return sorted(f"{directory.name}/{page.as_posix()}" for page in pages)
+
+
+def _write_pages(docs: Path, originals: Path) -> None:
+    """Fill `docs` with the manual, the assignments, and the page about the Totem paper, adapted for the website."""
+    shutil.copytree(originals, docs)
+    shutil.copytree(find_lessons_dir() / "assignments", docs / "assignments")
+    paper = paper_differences.render_markdown(paper_differences.render_quirk_demo_links)
+    (docs / "accuracy/totem-paper.md").write_text(paper, encoding="utf-8")
+    for page in docs.rglob("*.md"):
+        depth = len(page.relative_to(docs).parts)
+        page.write_text(_adapt_page(page, site_root="../" * depth), encoding="utf-8")
 
 
 def _configure_theme(project: Path, config_file: Path, addresses: Addresses) -> None:
@@ -87,16 +93,19 @@ def _adapt_page(page: Path, site_root: str) -> str:
     def add_narrow_variant(picture: re.Match[str]) -> str:
         description, stem = picture.groups()
         if not (page.parent / f"{stem}{NARROW_SUFFIX}").exists():
-            return picture[0]
+            return picture.group()
         return (
             f'<p><picture><source media="(max-width: 600px)" srcset="{stem}{NARROW_SUFFIX}">'
             f'<img src="{stem}.svg" alt="{escape(description)}" loading="lazy"></picture></p>'
         )
 
+    def reveal_comment(comment: re.Match[str]) -> str:
+        return comment["text"].replace("](/", f"]({site_root}")
+
     text = _LESSON_LINK.sub(r"](#lesson=\1)", page.read_text(encoding="utf-8"))
     text = _DIAL_LINK.sub(r"](#dial=\1)", text)
     text = text.replace("](../../../lessons/assignments/", "](../assignments/")
-    text = _WEBSITE_ONLY.sub(lambda comment: comment[1].replace("](/", f"]({site_root}"), text)
+    text = _WEBSITE_ONLY.sub(reveal_comment, text)
     text = _SIMULATOR_LINK.sub(rf"]({site_root}index.html\1", text)
     text = add_figure_players(text, page.parent, f"{site_root}index.html")
     return _PICTURE.sub(add_narrow_variant, text)

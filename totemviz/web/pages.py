@@ -22,7 +22,7 @@ from totemviz.views.drawing.theme import DARK, LIGHT, Theme
 TEMPLATES = Path(__file__).parent / "templates"
 
 OVERVIEW_PICTURES = ("overview.svg", "overview-narrow.svg")
-"""The recording of the program on the home page, for wide and for narrow screens."""
+"""The animated screenshot on the home page, for wide and for narrow screens."""
 
 _ENVIRONMENT = Environment(
     loader=FileSystemLoader(TEMPLATES), autoescape=True, undefined=StrictUndefined, trim_blocks=True, lstrip_blocks=True
@@ -80,7 +80,7 @@ def render_pages(
         "lessons": load_all_lessons(),
         "first_lesson": COURSE_ORDER[0],
         "levels": load_all_levels(),
-        "pictures": {name: ET.fromstring(_read_picture(name)).attrib for name in OVERVIEW_PICTURES},
+        "pictures": {name: _read_svg_attributes(name) for name in OVERVIEW_PICTURES},
     }
     names = ["index.html", "analyze.html", "404.html"]
     if addresses.site_url:
@@ -90,10 +90,10 @@ def render_pages(
 
 def render_shared_css() -> str:
     """Return the style sheet that the pages and the manual have in common, with the colors of the program's themes."""
-    return _ENVIRONMENT.get_template("shared.css").render(light=_get_css_colors(LIGHT), dark=_get_css_colors(DARK))
+    return _ENVIRONMENT.get_template("shared.css").render(light=_map_css_colors(LIGHT), dark=_map_css_colors(DARK))
 
 
-def _get_css_colors(theme: Theme) -> dict[str, str]:
+def _map_css_colors(theme: Theme) -> dict[str, str]:
     return {
         "background": theme.colors["background"],
         "surface": theme.colors["surface"],
@@ -111,8 +111,13 @@ def _get_css_colors(theme: Theme) -> dict[str, str]:
 def read_page_assets() -> dict[str, bytes]:
     """Return the files that the pages need besides those in `site/`, by name."""
     logs = sorted(find_recording("hung-disk").directory.glob("*.log"))
-    assets = {"shared.css": render_shared_css().encode(), "example.log": b"".join(map(Path.read_bytes, logs))}
+    example_log = b"".join(log.read_bytes() for log in logs)
+    assets = {"shared.css": render_shared_css().encode(), "example.log": example_log}
     return assets | {name: _read_picture(name) for name in OVERVIEW_PICTURES}
+
+
+def _read_svg_attributes(name: str) -> dict[str, str]:
+    return ET.fromstring(_read_picture(name)).attrib
 
 
 def _read_picture(name: str) -> bytes:

@@ -14,6 +14,8 @@ from totemviz.session.serialize import SHARE_URL_FRAGMENT, encode_share_string
 from totemviz.sim.scenario import Scenario, build_cluster_conf, switch_off
 from totemviz.sim.scenario_docs import extract_field_docs
 
+_LINE_WIDTH = 118
+
 
 def render_markdown(render_instructions: Callable[[str, Scenario], str]) -> str:
     """Return the Markdown page that lists the differences (quirks) between corosync and the Totem paper.
@@ -25,11 +27,12 @@ def render_markdown(render_instructions: Callable[[str, Scenario], str]) -> str:
     quirk_docs = dict(extract_field_docs(Quirks))
     sections = []
     for name, scenario in load_quirk_scenarios().items():
+        # A description has two paragraphs: what the paper says, and what the simulation shows.
         paper, simulation = scenario.description.strip().split("\n\n")
         texts = {"Paper": paper, "corosync": quirk_docs[name], "Simulation": simulation}
         paragraphs = [f"## {scenario.title}"]
         for label, text in texts.items():
-            wrapped = fill(" ".join(text.split()), width=118)
+            wrapped = fill(" ".join(text.split()), width=_LINE_WIDTH)
             paragraphs.append(f"**{label}.** {wrapped}")
         paragraphs.append(render_instructions(name, scenario))
         sections.append("\n\n".join(paragraphs) + "\n")

@@ -19,6 +19,9 @@ COMPRESSIBLE_SUFFIXES = {".css", ".html", ".js", ".json", ".svg", ".txt", ".wasm
 
 GZIP_LEVEL = 6
 
+_GZIP_ACCEPTED = re.compile(r"gzip(;q=(1|0\.0*[1-9]).*)?")
+"""Matches gzip in an Accept-Encoding header, unless its weight `q` is zero, which means that it is refused."""
+
 
 def create_server(directory: Path, port: int = 0, root: str = "/") -> ThreadingHTTPServer:
     """Return a server for the directory that listens on 127.0.0.1. Port 0 selects a free port.
@@ -56,7 +59,8 @@ class _SiteHandler(SimpleHTTPRequestHandler):
         return super().translate_path("/" + path.removeprefix(self._root))
 
     def send_error(self, code: int, message: str | None = None, explain: str | None = None) -> None:
-        if code == HTTPStatus.NOT_FOUND and (page := Path(self.directory, "404.html")).is_file():
+        page = Path(self.directory, "404.html")
+        if code == HTTPStatus.NOT_FOUND and page.is_file():  # The base class uses the page as a % format string.
             self.error_message_format = page.read_text(encoding="utf-8").replace("%", "%%")
         super().send_error(code, message, explain)
 
@@ -64,7 +68,8 @@ class _SiteHandler(SimpleHTTPRequestHandler):
         """Send the response headers, and return the response body."""
         translated = self.translate_path(self.path)
         path = Path(translated, "index.html") if translated.endswith("/") else Path(translated)
-        if not (self._accepts_gzip() and path.suffix in COMPRESSIBLE_SUFFIXES and path.is_file()):
+        is_compressible = path.suffix in COMPRESSIBLE_SUFFIXES and path.is_file()
+        if not (is_compressible and self._accepts_gzip()):
             return super().send_head()
         modified_ns = path.stat().st_mtime_ns
         etag = f'"{modified_ns:x}-gzip"'
@@ -84,7 +89,7 @@ class _SiteHandler(SimpleHTTPRequestHandler):
 
     def _accepts_gzip(self) -> bool:
         encodings = self.headers.get("Accept-Encoding", "").replace(" ", "").split(",")
-        return any(re.fullmatch(r"gzip(;q=(1|0\.0*[1-9]).*)?", encoding) for encoding in encodings)
+        return any(_GZIP_ACCEPTED.fullmatch(encoding) for encoding in encodings)
 
     def log_message(self, *_: object) -> None:
         """Don't log requests."""

@@ -1,10 +1,17 @@
-"""Draws the program in advance: the image for link previews, and what a lesson shows while Python is loading."""
+"""Renders two kinds of screenshot when the website is built.
+
+A lesson preview is the first screen of a lesson, which the browser shows while Python is still loading. The link
+preview is the image that chat programs and forums show beside a link to the site.
+"""
 
 from __future__ import annotations
 
 import json
 from pathlib import Path
 from tempfile import TemporaryDirectory
+from typing import Any
+
+from textual.screen import Screen
 
 from totemviz.lessons.challenges import CHALLENGE_PREFIX
 from totemviz.lessons.tracks import COURSE_ORDER, PUZZLE_TRACK
@@ -35,6 +42,9 @@ VIEW_SIZES = {"wide": (100, 32), "narrow": (54, 22)}
 LINK_PREVIEW_SIZE = (99, 26)
 """The columns and rows that have the aspect ratio of a link preview, which is 1200 × 630 pixels."""
 
+_BROWSER_SETTINGS = Settings(page="./")
+"""With a page URL, the app behaves as in a browser, so no progress dialog covers a challenge while it opens."""
+
 
 async def record_lesson_previews() -> dict[str, bytes]:
     """Open each lesson that the home page links to, and return a JSON file with its first screen, by file name.
@@ -43,23 +53,27 @@ async def record_lesson_previews() -> dict[str, bytes]:
     view for each key of `VIEW_SIZES` and for "dark" and "light", as in `pictures["wide"]["dark"]`.
     """
     files = {}
-    settings = Settings(page="./")  # As in the browser, no progress dialog then appears while a challenge opens.
-    async with record_app(None, VIEW_SIZES["wide"], settings) as recorder:
+    async with record_app(None, VIEW_SIZES["wide"], _BROWSER_SETTINGS) as recorder:
         app = recorder.app
         app.add_class(HTML_LESSON_CLASS)
         for name in (*COURSE_ORDER, f"{CHALLENGE_PREFIX}1", *PUZZLE_TRACK.lessons):
             app.call_later(app.action_open_lesson, name)
             await wait_until_settled(app)
             state = render_page_state(app)
-            view = max(app.screen.query(CanvasWidget), key=lambda widget: widget.region.area)
+            view = _find_main_view(app.screen)
             pictures = {kind: _render_in_both_themes(_draw_view(view, *size)) for kind, size in VIEW_SIZES.items()}
             preview = {"lesson": state["lesson"], "headline": state["headline"], "pictures": pictures}
             files[f"{PREVIEW_PREFIX}{name}.json"] = json.dumps(preview).encode()
     return files
 
 
+def _find_main_view(screen: Screen[Any]) -> CanvasWidget:
+    """Return the largest drawing on a screen."""
+    return max(screen.query(CanvasWidget), key=lambda widget: widget.region.area)
+
+
 def _draw_view(view: CanvasWidget, columns: int, max_rows: int) -> Canvas:
-    if view.render_context is None:  # A live step has no session.
+    if view.render_context is None:  # Some lessons show a picture of their own instead of a simulator session.
         return view.create_canvas(columns, max_rows)
     rows = max_rows
     if isinstance(view, ClusterView) and view.scene:
@@ -80,7 +94,9 @@ async def write_link_preview(path: Path, dependencies: Path) -> None:
     Raises:
         UserError: The conversion to PNG failed.
     """
-    scenario = Scenario(ha=HaSpec((1, 2, 3)), interventions=(CutLinks(at=Duration(10 * SECOND), nodes=(3,)),))
+    all_nodes = 1, 2, 3
+    isolate_third_node = CutLinks(at=Duration(10 * SECOND), nodes=(3,))
+    scenario = Scenario(ha=HaSpec(all_nodes), interventions=(isolate_third_node,))
     simulation = Simulation(scenario, build_cluster_conf(scenario))
     simulation.advance(35 * SECOND)
     async with record_app(simulation, LINK_PREVIEW_SIZE) as recorder:

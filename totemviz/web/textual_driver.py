@@ -105,7 +105,7 @@ class BrowserDriver(Driver):
 
     def write(self, data: str) -> None:
         self._polls_since_frame = 0
-        print(end=data, flush=True, file=sys.__stdout__)
+        print(data, end="", flush=True, file=sys.__stdout__)
 
     def start_application_mode(self) -> None:
         BrowserDriver.active = self
@@ -142,7 +142,8 @@ class BrowserDriver(Driver):
         asyncio.get_running_loop().call_later(POLL_INTERVAL_S, self._poll_page_state)
         self._polls_since_frame += 1
         is_idle = self._polls_since_frame > POLLS_AFTER_FRAME
-        if is_idle and self._polls_since_frame % IDLE_POLL_FACTOR != 0:
+        is_idle_poll_due = self._polls_since_frame % IDLE_POLL_FACTOR == 0
+        if is_idle and not is_idle_poll_due:
             return
         with suppress(NoMatches):  # A dialog or panel is still being composed.
             state = render_page_state(cast("TotemvizApp", self.app))
@@ -227,4 +228,9 @@ def disable_threads() -> None:
 
     Daemon threads don't run at all, because totemviz uses them only to prefetch data.
     """
-    Thread.start = lambda thread: None if thread.daemon else thread.run()  # type: ignore[assignment, method-assign]
+
+    def run_now(thread: Thread) -> None:
+        if not thread.daemon:
+            thread.run()
+
+    Thread.start = run_now  # type: ignore[assignment, method-assign]

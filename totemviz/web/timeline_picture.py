@@ -23,7 +23,8 @@ PICTURE_COLUMNS = 100
 MAX_PICTURE_ROWS = 400
 
 _Color: TypeAlias = Annotated[str, msgspec.Meta(pattern="^#[0-9a-f]{6}$")]
-_Row: TypeAlias = Annotated[list[tuple[str, Annotated[int, msgspec.Meta(ge=0)]]], msgspec.Meta(min_length=1)]
+_StyleIndex: TypeAlias = Annotated[int, msgspec.Meta(ge=0)]
+_Row: TypeAlias = Annotated[list[tuple[str, _StyleIndex]], msgspec.Meta(min_length=1)]
 
 
 class TimelinePicture(NamedTuple):
@@ -43,12 +44,14 @@ class TimelinePicture(NamedTuple):
 def draw_incident_picture(recording: MergedRecording, theme: Theme) -> TimelinePicture | None:
     """Draw the Timeline view of a recording's worst incident, or return None if it shows no sequence of events."""
     incidents = RecordedIncidents(recording)
-    if not incidents.ranked or not incidents.end_ns:
+    has_duration = incidents.end_ns != 0
+    if not (incidents.ranked and has_duration):
         return None
-    scene = build_incident_scene(recording.timeline, incidents.ranked[0].start_ns)
-    canvas = draw_timeline(scene, PICTURE_COLUMNS, None).canvas
+    worst = incidents.ranked[0]
+    scene = build_incident_scene(recording.timeline, worst.start_ns)
+    canvas = draw_timeline(scene, PICTURE_COLUMNS, height=None).canvas
     palette = create_palette(theme)
-    styles: dict[tuple[str, str, bool], int] = {}
+    styles: dict[tuple[str, str, bool], int] = {}  # The index of each distinct style, in order of first use.
     rows = []
     for y in range(min(canvas.height, MAX_PICTURE_ROWS)):
         row = []

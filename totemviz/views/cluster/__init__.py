@@ -1,10 +1,13 @@
-"""The Cluster view, which shows the nodes on a ring (to follow the token) or in a rack (to follow writes and faults).
+"""The Cluster view, which shows the nodes in one of two pictures.
 
-A picture is made in three steps:
+The round ring has the nodes on a circle, to follow the token. The rack has one row per node, with a box for each part
+of the node, to follow writes and faults.
+
+A layer is a part of the picture that can be shown or hidden, such as the disks. A picture is made in three steps:
 
 1. The table in `totemviz.model.steps.layers` defines which layers each picture has.
 2. `scene_builder` reads the cluster state and returns an immutable `ClusterScene`, with the help of the `*_labels`
-   modules. All text about a fault comes from the open spans, through `status_labels`.
+   modules. All text about a fault comes from `status_labels`.
 3. `scene_renderer` draws the scene on a `Canvas`, as a `round_ring` or as a `rack`. Their layouts depend on the
    layers and the size of the screen, but not on time, so the nodes stay in place.
 

@@ -1,4 +1,4 @@
-"""The geometry of the round ring, whose curves are drawn with Braille dots.
+"""The geometry of the picture that has the nodes on a circle. Its curves are drawn with Braille dots.
 
 Coordinates are in cells and can be fractions. The middle of the top left cell is (0.5, 0.5).
 """
@@ -18,6 +18,8 @@ CELL_ASPECT = 2
 _BRAILLE_BLANK = 0x2800
 _BRAILLE_BITS = ((0x01, 0x02, 0x04, 0x40), (0x08, 0x10, 0x20, 0x80))
 """The bit of each dot in a cell, by column and then by row."""
+_DOT_COLUMNS = 2
+_DOT_ROWS = 4
 _SAMPLES_PER_CURVE = 240
 _LONE_RING_SCALE = 0.3
 """The size of a single node's loop, relative to the circle."""
@@ -44,6 +46,7 @@ class Point(NamedTuple):
 
 Curve: TypeAlias = tuple[Point, ...]
 _SHARES = tuple(index / _SAMPLES_PER_CURVE for index in range(_SAMPLES_PER_CURVE + 1))
+"""The fractions of a curve, from 0 to 1, at which its points are computed."""
 
 
 class Circle(NamedTuple):
@@ -56,7 +59,7 @@ class Circle(NamedTuple):
 
     def locate(self, place: float) -> Point:
         """Return the position of a place. A fraction lies between two places."""
-        angle = math.tau * (place - 0.5) / self.place_count
+        angle = math.tau * (place - 0.5) / self.place_count  # The top of the circle is between places 0 and 1.
         x = self.center.x + self.radius_x * math.sin(angle)
         y = self.center.y - self.radius_y * math.cos(angle)
         return Point(round(x, 6), round(y, 6))  # The last digits differ between C libraries.
@@ -80,14 +83,16 @@ def trace_hop(circle: Circle, source: int, target: int) -> Curve:
     distance = (target - source) % circle.place_count
     if distance == 1 or circle.place_count == 1:
         return tuple(circle.locate(source + share) for share in _SHARES)
-    if distance == 0:
+    if source == target:  # A node that is alone gets a small loop.
         lap = (circle.locate(source + circle.place_count * share) for share in _SHARES)
         return tuple(start.move_toward(point, _LONE_RING_SCALE) for point in lap)
-    if 2 * distance <= circle.place_count:
+    is_at_most_half_a_lap = 2 * distance <= circle.place_count
+    if is_at_most_half_a_lap:
         return trace_line(start, end)
-    # If only one node is left out, the loop can bulge toward it without crossing another loop.
-    bulge = _BULGE if distance == 2 else 0
-    return _trace_bend(start, circle.center.move_toward(circle.locate(source + 1), bulge), end)
+    skips_one_node = distance == 2  # The loop can then bulge toward that node without crossing another loop.
+    bulge = _BULGE if skips_one_node else 0
+    control = circle.center.move_toward(circle.locate(source + 1), bulge)
+    return _trace_bend(start, control, end)
 
 
 @lru_cache(maxsize=128)
@@ -111,7 +116,8 @@ def _trace_bend(start: Point, control: Point, end: Point) -> Curve:
 @lru_cache(maxsize=256)
 def clip(curve: Curve, *boxes: Region) -> Curve:
     """Return the part of a curve that is outside the boxes, or the whole curve if it is completely covered."""
-    return tuple(point for point in curve if not any(box.contains(*point.cell) for box in boxes)) or curve
+    visible = tuple(point for point in curve if not any(box.contains(*point.cell) for box in boxes))
+    return visible or curve
 
 
 def find_point(curve: Curve, share: float) -> Point:
@@ -133,7 +139,7 @@ def plot(curve: Curve) -> dict[Offset, str]:
     """Return the Braille character for each cell that a curve crosses, in the order of the curve."""
     bits: dict[Offset, int] = defaultdict(int)
     for point in curve:
-        column = int(point.x * 2) % 2
-        row = int(point.y * 4) % 4
+        column = int(point.x * _DOT_COLUMNS) % _DOT_COLUMNS
+        row = int(point.y * _DOT_ROWS) % _DOT_ROWS
         bits[point.cell] |= _BRAILLE_BITS[column][row]
     return {cell: chr(_BRAILLE_BLANK + dots) for cell, dots in bits.items()}

@@ -1,9 +1,14 @@
-"""The labels of corosync on each node, of the token, and of the ring."""
+"""The labels of corosync on each node, of the token, and of the ring.
+
+A label is a short text with several wordings, from the longest to the shortest. A layer is a part of the picture that
+can be shown or hidden. A visit is the time for which a node has the token, and it has the four `STAGES`.
+"""
 
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator
 
+from totemviz.events.events import UNKNOWN
 from totemviz.events.status import Part, State
 from totemviz.formatting import format_count, format_countdown, pluralize
 from totemviz.model.narration.formatting import format_seqs, get_window_size, shorten_seq
@@ -77,7 +82,8 @@ class CorosyncLabels:
         queue = self._label_queue()
         if problem := self._statuses.label(Part.COROSYNC):
             return LayerLabels(problem, NO_LABEL, queue)
-        timer = NO_LABEL if self.timeout.tone is Tone.FAINT else self.timeout
+        is_timeout_routine = self.timeout.tone is Tone.FAINT
+        timer = NO_LABEL if is_timeout_routine else self.timeout
         if self._node.state in FORMING_STATES:
             activity = self._statuses.label_wait_for_peers() or self._label_forming(timer)
             return LayerLabels(self._label_phase(), activity, queue)
@@ -97,7 +103,9 @@ class CorosyncLabels:
 
     def _label_timeout(self) -> Label:
         timer = find_timeout(self._node, self._state)
-        if timer is None or timer.deadline_ns + MAX_LATENESS_NS < self._now_ns or self._statuses.find(Part.COROSYNC):
+        if timer is None or timer.deadline_ns + MAX_LATENESS_NS < self._now_ns:
+            return NO_LABEL
+        if self._statuses.find(Part.COROSYNC):  # The problem with corosync is shown instead.
             return NO_LABEL
         left_ns = max(0, timer.deadline_ns - self._now_ns)
         if self._node.state == GATHER:
@@ -137,7 +145,8 @@ class CorosyncLabels:
             return LayerLabels(status, self._label_hold(), queue)
         results = label_stages(self._state, self._visit, self._layers)[self.stage_number - 1]
         activity = join_labels([label for label in results if label.kind != "raises_seq"])  # The token shows its seq.
-        if Layer.STAGES not in self._layers and activity.tone in (Tone.TEXT, Tone.DIM):
+        is_routine = activity.tone in (Tone.TEXT, Tone.DIM)
+        if is_routine and Layer.STAGES not in self._layers:
             activity = NO_LABEL if self._visit.multicast else create_label("can_send", Tone.TOKEN, "can send")
         return LayerLabels(status._replace(kind="has_token", solid=True), activity, queue)
 
@@ -157,14 +166,16 @@ class CorosyncLabels:
                 return NO_LABEL
             seqs = format_seqs(resent, shorten_seq)
             return create_label("recovers", tone, f"resends old message {seqs}", f"resends {seqs}")
-        if timer and node.unanswered and self._now_ns > node.state_since_ns:
+        is_waiting_for_joins = node.unanswered and self._now_ns > node.state_since_ns
+        if timer and is_waiting_for_joins:
             return timer
         return create_label("sends_joins", tone, "sends join messages", "sends joins", term="join message")
 
     def _label_hold(self) -> Label:
         if self._node.queue > 0:
             return TURN_IS_OVER
-        if Layer.STAGES not in self._layers or any(node.queue > 0 for node in self._state.nodes.values()):
+        is_cluster_idle = not any(node.queue > 0 for node in self._state.nodes.values())
+        if Layer.STAGES not in self._layers or not is_cluster_idle:
             return NO_LABEL
         return create_label("idle", Tone.DIM, "holds it while idle", "idle")
 
@@ -193,14 +204,23 @@ class CorosyncLabels:
         return create_label("send_queue", Tone.DATA, *wordings, term="send queue")
 
 
+def has_passed_token(state: ClusterState, nodeid: int) -> bool:
+    """Return whether the latest token visit was at this node, and has ended with the node passing the token on."""
+    visit = state.visit
+    if visit is None or visit.node != nodeid:
+        return False
+    return visit.passed is not None and not visit.passed.held
+
+
 def measure_token_delay_ns(state: ClusterState, position: TokenPosition, now_ns: int) -> int:
     """Return how long a token has been in flight, or 0 if that is unknown or less than `MIN_DELAY_NS`."""
     if position.status != "flying":
         return 0
     route = "orf_token", position.node, position.target
-    copies = (each for each in state.packets_in_flight.values() if (each.kind, each.source, each.target) == route)
+    packets = state.packets_in_flight.values()
+    copies = (packet for packet in packets if (packet.kind, packet.source, packet.target) == route)
     passed_ns = state.nodes[position.node].last_token_ns  # An older copy belongs to an earlier lap.
-    flight_ns = max((now_ns - each.since_ns for each in copies if each.since_ns >= passed_ns), default=0)
+    flight_ns = max((now_ns - copy.since_ns for copy in copies if copy.since_ns >= passed_ns), default=0)
     return flight_ns if flight_ns >= MIN_DELAY_NS else 0
 
 
@@ -232,7 +252,7 @@ def label_ring(state: ClusterState, ring: RingGroup, layers: Collection[Layer], 
         return
     is_split = len(ring.nodeids) < len(state.nodes)
     witness = state.nodes[ring.witness]
-    lacks_votes = witness.quorate is False or 0 <= witness.votes < witness.expected_votes
+    lacks_votes = witness.quorate is False or UNKNOWN < witness.votes < witness.expected_votes
     wants_votes = is_split or lacks_votes or Layer.QUORUM in layers
     votes = _label_votes(state, ring) if wants_votes and not is_stalled else NO_LABEL
     if votes:
@@ -267,7 +287,7 @@ def _label_window(state: ClusterState, sent_count: int) -> Label:
 
 def label_vote_counts(node: NodeSnapshot) -> Iterator[Label]:
     """Yield labels for the number of votes that a node's membership has and the number that it needs, if known."""
-    if node.votes < 0:
+    if node.votes == UNKNOWN:
         return
     total = format_count(max(node.votes, node.expected_votes), "vote")
     yield create_label("vote_count", Tone.TEXT, f"{node.votes} of {total}", f"{node.votes}/{total}", term="votes")
@@ -281,24 +301,26 @@ def shorten_quorum(state: ClusterState, votes: Label, width: int) -> Label:
     """Return a ring's quorum without its count. It keeps its dots only if those of every ring fit in `width` cells."""
     dot_count = max(node.expected_votes for node in state.nodes.values())
     has_room = dot_count + len(f" {NO_QUORUM}") <= width
-    if has_room and len(votes.wordings) > 1:  # The last two wordings differ only in the dots.
-        return votes._replace(wordings=(votes.wordings[-2],))
+    if has_room and len(votes.wordings) > 1:
+        *_, with_dots, _ = votes.wordings  # See `_label_votes`.
+        return votes._replace(wordings=(with_dots,))
     return votes.shorten()
 
 
 def _label_votes(state: ClusterState, ring: RingGroup) -> Label:
     """Return the votes of a ring, or `NO_LABEL` if they are unknown, or if its members haven't all counted them."""
     members = [state.nodes[nodeid] for nodeid in ring.nodeids]
-    known = [node for node in members if node.quorate is not None]
-    if len({node.quorate for node in known}) != 1 or any(node.state == DaemonState.DOWN for node in members):
+    reporting = [node for node in members if node.quorate is not None]
+    do_members_agree = len({node.quorate for node in reporting}) == 1
+    if not do_members_agree or any(node.state == DaemonState.DOWN for node in members):
         return NO_LABEL
-    node = known[0]
+    node = reporting[0]
     word = "quorate" if node.quorate else NO_QUORUM
     tone = Tone.SUCCESS if node.quorate else Tone.PROBLEM
-    if node.votes < 0:
+    if node.votes == UNKNOWN:
         span = state.spans.get_current(node.info.nodeid, Part.QUORUM)
         return create_label("votes", tone, f"≈ {word}" if span and span.is_inferred else word, term="quorum")
-    if node.quorum_ring_id != node.ring_id:
+    if node.quorum_ring_id != node.ring_id:  # The votes were counted for an earlier membership.
         return NO_LABEL
     expected = max(node.votes, node.expected_votes)
     dots = f"{'●' * node.votes}{'○' * (expected - node.votes)} " if expected <= MAX_VOTE_DOTS else ""

@@ -1,4 +1,8 @@
-"""The labels of a node's role, its guests, its watchdog, and its HA lock."""
+"""The labels of a node's HA role, its guests, its watchdog, and its HA lock.
+
+A label has several wordings, from the longest to the shortest. A span is a period in which one part of a node, or one
+guest, is in one state. The parameter `problems` has the spans that are worth showing, worst first.
+"""
 
 from __future__ import annotations
 
@@ -24,7 +28,8 @@ _MAX_LISTED_GUESTS = 2
 def label_master(state: ClusterState, node: NodeSnapshot) -> Label:
     """Return a label if a node is the HA master. A former master might not have noticed its successor yet."""
     masters = (peer for peer in state.nodes.values() if peer.crm_state == "master")
-    if node is not max(masters, key=lambda peer: peer.crm_since_ns, default=None):
+    latest_master = max(masters, key=lambda peer: peer.crm_since_ns, default=None)
+    if node is not latest_master:
         return NO_LABEL
     return create_label("ha_master", Tone.FAINT, "HA master", term="HA master")
 
@@ -34,9 +39,11 @@ def label_guest_problem(state: ClusterState, nodeid: int, problems: Sequence[Spa
     spans = _list_guest_problems(nodeid, problems)
     if not spans:
         return NO_LABEL
-    status = label_span(state, spans[0], now_ns)
-    names = _list_names([span.status.name for span in spans if span.state is spans[0].state])
-    return status._replace(wordings=tuple(map(" ".join, product(names, status.wordings))))
+    worst = spans[0]
+    status = label_span(state, worst, now_ns)
+    names = _list_names([span.status.name for span in spans if span.state is worst.state])
+    wordings = (f"{name} {wording}" for name, wording in product(names, status.wordings))
+    return status._replace(wordings=tuple(wordings))
 
 
 def label_guests(state: ClusterState, nodeid: int, problems: Sequence[Span]) -> tuple[Label, ...]:
@@ -88,10 +95,16 @@ def label_ha(state: ClusterState, statuses: StatusLabels, problems: Sequence[Spa
     if label.kind == State.MASTER_MISSING and left:
         countdown = f"no HA master, its lock expires in {left}", "no HA master"
         return label._replace(wordings=countdown, share=None)
+    if label or not is_master:
+        return label
+    return _label_awaited_locks(state, problems)
+
+
+def _label_awaited_locks(state: ClusterState, problems: Sequence[Span]) -> Label:
     waits = select_spans(problems, State.AWAITING_LOCK)
     awaited = sorted(wait.node for wait in waits if not _is_lock_free(state, wait))
-    if label or not (is_master and awaited):
-        return label
+    if not awaited:
+        return NO_LABEL
     names = format_nodes(state, awaited)
     locks = pluralize(awaited, "lock", "locks")
     wordings = f"waits for the {locks} of {names}", f"needs {names}'s {locks}"
@@ -112,7 +125,8 @@ def label_watchdog(state: ClusterState, node: NodeSnapshot, statuses: StatusLabe
         if not (left and span.row.brief_countdown):
             return label
         brief = span.row.brief_countdown.format(left=f"≈{left}" if span.is_inferred else left)
-        return label._replace(wordings=(*label.wordings[:-1], brief))  # It replaces the wording without the time.
+        *with_time, _ = label.wordings  # The shortest wording lacks the time, so the brief countdown replaces it.
+        return label._replace(wordings=(*with_time, brief))
     status = state.spans.get_state(node.info.nodeid, Part.WATCHDOG)
     if node.is_powered_off:
         return NO_LABEL
@@ -122,20 +136,23 @@ def label_watchdog(state: ClusterState, node: NodeSnapshot, statuses: StatusLabe
     return create_label("watchdog", Tone.FAINT, *wordings, term="watchdog")
 
 
-def label_lock(state: ClusterState, node: NodeSnapshot, statuses: StatusLabels, now_ns: int, *, has_age: bool) -> Label:
-    """Return the state of a node's HA lock, or `NO_LABEL`. With `has_age`, a healthy lock says when it was renewed."""
+def label_lock(statuses: StatusLabels, *, shows_age: bool) -> Label:
+    """Return the state of a node's HA lock, or `NO_LABEL`. With `shows_age`, a held lock says when it was renewed."""
+    state = statuses.state
+    node = statuses.node
     if problem := statuses.label(Part.LOCK):
         return problem.add_prefix("lock ")
-    is_held = node.ha_lock_renewed_ns >= 0 and state.spans.get_state(node.info.nodeid, Part.LOCK) is State.OK
+    was_ever_renewed = node.ha_lock_renewed_ns >= 0
+    is_held = was_ever_renewed and state.spans.get_state(node.info.nodeid, Part.LOCK) is State.OK
     if statuses.is_waiting([Part.WATCHDOG], WRITE_PATH):
         wordings = "can't renew its lock", "can't renew lock", "lock overdue"
         label = create_label("lock_waits", Tone.PROBLEM, *wordings, term="HA lock")
         return label.add_prefix("≈ ") if state.is_recorded else label
     if not is_held or node.is_powered_off or statuses.find(Part.HA):
         return NO_LABEL
-    if not has_age:
+    if not shows_age:
         return create_label("lock_held", Tone.FAINT, "lock held", term="HA lock")
-    age = format_seconds(now_ns - node.ha_lock_renewed_ns)
+    age = format_seconds(statuses.now_ns - node.ha_lock_renewed_ns)
     return create_label(
         "lock_age", Tone.FAINT, f"lock renewed {age} ago", f"lock {age} old", "lock held", term="HA lock"
     )

@@ -1,4 +1,4 @@
-"""Fits labels side by side into one row, for both the round ring and the rack."""
+"""Fits labels side by side into one row. Each label has several wordings, from the longest to the shortest."""
 
 from __future__ import annotations
 
@@ -34,13 +34,14 @@ def fit_by_priority(labels: Iterable[Label], width: int) -> dict[Label, Label]:
     A label gets a longer wording only if that displaces no other label.
     """
     spare = width
-    chosen = []
-    for label in dict.fromkeys(labels):
+    chosen = []  # The labels that fit with their shortest wordings.
+    for label in dict.fromkeys(labels):  # Skip duplicates.
         if label and measure_label(label) <= spare:
             chosen.append(label)
             spare -= measure_label(label)
     fitted = {}
     for label in chosen:
         fitted[label] = label.narrow_to(_measure_shortest(label) + spare)
-        spare -= measure_label(fitted[label]) - measure_label(label)
+        growth = measure_label(fitted[label]) - measure_label(label)
+        spare -= growth
     return fitted

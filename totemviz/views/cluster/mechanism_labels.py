@@ -1,6 +1,8 @@
-"""The labels that only lessons show: the proc and fail sets, flow control, arrivals, and a second watched line.
+"""The labels that only lessons show, to explain one mechanism. Each function yields at most one label for a node.
 
-Each function yields at most one label for a node.
+In the gather state, a node's proc set has the nodes that it knows of, and its fail set has those that it considers
+failed. A watched line is a line of a file in /etc/pve whose value the picture shows. A solid label has a colored
+background.
 """
 
 from __future__ import annotations
@@ -22,17 +24,20 @@ from totemviz.views.drawing.text import Line
 _MAX_ARRIVALS = 3
 
 
-def _join_spans(kind: str, spans: Line, *shorter: str) -> Label:
+def _create_multicolor_label(kind: str, spans: Line, *shorter: str) -> Label:
     return Label(kind, Tone.TEXT, ("".join(text for text, _ in spans), *shorter), spans=tuple(spans))
 
 
-def _label_set(scene: ClusterScene, node: NodeScene, members: Collection[int], new: Collection[int]) -> Iterator[Label]:
+def _label_set(
+    scene: ClusterScene, node: NodeScene, members: Collection[int], added: Collection[int]
+) -> Iterator[Label]:
     """Yield a label for a set of nodes. Each node has a fixed position in it, so that sets are easy to compare."""
     state = scene.state
-    if state.nodes[node.nodeid].state == GATHER and state.nodes[node.nodeid].proc:
+    snapshot = state.nodes[node.nodeid]
+    if snapshot.state == GATHER and snapshot.proc:
         places = (get_short_label(state, nodeid) if nodeid in members else "·" for nodeid in scene.nodes)
         wordings = " ".join(places), format_node_set(state, members)
-        yield Label("gather_set", Tone.MEMBERSHIP, wordings, solid=node.corosync.state.solid and bool(new))
+        yield Label("gather_set", Tone.MEMBERSHIP, wordings, solid=node.corosync.state.solid and bool(added))
 
 
 def label_proc_set(scene: ClusterScene, node: NodeScene) -> Iterator[Label]:
@@ -59,7 +64,7 @@ def label_agreement(scene: ClusterScene, node: NodeScene) -> Iterator[Label]:
         if spans:
             spans.append((" ", tone))
         spans.append((get_short_label(scene.state, nodeid) + mark, tone))
-    agreed = _join_spans("agreed", spans, format_node_set(scene.state, snapshot.answered & candidates))
+    agreed = _create_multicolor_label("agreed", spans, format_node_set(scene.state, snapshot.answered & candidates))
     yield agreed._replace(tone=Tone.MEMBERSHIP)
 
 
@@ -69,12 +74,14 @@ def label_window_share(scene: ClusterScene, node: NodeScene) -> Iterator[Label]:
     The squares of all nodes add up to the token's flow control count (fcc).
     """
     snapshot = scene.state.nodes[node.nodeid]
-    previous = snapshot.sent_last_visit
-    current = count_unreported_messages(scene.state, [node.nodeid])
-    number = f"{previous}+{current}" if previous and current else str(previous + current)
-    squares = ("■" * previous, scene.get_sender_tone(node.nodeid)), ("■" * current, Tone.HEAD)
-    if snapshot.state == OPERATIONAL:
-        yield _join_spans("sent", [(f"{number:>2} ", Tone.TEXT), *squares], format_count(previous + current, "message"))
+    if snapshot.state != OPERATIONAL:
+        return
+    sent_before = snapshot.sent_last_visit
+    sent_now = count_unreported_messages(scene.state, [node.nodeid])
+    total = sent_before + sent_now
+    number = f"{sent_before}+{sent_now}" if sent_before and sent_now else str(total)
+    squares = ("■" * sent_before, scene.get_sender_tone(node.nodeid)), ("■" * sent_now, Tone.HEAD)
+    yield _create_multicolor_label("sent", [(f"{number:>2} ", Tone.TEXT), *squares], format_count(total, "message"))
 
 
 def label_second_line(scene: ClusterScene, node: NodeScene) -> Iterator[Label]:
@@ -96,11 +103,13 @@ def label_arrivals(scene: ClusterScene, node: NodeScene) -> Iterator[Label]:
     for _, item in scene.state.deliveries.list_deliveries(node.nodeid):
         if isinstance(item, Message):
             texts = (line.select(change.data).text for change in item.file_changes if line.matches(change.file))
-            arrivals += ((text.split(" ")[-1], scene.get_sender_tone(item.sender)) for text in texts)
+            for text in texts:
+                _, _, value = text.rpartition(" ")
+                arrivals.append((value, scene.get_sender_tone(item.sender)))
     spans: Line = []
     for arrival in arrivals[-_MAX_ARRIVALS:]:
         if spans:
             spans.append((" → ", Tone.DIM))
         spans.append(arrival)
     if spans:
-        yield _join_spans("arrivals", spans)
+        yield _create_multicolor_label("arrivals", spans)

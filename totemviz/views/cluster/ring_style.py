@@ -1,4 +1,4 @@
-"""Shared helpers that draw a ring's line, a token's labels, and a timer's bar."""
+"""Draws what looks the same in every picture of the cluster: a ring's line, a token's labels, and a timer's bar."""
 
 from __future__ import annotations
 
@@ -24,8 +24,8 @@ def choose_ring_color(ring: RingScene) -> Paint:
 
 
 def declare_token(canvas: Canvas, token: TokenScene, sprite: Sprite) -> None:
-    """Add a token's sprite to a canvas, with the token's identity as its key."""
-    if token.is_commit_token:  # It starts at the first member.
+    """Register a token's sprite, which describes how the token slides to its position when the picture changes."""
+    if token.is_commit_token:  # It slides from the first member, which is at the start of the path.
         sprite = sprite._replace(origin=0)
     is_lost = token.motion is TokenMotion.LOST
     canvas.sprites[token.identity] = sprite._replace(tone=token.tone, departure=token.departure, is_lost=is_lost)
@@ -37,7 +37,8 @@ def draw_token_labels(canvas: Canvas, tags: Sequence[Label], area: Region) -> No
     for index, label in enumerate(tags):
         later_problems = (later for later in tags[index + 1 :] if later.tone is Tone.PROBLEM)
         reserved = sum(map(measure_label, later_problems))
-        if text := choose_label(label.wordings, area.right - x - reserved - PADDING):
+        room = area.right - x - reserved - PADDING
+        if text := choose_label(label.wordings, room):
             canvas.explain(x, area.y, len(text) + PADDING, label.term or "token")
             x = canvas.put_chip(x, area.y, text, label.tone)
 
@@ -47,7 +48,9 @@ def draw_timeout_bar(canvas: Canvas, timeout: Label, line: Region) -> None:
     if timeout.share is None:
         return
     length = round(line.width * (1 - timeout.share))
-    stroke, tone = ("─", Tone.LINE) if timeout.tone is Tone.FAINT else ("━", timeout.tone)
+    is_routine = timeout.tone is Tone.FAINT
+    stroke = "─" if is_routine else "━"
+    tone = Tone.LINE if is_routine else timeout.tone
     end = canvas.put(line.x, line.y, stroke * length, tone)
     canvas.put(end, line.y, "┄" * (line.width - length), Tone.LINE)
     canvas.hotspots.append(timeout.create_hotspot(line))

@@ -1,4 +1,8 @@
-"""The paths between the nodes of a round ring, which the Cluster view and the programming exercises share."""
+"""The paths between nodes that are drawn on a circle, which the Cluster view and the programming exercises share.
+
+A hop is the token's path from one node to the next, and a route is a packet's path to one recipient. A sprite
+describes how the token or a packet slides along its path when the picture changes.
+"""
 
 from __future__ import annotations
 
@@ -28,7 +32,8 @@ from totemviz.views.drawing.sprite import Leg, Patch, Sprite
 @lru_cache(maxsize=256)
 def _trace_straight(start: Offset, end: Offset) -> tuple[Offset, ...]:
     """Return the cells of a straight line, without its last cell."""
-    return tuple(plot(trace_line(Point(start.x + 0.5, start.y + 0.5), Point(end.x + 0.5, end.y + 0.5))))[:-1]
+    middles = (Point(cell.x + 0.5, cell.y + 0.5) for cell in (start, end))
+    return tuple(plot(trace_line(*middles)))[:-1]
 
 
 def _trace_path(start: Offset, curve: Curve, end: Offset) -> tuple[Offset, ...]:
@@ -44,7 +49,7 @@ def _list_cells_outside(curve: Curve, *boxes: Region) -> tuple[Offset, ...]:
     return tuple(cell for cell in plot(curve) if not any(box.contains(*cell) for box in covered))
 
 
-def _find_nearest(path: Sequence[Offset], cell: Offset) -> int:
+def _find_nearest_index(path: Sequence[Offset], cell: Offset) -> int:
     return path.index(min(path, key=partial(math.dist, cell)))
 
 
@@ -66,8 +71,8 @@ class RingTracks:
         self._places = {nodeid: place for place, nodeid in enumerate(boxes)}
         self._taken = list(boxes.values())  # The regions that are closed to labels.
         self._hops: dict[tuple[int, ...], dict[int, Curve]] = {}
-        self._route_cells: dict[tuple[int, int], Patch] = {}
-        canvas.layout += boxes.items()
+        self._route_cells: dict[tuple[int, int], Patch] = {}  # The drawn cells of each route, by source and target.
+        canvas.layout += boxes.items()  # If the boxes move, the change isn't animated.
 
     def trace_hops(self, nodeids: tuple[int, ...]) -> dict[int, Curve]:
         """Return the visible part of the token's path from each member of a ring to the next, keyed by sender ID."""
@@ -106,8 +111,8 @@ class RingTracks:
     def draw_hop(self, hop: Curve, color: Paint, mark: str = "") -> None:
         """Draw the token's path to the next node, with `mark` in the middle. The default is an arrowhead."""
         self.draw_curve(hop, color)
-        arrow = choose_arrow(find_point(hop, 0.45), find_point(hop, 0.55))
-        self._canvas.put(*find_point(hop, 0.5).cell, mark or arrow, color)
+        before, middle, after = (find_point(hop, share) for share in (0.45, 0.5, 0.55))
+        self._canvas.put(*middle.cell, mark or choose_arrow(before, after), color)
 
     def draw_route(self, source: int, target: int, tone: Tone, share: float) -> None:
         """Draw the fraction `share` of a packet's route. A complete route has an arrowhead."""
@@ -116,7 +121,8 @@ class RingTracks:
             self.draw_curve(route[: round(len(route) * share)], Blend(Tone.PAGE, tone, 0.7))
         if share == 1:
             tip = route[-1]
-            self._canvas.put(*tip.cell, choose_arrow(find_point(route, 0.8), tip), tone, bold=True)
+            before_tip = find_point(route, 0.8)
+            self._canvas.put(*tip.cell, choose_arrow(before_tip, tip), tone, bold=True)
             self._taken.append(Region(*tip.cell, 1, 1))
         self._route_cells[source, target] = self._canvas.read(covered)
 
@@ -134,14 +140,14 @@ class RingTracks:
             hop_cells = node_cells[source], *between, node_cells[target]
             if source == holder:
                 holder_index = len(path)
-                distance = _find_nearest(hop_cells, cell)
+                distance = _find_nearest_index(hop_cells, cell)
             path += hop_cells
-        origin = lap * len(path) + holder_index
+        origin = lap * len(path) + holder_index  # A position counts the cells of all earlier laps too.
         return Sprite("◆", Tone.TOKEN, tuple(path), origin + distance, Leg.TOKEN, origin=origin)
 
     def create_packet_sprite(self, source: int, target: int, cell: Offset, slot: Region) -> Sprite:
-        """Return the sprite, without its text, of a packet that is at `cell` and will land in `slot`."""
+        """Return the sprite, without its text, of a packet that is at `cell` and will land in the region `slot`."""
         route = self.trace_route(source, target)
         path = _trace_path(route[0].cell, route, slot.middle)
-        position = _find_nearest(path, cell)
+        position = _find_nearest_index(path, cell)
         return Sprite("", Tone.DATA, path, position, goal=self._boxes[target], route=self._route_cells[source, target])

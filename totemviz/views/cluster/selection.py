@@ -1,6 +1,7 @@
 """The nodes and packets that the user can select in the Cluster view, in the simulator and in puzzles.
 
-Selections come from the hotspots of the rendered picture, so any visible node or packet can be selected in any layout.
+Selections come from the picture's hotspots, which are its clickable regions, so anything visible can be selected in
+any layout. A multicast packet is drawn as one copy for each recipient.
 """
 
 from __future__ import annotations
@@ -53,7 +54,10 @@ def locate_selections(canvas: Canvas) -> dict[Selection, Region]:
 def list_visible_packets(canvas: Canvas) -> list[Selection]:
     """Return the visible packets in numbering order: message copies from oldest to newest, followed by tokens."""
     packets = (selection for selection in locate_selections(canvas) if selection.is_packet)
-    return sorted(packets, key=lambda packet: (packet.is_token, packet.event_id, packet.nodeid))
+    oldest_first = sorted(packets, key=lambda packet: (packet.event_id, packet.nodeid))
+    copies = [packet for packet in oldest_first if not packet.is_token]
+    tokens = [packet for packet in oldest_first if packet.is_token]
+    return copies + tokens
 
 
 def draw_packet_number(canvas: Canvas, x: int, y: int, key: str, *, is_selected: bool) -> int:

@@ -1,6 +1,7 @@
 """Labels for the result of each stage of a token visit and each phase of a membership change.
 
-The labels of a stage or phase are in order of importance, and the first one makes sense alone.
+The labels of a stage or phase are in order of importance, and the first one makes sense alone. The token's seq
+is the highest sequence number so far, and its aru ("all received up to") marks the first gap that any node has.
 """
 
 from __future__ import annotations
@@ -66,23 +67,29 @@ def _label_retransmit_check(state: ClusterState, check: totem.RetransmitChecked)
     if check.requested:
         yield _label_messages("missing", Tone.PROBLEM, "requests", check.requested)
     elif check.missing:
-        seq, visits = check.missing[0]
+        seq, miss_count = check.missing[0]
         yield _label_messages("missing", Tone.PROBLEM, "missing", [seq])
-        if visits != UNKNOWN and ProtocolRule.RETRANSMIT_LIST not in state.missing_rules:
-            laps = format_count(max(1, get_miss_count(state) - visits), "lap")
+        # A node requests a message only after it has missed it at several visits.
+        if miss_count != UNKNOWN and ProtocolRule.RETRANSMIT_LIST not in state.missing_rules:
+            laps = format_count(max(1, get_miss_count(state) - miss_count), "lap")
             yield create_label("will_request", Tone.TEXT, f"requests it in {laps}", f"waits {laps}")
     elif not check.resent:
         yield create_label("resends", Tone.DIM, "nothing to resend", "nothing")
 
 
+def _is_token_at_node(state: ClusterState) -> bool:
+    return state.token.status in ("at", "held")
+
+
 def _label_multicast(state: ClusterState, nodeid: int, multicast: totem.MessagesMulticast) -> Iterator[Label]:
     if seqs := multicast.seqs:
         yield _label_messages("sends", Tone.DATA, "sends", seqs)
-        yield create_label("raises_seq", Tone.TEXT, f"seq {shorten_seq(seqs[0] - 1)} → {shorten_seq(seqs[-1])}")
+        old_seq = shorten_seq(seqs[0] - 1)
+        new_seq = shorten_seq(seqs[-1])
+        yield create_label("raises_seq", Tone.TEXT, f"seq {old_seq} → {new_seq}")
     elif multicast.queued > 0:
         yield create_label("window_full", Tone.TEXT, "can't send: the window is full", "window is full")
-    # The message was queued too late for this visit.
-    elif state.nodes[nodeid].queue > 0 and state.token.status in ("at", "held"):
+    elif state.nodes[nodeid].queue > 0 and _is_token_at_node(state):  # The message was queued too late for this visit.
         yield TURN_IS_OVER
     else:
         yield create_label("sends", Tone.DIM, "nothing to send", "nothing")
@@ -93,15 +100,16 @@ def _label_pass(
 ) -> Iterator[Label]:
     if Layer.ARU in layers:
         aru = shorten_seq(token.aru)
+        is_aru_behind = token.aru < token.seq
         if token.aru != visit.received.aru:
             yield create_label("changes_aru", Tone.TEXT, f"aru {format_aru(visit.received.aru, shorten_seq)} → {aru}")
-        elif token.aru < token.seq:
+        elif is_aru_behind:
             yield create_label("keeps_aru", Tone.TEXT, f"aru stays {aru}")
-        if token.aru < token.seq and token.aru_addr == visit.node:
+        if is_aru_behind and token.aru_addr == visit.node:
             lacks = f"lacks {shorten_seq(token.aru + 1)}"
             yield create_label("limits_aru", Tone.PROBLEM, f"because it {lacks}", lacks)
             return
-    if token.held and state.token.status in ("at", "held"):
+    if token.held and _is_token_at_node(state):
         yield create_label("idle", Tone.DIM, "holds it while idle", "holds it")
     else:
         name = "the next node" if token.successor == UNKNOWN else format_node(state, token.successor)
@@ -135,15 +143,15 @@ def _label_nodes(
 
 
 def _label_gather(state: ClusterState, node: NodeSnapshot) -> Iterator[Label]:
-    counts = pluralize(node.failed, "counts", "count")
-    yield from _label_nodes(state, "failed", Tone.PROBLEM, f"{{}} {counts} as failed", node.failed)
+    failed_template = pluralize(node.failed, "{} counts as failed", "{} count as failed")
+    yield from _label_nodes(state, "failed", Tone.PROBLEM, failed_template, node.failed)
     if len(node.ring_members) > 1:
         yield from _label_nodes(state, "agreed", Tone.TEXT, "{} agree", node.ring_members)
     elif node.state == GATHER and state.is_simulated:  # A recording might not include the other nodes' replies.
         name = get_short_label(state, node.info.nodeid)
         yield from _label_nodes(state, "unanswered", Tone.TEXT, f"{name} waits for {{}}", node.unanswered)
         peers = node.answered - {node.info.nodeid}
-        yield from _label_nodes(state, "agreed", Tone.TEXT, f"{{}} {pluralize(peers, 'has', 'have')} agreed", peers)
+        yield from _label_nodes(state, "agreed", Tone.TEXT, pluralize(peers, "{} has agreed", "{} have agreed"), peers)
 
 
 def _label_lap(state: ClusterState, lap: int, nodeids: Sequence[int]) -> Iterator[Label]:

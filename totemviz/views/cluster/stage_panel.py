@@ -1,4 +1,7 @@
-"""Draws the panel beside the round ring, with the stages of a token visit or the phases of a membership change."""
+"""Draws the panel beside the circle of nodes, with the stages of a token visit or the phases of a membership change.
+
+The phases are those of the ring's witness, which is the member whose view of the membership is the most recent.
+"""
 
 from __future__ import annotations
 
@@ -10,8 +13,18 @@ from totemviz.model.state.node import FORMING_STATES
 from totemviz.model.state.rings import RingStatus
 from totemviz.model.steps.layers import Layer
 from totemviz.protocols.totem.states import OPERATIONAL, GatherReason
+from totemviz.views.cluster.corosync_labels import has_passed_token
+from totemviz.views.cluster.label_row import PADDING
 from totemviz.views.cluster.ring_style import draw_token_labels
-from totemviz.views.cluster.scene import ClusterScene, Label, RingScene, TokenMotion, create_label, join_labels
+from totemviz.views.cluster.scene import (
+    ClusterScene,
+    Label,
+    RingScene,
+    TokenMotion,
+    TokenScene,
+    create_label,
+    join_labels,
+)
 from totemviz.views.cluster.stage_labels import label_phases, label_stages
 from totemviz.views.drawing.canvas import Canvas
 from totemviz.views.drawing.geometry import Region
@@ -46,15 +59,19 @@ _TIMEOUTS: dict[int, str] = {
 class _Contents(NamedTuple):
     """The contents of the panel.
 
-    `results` holds the labels of each stage. `current` is the 1-based number of the current stage, or 0 if there is
-    none.
+    Attributes:
+        title: The first line of the header.
+        fields: The second line of the header, such as the token's seq.
+        stages: The name of each stage or phase.
+        results: The labels that say what has happened in each stage.
+        current_number: The number of the current stage, from 1, or 0 if there is none.
     """
 
     title: Label
     fields: Sequence[Label] = ()
     stages: Sequence[Label] = _STAGES
     results: Sequence[Sequence[Label]] = _NO_RESULTS
-    current: int = 0
+    current_number: int = 0
 
 
 def draw_stage_panel(canvas: Canvas, scene: ClusterScene, region: Region) -> None:
@@ -75,29 +92,38 @@ def draw_stage_panel(canvas: Canvas, scene: ClusterScene, region: Region) -> Non
 def _describe(scene: ClusterScene, ring: RingScene) -> _Contents:
     state = scene.state
     witness = state.nodes[ring.witness]
-    is_new = state.is_simulated and witness.state_since_ns == scene.now_ns
-    shows_phases = ring.status is RingStatus.FORMING or is_new or Layer.STAGES not in scene.layers
+    has_just_changed_phase = state.is_simulated and witness.state_since_ns == scene.now_ns
+    shows_phases = ring.status is RingStatus.FORMING or has_just_changed_phase or Layer.STAGES not in scene.layers
     if shows_phases and witness.state in _PHASE_STATES:
         return _describe_membership(scene, ring)
-    token = ring.token
-    if token is None:
+    if ring.token is None:
         return _Contents(create_label("no_token", Tone.FAINT, "no token" if state.is_simulated else "token not seen"))
-    title = create_label("token", token.tone, _TOKEN_TITLES[token.motion].format(format_node(state, token.node)))
-    if state.token.resends and token.motion is TokenMotion.IN_FLIGHT:
-        title = create_label("token", token.tone, f"◆ token resent by {format_node(state, token.node)}")
+    return _describe_token(scene, ring.token, ring.token_fields)
+
+
+def _describe_token(scene: ClusterScene, token: TokenScene, fields: Sequence[Label]) -> _Contents:
+    state = scene.state
+
+    def create_title(template: str, nodeid: int = token.node) -> Label:
+        return create_label("token", token.tone, template.format(format_node(state, nodeid)))
+
+    title = create_title(_TOKEN_TITLES[token.motion])
+    if state.token.resends:  # A resend isn't a visit, so it has no stages.
+        is_in_flight = token.motion is TokenMotion.IN_FLIGHT
+        return _Contents(create_title("◆ token resent by {}") if is_in_flight else title, fields)
     visit = state.visit
     is_moving = token.motion in (TokenMotion.VISITING, TokenMotion.IN_FLIGHT)
-    if visit is None or visit.node != token.node or not is_moving or state.token.resends:  # A resend isn't a visit.
-        return _Contents(title, ring.token_fields)
+    if visit is None or visit.node != token.node or not is_moving:
+        return _Contents(title, fields)
     sent = state.multicasts.find_by_event(state.event_id)
     if sent is not None and sent.source != visit.node:  # The capture doesn't show the visit of the sender.
-        text = _TOKEN_TITLES[TokenMotion.VISITING].format(format_node(state, sent.source))
-        return _Contents(create_label("token", token.tone, text))
-    if token.motion is TokenMotion.VISITING and visit.passed and not visit.passed.held:
-        title = create_label("token", token.tone, f"◆ token leaves {format_node(state, token.node)}")
+        return _Contents(create_title(_TOKEN_TITLES[TokenMotion.VISITING], sent.source))
     results = label_stages(state, visit, scene.layers)
-    current = visit.stage if token.motion is TokenMotion.VISITING else 0
-    return _Contents(title, ring.token_fields, _STAGES, results, current)
+    if token.motion is TokenMotion.IN_FLIGHT:
+        return _Contents(title, fields, _STAGES, results)
+    if has_passed_token(state, token.node):
+        title = create_title("◆ token leaves {}")
+    return _Contents(title, fields, _STAGES, results, visit.stage)
 
 
 def _describe_membership(scene: ClusterScene, ring: RingScene) -> _Contents:
@@ -109,14 +135,15 @@ def _describe_membership(scene: ClusterScene, ring: RingScene) -> _Contents:
         wordings = f"{timeout} on {format_node(state, ring.witness)}", timeout
         fields.append(create_label("timed_out", Tone.MEMBERSHIP, *wordings, term=timeout))
     title = create_label("membership", Tone.MEMBERSHIP, text)
-    return _Contents(title, fields, _PHASES, label_phases(state, witness), _PHASE_STATES.index(witness.state) + 1)
+    phase_number = _PHASE_STATES.index(witness.state) + 1
+    return _Contents(title, fields, _PHASES, label_phases(state, witness), phase_number)
 
 
 def _draw_header(canvas: Canvas, contents: _Contents, region: Region) -> None:
     title = contents.title
     for y in region.line_range[:_HEADER_HEIGHT]:
         canvas.put(region.x, y, " " * region.width, Tone.INK, title.tone)
-    canvas.put_chip(region.x, region.y, title.fit(region.width - 2), title.tone)
+    canvas.put_chip(region.x, region.y, title.fit(region.width - PADDING), title.tone)
     fields = [field._replace(tone=title.tone) if field.tone is Tone.TOKEN else field for field in contents.fields]
     draw_token_labels(canvas, fields, region.translate((0, 1)))
 
@@ -125,7 +152,7 @@ def _draw_stage(canvas: Canvas, contents: _Contents, index: int, region: Region)
     """Draw a stage's title and results. The results go below the title, or beside it in a one-line region."""
     stage = contents.stages[index]
     results = contents.results[index]
-    is_current = index + 1 == contents.current
+    is_current = index + 1 == contents.current_number
     title_width = region.width
     body = region.shrink(top=1, left=_INDENT)
     if region.height == 1:
@@ -134,9 +161,9 @@ def _draw_stage(canvas: Canvas, contents: _Contents, index: int, region: Region)
     title = f"{index + 1} {stage.fit(title_width)}"
     if is_current:
         canvas.fill(region, Blend(Tone.PAGE, stage.tone, TINT))
-        canvas.put(region.x + 1, region.y, f"▸ {title}", stage.tone, bold=True)
+        canvas.put(region.x + len(" "), region.y, f"▸ {title}", stage.tone, bold=True)
     else:
-        canvas.put(region.x + 3, region.y, title, Tone.TEXT if results else Tone.FAINT)
+        canvas.put(region.x + len(" ▸ "), region.y, title, Tone.TEXT if results else Tone.FAINT)
     canvas.hotspots.append(stage.create_hotspot(region))
     plain_tone = Tone.HEAD if is_current else Tone.DIM
     if body.height <= 1:

@@ -1,7 +1,12 @@
-"""The label for a node's version of /etc/pve, and for its role in a resync."""
+"""The labels for a node's version of /etc/pve, and for its role in a resync.
+
+In a resync, which follows a membership change, the nodes announce their versions. The node with the newest one becomes
+the leader, and sends the entries that the others lack.
+"""
 
 from __future__ import annotations
 
+from totemviz.events.events import UNKNOWN
 from totemviz.model.state.cluster import ClusterState
 from totemviz.model.state.file_sync import SyncRole
 from totemviz.model.state.node import NodeSnapshot
@@ -19,21 +24,23 @@ def label_sync_role(state: ClusterState, node: NodeSnapshot, now_ns: int) -> Lab
     """Return the version that a node has announced in a resync, with its role, or `NO_LABEL` outside a resync."""
     nodeid = node.info.nodeid
     sync = state.find_file_sync(nodeid, now_ns)
-    if sync is None or nodeid not in sync.versions or sync.versions[nodeid].version < 0:
+    if sync is None or nodeid not in sync.versions:
         return NO_LABEL
-    version = sync.versions[nodeid].version
+    announced = sync.versions[nodeid].version
+    if announced == UNKNOWN:
+        return NO_LABEL
     if not state.is_simulated and sync.might_have_updated(node):
-        return _create_version_label(version, Tone.DIM).add_prefix("was ")
+        return _create_version_label(announced, Tone.DIM).add_prefix("was ")
     if not sync.is_decided(state.nodes):
-        return _create_version_label(version, Tone.HEAD)
+        return _create_version_label(announced, Tone.HEAD)
     role = sync.find_role(node, is_simulated=state.is_simulated)
-    current = version
-    text = f"{version} {role}" if role else str(version)
+    latest = announced
+    text = f"{announced} {role}" if role else str(announced)
     if role is SyncRole.UPDATED:
-        current = sync.versions[sync.leader].version
-        text = f"{version} → {current}"
+        latest = sync.versions[sync.leader].version
+        text = f"{announced} → {latest}"
     label = _create_version_label(text, _TONES.get(role, Tone.DIM))
-    return label._replace(wordings=(*label.wordings, f"v{current}"), solid=role is SyncRole.LEADER)
+    return label._replace(wordings=(*label.wordings, f"v{latest}"), solid=role is SyncRole.LEADER)
 
 
 def _create_version_label(version: int | str, tone: Tone, kind: str = "tree_version") -> Label:
@@ -64,5 +71,5 @@ def _create_transfer_wire(flow: Flow, caption: str) -> WireScene:
 
 def label_version(node: NodeSnapshot) -> Label:
     """Return a node's current version, or `NO_LABEL` if that is unknown."""
-    is_known = node.version >= 0 and node.pmxcfs_alive
+    is_known = node.version != UNKNOWN and node.pmxcfs_alive
     return _create_version_label(node.version, Tone.DIM, "version") if is_known else NO_LABEL

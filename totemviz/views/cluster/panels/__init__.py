@@ -1,1 +1,1 @@
-"""The tables and lines that accompany the ring and the rack."""
+"""The tables and lines that the Cluster view draws below or beside the nodes."""

@@ -1,4 +1,7 @@
-"""The list of panels. To add one, define it in a module of this package, and list it here."""
+"""The list of panels, which are the tables below or beside the nodes in the Cluster view.
+
+To add one, define it in a module of this package, and list it here.
+"""
 
 from __future__ import annotations
 

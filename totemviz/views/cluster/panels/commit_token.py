@@ -1,4 +1,8 @@
-"""The panel that shows what each member has entered in the commit token, and what recovery therefore resends."""
+"""The panel that shows what each member has entered in the commit token, and what recovery therefore resends.
+
+An entry has the member's old ring and its aru ("all received up to") in that ring. It is a row of the `CommitTable`,
+but it is drawn as a column.
+"""
 
 from __future__ import annotations
 
@@ -8,6 +12,7 @@ from totemviz.model.narration.formatting import format_node, format_nodes
 from totemviz.model.state.commit_table import CommitRow, CommitTable, read_commit_table
 from totemviz.model.steps.layers import Layer
 from totemviz.protocols.totem.effects import RingId
+from totemviz.views.cluster.label_row import PADDING
 from totemviz.views.cluster.panels.panel import Panel
 from totemviz.views.cluster.scene import ClusterScene
 from totemviz.views.drawing.canvas import Canvas
@@ -15,11 +20,11 @@ from totemviz.views.drawing.geometry import Region
 from totemviz.views.drawing.palette import TINT, Blend, Tone
 from totemviz.views.drawing.text import truncate, wrap_text
 
-_NAMES = "commit token", "old ring", "aru"
+_LINE_NAMES = "commit token", "old ring", "aru"
 _NAME_WIDTH = 14
 _CELL_WIDTH = 7
 _MAX_NODE_NAME_WIDTH = 4
-_MIN_VERDICT_WIDTH = 14
+_MIN_CONCLUSION_WIDTH = 14
 
 
 def _find_table(scene: ClusterScene) -> CommitTable | None:
@@ -37,7 +42,8 @@ def _conclude(scene: ClusterScene, table: CommitTable) -> tuple[str, Tone]:
         if len(lacking) > 1:
             return f"{names} reported a lower aru, so they missed old messages.", Tone.HEAD
         # The aru doesn't show which of the later messages the node has.
-        return f"{names} missed message {lacking[0].lacks[0]} of its old ring.", Tone.HEAD
+        first_gap = lacking[0].lacks[0]
+        return f"{names} missed message {first_gap} of its old ring.", Tone.HEAD
     return "The members that shared an old ring have the same aru.", Tone.DIM
 
 
@@ -47,27 +53,35 @@ def _name_old_ring(table: CommitTable, ring_id: RingId) -> str:
     return f"#{ring_ids.index(ring_id) + 1}"
 
 
+def _choose_entries(table: CommitTable, count: int) -> list[CommitRow]:
+    """Return up to `count` entries in order. Prefer those that lack messages, and then those near the sender."""
+    sender_index = next((index for index, row in enumerate(table.rows) if row.nodeid == table.sender), 0)
+    nearest_first = sorted(range(len(table.rows)), key=lambda index: abs(index - sender_index))
+    lacking = [index for index in nearest_first if table.rows[index].lacks]
+    others = [index for index in nearest_first if index not in lacking]
+    chosen = (lacking + others)[:count]
+    return [table.rows[index] for index in sorted(chosen)]
+
+
 def _draw(canvas: Canvas, scene: ClusterScene, region: Region) -> None:
     table = _find_table(scene)
     if table is None:
         return
     canvas.fill(region, Blend(Tone.PAGE, Tone.MEMBERSHIP, TINT))
-    for y, name in enumerate(_NAMES, region.y):
-        canvas.put(region.x + 1, y, name, Tone.MEMBERSHIP if y == region.y else Tone.DIM, bold=y == region.y)
+    for y, name in enumerate(_LINE_NAMES, region.y):
+        is_heading = y == region.y
+        canvas.put(region.x + 1, y, name, Tone.MEMBERSHIP if is_heading else Tone.DIM, bold=is_heading)
         canvas.explain(region.x, y, region.width, "commit token")
-    # If not all entries fit, those that lack messages and those near the sender come first.
-    count = max(1, (region.width - _NAME_WIDTH - 2) // _CELL_WIDTH)
-    sender = next((index for index, row in enumerate(table.rows) if row.nodeid == table.sender), 0)
-    ranked = sorted(range(len(table.rows)), key=lambda index: (not table.rows[index].lacks, abs(index - sender)))
+    capacity = max(1, (region.width - _NAME_WIDTH - PADDING) // _CELL_WIDTH)
     x = region.x + _NAME_WIDTH
-    for index in sorted(ranked[:count]):
-        _draw_entry(canvas, scene, table, table.rows[index], x, region.y)
+    for row in _choose_entries(table, capacity):
+        _draw_entry(canvas, scene, table, row, x, region.y)
         x += _CELL_WIDTH
-    if len(table.rows) > count:
+    if len(table.rows) > capacity:
         canvas.put(x - 1, region.y, "…", Tone.DIM)
-    elif region.right - x >= _MIN_VERDICT_WIDTH:
+    elif region.right - x >= _MIN_CONCLUSION_WIDTH:
         text, tone = _conclude(scene, table)
-        lines = wrap_text(text, region.right - x - 2, region.height)
+        lines = wrap_text(text, region.right - x - PADDING, region.height)
         for y, line in enumerate(lines, region.bottom - len(lines)):
             canvas.put_line(x + 1, y, [(line, tone)])
 
@@ -81,13 +95,15 @@ def _draw_entry(canvas: Canvas, scene: ClusterScene, table: CommitTable, row: Co
         canvas.put_chip(x - 1, top, name, Tone.MEMBERSHIP)
     else:
         canvas.put(x, top, name, Tone.HEAD, bold=True)
-    if row.old_ring_id is None:
-        for y in top + 1, top + 2:
+    ring_y = top + 1
+    aru_y = top + 2
+    if row.old_ring_id is None:  # The token hasn't reached this member yet.
+        for y in ring_y, aru_y:
             canvas.put(x, y, "·", Tone.FAINT)
     else:
-        canvas.put(x, top + 1, _name_old_ring(table, row.old_ring_id))
+        canvas.put(x, ring_y, _name_old_ring(table, row.old_ring_id))
         aru = (f"{row.aru} ◀", Tone.PROBLEM) if row.lacks else (str(row.aru), Tone.TEXT)
-        canvas.put_line(x, top + 2, [aru], x + _CELL_WIDTH)
+        canvas.put_line(x, aru_y, [aru], x + _CELL_WIDTH)
 
 
-MEMBERSHIP_CHANGE = Panel({Layer.MEMBERSHIP}, lambda _: len(_NAMES), _draw)
+MEMBERSHIP_CHANGE = Panel({Layer.MEMBERSHIP}, lambda _: len(_LINE_NAMES), _draw)

@@ -22,10 +22,11 @@ _VIOLATIONS: dict[Guarantee, tuple[str, ...]] = {
     Guarantee.ONE_OWNER: ("✕ a VM was started twice", "✕ VM ran twice"),
 }
 """The wordings for each broken guarantee, from the longest to the shortest."""
+_MARKS = {GuaranteeStatus.HOLDING: (" ✓ ", Tone.SUCCESS), GuaranteeStatus.PENDING: (" ◌ ", Tone.HEAD)}
 
 
 def label_broken_guarantees(scene: ClusterScene) -> list[Label]:
-    """Return a label for each broken guarantee."""
+    """Return a label for each broken guarantee. There are none while a lesson hides the ring that provides them."""
     if not scene.shows_ring:
         return []
     return [
@@ -40,21 +41,29 @@ def draw_guarantees(canvas: Canvas, scene: ClusterScene, region: Region) -> int:
 
     The other guarantees are also drawn if their layer is visible and they fit.
     """
+    x = _draw_broken_guarantees(canvas, scene, region)
+    if Layer.GUARANTEES not in scene.layers:
+        return x
+    for guarantee, verdict in scene.guarantees.items():
+        is_relevant = guarantee is not Guarantee.ONE_OWNER or Layer.GUESTS in scene.layers
+        if not is_relevant or verdict.status not in _MARKS:
+            continue
+        name = _NAMES[guarantee]
+        mark, tone = _MARKS[verdict.status]
+        width = len(mark + name)
+        if x + width <= region.right:
+            canvas.explain(x, region.y, width, name)
+            x = canvas.put_line(x, region.y, [(mark, tone), (name, Tone.FAINT)])
+    return x
+
+
+def _draw_broken_guarantees(canvas: Canvas, scene: ClusterScene, region: Region) -> int:
     labels = label_broken_guarantees(scene)
-    is_crowded = sum(len(f" {label.wordings[0]}  ") for label in labels) > region.width
+    is_crowded = sum(len(f" {label.longest}  ") for label in labels) > region.width
     x = region.x
     for label in labels:
-        text = label.wordings[-1] if is_crowded else label.wordings[0]
+        text = label.shortest if is_crowded else label.longest
         end = canvas.put_chip(x, region.y, text, label.tone)
         canvas.explain(x, region.y, end - x, label.term)
         x = end + 1
-    if Layer.GUARANTEES not in scene.layers:
-        return x
-    marks = {GuaranteeStatus.HOLDING: (" ✓ ", Tone.SUCCESS), GuaranteeStatus.PENDING: (" ◌ ", Tone.HEAD)}
-    for guarantee, verdict in scene.guarantees.items():
-        name = _NAMES[guarantee]
-        applies = guarantee is not Guarantee.ONE_OWNER or Layer.GUESTS in scene.layers
-        if applies and verdict.status in marks and x + len(name) + 3 <= region.right:
-            canvas.explain(x, region.y, len(name) + 3, name)
-            x = canvas.put_line(x, region.y, [marks[verdict.status], (name, Tone.FAINT)])
     return x

@@ -1,17 +1,22 @@
-"""The panel that shows each node's last two aru readings as bars above the copies that it keeps.
+"""The panel that shows each node's last two aru readings as bars above the copies of messages that it keeps.
 
-A copy is discarded when both bars cover it. The panel appears while a lost message makes that rule matter.
+A node keeps a copy of each message so that it can resend it. A reading is the aru ("all received up to") that the node
+saw in the token. A copy is discarded when both readings cover it. The panel appears while a lost message makes that
+rule matter.
 """
 
 from __future__ import annotations
 
 from collections.abc import Mapping
+from typing import NamedTuple
 
+from totemviz.events.events import UNKNOWN
 from totemviz.model.state.kept_copies import CopyStatus, find_missed_message, get_copy_status
 from totemviz.model.state.multicasts import MulticastProgress
 from totemviz.model.steps.layers import Layer
 from totemviz.protocols.totem.config import ProtocolRule
 from totemviz.protocols.totem.states import OPERATIONAL
+from totemviz.views.cluster.label_row import PADDING
 from totemviz.views.cluster.panels.panel import Panel
 from totemviz.views.cluster.scene import ClusterScene, NodeScene
 from totemviz.views.drawing.canvas import Canvas, Hotspot
@@ -19,12 +24,14 @@ from totemviz.views.drawing.geometry import Region
 from totemviz.views.drawing.palette import Blend, Tone
 from totemviz.views.drawing.text import choose_label
 
-_NAMES = ("read aru", "aru"), ("then aru", "then"), ("copies", "copy")
+_ROW_NAMES = ("read aru", "aru"), ("then aru", "then"), ("copies", "copy")
+"""The long and the short name of each row."""
 _MIN_FRAME_WIDTH = 13
 _MIN_WIDTH_FOR_LONG_NAMES = 19
 _MAX_CELL_WIDTH = 11
-_HEIGHT = 1 + len(_NAMES)
+_HEIGHT = 1 + len(_ROW_NAMES)
 _GAP = 3
+_CELL_COUNT = 2
 _STUB_WIDTH = 5
 """The part of a bar that stands for all older messages."""
 
@@ -36,8 +43,8 @@ _STATUS_LABELS = {
 }
 
 
-def _find_subject(scene: ClusterScene) -> MulticastProgress | None:
-    """Return the message whose copies to show. A lesson about the copies shows the latest one if none is at stake."""
+def _choose_message(scene: ClusterScene) -> MulticastProgress | None:
+    """Return the message whose copies to show. A lesson about the copies shows the latest one if none was missed."""
     state = scene.state
     if scene.is_lesson:
         nodeids = list(state.nodes)
@@ -58,22 +65,27 @@ def _read_status(scene: ClusterScene, nodeid: int, message: MulticastProgress, s
 
 
 def _draw(canvas: Canvas, scene: ClusterScene, region: Region) -> None:
-    message = _find_subject(scene)
+    message = _choose_message(scene)
     if message is None:
         return
-    # If not all nodes fit, those that have missed the message and the one with the token come first.
-    count = min(len(scene.nodes), max(1, (region.width + _GAP) // (_MIN_FRAME_WIDTH + _GAP)))
-    ranked = sorted(scene.nodes.values(), key=lambda node: (node.nodeid not in message.missed_by, not node.has_turn))
-    pitch = (region.width + _GAP) // count
-    for index, node in enumerate(sorted(ranked[:count], key=lambda node: node.nodeid)):
+
+    def rank(node: NodeScene) -> tuple[bool, bool]:
+        """If not all nodes fit, prefer those that have missed the message, and then the one with the token."""
+        return node.nodeid in message.missed_by, node.has_turn
+
+    capacity = max(1, (region.width + _GAP) // (_MIN_FRAME_WIDTH + _GAP))
+    shown = sorted(scene.nodes.values(), key=rank, reverse=True)[:capacity]
+    pitch = (region.width + _GAP) // len(shown)
+    for index, node in enumerate(sorted(shown, key=lambda node: node.nodeid)):
         frame = Region(region.x + index * pitch, region.y, pitch - _GAP, region.height)
         _draw_node(canvas, scene, node, message, frame)
 
 
 def _draw_beside(canvas: Canvas, scene: ClusterScene, region: Region, rows: Mapping[int, int]) -> None:
-    if message := _find_subject(scene):
+    if message := _choose_message(scene):
         for nodeid, y in rows.items():
-            _draw_node(canvas, scene, scene.nodes[nodeid], message, region._replace(y=y - 2, height=_HEIGHT))
+            frame = region._replace(y=y - _HEIGHT // 2, height=_HEIGHT)
+            _draw_node(canvas, scene, scene.nodes[nodeid], message, frame)
 
 
 def _draw_node(canvas: Canvas, scene: ClusterScene, node: NodeScene, message: MulticastProgress, frame: Region) -> None:
@@ -83,57 +95,72 @@ def _draw_node(canvas: Canvas, scene: ClusterScene, node: NodeScene, message: Mu
     canvas.put_line(inside.x + 1, inside.y, [(node.short_name, Tone.HEAD)], inside.right)
     if status := _read_status(scene, node.nodeid, message, message.seq):
         word, tone = _STATUS_LABELS[status]
-        heading = choose_label([f"{message.seq} {word}"], inside.width - len(node.short_name) - 3) or word
+        room = inside.width - len(f" {node.short_name}  ")
+        heading = choose_label([f"{message.seq} {word}"], room) or word
         canvas.put_right(inside.right - 1, inside.y, heading, tone, bold=True)
         _draw_readings(canvas, scene, node, message, inside.shrink(top=1))
+
+
+class _Columns(NamedTuple):
+    """The horizontal layout of a node's rows. Each has a name, the start of a bar, and one cell for each copy."""
+
+    name_width: int
+    bar_x: int
+    first_cell_x: int
+    cell_width: int
+
+
+def _lay_out_columns(area: Region, seq: int) -> _Columns:
+    digits = len(str(seq))
+    has_long_names = area.width >= _MIN_WIDTH_FOR_LONG_NAMES + _CELL_COUNT * digits
+    name_width = len("read aru") if has_long_names else len("then")
+    bar_x = area.x + name_width + PADDING
+    room_per_cell = (area.right - bar_x - _STUB_WIDTH) // _CELL_COUNT
+    cell_width = max(digits + 1, min(_MAX_CELL_WIDTH, room_per_cell))
+    first_cell_x = area.right - _CELL_COUNT * cell_width
+    bar_x = min(bar_x, first_cell_x - 1)  # Long sequence numbers take room from the names.
+    return _Columns(min(name_width, bar_x - area.x - 1), bar_x, first_cell_x, cell_width)
 
 
 def _draw_readings(
     canvas: Canvas, scene: ClusterScene, node: NodeScene, message: MulticastProgress, area: Region
 ) -> None:
     """Draw the two readings as bars, and below them the copies of `message` and of the message before it."""
-    nodeid = node.nodeid
-    readings = scene.state.nodes[nodeid].aru_readings
+    readings = scene.state.nodes[node.nodeid].aru_readings
     assert readings is not None
-    digits = len(str(message.seq))
-    has_long_names = area.width >= _MIN_WIDTH_FOR_LONG_NAMES + 2 * digits
-    name_width = len("read aru") if has_long_names else len("then")
-    left = area.x + name_width + 2
-    cell_width = max(digits + 1, min(_MAX_CELL_WIDTH, (area.right - left - _STUB_WIDTH) // 2))
-    left = min(left, area.right - 2 * cell_width - 1)
-    first_x = area.right - 2 * cell_width
-    for y, names in enumerate(_NAMES, area.y):
-        canvas.put(area.x + 1, y, choose_label(names, min(name_width, left - area.x - 1)), Tone.DIM)
+    name_width, bar_x, first_cell_x, cell_width = _lay_out_columns(area, message.seq)
+    for y, names in enumerate(_ROW_NAMES, area.y):
+        canvas.put(area.x + 1, y, choose_label(names, name_width), Tone.DIM)
         canvas.explain(area.x, y, area.width, "kept copy")
-    is_acting = node.corosync.state.kind == "has_token"
+    previous_y, latest_y, copies_y = range(area.y, area.y + len(_ROW_NAMES))
+    has_token = node.corosync.state.kind == "has_token"
     seqs = message.seq - 1, message.seq
-    for y, aru in (area.y, readings.previous), (area.y + 1, readings.latest):
-        if y == area.y and ProtocolRule.SECOND_ARU_READING in scene.state.missing_rules:
-            canvas.put_line(left, y, [("ignored", Tone.PROBLEM)], area.right)
-        elif aru >= 0:
-            covered = sum(seq <= aru for seq in seqs)
-            columns = range(left, first_x + covered * cell_width - 1)
-            # This is the aru that the node read from the token. Its own aru and the aru that it passes on can be lower.
+    for y, aru in (previous_y, readings.previous), (latest_y, readings.latest):
+        if y == previous_y and ProtocolRule.SECOND_ARU_READING in scene.state.missing_rules:
+            canvas.put_line(bar_x, y, [("ignored", Tone.PROBLEM)], area.right)
+        elif aru > UNKNOWN:
+            covered_count = sum(seq <= aru for seq in seqs)
+            columns = range(bar_x, first_cell_x + covered_count * cell_width - 1)
             label = choose_label([f" {aru}"], len(columns) - 1) or str(aru)
-            _draw_bar(canvas, y, columns, label, is_acting=is_acting)
+            _draw_bar(canvas, y, columns, label, has_token=has_token)
     for index, seq in enumerate(seqs):
-        line = Region(first_x + index * cell_width, area.y + 2, cell_width - 1, 1)
-        status = _read_status(scene, nodeid, message, seq)
-        _draw_copy(canvas, line, seq, status, is_subject=is_acting and seq == message.seq)
+        line = Region(first_cell_x + index * cell_width, copies_y, cell_width - 1, 1)
+        status = _read_status(scene, node.nodeid, message, seq)
+        _draw_copy(canvas, line, seq, status, is_highlighted=has_token and seq == message.seq)
 
 
-def _draw_bar(canvas: Canvas, y: int, columns: range, label: str, *, is_acting: bool) -> None:
-    """Draw a reading as a bar that ends with its label. Without shades, the bar is a line."""
+def _draw_bar(canvas: Canvas, y: int, columns: range, label: str, *, has_token: bool) -> None:
+    """Draw a reading as a bar that ends with its label. Without shaded backgrounds, the bar is a line."""
     text = f"{label} ".rjust(len(columns), "━" if canvas.flat else " ")
-    if is_acting and not canvas.flat:
+    if has_token and not canvas.flat:
         canvas.put(columns.start, y, text, Tone.INK, Tone.TOKEN, bold=True)
     else:
         canvas.put(columns.start, y, text, Tone.TOKEN, Blend(Tone.PAGE, Tone.TOKEN, 0.25))
 
 
-def _draw_copy(canvas: Canvas, line: Region, seq: int, status: CopyStatus | None, is_subject: bool) -> None:
+def _draw_copy(canvas: Canvas, line: Region, seq: int, status: CopyStatus | None, is_highlighted: bool) -> None:
     x, y, width, _ = line
-    if status is CopyStatus.KEPT and (is_subject or canvas.flat):
+    if status is CopyStatus.KEPT and (is_highlighted or canvas.flat):
         has_brackets = canvas.flat and len(f"[{seq}]") <= width
         text = f"[{seq}]" if has_brackets else str(seq)
         canvas.put(x, y, text.center(width), Tone.INK, Tone.DATA, bold=True)

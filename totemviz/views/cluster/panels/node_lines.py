@@ -31,8 +31,9 @@ def group_nodes(contents: Mapping[int, Hashable], line_count: int) -> list[NodeL
     lines = [NodeLine(tuple(nodeids)) for nodeids in groups.values()]
     if len(lines) <= line_count:
         return lines
-    hidden = tuple(nodeid for line in lines[line_count - 1 :] for nodeid in line.nodeids)
-    return [*lines[: line_count - 1], NodeLine(hidden, are_alike=False)]
+    shown_count = line_count - 1  # The last line counts the remaining nodes.
+    hidden = tuple(nodeid for line in lines[shown_count:] for nodeid in line.nodeids)
+    return [*lines[:shown_count], NodeLine(hidden, are_alike=False)]
 
 
 def draw_node_names(canvas: Canvas, scene: ClusterScene, lines: Sequence[NodeLine], region: Region) -> None:

@@ -1,6 +1,9 @@
 """Draws the order log, which shows what each node has delivered, with one column per message or configuration.
 
-The log leaves out routine messages, picks the columns that explain the most, and marks what it skips with `⋯`.
+A configuration is corosync's notice of a new membership. A change of membership delivers a transitional one and then a
+regular one. An edit is a message that changes a file in /etc/pve. The log leaves out routine messages, picks the
+columns that explain the most, and marks what it skips with `⋯`. It is either a table of its own, or continues the
+rows of the rack, which is the picture with one row per node.
 """
 
 from __future__ import annotations
@@ -19,6 +22,7 @@ from totemviz.model.state.order_table import Absence, Item, OrderTable, find_rej
 from totemviz.model.steps.layers import Layer
 from totemviz.protocols.totem.config import ProtocolRule
 from totemviz.sanitize import escape_controls
+from totemviz.views.cluster.label_row import PADDING
 from totemviz.views.cluster.panels.node_lines import draw_node_names, group_nodes
 from totemviz.views.cluster.panels.panel import Panel
 from totemviz.views.cluster.scene import ClusterScene
@@ -34,7 +38,12 @@ _MIN_CELL_WIDTH = 13
 _MAX_NAME_WIDTH = 12
 _MAX_SENDER_WIDTH = 8
 _MAX_MEMBERS_WIDTH = 16
-_MAX_CHANGES = 6
+_MAX_EDITS = 6
+_NAME_SLACK = 3
+_COLUMN_GAP = 1
+_CONFIGURATIONS_PER_MEMBERSHIP = 2
+_HIGHLIGHT_TINT = 0.28
+_EDIT_TINT = 0.1
 _ORDINALS = {1: "1st", 2: "2nd", 3: "3rd"}
 _SKIP = "⋯ "
 _SKIP_TO_NEW_MEMBERSHIP = "⋯ new membership "
@@ -55,7 +64,25 @@ _ABSENCES = {
 }
 
 
-_recent_pictures: deque[tuple[object, Canvas]] = deque(maxlen=4)
+class _PictureKey(NamedTuple):
+    """Everything that a picture of the log depends on. The values are only compared."""
+
+    block: OrderBlock
+    size: tuple[int, int]
+    rows: dict[int, int]
+    is_flat: bool
+    layers: frozenset[Layer]
+    missing_rules: object
+    deliveries: object
+    watched_line: object
+    lost_write: object
+    sender_tones: dict[int, Tone]
+    node_names: list[str]
+    offline_flags: list[bool]
+
+
+_recent_pictures: deque[tuple[_PictureKey, Canvas]] = deque(maxlen=4)
+"""Most steps only move the token, and the log takes a third of the time of a frame, so its pictures are reused."""
 
 
 class _Column(NamedTuple):
@@ -66,29 +93,42 @@ class _Column(NamedTuple):
     width: int
     skip: str
 
+    @property
+    def end(self) -> int:
+        """The first cell after the column and its gap."""
+        return self.x + self.width + _COLUMN_GAP
+
 
 def _draw(canvas: Canvas, scene: ClusterScene, region: Region, rows: Mapping[int, int] | None = None) -> None:
     """Draw the order log as a table. If `rows` maps node IDs to rows, draw each node's entries in its row."""
     own_rows = {nodeid: y - region.y for nodeid, y in (rows or {}).items()}
+    # The log follows the history of the largest partition, but has a line for every node.
     largest = max(list_order_blocks(scene.state), key=lambda block: len(block.nodeids))
     block = largest._replace(nodeids=tuple(sorted(scene.nodes)))
-    # Most steps only move the token, and the log takes a third of the time of a frame, so its picture is reused.
-    inputs = (
-        (block, region.size, own_rows, canvas.flat, scene.layers, scene.state.missing_rules),
-        summarize_order_inputs(scene.state),
-        (scene.watched, find_displayed_loss(scene.state), scene.sender_tones),
-        [(node.short_name, node.is_offline) for node in scene.nodes.values()],
+    key = _PictureKey(
+        block=block,
+        size=region.size,
+        rows=own_rows,
+        is_flat=canvas.flat,
+        layers=scene.layers,
+        missing_rules=scene.state.missing_rules,
+        deliveries=summarize_order_inputs(scene.state),
+        watched_line=scene.watched,
+        lost_write=find_displayed_loss(scene.state),
+        sender_tones=scene.sender_tones,
+        node_names=[node.short_name for node in scene.nodes.values()],
+        offline_flags=[node.is_offline for node in scene.nodes.values()],
     )
-    picture = next((picture for known, picture in _recent_pictures if known == inputs), None)
+    picture = next((picture for cached_key, picture in _recent_pictures if cached_key == key), None)
     if picture is None:
         picture = Canvas(*region.size, flat=canvas.flat)
         picture.shade(0, 0, *region.size, Tone.BOX)
-        painter = _BlockPainter(picture, scene, block)
+        painter = _LogPainter(picture, scene, block)
         if own_rows:
             painter.draw_beside_rack(own_rows)
         else:
             painter.draw_table()
-        _recent_pictures.appendleft((inputs, picture))
+        _recent_pictures.appendleft((key, picture))
     canvas.paste(picture, *region.offset)
 
 
@@ -104,7 +144,7 @@ def _has_wrong_heading(items: list[Item]) -> bool:
     return False
 
 
-class _BlockPainter:
+class _LogPainter:
     """Draws the deliveries in `block` on a canvas of its own.
 
     If the nodes can deliver in different orders, the headings are positions, such as "1st", and not sequence numbers.
@@ -130,7 +170,8 @@ class _BlockPainter:
         heading_y = min(rows.values()) - 1
         canvas.put(1, heading_y - 1, f"{_TITLE} of delivery", Tone.DIM)
         canvas.hotspots.append(Hotspot(Region(0, 0, canvas.width, canvas.height), "total order"))
-        self._max_content_width = min(_MAX_CONTENT_WIDTH, canvas.width // 2 - len(" A   ") - 1)  # Two columns must fit.
+        max_column_width = canvas.width // 2 - _COLUMN_GAP  # Two columns must fit.
+        self._max_content_width = min(_MAX_CONTENT_WIDTH, max_column_width - len(" A ") - PADDING)
         self._draw_columns(self._place_columns(0), heading_y, rows)
 
     def draw_table(self) -> None:
@@ -141,8 +182,8 @@ class _BlockPainter:
         longest_name = max(cell_len(self._scene.nodes[nodeid].short_name) for nodeid in nodeids)
         name_width = _MAX_NAME_WIDTH
         if self._line_count >= len(nodeids):  # No line has to list several nodes.
-            name_width = min(_MAX_NAME_WIDTH, max(len(_TITLE), longest_name + 3))
-        columns = self._place_columns(name_width + 2)
+            name_width = min(_MAX_NAME_WIDTH, max(len(_TITLE), longest_name + _NAME_SLACK))
+        columns = self._place_columns(name_width + PADDING)
         nodes = self._scene.nodes
         contents = {nodeid: (*self._list_cells(nodeid, columns), nodes[nodeid].is_offline) for nodeid in nodeids}
         lines = group_nodes(contents, self._line_count)
@@ -160,7 +201,8 @@ class _BlockPainter:
         for nodeid, y in rows.items():
             cells = self._list_cells(nodeid, columns)
             if self._shows_positions:  # Pending messages go last, because the delivered ones have overtaken them.
-                cells.sort(key=lambda cell: cell in (Absence.ON_ITS_WAY, Absence.MISSING))
+                pending = [cell for cell in cells if cell in (Absence.ON_ITS_WAY, Absence.MISSING)]
+                cells = [cell for cell in cells if cell not in pending] + pending
             for column, cell in zip(columns, cells, strict=True):
                 self._draw_cell(cell, column, y, nodeid)
 
@@ -170,31 +212,36 @@ class _BlockPainter:
         """Yield the columns from the most informative to the least. A column can appear several times."""
         newest_first = self._table.columns[::-1]
         messages = [item for item in newest_first if isinstance(item, Message)]
-        changes = [message for message in messages if message.file_changes]
-        yield from list(filter(self._is_missed, messages))[-1:]
-        yield from (change for change in changes if (change.membership, change.seq) == self._lost_message_key)
+        edits = [message for message in messages if message.file_changes]
+        if oldest_missed := next(filter(self._is_missed, reversed(messages)), None):
+            yield oldest_missed
+        yield from (edit for edit in edits if (edit.membership, edit.seq) == self._lost_message_key)
         if conflict := self._state.deliveries.conflict:
             yield from (item for item in (conflict.message, conflict.other) if item in messages)
-        yield from changes[:1]
-        if changes and self._precedes_membership_change(changes[0]):
-            yield from changes[:2]  # The columns must not move just as recovery fills a gap in them.
+        if edits:
+            newest_edit, *older_edits = edits
+            yield newest_edit
+            # Keep the edit before it too, so that the columns don't move just as recovery fills a gap in them.
+            if older_edits and self._is_from_earlier_membership(newest_edit):
+                yield older_edits[0]
         yield from self._list_configurations()
-        yield from changes[:_MAX_CHANGES]
+        yield from edits[:_MAX_EDITS]
 
-    def _precedes_membership_change(self, change: Message) -> bool:
-        """Return whether a change is from an earlier membership, unless the configurations are the subject."""
-        return change.membership != self._block.membership and Layer.CONFIGURATIONS not in self._scene.layers
+    def _is_from_earlier_membership(self, edit: Message) -> bool:
+        """Return whether an edit is from an earlier membership, unless the configurations are the subject."""
+        return edit.membership != self._block.membership and Layer.CONFIGURATIONS not in self._scene.layers
 
     def _list_configurations(self) -> list[Configuration]:
         """Return the columns for the latest membership change of the largest partition, newest first."""
         configurations = [item for item in reversed(self._table.columns) if isinstance(item, Configuration)]
-        if not any(each.left for each in configurations):  # The memberships of a starting cluster explain nothing.
+        if not any(item.left for item in configurations):  # The memberships of a starting cluster explain nothing.
             return []
         members = set(self._block.membership.members if self._block.membership else self._block.nodeids)
-        latest = [each for each in configurations if members.intersection(each.members)][:2]
+        related = [item for item in configurations if members.intersection(item.members)]
+        latest = related[:_CONFIGURATIONS_PER_MEMBERSHIP]
         if Layer.CONFIGURATIONS in self._scene.layers:
             return latest
-        return [each for each in latest if not each.is_transitional]
+        return [item for item in latest if not item.is_transitional]
 
     def _is_missed(self, message: Message) -> bool:
         progress = self._state.multicasts.messages.get((message.membership.ring_id, message.seq))
@@ -203,9 +250,9 @@ class _BlockPainter:
     def _measure(self, item: Item) -> int:
         if isinstance(item, Configuration):
             members = self._label_configuration(item, _MAX_MEMBERS_WIDTH)
-            return max(len(self._name_configuration(item)), len(members) + 1) + 2
+            return max(len(self._name_configuration(item)), len(f"┃{members}")) + PADDING
         content = choose_fitting_wording(self._max_content_width, *self._label_message(item))
-        return max(_MIN_CELL_WIDTH, cell_len(content) + self._measure_sender(item) + 2)
+        return max(_MIN_CELL_WIDTH, cell_len(content) + self._measure_sender(item) + PADDING)
 
     def _label_message(self, message: Message) -> tuple[str, ...]:
         if message not in self._wordings:
@@ -226,7 +273,7 @@ class _BlockPainter:
         return tuple(text for text in wordings if not text.endswith(f" {watched.file_name}")) or wordings
 
     def _measure_sender(self, message: Message) -> int:
-        return min(_MAX_SENDER_WIDTH, cell_len(format_node(self._state, message.sender))) + 2
+        return min(_MAX_SENDER_WIDTH, cell_len(format_node(self._state, message.sender))) + PADDING
 
     def _place_columns(self, left: int) -> list[_Column]:
         """Return the most informative columns that fit between the column `left` and the right edge."""
@@ -236,20 +283,27 @@ class _BlockPainter:
         for item in self._rank_columns():
             if item in widths:
                 continue
-            if _has_wrong_heading(sorted((*widths, item), key=positions.__getitem__)):
+            items = sorted((*widths, item), key=positions.__getitem__)
+            if _has_wrong_heading(items):
                 continue
-            widths[item] = min(self._measure(item), self._canvas.width - left - 1)
-            columns: list[_Column] = []
-            x = left
-            for each in sorted(widths, key=positions.__getitem__):
-                skip = self._label_skip(columns[-1].item, each) if columns else ""
-                x += len(skip)
-                columns.append(_Column(each, x, widths[each], skip))
-                x += widths[each] + 1
-            if x > self._canvas.width or widths[item] < _MIN_CELL_WIDTH // 2:
+            widths[item] = min(self._measure(item), self._canvas.width - left - _COLUMN_GAP)
+            columns = self._line_up(items, widths, left)
+            is_too_narrow = widths[item] < _MIN_CELL_WIDTH // 2
+            if is_too_narrow or columns[-1].end > self._canvas.width:
                 break
             placed = columns
         return placed
+
+    def _line_up(self, items: list[Item], widths: Mapping[Item, int], left: int) -> list[_Column]:
+        """Return the columns of `items` side by side from `left`, with room for the marks between them."""
+        columns: list[_Column] = []
+        x = left
+        for item in items:
+            skip = self._label_skip(columns[-1].item, item) if columns else ""
+            column = _Column(item, x + len(skip), widths[item], skip)
+            columns.append(column)
+            x = column.end
+        return columns
 
     def _label_skip(self, item: Item, following: Item) -> str:
         """Return the mark for what lies between two columns. The sequence numbers restart in each membership."""
@@ -300,13 +354,14 @@ class _BlockPainter:
         canvas = self._canvas
         x = column.x
         width = column.width
-        is_change = isinstance(column.item, Message) and column.item.file_changes
+        is_edit = isinstance(column.item, Message) and column.item.file_changes
         if isinstance(cell, Message):
             self._draw_message(cell, column, y)
         elif isinstance(cell, Configuration):
-            text = f"{'┇' if cell.is_transitional else '┃'} {self._label_configuration(cell, width - 2)}"
+            mark = "┇ " if cell.is_transitional else "┃ "
+            text = mark + self._label_configuration(cell, width - len(mark))
             canvas.put(x, y, fit_text(text, width), Tone.MEMBERSHIP, Blend(Tone.BOX, Tone.MEMBERSHIP, TINT))
-        elif cell is Absence.NEVER and (self._scene.nodes[nodeid].is_offline or not is_change):
+        elif cell is Absence.NEVER and (self._scene.nodes[nodeid].is_offline or not is_edit):
             canvas.put(x + 1, y, "–", Tone.FAINT)  # Nothing depends on this message, or the node is off.
         else:
             tone, wordings = _ABSENCES[cell]
@@ -333,9 +388,9 @@ class _BlockPainter:
             self._explain_message(message, Region(column.x, y, column.width, 1))
         elif self._is_highlighted(message):
             canvas.put(column.x, y, sender, Tone.INK, tone, bold=True)
-            canvas.put(column.x + sender_width, y, text, Tone.HEAD, Blend(Tone.BOX, tone, 0.28))
+            canvas.put(column.x + sender_width, y, text, Tone.HEAD, Blend(Tone.BOX, tone, _HIGHLIGHT_TINT))
         else:
-            background = Blend(Tone.BOX, tone, 0.1) if message.file_changes else Tone.BLOCK
+            background = Blend(Tone.BOX, tone, _EDIT_TINT) if message.file_changes else Tone.BLOCK
             canvas.put(column.x, y, sender, tone, background)
             canvas.put(column.x + sender_width, y, text, Tone.FAINT, background)
 
@@ -345,4 +400,4 @@ class _BlockPainter:
         self._canvas.hotspots.append(Hotspot(region, tooltip=f"Message {message.seq}\n{sentence}"))
 
 
-ORDER_LOG = Panel({Layer.ORDER}, lambda node_count: 1 + node_count, _draw, _draw)
+ORDER_LOG = Panel({Layer.ORDER}, measure=lambda node_count: 1 + node_count, draw=_draw, draw_beside=_draw)

@@ -1,4 +1,9 @@
-"""Decides which boxes fit into the row of a server, and how wide they are."""
+"""Decides which boxes fit into a node's row in the rack, and how wide they are.
+
+From left to right, a row has a margin, the network, a box for each part of the node, an optional end (a side panel or
+the node's status), and another margin. Each has five `Widths`, for a phone and for terminals with about 80, 100, 120,
+and 160 columns, and the actual width is interpolated between them. Layers are the parts of the picture that are shown.
+"""
 
 from __future__ import annotations
 
@@ -52,9 +57,11 @@ _VALUE_WITHOUT_DISK = _OTHER_FAULT._replace(sizes={PMXCFS: Size((16, 16, 17, 24,
 
 _NETWORK_OF_PUZZLE = (20, 22, 24, 26, 28)
 _NARROW_NETWORK_OF_PUZZLE = (13, 22, 24, 26, 28)
-_STATUS = (16, 18, 21, 24, 34)
-_SIDE_PANEL = (29, 30, 40, 54, 76)
-_NOTHING = (0, 0, 0, 0, 0)
+_STATUS_WIDTHS = (16, 18, 21, 24, 34)
+_SIDE_PANEL_WIDTHS = (29, 30, 40, 54, 76)
+_NO_WIDTHS = (0, 0, 0, 0, 0)
+_ALMOST_HALF = 0.499
+"""This is added before rounding down. With an exact half, two edges could be rounded in different directions."""
 _MAX_TIGHT_BOXES = 4
 """A longer row must fit with the widths for 100 columns, or it would be cramped."""
 
@@ -93,11 +100,12 @@ class Columns(NamedTuple):
 def lay_out_columns(needs: RowNeeds, columns: range) -> Columns:
     """Divide `columns` among the network and the boxes that fit."""
     boxes = [box for box in BOXES if not needs.layers.isdisjoint(box.layers)]
+    # Even without their layers, these boxes must be able to report an unexpected problem in the title bar.
     omitted = [] if needs.layers & HA_LAYERS else [HA, GUESTS]
     while len(boxes) > 1 and _measure_row(needs, boxes) > len(columns):
-        least = max(reversed(boxes), key=lambda box: box.rank)
-        omitted.insert(0, least)
-        boxes.remove(least)
+        least_important = max(reversed(boxes), key=lambda box: box.omission_rank)
+        omitted.insert(0, least_important)
+        boxes.remove(least_important)
     margin, network, *row, end, _ = _distribute(_list_widths(needs, boxes), columns)
     box_ranges = row[::2]  # The other ranges are the gaps.
     return Columns(network, dict(zip(boxes, box_ranges, strict=True)), end, len(margin), omitted)
@@ -125,28 +133,30 @@ def _list_widths(needs: RowNeeds, boxes: Sequence[Box]) -> list[Sequence[int]]:
     for widths, gaps in others:
         if needs.has_borders:
             row += gaps, widths
-        else:  # A block is narrower than a box, and needs a gap in place of a shared border.
+        else:  # Without a border, a box is narrower. A shared border, which is a gap of -1, becomes a real gap.
             row.append([abs(gap) for gap in gaps])
             row.append([width - 1 for width in widths])
     network = preset.network
     if needs.is_puzzle:
         network = _NETWORK_OF_PUZZLE if needs.has_side_panel else _NARROW_NETWORK_OF_PUZZLE
-    if needs.name_width:
-        end = _STATUS
+    if needs.name_width:  # Without a title bar, the status is at the end of the row.
+        end = _STATUS_WIDTHS
     elif needs.has_side_panel:
-        end = _SIDE_PANEL
+        end = _SIDE_PANEL_WIDTHS
     else:
-        end = _NOTHING
+        end = _NO_WIDTHS
     return [preset.margin, network, *row, end, preset.margin]
 
 
 def _distribute(parts: Sequence[Sequence[int]], columns: range) -> list[range]:
     """Divide `columns` among `parts` by interpolating between the two nearest of their `Widths`."""
-    pairs = list(pairwise(zip(*parts, strict=True)))
-    narrow, wide = next(((narrow, wide) for narrow, wide in pairs if sum(wide) >= len(columns)), pairs[-1])
+    widths_by_screen = zip(*parts, strict=True)
+    neighbors = list(pairwise(widths_by_screen))
+    wide_enough = ((narrow, wide) for narrow, wide in neighbors if sum(wide) >= len(columns))
+    narrow, wide = next(wide_enough, neighbors[-1])
     total = max(sum(narrow), min(len(columns), sum(wide)))
     share = (total - sum(narrow)) / (sum(wide) - sum(narrow))
     sizes = (small + (large - small) * share for small, large in zip(narrow, wide, strict=True))
     left = columns.start + max(0, len(columns) - total) // 2
-    edges = accumulate(sizes, initial=left + 0.499)  # Exact halves could round two edges in different directions.
+    edges = accumulate(sizes, initial=left + _ALMOST_HALF)
     return [range(floor(start), floor(stop)) for start, stop in pairwise(edges)]

@@ -1,4 +1,8 @@
-"""Fits labels into the rack, and keeps track of the cells that they use so that they don't overlap."""
+"""Fits labels into the rack (the picture with one row per node), and keeps them from overlapping.
+
+A label is a short text with several wordings, from the longest to the shortest. A solid label has a colored
+background. The highlight is the label of the current step, and starts with a marker.
+"""
 
 from __future__ import annotations
 
@@ -36,7 +40,7 @@ _UNBREAKABLE_SPACE = re.compile(
 
 
 class Urgency(IntEnum):
-    """The priority of a label when space is allocated."""
+    """The priority of a label when space is allocated, from the highest to the lowest."""
 
     HEADING = auto()
     HIGHLIGHT = auto()
@@ -104,7 +108,7 @@ def wrap_label(label: Label, width: int, line_counts: range) -> list[str]:
     """Wrap a label to `width` cells, with padding if possible. The result is empty if the label doesn't fit."""
     width -= measure_marker(label)
     for line_count in line_counts:
-        for room in width - PADDING, width - 1, width:
+        for room in width - PADDING, width - 1, width:  # Try padding on both sides, on one side, and on none.
             if lines := break_lines(label.wordings, room, range(line_count, line_count + 1)):
                 return lines
     return []
@@ -137,14 +141,15 @@ class LabelPlacer:
 
     def find(self, label: Label, area: Region) -> Region:
         """Return where a label of the same kind was drawn in `area`, or an empty region."""
-        regions = (each.region for each in self.placed if each.label.kind == label.kind)
+        regions = (placed.region for placed in self.placed if placed.label.kind == label.kind)
         return next(filter(area.overlaps, regions), Region())
 
     def iter_gaps(self, area: Region) -> Iterator[Region]:
         """Yield the unused parts of each line of `area`, in reading order."""
         for y in area.line_range:
             x = area.x
-            for start, stop in sorted([*self._taken[y], (area.right, area.right)]):
+            right_edge = area.right, area.right  # It ends the last gap.
+            for start, stop in sorted([*self._taken[y], right_edge]):
                 if x < start <= area.right:
                     yield Region(x, y, start - x, 1)
                 x = max(x, stop)
@@ -174,7 +179,7 @@ class LabelPlacer:
             self.canvas.put(region.x, line.y, padded, Tone.INK, label.tone, bold=True)
         else:
             self.canvas.put(region.x, line.y, padded, label.tone, bold=label.tone in (Tone.PROBLEM, Tone.HEAD))
-        if label.spans and text == label.wordings[0]:
+        if label.spans and text == label.longest:
             self.canvas.put_line(region.x + len(prefix), line.y, list(label.spans))
         if label.term or label.tooltip or label.link:
             self.canvas.hotspots.append(label.create_hotspot(region))
@@ -186,7 +191,7 @@ class LabelPlacer:
         """Draw the lines of a wrapped label from `line` downward, and return the cells that each covers."""
         regions = []
         for text in texts:
-            if label.solid and len(texts) > 1:  # The lines form one chip.
+            if label.solid and len(texts) > 1:  # The lines share one colored rectangle.
                 self.canvas.fill(line, label.tone)
             regions.append(self.put(label, text, line, alignment))
             label = label._replace(is_highlight=False)  # Only the first line has the marker.
@@ -197,7 +202,9 @@ class LabelPlacer:
         """Draw a label in adjacent `lines`, and return the cells that it covers. If it doesn't fit, draw nothing."""
         if not (label and lines):
             return []
-        return self.put_lines(label, wrap_label(label, lines[0].width, range(1, len(lines) + 1)), lines[0], alignment)
+        first_line = lines[0]
+        texts = wrap_label(label, first_line.width, range(1, len(lines) + 1))
+        return self.put_lines(label, texts, first_line, alignment)
 
     def write_row(
         self, labels: Sequence[Label], line: Region, alignment: float = LEFT, background: Paint | None = None
@@ -210,5 +217,5 @@ class LabelPlacer:
             self.canvas.shade(*row, background)
         x = row.x
         for label in fitted:
-            x = self.put(label, label.wordings[0], Region(x, line.y, row.right - x, 1)).right
+            x = self.put(label, label.longest, Region(x, line.y, row.right - x, 1)).right
         return row
