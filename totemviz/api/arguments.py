@@ -17,7 +17,8 @@ def parse_duration(value: object) -> Duration:
     if isinstance(value, Duration):
         return value
     if not isinstance(value, str):
-        example = f"{value}s" if isinstance(value, int | float) and value >= 0 else "20s"
+        lacks_only_unit = isinstance(value, int | float) and value >= 0
+        example = f"{value}s" if lacks_only_unit else "20s"
         raise UserError(f'{value!r} is not a duration. Use a string with a unit, such as "{example}".')
     try:
         duration = Duration.parse(value)

@@ -84,7 +84,8 @@ class Recording:
         """
         for kind in kinds:
             check_event_kind(kind)
-        return list(self._iter_events(kinds, None if node is None else self._find_nodeid(node)))
+        nodeid = None if node is None else self._find_nodeid(node)
+        return list(self._iter_events(kinds, nodeid))
 
     def why(self, event: Event | str, *, node: int | str | None = None) -> str:
         """Return the chain of causes that led to an event, as lines of text that start with the root cause.
@@ -98,11 +99,15 @@ class Recording:
         """
         timeline = self._session.timeline
         if isinstance(event, Event):
-            if event.id >= len(timeline) or timeline[event.id].time_ns / SECOND != event.time_s:
+            is_own_event = event.id < len(timeline) and timeline[event.id].time_ns / SECOND == event.time_s
+            if not is_own_event:
                 raise UserError("This event belongs to another run. Use an event from this run's events().")
             return "\n".join(explain_event(timeline, event.id))
         check_event_kind(event)
-        event_id = find_last_event(timeline, event, 0 if node is None else self._find_nodeid(node))
+        if node is None:
+            event_id = find_last_event(timeline, event)
+        else:
+            event_id = find_last_event(timeline, event, self._find_nodeid(node))
         if event_id is None:
             on_node = "" if node is None else f" on node {node}"
             raise UserError(f"This run has no {event} event{on_node}.")
@@ -142,7 +147,8 @@ class Recording:
         return f"<totemviz.{type(self).__name__} of {', '.join(self.nodes)} at {self.time_s:g} s>"
 
     def _repr_svg_(self) -> str:
-        return self.picture("timeline" if self.chain() else "cluster").svg
+        has_incident = bool(self.chain())
+        return self.picture("timeline" if has_incident else "cluster").svg
 
     def _find_nodeid(self, node: object) -> int:
         return find_nodeid(node, self._session.cursor.state.node_infos)
@@ -152,21 +158,27 @@ class Recording:
         types = {ev.BODY_BY_KIND[kind] for kind in kinds}
         cursor = Cursor(timeline)
         for event in timeline:
-            if nodeid not in (None, event.node):
+            if nodeid is not None and event.node != nodeid:
                 continue
             is_listed = type(event.body) in types if types else is_milestone(event)
             if is_listed:
                 cursor.move_to(event.id)
-                yield self._describe_event(cursor)
+                yield self._build_event_at(cursor)
 
-    def _describe_event(self, cursor: Cursor) -> Event:
-        """Return the event at a cursor."""
+    def _build_event_at(self, cursor: Cursor) -> Event:
         event = cursor.timeline[cursor.position]
         state = cursor.state
         fields = msgspec.to_builtins(event.body, builtin_types=(bytes,))
         kind = fields.pop("type")
-        name = state.nodes[event.node].info.name if event.node in state.nodes else None
-        return Event(event.id, event.time_ns / SECOND, name, kind, describe_event(event, state), fields, event.inferred)
+        return Event(
+            id=event.id,
+            time_s=event.time_ns / SECOND,
+            node=state.nodes[event.node].info.name if event.node in state.nodes else None,
+            kind=kind,
+            text=describe_event(event, state),
+            fields=fields,
+            inferred=event.inferred,
+        )
 
 
 def load(*paths: str | os.PathLike[str]) -> Recording:

@@ -44,6 +44,11 @@ from totemviz.sim.scenario_limits import MAX_NODES, READY_TIME, find_limit_viola
 from totemviz.sim.storage.disk_profiles import find_profile_error
 from totemviz.sim.world import build_node_infos
 
+_MAX_QUOTED_VALUE_LENGTH = 80
+_MAX_QUOTED_NAME_LENGTH = 40
+_MAX_TOTEM_DIGITS = 10
+"""The number of digits in the largest 32-bit value."""
+
 
 class ClusterOptions(NamedTuple):
     """The options that select and modify a simulated cluster. None, False, or `()` means not given.
@@ -84,8 +89,10 @@ def build_scenario(options: ClusterOptions) -> tuple[Scenario, CorosyncConf]:
     scenario, conf = _apply_options(base, conf, options)
     # The options come first, because they can give a fault something to act on, as `ha` does.
     _refuse_inapplicable_faults(scenario, conf, options)
-    if options.scenario is not None and not is_share_string(options.scenario) and not base.is_saved_run:
-        refuse_inapplicable_interventions(scenario, conf, find_scenario_path(options.scenario))
+    if options.scenario is not None:
+        is_handwritten = not is_share_string(options.scenario) and not base.is_saved_run
+        if is_handwritten:
+            refuse_inapplicable_interventions(scenario, conf, find_scenario_path(options.scenario))
     return scenario, conf
 
 
@@ -97,7 +104,7 @@ def _apply_options(scenario: Scenario, conf: CorosyncConf, options: ClusterOptio
     # The other options change the sequence of events, so a saved session can't be restored.
     session = SavedSession(breakpoints=scenario.session.breakpoints) if scenario.session is not None else None
     scenario, conf = _configure_corosync(extract_current_branch(scenario), conf, options)
-    if options.host_model not in (None, *HostModel):
+    if options.host_model is not None and options.host_model not in list(HostModel):
         raise UserError(f"Unknown host model {options.host_model!r}; {suggest_names(HostModel)}.")
     if options.ha is not None:
         scenario = _configure_ha(scenario, conf, options)
@@ -112,18 +119,19 @@ def _apply_options(scenario: Scenario, conf: CorosyncConf, options: ClusterOptio
         _, message = violation
         raise UserError(message)
     scenario = _add_faults(scenario, conf, options)
-    with _naming_option(options, "shift", ""):
-        scenario = shift_interventions(scenario, parse_duration("0s" if options.shift is None else options.shift))
+    with _prefix_errors_with_option(options, "shift"):
+        shift = parse_duration("0s" if options.shift is None else options.shift)
+        scenario = shift_interventions(scenario, shift)
     return switch_off(scenario, conf, options.without)
 
 
 @contextmanager
-def _naming_option(options: ClusterOptions, name: str, value: str) -> Iterator[None]:
+def _prefix_errors_with_option(options: ClusterOptions, name: str, value: str = "") -> Iterator[None]:
     """Return a context manager that adds an option and its value to the message of a `UserError`."""
     try:
         yield
     except UserError as error:
-        option = f"{options.prefix}{name} {value[:80]}".rstrip()
+        option = f"{options.prefix}{name} {value[:_MAX_QUOTED_VALUE_LENGTH]}".rstrip()
         raise UserError(f"{option}: {error.message if isinstance(error, ConfError) else error}") from None
 
 
@@ -131,7 +139,8 @@ def _load_base_scenario(options: ClusterOptions) -> tuple[Scenario, CorosyncConf
     """Return the cluster that the scenario argument, `conf`, or `nodes` selects."""
     name = options.scenario
     prefix = options.prefix
-    if options.nodes is not None and (name is not None or options.conf is not None):
+    has_own_nodes = name is not None or options.conf is not None
+    if options.nodes is not None and has_own_nodes:
         source = f"{prefix}conf" if name is None else "a scenario"
         raise UserError(
             f"{prefix}nodes can't be combined with {source}, which defines its own nodes. Remove one of them."
@@ -151,8 +160,9 @@ def _load_named_scenario(name: str, options: ClusterOptions) -> tuple[Scenario, 
             raise UserError(f"A shared scenario includes its own corosync.conf. Remove {options.prefix}conf.")
         return load_scenario_from_share_string(name)
     if resembles_share_string(name) and not Path(name).exists():
+        start = name[:_MAX_QUOTED_NAME_LENGTH]
         raise UserError(
-            f"{name[:40]} is neither a file nor a shared scenario, which would start with {SHARE_STRING_PREFIX}"
+            f"{start} is neither a file nor a shared scenario, which would start with {SHARE_STRING_PREFIX}"
         )
     path = find_scenario_path(name)
     scenario, conf = load_scenario(path)
@@ -185,17 +195,18 @@ def _configure_corosync(
     totem = {}
     for setting in options.totem:
         key, _, value = setting.removeprefix("totem.").partition("=")
-        with _naming_option(options, "totem", setting):
+        with _prefix_errors_with_option(options, "totem", setting):
             if message := find_totem_key_error(key):
                 raise UserError(message)
-            if not value.isdecimal() or len(value) > 10:
+            if not value.isdecimal() or len(value) > _MAX_TOTEM_DIGITS:
                 raise UserError("Use a whole number, such as 10000. As in corosync.conf, times are in ms.")
             totem[key] = int(value)
             conf = copy_with_totem_key(conf, key, totem[key])
     if options.qdevice:
-        with _naming_option(options, "qdevice", ""):
+        with _prefix_errors_with_option(options, "qdevice"):
             conf = copy_with_qdevice(conf)
-    if options.conf is not None or scenario.cluster.conf_text:
+    is_generated = options.conf is None and not scenario.cluster.conf_text
+    if not is_generated:
         return scenario, conf
     # A generated configuration stays generated, so that a saved run doesn't have to embed it.
     spec = scenario.cluster
@@ -212,7 +223,8 @@ def _configure_ha(scenario: Scenario, conf: CorosyncConf, options: ClusterOption
     if scenario.start.database_compressed:
         option = f"{options.prefix}ha"
         raise UserError(f"{option} can't add guests to a scenario that starts from a config.db. Remove {option}.")
-    guests = scenario.ha.get_placement(conf) or HaSpec(tuple(node.nodeid for node in conf.nodes)).get_placement(conf)
+    one_guest_per_node = HaSpec(nodes=tuple(node.nodeid for node in conf.nodes))
+    guests = scenario.ha.get_placement(conf) or one_guest_per_node.get_placement(conf)
     # Listing the guests by name distinguishes this from a bare --conf, for which the UI would ask about HA.
     return replace(scenario, ha=replace(scenario.ha, nodes=(), guests=guests, managed=True))
 
@@ -221,12 +233,14 @@ def _configure_disks(scenario: Scenario, conf: CorosyncConf, options: ClusterOpt
     """Return the disk profiles by node ID. A value for one node overrides a value for all nodes."""
     disks: dict[str, str] = {}
     for value in options.disk:
-        node, has_node, profile = value.rpartition("=")
-        with _naming_option(options, "disk", value):
+        node, separator, profile = value.rpartition("=")
+        with _prefix_errors_with_option(options, "disk", value):
             if message := find_profile_error(profile):
                 raise UserError(f"{message}.")
-            disks[str(find_nodeid(node, build_node_infos(conf))) if has_node else "default"] = profile
-    return disks if "default" in disks else scenario.disks | disks
+            key = str(find_nodeid(node, build_node_infos(conf))) if separator else "default"
+        disks[key] = profile
+    replaces_all_disks = "default" in disks
+    return disks if replaces_all_disks else scenario.disks | disks
 
 
 def _refuse_inapplicable_faults(scenario: Scenario, conf: CorosyncConf, options: ClusterOptions) -> None:
@@ -234,17 +248,18 @@ def _refuse_inapplicable_faults(scenario: Scenario, conf: CorosyncConf, options:
     first_index = len(scenario.interventions) - len(options.fault)
     for index, reason in iter_inapplicable_interventions(scenario, conf):
         if index >= first_index:
-            with _naming_option(options, "fault", repr(options.fault[index - first_index])):
+            with _prefix_errors_with_option(options, "fault", repr(options.fault[index - first_index])):
                 raise UserError(reason)
 
 
 def _add_faults(scenario: Scenario, conf: CorosyncConf, options: ClusterOptions) -> Scenario:
     """Add the interventions of the option `fault`. The scenario's own stop time could cut them off, so it's dropped."""
     for text in options.fault:
-        with _naming_option(options, "fault", repr(text)):
+        with _prefix_errors_with_option(options, "fault", repr(text)):
             kind, fields = split_fault(text)
             fault = build_intervention(kind, {"at": str(READY_TIME), **fields}, build_node_infos(conf))
             scenario = replace(scenario, interventions=(*scenario.interventions, fault), stop_after=DEFAULT_STOP_AFTER)
-            for _, message in iter_scenario_errors(scenario, conf):
+            if first_error := next(iter_scenario_errors(scenario, conf), None):
+                _, message = first_error
                 raise UserError(message)
     return scenario

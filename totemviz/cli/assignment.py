@@ -8,13 +8,11 @@ from typing import TYPE_CHECKING
 import click
 
 from totemviz.cli.errors import EXIT_CHECK_FAILED
-from totemviz.cli.output import print_line, print_lines, show_progress_bar, track_fraction
+from totemviz.cli.output import print_line, print_lines, show_fraction_bar
 from totemviz.errors import UserError
 
 if TYPE_CHECKING:
     from totemviz.lessons.assignments import Assignment
-
-_PROGRESS_STEPS = 200
 
 
 @click.command()
@@ -63,8 +61,8 @@ def _check_answer(selected: Assignment, path: Path) -> int:
     from totemviz.sim.scenario import load_scenario
 
     job = check_answer_job(selected, *load_scenario(path))
-    with show_progress_bar(_PROGRESS_STEPS, "Simulating") as bar:
-        problem = run_job(job, track_fraction(bar, _PROGRESS_STEPS))
+    with show_fraction_bar("Simulating") as on_progress:
+        problem = run_job(job, on_progress)
     if problem is not None:
         print_line(f"{path}: Not solved yet. {problem}")
         return EXIT_CHECK_FAILED

@@ -1,4 +1,7 @@
-"""`totemviz build`: the exercises in which the learner writes the four stages of a token visit."""
+"""`totemviz build`: the exercises in which the learner writes the four stages of a token visit.
+
+Each exercise has quick tests. The finale is the last test, which runs the learner's code in the full simulator.
+"""
 
 from __future__ import annotations
 
@@ -36,7 +39,8 @@ def build(file: Path, *, headless: bool) -> Coroutine[None, None, int] | int:
     Example:
       totemviz build my_totem.py
     """  # noqa: D301 - click needs a literal backspace character
-    if sys.platform == "emscripten":
+    is_browser = sys.platform == "emscripten"
+    if is_browser:
         raise UserError("The browser version can't run your code. Install totemviz, and run this command there.")
     from totemviz.exercises.files import parse_file_name, prepare_file
 
@@ -77,12 +81,15 @@ async def _check_once(file: Path) -> int:
 def _print_failure(file: Path, report: Report, run: Run) -> None:
     from totemviz.exercises.catalog import EXERCISES
 
-    exercise = EXERCISES.get(run.exercise)
-    print_line(f"A test of exercise {run.exercise} ({exercise.title}) fails:" if exercise else "The finale fails:")
-    for number, frame in enumerate(run.frames, 1):
+    if exercise := EXERCISES.get(run.exercise):
+        print_line(f"A test of exercise {run.exercise} ({exercise.title}) fails:")
+    else:
+        print_line("The finale fails:")
+    for number, frame in enumerate(run.frames, start=1):
         print_line(f"{number:4}  {frame.headline}")
         for value in frame.values:
-            if value.name == "print":
+            is_learner_output = value.name == "print"
+            if is_learner_output:
                 print_line(f"        {value.new}")
     if note := report.describe_unused_code():
         print_line(note)

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
-from totemviz.cli.options import CommandT
+from totemviz.cli.options import CommandT, add_options
 
 if TYPE_CHECKING:
     from totemviz.api.scenario_builder import ClusterOptions
@@ -46,9 +46,7 @@ _OPTIONS = (
 
 def add_cluster_options(command: CommandT) -> CommandT:
     """Decorate a click command with the options that `make_cluster_options` collects."""
-    for option in reversed(_OPTIONS):
-        command = option(command)
-    return command
+    return add_options(command, _OPTIONS)
 
 
 def make_cluster_options(values: dict[str, Any]) -> ClusterOptions:

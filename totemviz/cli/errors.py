@@ -52,7 +52,8 @@ REMOVED_FEATURES = {
 def format_os_error(error: OSError) -> str:
     """Return a one-line message with the file name, the problem, and the suggested fix if there is one."""
     filename = error.filename if error.filename is not None else "file"
-    return f"{filename}: {error.strerror or error}. {ERRNO_HINTS.get(error.errno or 0, '')}".rstrip()
+    hint = "" if error.errno is None else ERRNO_HINTS.get(error.errno, "")
+    return f"{filename}: {error.strerror or error}. {hint}".rstrip()
 
 
 @contextmanager

@@ -12,18 +12,21 @@ from totemviz.errors import UserError
 if TYPE_CHECKING:
     from totemviz.lessons.recordings import ExampleRecording
 
+_NAME_WIDTH = 20
+
 
 def _resolve_example(context: click.Context, _option: click.Parameter, name: str | None) -> ExampleRecording | None:
     """Return the named recording. If the option has no value, list the recordings and exit."""
-    if name is None or context.resilient_parsing:
+    is_tab_completion = context.resilient_parsing
+    if name is None or is_tab_completion:
         return None
     from totemviz.lessons.recordings import find_recording, list_recordings
 
     if name:
         return find_recording(name)
     for recording in list_recordings():
-        print_line(f"{recording.name:<20}{recording.title}")
-        print_line(f"{'':<20}{recording.look_for}")
+        print_line(recording.name.ljust(_NAME_WIDTH) + recording.title)
+        print_line(" " * _NAME_WIDTH + recording.look_for)
     print_line()
     print_line(f"To open a recording, run: totemviz {context.command.name} --example NAME")
     return context.exit()
@@ -32,7 +35,7 @@ def _resolve_example(context: click.Context, _option: click.Parameter, name: str
 example_option = click.option(
     "--example",
     is_flag=False,
-    flag_value="",
+    flag_value="",  # The value if no name follows the option
     callback=_resolve_example,
     metavar="[NAME]",
     help="Use a bundled recording of a real cluster. Without a name, list the recordings.",

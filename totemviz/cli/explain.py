@@ -18,6 +18,7 @@ from totemviz.cli.options import add_report_options, authkey_option, conf_option
 from totemviz.cli.output import print_report, warn
 from totemviz.errors import UserError
 from totemviz.fileio.filetypes import FileType
+from totemviz.fileio.input_streams import STDIN
 from totemviz.report.document import Report, ReportItem, ReportSection
 
 if TYPE_CHECKING:
@@ -55,21 +56,28 @@ def explain(
         from totemviz.recording.logs.line_reader import JOURNALCTL_COMMAND
 
         raise UserError(f"No input was given. Pass a log file, or run: {JOURNALCTL_COMMAND} | totemviz explain")
-    inputs = open_inputs(files or ("-",), conf, authkeys)
+    inputs = open_inputs(files or (STDIN,), conf, authkeys)
     if inputs.primary_type is FileType.CONF:
         from totemviz.lint.report import lint_post
 
-        return print_lint_report(lint_post(inputs.sources[FileType.CONF][0]), output_format)
+        first_conf = inputs.sources[FileType.CONF][0]
+        return print_lint_report(lint_post(first_conf), output_format)
     with show_read_progress(inputs, print_warnings=False):
         report = build_explain_report(inputs)
-    if output_format is None and report.json_fields["outcome"]["states_s"]:  # A healthy cluster has no states.
+    is_plain_text = output_format is None
+    if is_plain_text and _has_incident(report):
         report = _add_picture_hint(report, _list_replay_arguments(files, example, conf, authkeys))
     print_report(report, output_format)
-    if example is not None and output_format is None:
+    if example is not None and is_plain_text:
         note = f"Note: This recording comes from a test cluster. {' '.join(example.limitations)}"
         for line in click.wrap_text(note).splitlines():
             warn(line)
     return 0
+
+
+def _has_incident(report: Report) -> bool:
+    durations_by_problem = report.json_fields["outcome"]["states_s"]
+    return bool(durations_by_problem)
 
 
 def _list_replay_arguments(
@@ -97,4 +105,5 @@ def _add_picture_hint(report: Report, arguments: Sequence[str]) -> Report:
         text = f"To see this as a picture, run `totemviz replay {shlex.join(arguments)}`."
     else:
         text = "To see this as a picture, save the input to a file, and run `totemviz replay FILE`."
-    return replace(report, sections=(*report.sections, ReportSection("", (ReportItem(text),))))
+    untitled_section = ReportSection("", items=(ReportItem(text),))
+    return replace(report, sections=(*report.sections, untitled_section))

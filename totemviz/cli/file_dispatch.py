@@ -16,7 +16,7 @@ from totemviz.cli.errors import REMOVED_FEATURES
 from totemviz.cli.output import show_progress_bar, track_fraction, warn
 from totemviz.errors import UserError
 from totemviz.fileio.filetypes import FileType
-from totemviz.fileio.input_streams import is_literal_text_argument
+from totemviz.fileio.input_streams import STDIN, is_literal_text_argument
 
 if TYPE_CHECKING:
     from totemviz.recording.inputs import Inputs
@@ -55,7 +55,8 @@ def show_read_progress(inputs: Inputs, *, print_warnings: bool = True) -> Iterat
     """
     logs = inputs.sources[FileType.LOG]
     capture_bytes = sum(source.size for source in inputs.sources[FileType.CAPTURE])
-    with show_progress_bar(capture_bytes + sum(source.size for source in logs), "Reading") as bar:
+    log_bytes = sum(source.size for source in logs)
+    with show_progress_bar(capture_bytes + log_bytes, "Reading") as bar:
         inputs.on_capture_progress = track_fraction(bar, capture_bytes)
         for source in logs:
             source.progress = bar.update
@@ -75,11 +76,11 @@ def is_stdin_redirected() -> bool:
 
 
 def _is_option(argument: str) -> bool:
-    return argument.startswith("-") and argument != "-"
+    return argument.startswith("-") and argument != STDIN
 
 
 def _is_input(argument: str) -> bool:
-    return argument == "-" or os.path.exists(argument) or is_literal_text_argument(argument)
+    return argument == STDIN or os.path.exists(argument) or is_literal_text_argument(argument)
 
 
 class FileDispatchGroup(click.Group):
@@ -99,12 +100,9 @@ class FileDispatchGroup(click.Group):
         `explain` runs.
         """
         group_options = {name for parameter in self.get_params(ctx) for name in parameter.opts}
-        if not args or (_is_option(args[0]) and args[0] not in group_options):
-            index = next((index for index, arg in enumerate(args) if not _is_option(arg)), None)
-            if index is not None:  # Move the command or the file to the front.
-                args = [args[index], *args[:index], *args[index + 1 :]]
-            elif is_stdin_redirected():
-                args = ["explain", *args]
+        starts_with_command_option = bool(args) and _is_option(args[0]) and args[0] not in group_options
+        if not args or starts_with_command_option:
+            args = _put_command_first(args)
         return super().parse_args(ctx, args)
 
     def resolve_command(
@@ -123,6 +121,14 @@ class FileDispatchGroup(click.Group):
         return super().resolve_command(ctx, args)
 
 
+def _put_command_first(args: list[str]) -> list[str]:
+    """Move the command or the first file to the front. If there is neither, use `explain` for redirected input."""
+    for index, argument in enumerate(args):
+        if not _is_option(argument):
+            return [argument, *args[:index], *args[index + 1 :]]
+    return ["explain", *args] if is_stdin_redirected() else args
+
+
 def _select_command(args: list[str]) -> str | None:
     """Return the name of the command for the inputs in `args`, or None if `args` doesn't start with an input.
 
@@ -138,6 +144,7 @@ def _select_command(args: list[str]) -> str | None:
         return open_inputs(filter(_is_input, args)).command
     if first in REMOVED_FEATURES:
         raise UserError(f"The {first} command was removed. {REMOVED_FEATURES[first]}")
-    if Path(first).suffix or "/" in first:
+    looks_like_path = bool(Path(first).suffix) or "/" in first
+    if looks_like_path:
         raise UserError(f"{first}: No such file or command. For help, run: totemviz --help")
     return None

@@ -1,4 +1,7 @@
-"""`totemviz lesson`: lists, starts, and checks lessons."""
+"""`totemviz lesson`: lists, starts, and checks lessons.
+
+It also handles levels, which are the puzzles of "Break the protocol," and challenges, which are outages to diagnose.
+"""
 
 from __future__ import annotations
 
@@ -9,15 +12,13 @@ from typing import TYPE_CHECKING
 import click
 
 from totemviz.cli.errors import EXIT_CHECK_FAILED
-from totemviz.cli.output import print_line, show_progress_bar, track_fraction
+from totemviz.cli.output import print_line, show_fraction_bar
 from totemviz.cli.tui_launch import require_terminal, wait_for_tui
 from totemviz.errors import UserError
 
 if TYPE_CHECKING:
     from totemviz.lessons.puzzles.level import Level
     from totemviz.lessons.schema import Lesson
-
-_PROGRESS_STEPS = 200
 
 
 @click.command()
@@ -52,23 +53,29 @@ def _print_lesson_list() -> None:
     progress = ProgressStore()
     width = max(map(len, (*lessons, *PUZZLE_TRACK.lessons)))
     finished = progress.finished_names
+
+    def print_row(glyph: str, name: str, detail: str) -> None:
+        print_line(f"  {glyph} {name:<{width}}  {detail}")
+
     for track in MENU_TRACKS:
         print_line(f"{track.title} ({track.describe_progress(finished)})")
         if track is PUZZLE_TRACK:
             for level in load_all_levels():
-                moves = progress.get_fewest_moves(level.name)
-                detail = f"Solved in {format_count(moves, 'move')}." if moves else level.task
-                print_line(f"  {progress.get_glyph(level)} {level.name:<{width}}  {detail}")
+                move_count = progress.get_fewest_moves(level.name)
+                is_solved = move_count > 0
+                detail = f"Solved in {format_count(move_count, 'move')}." if is_solved else level.task
+                print_row(progress.get_glyph(level), level.name, detail)
         else:
-            for entry in (lessons[name] for name in track.lessons):
-                detail = f"{entry.minutes:>2} min  {entry.summary}"
-                print_line(f"  {progress.get_glyph(entry)} {entry.name:<{width}}  {detail}")
+            for name in track.lessons:
+                listed = lessons[name]
+                print_row(progress.get_glyph(listed), name, f"{listed.minutes:>2} min  {listed.summary}")
         print_line()
     challenges = list_challenges(lessons[CHALLENGE_LESSON])
-    print_line(f"Challenges ({sum(each.name in finished for each in challenges)} of {len(challenges)} solved)")
+    solved_count = sum(challenge.name in finished for challenge in challenges)
+    print_line(f"Challenges ({solved_count} of {len(challenges)} solved)")
     for challenge in challenges:
         glyph = GLYPH_FINISHED if challenge.name in finished else GLYPH_NOT_STARTED
-        print_line(f"  {glyph} {challenge.name:<{width}}  {challenge.summary}")
+        print_row(glyph, challenge.name, challenge.summary)
     print_line()
     print_line("To start a lesson, a level, or a challenge, run: totemviz lesson NAME")
 
@@ -96,8 +103,8 @@ def _check_level(level: Level) -> int:
     """Solve a level by exhaustive search, print the result, and return the exit code."""
     from totemviz.lessons.puzzles.solver import check_level, describe_moves
 
-    with show_progress_bar(_PROGRESS_STEPS, "Searching") as bar:
-        report = check_level(level, track_fraction(bar, _PROGRESS_STEPS))
+    with show_fraction_bar("Searching") as on_progress:
+        report = check_level(level, on_progress)
     for problem in report.problems:
         print_line(f"{level.path}: {problem}")
     if report.problems:
@@ -113,18 +120,19 @@ def _check_level(level: Level) -> int:
 
 
 def _check_lesson(selected: Lesson) -> int:
-    """Print one line for each problem in a lesson and its variants, and return the exit code."""
+    """Print one line for each problem in a lesson and its variants (alternative outages), and return the exit code."""
     from totemviz.lessons.playthrough_validator import validate_lesson
     from totemviz.tui.lesson.fit import find_overflows
     from totemviz.tui.lesson.placeholders import validate_ui_references
 
     validate_ui_references(selected)
     exit_code = 0
-    for index in range(max(1, len(selected.variants))):
+    attempt_count = len(selected.variants) if selected.variants else 1  # Each attempt plays the next variant.
+    for index in range(attempt_count):
         prefix = f"variant {index + 1}: " if selected.variants else ""
         for problem in chain(find_overflows(selected), validate_lesson(selected.for_attempt(index))):
             print_line(f"{selected.path}: {prefix}{problem}")
             exit_code = EXIT_CHECK_FAILED
-    if not exit_code:
+    if exit_code == 0:
         print_line(f"{selected.path}: No problems found. Every path reaches the end of the lesson.")
     return exit_code

@@ -31,8 +31,10 @@ def lint(file: str, output_format: str | None) -> int:
     from totemviz.lint.report import lint_file
 
     inputs = open_inputs([file])
-    sources = inputs.sources[FileType.CONF] or [InputSource(file)]
-    return print_lint_report(lint_file(sources[0]), output_format)
+    recognized = inputs.sources[FileType.CONF]
+    # A damaged file might not be recognized as a corosync.conf. Check it anyway, to report what is wrong with it.
+    source = recognized[0] if recognized else InputSource(file)
+    return print_lint_report(lint_file(source), output_format)
 
 
 def print_lint_report(report: Report, output_format: str | None) -> int:
@@ -47,4 +49,5 @@ def print_lint_report(report: Report, output_format: str | None) -> int:
     """
     print_report(report, output_format)
     is_rejected = any(finding["kind"] == "refused" for finding in report.json_fields["findings"])
-    return EXIT_BAD_INPUT if is_rejected or report.warnings else 0
+    is_damaged = bool(report.warnings)
+    return EXIT_BAD_INPUT if is_rejected or is_damaged else 0

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection
+from collections.abc import Callable, Collection, Sequence
 from typing import Any, TypeVar
 
 import click
@@ -35,19 +35,23 @@ until_option = click.option(
 force_option = click.option("--force", is_flag=True, help="Overwrite existing files.")
 
 
+def add_options(command: CommandT, options: Sequence[Callable[[CommandT], CommandT]]) -> CommandT:
+    """Decorate a click command with several options, which `--help` lists in the given order."""
+    for option in reversed(options):
+        command = option(command)
+    return command
+
+
 def add_report_options(command: CommandT) -> CommandT:
     """Decorate a click command with the options `--markdown` and `--json`.
 
     The command receives the parameter `output_format` ("markdown", "json", or None).
     """
-    for option in (
-        click.option("--json", "output_format", flag_value="json", help="Print the report as a JSON object."),
-        click.option(
-            "--markdown", "output_format", flag_value="markdown", help="Print the report as Markdown for a forum post."
-        ),
-    ):
-        command = option(command)
-    return command
+    markdown_option = click.option(
+        "--markdown", "output_format", flag_value="markdown", help="Print the report as Markdown for a forum post."
+    )
+    json_option = click.option("--json", "output_format", flag_value="json", help="Print the report as a JSON object.")
+    return add_options(command, [markdown_option, json_option])
 
 
 def make_print_and_exit_option(
@@ -96,7 +100,8 @@ def list_given_options(names: Collection[str]) -> list[str]:
     """Return the options, such as `--for`, that the user passed for these parameters of the running command."""
     context = click.get_current_context()
     given = [name for name in names if context.get_parameter_source(name) is ParameterSource.COMMANDLINE]
-    return ["/".join(option.opts + option.secondary_opts) for option in context.command.params if option.name in given]
+    options = [option for option in context.command.params if option.name in given]
+    return ["/".join(option.opts + option.secondary_opts) for option in options]  # For example, `--ha/--no-ha`
 
 
 def reject_options(names: Collection[str], problem: str) -> None:

@@ -24,6 +24,9 @@ if TYPE_CHECKING:
     from totemviz.report.document import Report
     from totemviz.report.renderers import ReportLineType
 
+_BAR_RESOLUTION = 200
+"""The maximum number of times that a progress bar is redrawn."""
+
 
 def print_line(line: str = "") -> None:
     """Print one line to standard output, with control characters and line breaks escaped."""
@@ -58,9 +61,11 @@ def show_progress_bar(length: int, label: str) -> Iterator[ProgressBar[int]]:
         label: The text in front of the bar. It isn't escaped, so it must not contain untrusted text.
     """
     stream = sys.__stderr__  # The bar moves the cursor, so it needs the unfiltered stream.
-    hidden = not length or stream is None or not stream.isatty() or is_dumb_terminal()
+    can_draw = stream is not None and stream.isatty() and not is_dumb_terminal()
+    hidden = length == 0 or not can_draw
+    steps_per_redraw = length // _BAR_RESOLUTION + 1
     with click.progressbar(
-        length=length, label=label, file=stream, hidden=hidden, update_min_steps=length // 200 + 1
+        length=length, label=label, file=stream, hidden=hidden, update_min_steps=steps_per_redraw
     ) as bar:
         yield bar
     if stream is not None and not hidden:
@@ -68,14 +73,21 @@ def show_progress_bar(length: int, label: str) -> Iterator[ProgressBar[int]]:
         stream.flush()
 
 
+@contextmanager
+def show_fraction_bar(label: str) -> Iterator[Callable[[float], None]]:
+    """Return a context manager like `show_progress_bar`. It provides a function that takes the progress from 0 to 1."""
+    with show_progress_bar(_BAR_RESOLUTION, label) as bar:
+        yield track_fraction(bar, _BAR_RESOLUTION)
+
+
 def track_fraction(bar: ProgressBar[int], length: int) -> Callable[[float], None]:
     """Return a function that takes the completed fraction of a task, which stands for `length` steps of the bar."""
-    shown = 0
+    shown_steps = 0
 
     def show(fraction: float) -> None:
-        nonlocal shown
-        steps = max(0, round(fraction * length) - shown)
-        shown += steps
+        nonlocal shown_steps
+        steps = max(0, round(fraction * length) - shown_steps)
+        shown_steps += steps
         bar.update(steps)
 
     return show
@@ -124,7 +136,8 @@ def print_report(report: Report, output_format: str | None) -> None:
         width = min(DEFAULT_WIDTH, columns)
         lines = list(render_lines_with_roles(report, width))
         if len(lines) >= rows:
-            lines += [(ReportLineType.TITLE, ""), (ReportLineType.TITLE, "Summary")]
+            blank_line = (ReportLineType.TITLE, "")
+            lines += [blank_line, (ReportLineType.TITLE, "Summary")]
             lines += render_lines_with_roles(_keep_first_item(report), width)
         _print_colored(lines, report.host_names)
 
@@ -151,9 +164,11 @@ def _print_colored(lines: Iterable[tuple[ReportLineType, str]], host_names: Iter
         ReportLineType.TITLE: "bold underline",
         ReportLineType.EVIDENCE: "dim",
     }
+    # The sanitizer's wrapper around standard output would escape the color codes, so bypass it.
     console = Console(file=getattr(sys.stdout, "unfiltered", sys.stdout), highlight=False)
     host_patterns = [rf"(?<![\w.-]){re.escape(name)}(?![\w-])" for name in host_names]
-    bold_pattern = "|".join([*host_patterns, "`[^`]+`"])
+    command_pattern = "`[^`]+`"
+    bold_pattern = "|".join([*host_patterns, command_pattern])
     for line_type, line in lines:
         text = Text(escape_controls(line), line_styles.get(line_type, ""))
         if line_type is ReportLineType.EVIDENCE:

@@ -22,6 +22,8 @@ from totemviz.cli.output import print_json, print_lines, show_progress_bar, warn
 from totemviz.errors import SimulationLimitError
 from totemviz.session.jobs import T
 
+_FIELDS_WITHOUT_OPTION = ("scenario", "prefix")
+
 
 def print_repeated_runs(options: ClusterOptions, count: int, duration_ns: int | None, *, as_json: bool) -> int:
     """Run a scenario `count` times and print the grouped outcomes. After Ctrl+C, print those of the finished runs.
@@ -53,7 +55,7 @@ def collect_results(runs: Generator[T, None, None], count: int) -> tuple[list[T]
     The exit code is 130 if the user interrupts the runs, 2 if a run reaches a limit of the simulator, and otherwise 0.
     """
     results = []
-    problem = "Interrupted"
+    stop_message = ""
     exit_code = 0
     with show_progress_bar(count, "Simulating") as bar, closing(runs):
         bar.show_pos = True
@@ -62,26 +64,29 @@ def collect_results(runs: Generator[T, None, None], count: int) -> tuple[list[T]
                 results.append(result)
                 bar.update(1)
         except KeyboardInterrupt:
+            stop_message = f"Interrupted after {len(results)} of {count} runs."
             exit_code = EXIT_INTERRUPTED
         except SimulationLimitError as error:
-            problem = f"{error} Stopped"
+            stop_message = f"{error} Stopped after {len(results)} of {count} runs."
             exit_code = EXIT_BAD_INPUT
-    if exit_code:
-        warn(f"{problem} after {len(results)} of {count} runs.")
+    if stop_message:
+        warn(stop_message)
     return results, exit_code
 
 
 def _format_command(options: ClusterOptions, group: OutcomeGroup) -> str:
     """Return the shell command that opens the first run of a group in the terminal UI."""
-    if options.ha is None and options.conf is not None and options.scenario is None:
-        options = options._replace(ha=True)  # Otherwise, the UI would ask whether the cluster uses HA.
-    values = options._replace(seed=group.seed, shift=None if group.shift == "0s" else group.shift)._asdict()
+    would_ask_about_ha = options.ha is None and options.conf is not None and options.scenario is None
+    if would_ask_about_ha:
+        options = options._replace(ha=True)
+    is_shifted = group.shift != "0s"
+    options = options._replace(seed=group.seed, shift=group.shift if is_shifted else None)
     words = ["totemviz", "run"]
     if options.scenario:
         words.append(options.scenario)
-    del values["scenario"], values["prefix"]
-    for name, value in values.items():
-        words += _format_option(name, value)
+    for name, value in options._asdict().items():
+        if name not in _FIELDS_WITHOUT_OPTION:
+            words += _format_option(name, value)
     return shlex.join(words)
 
 

@@ -19,12 +19,13 @@ def settings(init: bool) -> None:
     if init:
         if path.exists():
             raise UserError(f"{path} already exists. Edit that file, or delete it first.")
-        write_private_file(path, format_settings(Settings(), "# "))
-    current = load_settings()
+        commented_defaults = format_settings(Settings(), "# ")
+        write_private_file(path, commented_defaults)
+    loaded = load_settings()
     advice = "" if path.exists() else " (to create it, add --init)"
     print_line(f"# Settings file: {path}{advice}")
     print_line(f"# Saved sessions and progress: {get_state_dir()}")
-    for problem in current.ignored:
+    for problem in loaded.ignored:
         print_line(f"# Ignored: {problem}")
     print_line()
-    print_lines(format_settings(current).splitlines())
+    print_lines(format_settings(loaded).splitlines())

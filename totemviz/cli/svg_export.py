@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 import click
 
-from totemviz.cli.options import CommandT
+from totemviz.cli.options import CommandT, add_options
 from totemviz.errors import UserError
 from totemviz.fileio.atomic import write_atomic
 
@@ -18,9 +18,21 @@ if TYPE_CHECKING:
 
 VIEWS = ("cluster", "timeline", "sequence", "events", "log", "packet", "source", "files", "node")
 DEFAULT_VIEW = "cluster"
-MIN_SIZE = (45, 20)
-DEFAULT_SIZE = (120, 36)
-MAX_SIZE = (300, 100)
+
+
+class Size(NamedTuple):
+    """The size of an image, in terminal cells."""
+
+    columns: int
+    rows: int
+
+    def __str__(self) -> str:
+        return f"{self.columns}x{self.rows}"
+
+
+MIN_SIZE = Size(45, 20)
+DEFAULT_SIZE = Size(120, 36)
+MAX_SIZE = Size(300, 100)
 
 
 class SvgOptions(NamedTuple):
@@ -30,14 +42,14 @@ class SvgOptions(NamedTuple):
         timeline: The file for the Timeline view.
         animation: The file for the animation.
         view: The view to animate, which is one of `VIEWS`.
-        size: The (columns, rows) of the animation. The timeline uses only the columns.
+        size: The size of the animation. The timeline uses only the columns.
         compare: Whether the Timeline view shows a second run.
     """
 
     timeline: str | None
     animation: str | None
     view: str | None
-    size: tuple[int, int] | None
+    size: Size | None
     compare: bool
 
     @classmethod
@@ -65,14 +77,14 @@ class SvgOptions(NamedTuple):
         return [name for name in (self.timeline, self.animation) if name is not None]
 
 
-def _parse_size(_context: click.Context, _option: click.Parameter, text: str | None) -> tuple[int, int] | None:
+def _parse_size(_context: click.Context, _option: click.Parameter, text: str | None) -> Size | None:
     if text is None:
         return None
-    match = re.fullmatch("([0-9]{1,3})x([0-9]{1,3})", text)
-    size = (int(match[1]), int(match[2])) if match else (0, 0)
-    if not all(low <= value <= high for low, value, high in zip(MIN_SIZE, size, MAX_SIZE, strict=True)):
-        raise click.BadParameter("Use a size from {}x{} to {}x{}.".format(*MIN_SIZE, *MAX_SIZE))
-    return size
+    if match := re.fullmatch("([0-9]{1,3})x([0-9]{1,3})", text):
+        columns, rows = map(int, match.groups())
+        if MIN_SIZE.columns <= columns <= MAX_SIZE.columns and MIN_SIZE.rows <= rows <= MAX_SIZE.rows:
+            return Size(columns, rows)
+    raise click.BadParameter(f"Use a size from {MIN_SIZE} to {MAX_SIZE}.")
 
 
 def add_svg_options(command: CommandT) -> CommandT:
@@ -80,19 +92,9 @@ def add_svg_options(command: CommandT) -> CommandT:
 
     Use `SvgOptions.pop_from` to collect their values.
     """
-    for option in (
-        click.option(
-            "--compare",
-            is_flag=True,
-            help="Add a second run to the Timeline view in the image. For a simulation, the second run uses the other "
-            "host model. For an example recording, it simulates the same fault.",
-        ),
-        click.option(
-            "--size",
-            callback=_parse_size,
-            metavar="COLUMNSxROWS",
-            help="Set the size of the animation and the width of the timeline. The default is 120x36.",
-        ),
+    options = (
+        click.option("--timeline", metavar="FILE", help="Write the Timeline view of the incident in SVG format."),
+        click.option("--animation", metavar="FILE", help="Write an animated SVG image with one frame for each step."),
         click.option(
             "--view",
             type=click.Choice(VIEWS),
@@ -100,14 +102,19 @@ def add_svg_options(command: CommandT) -> CommandT:
             help=f"Select the view to animate: {', '.join(VIEWS)}. The default is {DEFAULT_VIEW}.",
         ),
         click.option(
-            "--animation",
-            metavar="FILE",
-            help="Write an animated SVG image with one frame for each step.",
+            "--size",
+            callback=_parse_size,
+            metavar="COLUMNSxROWS",
+            help=f"Set the size of the animation and the width of the timeline. The default is {DEFAULT_SIZE}.",
         ),
-        click.option("--timeline", metavar="FILE", help="Write the Timeline view of the incident in SVG format."),
-    ):
-        command = option(command)
-    return command
+        click.option(
+            "--compare",
+            is_flag=True,
+            help="Add a second run to the Timeline view in the image. For a simulation, the second run uses the other "
+            "host model. For an example recording, it simulates the same fault.",
+        ),
+    )
+    return add_options(command, options)
 
 
 def write_svg_images(timeline: Timeline, options: SvgOptions, events: range, comparison: ComparisonRun | None) -> None:

@@ -14,6 +14,8 @@ from totemviz.errors import UserError
 if TYPE_CHECKING:
     from totemviz.tui.shutdown import ExitResult
 
+_STDIN_FD = 0
+
 
 def require_terminal(*, reopen_stdin: bool = False, alternative: str = "totemviz run --headless") -> None:
     """Check that the terminal UI can run.
@@ -30,7 +32,7 @@ def require_terminal(*, reopen_stdin: bool = False, alternative: str = "totemviz
         device = "CONIN$" if sys.platform == "win32" else "/dev/tty"
         with suppress(OSError):
             terminal_fd = os.open(device, os.O_RDWR)
-            os.dup2(terminal_fd, 0)
+            os.dup2(terminal_fd, _STDIN_FD)
             os.close(terminal_fd)
     if not (sys.stdin.isatty() and is_terminal()):
         raise UserError(f"The interactive interface needs a terminal. In a script, use: {alternative}")
@@ -48,7 +50,11 @@ async def wait_for_tui(tui: Awaitable[ExitResult]) -> int:
     """
     result = await tui
     with suppress(OSError):  # The terminal might have been closed.
-        for line in filter(None, result.warning.split("\n")):
+        for line in _list_nonempty_lines(result.warning):
             warn(line)
-        print_lines(filter(None, result.message.split("\n")))
+        print_lines(_list_nonempty_lines(result.message))
     return result.code
+
+
+def _list_nonempty_lines(text: str) -> list[str]:
+    return [line for line in text.split("\n") if line]

@@ -28,13 +28,15 @@ _NUMBER_WORDS = {
     "fifty": 50,
     "sixty": 60,
 }
-_UNIT_WORDS = (
-    (3600 * SECOND, "h hr hrs hour hours"),
-    (60 * SECOND, "m min mins minute minutes"),
-    (SECOND, "s sec secs second seconds"),
-    (MS, "ms msec millisecond milliseconds"),
-    (US, "us µs microsecond microseconds"),
-)
+_NS_BY_UNIT = {
+    **dict.fromkeys(("h", "hr", "hrs", "hour", "hours"), 3600 * SECOND),
+    **dict.fromkeys(("m", "min", "mins", "minute", "minutes"), 60 * SECOND),
+    **dict.fromkeys(("s", "sec", "secs", "second", "seconds"), SECOND),
+    **dict.fromkeys(("ms", "msec", "millisecond", "milliseconds"), MS),
+    **dict.fromkeys(("us", "µs", "microsecond", "microseconds"), US),
+}
+_WORD = re.compile(r"\d+(?:[.,]\d+)?|[^\W\d]+|[^\w\s.]")
+"""Matches a number, a run of letters, or a punctuation mark other than a period."""
 _FILLER_WORDS = {"a", "about", "an", "and", "around", "ca", "of", "perhaps"}
 
 
@@ -46,28 +48,27 @@ def parse_typed_duration(text: str) -> int:
     Raises:
         ValueError: The text isn't a duration.
     """
-    units = {word: unit_ns for unit_ns, words in _UNIT_WORDS for word in words.split()}
-    words = re.findall(r"\d+(?:[.,]\d+)?|[^\W\d]+|[^\w\s.]", text.lower())
-    words = [word for word in words if word not in _FILLER_WORDS]
+    words = [word for word in _WORD.findall(text.lower()) if word not in _FILLER_WORDS]
     if not words:
         raise ValueError("Type a duration, such as 5 s or 20 ms.")
     total_ns = 0.0
     unit_ns = SECOND
-    numbers: list[float] = []
+    pending_numbers: list[float] = []
     for word in words:
-        if word in units:
-            unit_ns = units[word]
-            total_ns += sum(numbers or [1]) * unit_ns
-            numbers = []
+        if word in _NS_BY_UNIT:
+            unit_ns = _NS_BY_UNIT[word]
+            amount = sum(pending_numbers) if pending_numbers else 1  # "A minute" has no number.
+            total_ns += amount * unit_ns
+            pending_numbers = []
         elif word in _NUMBER_WORDS:
-            numbers.append(_NUMBER_WORDS[word])
+            pending_numbers.append(_NUMBER_WORDS[word])
         elif word[0].isdigit():
-            numbers.append(float(word.replace(",", ".")))
+            pending_numbers.append(float(word.replace(",", ".")))
         else:
             raise ValueError(f"“{text.strip()}” isn't a duration. Type a value such as 5 s or 20 ms.")
     # A fraction at the end, as in "a minute and a half", belongs to the unit before it.
     last_unit_ns = unit_ns if words[-1] in ("half", "quarter") else SECOND
-    return round(total_ns + sum(numbers) * last_unit_ns)
+    return round(total_ns + sum(pending_numbers) * last_unit_ns)
 
 
 class OrderPicker:
@@ -79,16 +80,20 @@ class OrderPicker:
 
     def __init__(self) -> None:
         self.picked: tuple[int, ...] = ()
-        self._last_answer: tuple[int, ...] = ()
+        self._previous_attempt: tuple[int, ...] = ()
 
     def pick(self, question: Question, index: int, named_events: Mapping[str, Event]) -> None:
-        """Append a choice to the order, or remove it if it was already picked."""
-        # After one stray keypress, the correct order ends with the first pick of the next attempt. Accept it.
-        without_stray = (*self._last_answer[1:], index)
-        self._last_answer = ()
-        continues_last_answer = not self.picked and question.is_valid_answer(without_stray)
-        if continues_last_answer and question.grade(without_stray, named_events):
-            self.picked = without_stray
+        """Append a choice to the order, or remove it if it was already picked.
+
+        `named_events` has the events of the run that determine the correct order (see `Question.grade`).
+        """
+        # A stray first pick makes an attempt end one pick too early. The learner then finishes the intended order with
+        # what would be the first pick of the next attempt. If that order is correct, accept it.
+        intended_order = (*self._previous_attempt[1:], index)
+        self._previous_attempt = ()
+        continues_previous_attempt = not self.picked and question.is_valid_answer(intended_order)
+        if continues_previous_attempt and question.grade(intended_order, named_events):
+            self.picked = intended_order
         elif index in self.picked:
             self.picked = tuple(other for other in self.picked if other != index)
         else:
@@ -96,5 +101,5 @@ class OrderPicker:
 
     def begin_next_attempt(self) -> None:
         """Clear the order after it has been graded."""
-        self._last_answer = self.picked
+        self._previous_attempt = self.picked
         self.picked = ()

@@ -36,7 +36,7 @@ from totemviz.sim.world import build_node_infos
 MAX_WORK = 400_000
 """The limit for the events plus the scheduler steps of a check. Unlike a timeout, it is the same on every computer."""
 
-_ALWAYS_FREE = ("title", "description", "seed", "watch", "stop_after", "interventions", "session")
+_ALWAYS_CHANGEABLE = ("title", "description", "seed", "watch", "stop_after", "interventions", "session")
 """The keys of a scenario that aren't compared with the assignment's."""
 
 
@@ -90,20 +90,27 @@ class _RequirementTest:
             raise UserError("broken_on needs a guarantee; add broken")
         self._requirement = requirement
         self._matcher = EventMatcher(requirement.event) if requirement.event else None
-        text = requirement.condition
-        self._condition = compile_condition(text, build_node_infos(conf)) if text else None
+        nodes = build_node_infos(conf)
+        self._condition = compile_condition(requirement.condition, nodes) if requirement.condition else None
 
     def is_met(self, session: Simulation) -> bool:
         """Return whether a finished run, with its cursor at the end, meets the requirement."""
-        if self._requirement.when == "end":
-            return self._is_true(session.cursor.state, None, session.world.now_ns)
+        match self._requirement.when:
+            case "end":
+                return self._is_true(session.cursor.state, None, session.world.now_ns)
+            case "sometime":
+                return self._is_ever_true(session)
+            case "never":
+                return not self._is_ever_true(session)
+
+    def _is_ever_true(self, session: Simulation) -> bool:
         cursor = Cursor(session.timeline)
         for event in session.timeline:
             if self._matcher is None or self._matcher.matches(event):
                 cursor.move_to(event.id)
                 if self._is_true(cursor.state, event, event.time_ns):
-                    return self._requirement.when == "sometime"
-        return self._requirement.when == "never"
+                    return True
+        return False
 
     def _is_true(self, state: ClusterState, event: Event | None, now_ns: int) -> bool:
         if self._condition is not None and not self._condition.is_true(state, event, now_ns):
@@ -111,7 +118,10 @@ class _RequirementTest:
         if self._requirement.broken is None:
             return True
         verdict = check_guarantees(state)[self._requirement.broken]
-        return verdict.status is GuaranteeStatus.BROKEN and self._requirement.broken_on in (None, *verdict.nodes)
+        if verdict.status is not GuaranteeStatus.BROKEN:
+            return False
+        required_node = self._requirement.broken_on
+        return required_node is None or required_node in verdict.nodes
 
 
 def list_assignment_paths() -> dict[str, Path]:
@@ -143,25 +153,24 @@ def load_assignment(path: Path) -> Assignment:
     text = read_small_text(path)
     assignment = parse_toml(text, path, Assignment, UserError, lambda _: '; see "Write an assignment" in the manual')
     _, conf = resolve_scenario(assignment.scenario, str(path))
-    for key_path, message in _iter_assignment_errors(assignment, conf):
+    if first_error := next(_iter_assignment_errors(assignment, conf), None):
+        key_path, message = first_error
         raise UserError(f"{path}:{find_line_number(text, key_path)}: {message}")
     return assignment
 
 
 def _iter_assignment_errors(assignment: Assignment, conf: CorosyncConf) -> Iterator[tuple[list[str], str]]:
-    for key, known in (("actions", INTERVENTION_TYPES), ("settings", Scenario.__struct_fields__)):
+    """Yield (TOML key path, message) for each unknown name and each invalid requirement."""
+    valid_names_by_key = {"actions": tuple(INTERVENTION_TYPES), "settings": Scenario.__struct_fields__}
+    for key, valid_names in valid_names_by_key.items():
         for name in getattr(assignment, key):
-            if name not in known:
-                yield [key], f"unknown name {name!r}; {suggest_names(known, name)}"
+            if name not in valid_names:
+                yield [key], f"unknown name {name!r}; {suggest_names(valid_names, name)}"
     for index, requirement in enumerate(assignment.requirements):
         try:
             _RequirementTest(requirement, conf)
         except UserError as error:
             yield ["requirements", str(index)], str(error)
-
-
-def _get_action(intervention: Intervention) -> str:
-    return str(intervention.__struct_config__.tag)
 
 
 def format_handout(assignment: Assignment) -> str:
@@ -172,7 +181,7 @@ def format_handout(assignment: Assignment) -> str:
     if assignment.settings:
         paragraphs.append(f"You can change these settings: {', '.join(assignment.settings)}.")
     paragraphs.append("Keep the rest of this file. For the format, run: totemviz run --actions")
-    comments = (textwrap.fill(each, 80, initial_indent="# ", subsequent_indent="# ") for each in paragraphs)
+    comments = (textwrap.fill(text, width=80, initial_indent="# ", subsequent_indent="# ") for text in paragraphs)
     return "\n#\n".join(comments) + "\n\n" + dump_scenario(replace(assignment.scenario, title=assignment.title))
 
 
@@ -189,40 +198,55 @@ def check_answer_job(assignment: Assignment, answer: Scenario, conf: CorosyncCon
         UserError: A requirement names a node that the student has removed from the cluster.
     """
     answer = replace(extract_current_branch(answer), idle_writes=assignment.scenario.idle_writes)
-    end = assignment.scenario.stop_after
+    end_time = assignment.scenario.stop_after
     if violation := next(_iter_rule_violations(assignment, answer), None):
         return violation
     session = Simulation(answer, conf)
     world = session.world
-    chunks = ProgressReportThrottle(world)
-    # The limit is checked after every step, because steps such as knet's pings produce no events.
-    while (next_ns := world.next_ns) is not None and next_ns <= end and world.step():
+    throttle = ProgressReportThrottle(world)
+    while (next_ns := world.next_ns) is not None and next_ns <= end_time:
+        has_stepped = world.step()
+        if not has_stepped:
+            break
+        # The limit is checked after every step, because steps such as knet's pings produce no events.
         if world.event_count + world.scheduler.steps > MAX_WORK:
             return "The run is too large to check. Use fewer writes, nodes, or faults."
-        if chunks.is_chunk_complete():
-            yield world.now_ns / max(1, end)
-    if world.run_until(end):
+        if throttle.is_chunk_complete():
+            yield world.now_ns / max(1, end_time)
+    was_aborted = world.run_until(end_time)
+    if was_aborted:
         return f"The run doesn't finish. {world.storm_message}"
-    if world.script_index < len(world.script):
-        return f"The checked run ends at {end}, before the last intervention. Move that intervention earlier."
+    has_pending_interventions = world.script_index < len(world.script)
+    if has_pending_interventions:
+        return f"The checked run ends at {end_time}, before the last intervention. Move that intervention earlier."
     session.seek_to_simulated_end()
-    unmet = (each.unmet for each in assignment.requirements if not _RequirementTest(each, conf).is_met(session))
-    return next(unmet, None)
+    for requirement in assignment.requirements:
+        if not _RequirementTest(requirement, conf).is_met(session):
+            return requirement.unmet
+    return None
 
 
 def _iter_rule_violations(assignment: Assignment, answer: Scenario) -> Iterator[str]:
     """Yield a sentence for each change to the assignment's scenario that the student isn't allowed to make."""
     given = assignment.scenario
+    changeable_keys = (*_ALWAYS_CHANGEABLE, *assignment.settings)
     for key in Scenario.__struct_fields__:
-        if key not in (*_ALWAYS_FREE, *assignment.settings) and getattr(answer, key) != getattr(given, key):
+        if key not in changeable_keys and getattr(answer, key) != getattr(given, key):
             yield f"This assignment doesn't allow changes to `{key}`. Restore that setting."
-    added = [replace(each.without_position(), scripted=False, with_previous=False) for each in answer.interventions]
+    # What remains after the given interventions are removed is what the student has added.
+    added = [_strip_saved_run_fields(intervention) for intervention in answer.interventions]
     for intervention in given.interventions:
         if intervention in added:
             added.remove(intervention)
         else:
-            action = _get_action(intervention)
+            action = intervention.action_name
             yield f"The assignment's `{action}` at {intervention.at} is missing or changed. Restore it."
     for intervention in added:
-        if (action := _get_action(intervention)) not in assignment.actions:
+        action = intervention.action_name
+        if action not in assignment.actions:
             yield f"The action `{action}` isn't allowed. Remove the intervention at {intervention.at}."
+
+
+def _strip_saved_run_fields(intervention: Intervention) -> Intervention:
+    """Return an intervention as it would be written by hand, without the fields that saving a run adds."""
+    return replace(intervention.without_position(), scripted=False, with_previous=False)

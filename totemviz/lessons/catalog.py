@@ -1,4 +1,8 @@
-"""Lookup of the bundled lessons, levels, and demo scenarios."""
+"""Lookup of the bundled lessons, levels, and demo scenarios.
+
+A level is one puzzle of the series "Break the protocol." A challenge is a lesson that is built from one of the outages
+of the lesson `diagnose`, so it has no file of its own.
+"""
 
 from __future__ import annotations
 
@@ -33,17 +37,21 @@ def find_lesson(name: str) -> Lesson:
     if name.endswith(".toml"):
         return load_lesson(Path(name))
     if name.startswith(CHALLENGE_PREFIX):
-        challenges = list_challenges(find_lesson(CHALLENGE_LESSON))
-        for challenge in challenges:
-            if challenge.name == name:
-                return challenge.build_lesson()
-        raise LessonError(f"There is no challenge {name!r}. Use {challenges[0].name} to {challenges[-1].name}.")
+        return _find_challenge(name)
     name = MERGED_LESSONS.get(name, name)
     paths = {path.stem: path for path in _list_lesson_paths()}
     if name not in paths:
         advice = suggest_names([*paths, *PUZZLE_TRACK.lessons], name)
         raise LessonError(f"There is no lesson {name!r}; {advice}, or the path of a .toml file.")
     return load_lesson(paths[name])
+
+
+def _find_challenge(name: str) -> Lesson:
+    challenges = list_challenges(find_lesson(CHALLENGE_LESSON))
+    for challenge in challenges:
+        if challenge.name == name:
+            return challenge.build_lesson()
+    raise LessonError(f"There is no challenge {name!r}. Use {challenges[0].name} to {challenges[-1].name}.")
 
 
 def load_all_levels() -> list[Level]:

@@ -1,7 +1,7 @@
 """Challenges: outages that the learner diagnoses from logs and status output.
 
-Each challenge is one variant of the lesson `diagnose`. Challenges are numbered in the order of the variants file,
-because the name of a variant would give away its cause.
+The lesson `diagnose` can present several outages, which are called its variants. Each challenge is that lesson with one
+variant. Challenges are numbered in the order of the variants file, because a variant's name would give away its cause.
 """
 
 from __future__ import annotations
@@ -22,6 +22,9 @@ CHALLENGE_PREFIX = "challenge-"
 
 HA_MASTER = 1
 """The node ID of the HA master. No outage is aimed at it, because replacing the master takes two more minutes."""
+
+_WRITTEN_VICTIM = 2
+"""The ID of the node that every outage hits in the variants file, before the nodes are shuffled."""
 
 
 class Challenge(NamedTuple):
@@ -63,11 +66,13 @@ class Challenge(NamedTuple):
 
     @property
     def _node_order(self) -> list[int]:
-        """A permutation of the node IDs, so that the outage doesn't always hit the same node."""
+        """The new IDs of nodes 1, 2, and so on. They are shuffled, so that the outage doesn't always hit one node."""
         nodeids = range(1, self._variant.node_count + 1)
         order = sorted(nodeids, key=lambda nodeid: Random(f"{self.name}/{nodeid}").random())
-        victim = order[1]  # Variants are written so that their outage hits node 2.
-        return [*order[1:], order[0]] if victim == HA_MASTER else order
+        victim = order[_WRITTEN_VICTIM - 1]
+        if victim == HA_MASTER:
+            order.append(order.pop(0))  # Rotate the order, so that another node becomes the victim.
+        return order
 
 
 def list_challenges(base: Lesson) -> list[Challenge]:

@@ -1,4 +1,7 @@
-"""The summaries that are shown at the end of the first track and at the end of the course."""
+"""The summaries that are shown at the end of the first track (series of lessons) and at the end of the course.
+
+Their text is in `course_summary.toml`.
+"""
 
 from __future__ import annotations
 
@@ -14,6 +17,8 @@ from totemviz.recording.logs.line_reader import JOURNALCTL_COMMAND
 from totemviz.report.document import Report, ReportSection, make_bullet_section
 
 _TEXTS = tomllib.loads(Path(__file__).with_suffix(".toml").read_text(encoding="utf-8"))
+_CLAIM_WIDTH_PERCENT = 45
+_COLUMN_GAP = "  "
 
 
 def format_first_track_summary(width: int) -> list[str]:
@@ -22,20 +27,21 @@ def format_first_track_summary(width: int) -> list[str]:
     The summary compares popular claims with what the learner saw, and then suggests what to do next.
     """
     summary = _TEXTS["first_track"]
-    claim_width = width * 9 // 20
-    finding_width = width - claim_width - 2
+    claim_width = width * _CLAIM_WIDTH_PERCENT // 100
+    finding_width = width - claim_width - len(_COLUMN_GAP)
     claim_heading, finding_heading = summary["headings"]
-    rows = [(wrap(claim_heading, claim_width), finding_heading)]
+    lines = _join_columns(wrap(claim_heading, claim_width), wrap(finding_heading, finding_width), claim_width)
     for number, (claim, finding) in enumerate(summary["claims"], start=1):
-        rows.append((_wrap_item(claim, number, claim_width), finding))
-    lines = []
-    for claim_lines, finding in rows:
-        for claim_line, finding_line in zip_longest(claim_lines, wrap(finding, finding_width), fillvalue=""):
-            lines.append(f"{claim_line:{claim_width}}  {finding_line}")
+        lines += _join_columns(_wrap_item(claim, number, claim_width), wrap(finding, finding_width), claim_width)
     lines += ["", summary["next_heading"]]
     for number, advice in enumerate(summary["next"], start=1):
         lines += _wrap_item(advice, number, width)
     return lines
+
+
+def _join_columns(left_lines: list[str], right_lines: list[str], left_width: int) -> list[str]:
+    pairs = zip_longest(left_lines, right_lines, fillvalue="")
+    return [left.ljust(left_width) + _COLUMN_GAP + right for left, right in pairs]
 
 
 def _wrap_item(text: str, number: int, width: int) -> list[str]:
@@ -58,18 +64,19 @@ def build_course_summary(conf: CorosyncConf, is_own_cluster: bool) -> Report:
         cluster_section = make_bullet_section("Your cluster", [advice])
     totem = conf.totem
     votes = calculate_votes(conf)
-    values = {
+    placeholders = {
         "node": conf.nodes[-1].name if is_own_cluster else "a node",
         "silent": f"{totem.failure_detection_ms / 1000:.1f} s",
         "token": f"{totem.token_ms / 1000:.1f} s",
         "consensus": f"{totem.consensus_ms / 1000:.1f} s",
         "votes": f"{votes.quorum} of {votes.expected}",
     }
+    key_facts = [template.format_map(placeholders) for template in _TEXTS["known"]]
     commands = {**_TEXTS["at_home"], JOURNALCTL_COMMAND: _TEXTS["journal"]}
     return Report(
         headline="You have completed the course.",
         sections=(
-            make_bullet_section("Key facts", (text.format_map(values) for text in _TEXTS["known"])),
+            make_bullet_section("Key facts", key_facts),
             cluster_section,
             ReportSection(
                 "Commands to try on your own cluster",

@@ -11,7 +11,7 @@ from __future__ import annotations
 
 import operator
 from collections.abc import Callable, Sequence
-from typing import Any
+from typing import Any, NamedTuple
 
 import msgspec
 
@@ -64,6 +64,14 @@ class EventPattern(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit
     where: dict[str, Any] = {}
 
 
+class _FieldCondition(NamedTuple):
+    """A compiled `where` entry. It is met if `compare(the event's attribute, expected)` is true."""
+
+    attribute: str
+    compare: Callable[[Any, Any], bool]
+    expected: Any
+
+
 class EventMatcher:
     """A test for events, which is compiled from an `EventPattern`: `EventMatcher(pattern).matches(event)`.
 
@@ -77,7 +85,7 @@ class EventMatcher:
             raise LessonFieldError(("event",), f"unknown event {pattern.event!r}; {hint}")
         self.body_type = BODY_BY_KIND[pattern.event]
         self.node = pattern.node
-        self.conditions = []
+        self.conditions: list[_FieldCondition] = []
         for field, expected in pattern.where.items():
             comparisons = expected if isinstance(expected, dict) else {"is": expected}
             for comparison, value in comparisons.items():
@@ -86,26 +94,26 @@ class EventMatcher:
     def matches(self, event: Event) -> bool:
         """Return whether an event has the kind, the node, and all field values that the pattern requires."""
         body = event.body
-        if type(body) is not self.body_type or (self.node is not None and event.node != self.node):
+        if type(body) is not self.body_type:
             return False
-        return all(compare(getattr(body, field), value) for field, compare, value in self.conditions)
+        if self.node is not None and event.node != self.node:
+            return False
+        return all(compare(getattr(body, attribute), expected) for attribute, compare, expected in self.conditions)
 
 
-def _compile_comparison(
-    event: str, field: str, comparison: str, value: Any
-) -> tuple[str, Callable[[Any, Any], bool], Any]:
-    """Validate one `where` entry and return (attribute name, comparison function, expected value)."""
-    fields = get_event_fields(BODY_BY_KIND[event])
+def _compile_comparison(kind: str, field: str, comparison: str, value: Any) -> _FieldCondition:
+    """Validate and compile one `where` entry for a kind of event."""
+    fields = get_event_fields(BODY_BY_KIND[kind])
     key_path = ("where", field)
     if field not in fields:
-        raise LessonFieldError(key_path, f"{event} has no field {field!r}. It has {', '.join(fields) or 'no fields'}.")
+        raise LessonFieldError(key_path, f"{kind} has no field {field!r}. It has {', '.join(fields) or 'no fields'}.")
     if comparison not in COMPARISONS:
         raise LessonFieldError(key_path, f"unknown comparison {comparison!r}; use {', '.join(COMPARISONS)}")
-    if comparison != "contains":
+    if comparison != "contains":  # Its value is only a part of the field, so it can have another type.
         try:
             if field.endswith("_ns") and isinstance(value, str):
                 value = int(SignedDuration.parse(value))
             value = msgspec.convert(value, fields[field].type)
         except ValueError as error:
             raise LessonFieldError(key_path, f"{field} can't be {value!r}: {error}") from None
-    return fields[field].name, COMPARISONS[comparison], value
+    return _FieldCondition(fields[field].name, COMPARISONS[comparison], value)

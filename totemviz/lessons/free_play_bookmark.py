@@ -1,4 +1,8 @@
-"""A bookmark of the learner's place in a simulation, to which a lesson returns after free play."""
+"""A bookmark of the learner's place in a simulation, to which a lesson returns after free play.
+
+In free play, the lesson is suspended, and the learner can experiment. A branch is one of a simulation's alternative
+histories. Another one is created whenever the past is changed.
+"""
 
 from __future__ import annotations
 
@@ -39,7 +43,8 @@ class Bookmark(NamedTuple):
         if self.branch not in session.branch_tree.branches:
             return
         session.switch_branch(self.branch)
-        if len(session.timeline) > self.event_count:
+        has_grown = len(session.timeline) > self.event_count
+        if has_grown:
             session.cursor.move_to(self.event_count - 1)
             run_job(session.fork_job(LESSON_BRANCH_NAME))
         session.seek(self.position, self.time_ns)

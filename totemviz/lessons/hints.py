@@ -10,6 +10,7 @@ from totemviz.sim.interventions import Intervention
 
 LAST_HINT = "To let the simulator complete the task for you, press {key:lesson.hint} again."
 _SENTENCE_BREAK = re.compile(r"(?:(?<=[.!?])|(?<=[.!?]”)) +")
+"""Matches the spaces after a sentence, which can end with a closing quotation mark."""
 
 
 def list_hints(step: LessonStep, applied: Iterable[Intervention]) -> tuple[str, ...]:
@@ -22,22 +23,25 @@ def list_hints(step: LessonStep, applied: Iterable[Intervention]) -> tuple[str, 
         step: The step that supplies the hints.
         applied: The interventions since the task began. Those that the lesson itself applied are ignored.
     """
-    performed = {_identify(intervention) for intervention in applied if not intervention.scripted}
+    performed = {_get_type_and_node(intervention) for intervention in applied if not intervention.scripted}
     needed = [action for action in step.solution if isinstance(action, Intervention)]
-    placeholders = {_get_placeholder(action) for action in needed if _identify(action) in performed}
-    return (*(_remove_sentences(hint, placeholders) for hint in step.hints), LAST_HINT)
+    done_placeholders = {_get_placeholder(action) for action in needed if _get_type_and_node(action) in performed}
+    return (*(_remove_sentences(hint, done_placeholders) for hint in step.hints), LAST_HINT)
 
 
-def _identify(intervention: Intervention) -> tuple[type, int]:
-    """Return what must match for an intervention to count as performed: its type and its node."""
+def _get_type_and_node(intervention: Intervention) -> tuple[type, int]:
+    """Return what must match for an intervention to count as performed. The node is 0 if it doesn't have one."""
     return type(intervention), getattr(intervention, "node", 0)
 
 
 def _get_placeholder(intervention: Intervention) -> str:
-    action = intervention.__struct_config__.tag
+    """Return the placeholder with which a hint asks for an intervention."""
+    action = intervention.action_name
     return "{key:write}" if action == "write" else f"{{fault:{action}}}"
 
 
 def _remove_sentences(hint: str, placeholders: Collection[str]) -> str:
     sentences = _SENTENCE_BREAK.split(hint)
-    return " ".join(sentence for sentence in sentences if not any(each in sentence for each in placeholders))
+    for placeholder in placeholders:
+        sentences = [sentence for sentence in sentences if placeholder not in sentence]
+    return " ".join(sentences)

@@ -1,7 +1,8 @@
-"""Learner actions, as written in the solutions and near-miss examples of a lesson file.
+"""Learner actions, as written in the solutions and the examples of mistakes in a lesson file.
 
-The `action` key selects the type. An action is either one of the navigation actions defined here, or an intervention.
-Interventions are written as in a scenario, but without `at`, because they are applied at the cursor.
+The `action` key selects the type. An action is either one of the navigation actions defined here, or an intervention
+(a change to the cluster, such as a fault or a write). Interventions are written as in a scenario, but without `at`,
+because they are applied at the cursor.
 """
 
 from __future__ import annotations
@@ -79,6 +80,7 @@ _COMMAND_IDS = {
     PacketIntervention: "packets",
     Intervention: "fault",
 }
+"""The UI command for each type of intervention. The first match counts, so the base class comes last."""
 
 
 def get_command_id(action: LessonAction) -> str:
@@ -109,13 +111,18 @@ def perform_action(stepper: Stepper, action: LessonAction) -> None:
     elif isinstance(action, UndoAction):
         run_job(session.undo_job())
     elif isinstance(action, WhatIfAction):
-        session.history.update(session.now_ns)
-        topic = choose_topic(session.history, session.cursor.position, session.cursor_time_ns)
-        cause = find_root_action(session.history, topic)
-        if cause is None:
-            raise ValueError("No fault or write caused this event.")
-        run_job(session.what_if_job(cause.id))
+        _rerun_without_cause(session)
     else:
         session.intervene(action)
         if isinstance(action, SendMessage):  # The next task can begin only when the message is in the queue.
             session.advance(action.settle_ns)
+
+
+def _rerun_without_cause(session: Simulation) -> None:
+    """Rerun the simulation without the intervention that caused the event at the cursor."""
+    session.history.update(session.now_ns)
+    effect = choose_topic(session.history, session.cursor.position, session.cursor_time_ns)
+    cause = find_root_action(session.history, effect)
+    if cause is None:
+        raise ValueError("No fault or write caused this event.")
+    run_job(session.what_if_job(cause.id))

@@ -1,6 +1,12 @@
-"""Where a learner is in a lesson, and what the lesson shows and allows there. `runner` changes this state."""
+"""Where a learner is in a lesson, and what the lesson shows and allows there. `runner` changes this state.
+
+A lesson is a series of steps. Most steps have a task, which is complete when its checks have matched events of the run.
+A live step has its task on a screen with a running clock instead of in the simulator (see `live_tasks`).
+"""
 
 from __future__ import annotations
+
+from typing import NamedTuple
 
 from totemviz.events.events import Event
 from totemviz.lessons import stepping
@@ -18,6 +24,14 @@ from totemviz.session.simulation import Simulation
 from totemviz.session.stepper import Stepper
 from totemviz.sim.host.threads import HostModel
 from totemviz.sim.interventions import Intervention
+
+
+class ProgressKey(NamedTuple):
+    """A value that changes whenever the learner advances in a lesson."""
+
+    step_index: int
+    phase: Phase
+    needs_new_session: bool
 
 
 class LessonState:
@@ -75,7 +89,7 @@ class LessonState:
 
     @property
     def layers(self) -> frozenset[Layer]:
-        """The layers that determine where the arrow keys and playback stop in the current step."""
+        """The visible parts of the cluster's picture, which determine where the arrow keys and playback stop."""
         return stepping.get_step_layers(self.lesson, self._shown_index)
 
     @property
@@ -102,16 +116,18 @@ class LessonState:
         return self._shown_index + 1, len(self.lesson.steps)
 
     @property
-    def progress_key(self) -> tuple[int, Phase, bool]:
-        """The tuple (step index, phase, `needs_new_session`), which callers compare to detect progress."""
-        return self.index, self.phase, self.needs_new_session
+    def progress_key(self) -> ProgressKey:
+        """The value that callers compare to detect progress."""
+        return ProgressKey(self.index, self.phase, self.needs_new_session)
 
     @property
     def question(self) -> Question | None:
         """The question that the learner must answer before the simulation continues, or None."""
         if self.step is None or self.in_free_play or self.needs_new_session:
             return None
-        return {Phase.PREDICT: self.step.predict, Phase.OBSERVE: self.step.saw}.get(self.phase)
+        if self.phase is Phase.PREDICT:
+            return self.step.predict
+        return self.step.saw if self.phase is Phase.OBSERVE else None
 
     @property
     def is_paused(self) -> bool:
@@ -144,7 +160,7 @@ class LessonState:
 
         This is false for a task that was already met when it began, such as one that only asks to read the screen.
         """
-        return self.completed_at.get(self.index, -1) > self.task_start_id
+        return self.index in self.completed_at and self.completed_at[self.index] > self.task_start_id
 
     # Text
 
@@ -159,9 +175,9 @@ class LessonState:
     @property
     def verdict(self) -> str:
         """The feedback on the current step's prediction, with unfilled placeholders, or "" if there is none."""
-        if self.step is None or self.step.predict is None or self.index not in self.predictions:
+        question = self.step.predict if self.step is not None else None
+        if question is None or self.index not in self.predictions:
             return ""
-        question = self.step.predict
         correct = question.get_correct_answer(self.named_events)
         return format_verdict(question, self.predictions[self.index], correct, is_right=bool(self.prediction_result))
 
@@ -185,10 +201,14 @@ class LessonState:
         """
         position = self.session.cursor.position
         step = self.step
-        if step is not None and step.headline and not step.task and position == self.task_start_id:
-            return self.render_text(step.headline)
-        indexes = [index for index, event_id in self.completed_at.items() if event_id == position]
-        return self.render_text(self.lesson.steps[max(indexes)].headline) if indexes else ""
+        if step is not None and not step.task:
+            is_at_step_start = position == self.task_start_id
+            if step.headline and is_at_step_start:
+                return self.render_text(step.headline)
+        completed_here = [index for index, event_id in self.completed_at.items() if event_id == position]
+        if not completed_here:
+            return ""
+        return self.render_text(self.lesson.steps[max(completed_here)].headline)
 
     def render_text(self, text: str) -> str:
         """Return lesson text with its `variant`, `span`, `value`, and `timeout` placeholders filled in.
@@ -212,7 +232,9 @@ class LessonState:
     @property
     def required_recording(self) -> str:
         """The name of the recording that must be opened for this step, or "" if the session already fits."""
-        name = "" if self.finished or self.in_free_play else self.lesson.get_recording_name(self.index)
+        if self.finished or self.in_free_play:
+            return ""
+        name = self.lesson.get_recording_name(self.index)
         return "" if name == self.session.example_name else name
 
     @property
@@ -236,9 +258,10 @@ class LessonState:
         """Return the interventions that have been applied since the current task began."""
         if not isinstance(self.session, Simulation):
             return []
-        return [each for each in self.session.world.applied if each.after_event >= self.task_start_id]
+        applied = self.session.world.applied
+        return [intervention for intervention in applied if intervention.after_event >= self.task_start_id]
 
     def seek_forward_to(self, event_id: int) -> None:
         """Move the cursor to an event, unless it is already at or past that event."""
         if self.session.cursor.position < event_id:
-            self.session.seek(event_id, 0)
+            self.session.seek(event_id, time_ns=0)

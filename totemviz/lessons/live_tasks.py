@@ -1,4 +1,9 @@
-"""The tasks of lesson steps that run on the stall screen or in the disk race, instead of in the simulator."""
+"""Live tasks: the tasks of lesson steps that run on a screen with its own clock, instead of in the simulator.
+
+On the stall screen, the learner stalls and releases the disk of one node (the victim) in real time, while a healthy
+node (the witness) keeps writing. In the disk race, the same backup runs on several types of system disk, and the
+learner can add another disk.
+"""
 
 from __future__ import annotations
 
@@ -12,7 +17,7 @@ from totemviz.events.status import State
 from totemviz.lessons.dials.cache import RunCache
 from totemviz.lessons.dials.dial import find_dial
 from totemviz.lessons.dials.disks import is_fenced
-from totemviz.lessons.dials.experiment import Chain, DialExperiment
+from totemviz.lessons.dials.experiment import DialExperiment
 from totemviz.lessons.event_patterns import LessonFieldError
 from totemviz.lessons.stall.cluster import VICTIM, WITNESS, StallCluster
 from totemviz.lessons.stall.run import BOTH_MODELS, LONGEST_STALL_NS, StallRun
@@ -22,7 +27,10 @@ from totemviz.sim.host.threads import HostModel
 from totemviz.units import SECOND
 
 DISK_DIAL = "system-disk"
+"""The name of the experiment whose results the disk race shows."""
 SLOW_DISK = "40 fsyncs/s and 5 MB/s"
+"""A disk that gets its node fenced."""
+NOTICEABLE_WAIT_NS = SECOND // 2
 CLOSE_CALL_NS = 10 * SECOND
 """A release counts as a close call if the countdown has less time left than this."""
 
@@ -50,6 +58,7 @@ _SUBTASKS = {
     Goal.RACED: "Press {key:fault} to start a backup on every disk.",
     Goal.FENCED: "",
 }
+"""The first instruction for each goal that doesn't begin with stalling the disk."""
 
 
 class LiveSetup(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True):
@@ -73,14 +82,20 @@ class LiveSetup(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_de
         return _SUBTASKS.get(self.until, "Press {key:fault} to stall the disk.")
 
     @property
+    def is_race(self) -> bool:
+        """Whether the step shows the disk race, rather than the stall screen."""
+        return self.show == "disks"
+
+    @property
     def models(self) -> tuple[HostModel, ...]:
         """The host model of each cluster. The step must not show the disk race."""
         return BOTH_MODELS if self.show == "both" else (HostModel(self.show),)
 
 
 def _has_waited_for_token(cluster: StallCluster) -> bool:
-    write = cluster.list_writes(WITNESS)[-1]
-    return cluster.chain.is_token_stuck and not write.is_finished and cluster.now_ns - write.started_ns >= SECOND // 2
+    last_write = cluster.list_writes(WITNESS)[-1]
+    is_write_hanging = not last_write.is_finished and cluster.now_ns - last_write.started_ns >= NOTICEABLE_WAIT_NS
+    return cluster.chain.is_token_stuck and is_write_hanging
 
 
 def _can_write(cluster: StallCluster, nodeid: int) -> bool:
@@ -93,6 +108,7 @@ def _continues_without_victim(cluster: StallCluster) -> bool:
 
 
 def _has_survived_timeout(cluster: StallCluster) -> bool:
+    """Return whether the countdown to the victim's removal was stopped after the token had timed out."""
     rescue = cluster.rescue
     if rescue is None or rescue.countdown.token_timeout_ns is None:
         return False
@@ -128,37 +144,41 @@ class _Rule(NamedTuple):
 
     Attributes:
         is_met: Whether the goal is reached.
-        is_due: Whether it is time to release the disk.
+        should_release: Whether it is time to release the disk.
         is_missed: Whether the task can't be completed without a new start.
     """
 
     model: HostModel
     is_met: _Test
-    is_due: _Test = lambda _: False
+    should_release: _Test = lambda _: False
     is_missed: _Test = lambda cluster: cluster.chain.is_doomed
 
 
 _RULES = {
     Goal.STUCK: _Rule(HostModel.ARTICLE, _has_waited_for_token),
-    Goal.RESCUED: _Rule(HostModel.ARTICLE, _has_survived_timeout, is_due=_has_timed_out, is_missed=_was_removed),
+    Goal.RESCUED: _Rule(
+        HostModel.ARTICLE, _has_survived_timeout, should_release=_has_timed_out, is_missed=_was_removed
+    ),
     Goal.REMOVED: _Rule(HostModel.ARTICLE, _continues_without_victim),
-    Goal.REJOINED: _Rule(HostModel.ARTICLE, _has_rejoined, is_due=_was_removed),
-    Goal.CLOSE_CALL: _Rule(HostModel.MEASURED, _had_close_call, is_due=_is_near_expiry),
+    Goal.REJOINED: _Rule(HostModel.ARTICLE, _has_rejoined, should_release=_was_removed),
+    Goal.CLOSE_CALL: _Rule(HostModel.MEASURED, _had_close_call, should_release=_is_near_expiry),
 }
 
 
 def validate_live_setup(setup: LiveSetup, previous: LiveSetup | None) -> None:
     """Raise `LessonFieldError` if a goal can't be reached. `previous` is the previous step's setup, or None."""
-    if (setup.show == "disks") != (setup.until in (Goal.RACED, Goal.FENCED)):
+    has_race_goal = setup.until in (Goal.RACED, Goal.FENCED)
+    if setup.is_race != has_race_goal:
         raise LessonFieldError(("until",), 'Use show = "disks" together with the goal "raced" or "fenced".')
-    if setup.show == "disks" and setup.ha:
+    if setup.is_race and setup.ha:
         raise LessonFieldError(("ha",), "The race always has HA. Remove ha from this table.")
     rule = _RULES.get(setup.until)
     if rule is not None and setup.models[0] is not rule.model:
         raise LessonFieldError(("show",), f'The goal "{setup.until}" needs show = "{rule.model.value}".')
     if setup.until is Goal.CLOSE_CALL and not setup.ha:
         raise LessonFieldError(("until",), 'The goal "close-call" needs a watchdog. Add ha = true.')
-    if setup.continues and (previous is None or (previous.show, previous.ha) != (setup.show, setup.ha)):
+    has_same_clusters = previous is not None and (previous.show, previous.ha) == (setup.show, setup.ha)
+    if setup.continues and not has_same_clusters:
         raise LessonFieldError(("continues",), "The previous step must have a live table with the same show and ha.")
 
 
@@ -193,10 +213,13 @@ class StallTask:
         """What to do after a release at the wrong time, with placeholders for the keys, or ""."""
         run = self.run
         rule = _RULES.get(self._setup.until)
-        if (run.has_ended and not run.can_toggle) or (rule and rule.is_missed(run.clusters[0])):
+        is_over = run.has_ended and not run.can_toggle
+        has_missed_goal = rule is not None and rule.is_missed(run.clusters[0])
+        if is_over or has_missed_goal:
             return TOO_LATE
         has_released = run.released_ns is not None and run.released_ns >= self._start_ns
-        return TOO_EARLY if has_released and (run.is_healthy or run.has_ended) else ""
+        has_settled = run.is_healthy or run.has_ended
+        return TOO_EARLY if has_released and has_settled else ""
 
     def restart(self) -> None:
         """Go back to the start of the task."""
@@ -207,7 +230,7 @@ class StallTask:
             self._adopt(self._previous.run)
 
     def solve_job(self) -> Job[None]:
-        """Return a job that starts the task again and completes it. Each chunk advances the clusters."""
+        """Return a job that starts the task again and completes it. It yields its progress after each tick."""
         self.restart()
         run = self.run
         rule = _RULES.get(self._setup.until)
@@ -215,7 +238,7 @@ class StallTask:
             run.toggle_disk()
         limit_ns = 2 * LONGEST_STALL_NS
         while not self.is_done and run.now_ns - self._start_ns < limit_ns:
-            if run.is_stalled and rule and rule.is_due(run.clusters[0]):
+            if run.is_stalled and rule is not None and rule.should_release(run.clusters[0]):
                 run.toggle_disk()
             run.tick()
             yield (run.now_ns - self._start_ns) / limit_ns
@@ -236,25 +259,20 @@ class RaceTask:
     def is_done(self) -> bool:
         """Whether the goal is reached."""
         if self._setup.until is Goal.RACED:
-            return self.experiment.race_ns is None
-        return any(chain.is_final and is_fenced(chain) for chain in self._own_chains)
+            return self.experiment.is_race_over
+        return any(chain.is_final and is_fenced(chain) for chain in self.experiment.custom_chains)
 
     @property
     def feedback(self) -> str:
         """What to do after adding a disk that didn't get its node fenced, or ""."""
-        if any(not chain.run_count for chain in self._own_chains):
+        if not all(chain.can_be_simulated for chain in self.experiment.custom_chains):
             return NO_SPEED
-        return NOT_FENCED if any(chain.is_final for chain in self._own_chains) else ""
+        return NOT_FENCED if any(chain.is_final for chain in self.experiment.custom_chains) else ""
 
     @property
     def is_subtask_done(self) -> bool:
         """Whether the race has started."""
-        return self.experiment.race_ns != 0
-
-    @property
-    def _own_chains(self) -> list[Chain]:
-        """The results for the disk that the learner has added, if any."""
-        return self.experiment.list_all_chains()[len(self.experiment.dial.positions) :]
+        return self.experiment.has_race_started
 
     def solve_job(self) -> Job[None]:
         """Return a job that finishes the race, and adds and simulates a slow disk if that is the goal."""
@@ -282,7 +300,7 @@ class LiveTasks:
         setup = self._setups[index]
         if setup is not None and index not in self._tasks:
             previous = self._get_completed(index - 1) if setup.continues else None
-            if setup.show == "disks":
+            if setup.is_race:
                 self._tasks[index] = RaceTask(setup, previous if isinstance(previous, RaceTask) else None)
             else:
                 self._tasks[index] = StallTask(setup, previous if isinstance(previous, StallTask) else None)

@@ -1,8 +1,8 @@
 """Lesson variants, each of which hides a different incident for the learner to diagnose.
 
-All variants of a lesson share its steps. For a question with `of`, the correct choice comes from the selected variant,
-and the wrong choices come from the variants that it lists in `beside`. The affected node also varies (see
-`LessonVariant.remap_nodes`).
+All variants of a lesson share its steps. In the questions about the cause and the fix, the correct choice comes from
+the selected variant, and the wrong choices come from the variants that it lists in `beside`. The affected node also
+varies (see `LessonVariant.remap_nodes`).
 """
 
 from __future__ import annotations
@@ -25,6 +25,7 @@ from totemviz.sim.interventions import AnyIntervention
 from totemviz.units import SECOND, Duration
 
 AnswerTopic: TypeAlias = Literal["", "cause", "fix"]
+"""What a question asks about a variant, or "" if its choices don't depend on the variant."""
 
 STARTUP_NS = 10 * SECOND
 """The time that the nodes take to start. Earlier log lines are irrelevant to the incident."""
@@ -115,13 +116,15 @@ class LessonVariant(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omi
         history.update()
         cursor = Cursor(timeline)
         cursor.move_to(0)
-        lines = {}
+        lines_by_event_id = {}
         for topic in self._list_topics(history):
             for reason in explain(history, cursor, topic):
-                if reason.event is not None and (reason.tile is not None or reason.event is topic):
+                is_major = reason.tile is not None or reason.event is topic  # The Timeline view shows tiles.
+                if reason.event is not None and is_major:
                     time = format_wall_time(cursor.state, reason.event.time_ns)[: len("HH:MM:SS")]
-                    lines[reason.event.id] = f"- {time} {format_sentence(reason.text, history.names.values())}"
-        return "\n".join(line for _, line in sorted(lines.items()))
+                    sentence = format_sentence(reason.text, history.names.values())
+                    lines_by_event_id[reason.event.id] = f"- {time} {sentence}"
+        return "\n".join(lines_by_event_id[event_id] for event_id in sorted(lines_by_event_id))
 
     def _list_topics(self, history: History) -> list[Topic]:
         """Return the outcomes that have occurred, and the interventions before them."""
@@ -129,16 +132,16 @@ class LessonVariant(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omi
         if not interventions:
             return []
         remaining = history.timeline.iter_range(interventions[0].id, len(history.timeline))
-        ends: list[Event] = []
+        outcomes: list[Event] = []
         for pattern in self.end:
             # Each search continues after the previous match, because `remaining` is an iterator.
             event = next(filter(EventMatcher(pattern).matches, remaining), None)
             if event is not None:
-                ends.append(event)
-        if not ends:
+                outcomes.append(event)
+        if not outcomes:
             return []
-        earlier = [event for event in interventions if event.id < ends[-1].id]
-        return [find_topic(history, event) for event in (*earlier, *ends)]
+        causes = [event for event in interventions if event.id < outcomes[-1].id]
+        return [find_topic(history, event) for event in (*causes, *outcomes)]
 
     def remap_nodes(self, order: Sequence[int]) -> LessonVariant:
         """Return a copy in which the nodes have other IDs, including in node names and guest IDs in the text.
@@ -148,19 +151,25 @@ class LessonVariant(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omi
                 swaps pve2 and pve3, and VM 120 and VM 130.
         """
 
-        def remap(value: Any, field: str = "") -> Any:
+        def remap_nodeid(nodeid: int) -> int:
+            is_cluster_node = 1 <= nodeid <= len(order)
+            return order[nodeid - 1] if is_cluster_node else nodeid
+
+        def remap_text(text: str) -> str:
+            return _NODE_ID_IN_NAME.sub(lambda match: str(remap_nodeid(int(match[0]))), text)
+
+        def remap(value: Any, field_name: str = "") -> Any:
             if isinstance(value, msgspec.Struct):
-                return msgspec.structs.replace(
-                    value, **{name: remap(getattr(value, name), name) for name in value.__struct_fields__}
-                )
+                fields = {name: remap(getattr(value, name), name) for name in value.__struct_fields__}
+                return msgspec.structs.replace(value, **fields)
             if type(value) is tuple:
-                return tuple(remap(part, field) for part in value)
-            if type(value) is str:
-                return _NODE_ID_IN_NAME.sub(lambda match: str(remap(int(match[0]), "node")), value)
-            if field == "vmid":
-                return int(remap(str(value)))
-            if field in _NODE_FIELDS and isinstance(value, int) and 0 < value <= len(order):
-                return order[value - 1]
+                return tuple(remap(item, field_name) for item in value)
+            if type(value) is str:  # `isinstance` would also match string enums.
+                return remap_text(value)
+            if field_name == "vmid":
+                return int(remap_text(str(value)))
+            if field_name in _NODE_FIELDS and isinstance(value, int):
+                return remap_nodeid(value)
             return value
 
         remapped: LessonVariant = remap(self)

@@ -1,10 +1,15 @@
-"""Validation of how a task unfolds on the screen: its check marks, its stops, and its duration."""
+"""Validation of how a task unfolds on the screen: its check marks, its stops, and its duration.
+
+A lesson step has a task, whose checks match events of the run. Before the task, the learner can be asked to predict one
+of those events. During playback, the simulation pauses at each notable event, so that the learner can read about it.
+"""
 
 from __future__ import annotations
 
 import re
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
+from typing import NamedTuple
 
 from totemviz.events.events import Event
 from totemviz.events.timeline import Timeline
@@ -36,15 +41,23 @@ from totemviz.units import MS, SECOND
 MIN_PLAYBACK_S = 1.0
 IDEAL_WAIT_S = 5.0
 MAX_WAIT_S = 11.0
-"""The maximum total time that playback can spend between steps."""
+"""The maximum total time that playback can spend between notable events."""
 MAX_PLAYBACK_S = 45.0
-"""The maximum total playback time, including the time for reading the steps."""
+"""The maximum total playback time, including the pauses for reading."""
 
 MAX_OVERSHOOT_NS = 100 * MS
 """How long after the predicted event a task can stop, for example to let a new membership form."""
 
 PLAY_KEY = "{key:play}"
 STEP_KEY = re.compile(r"\{key:(\w+\.next|down)\}")
+"""Matches the placeholder of a key that steps forward. A task that mentions one isn't meant to be played."""
+
+
+class PlaybackTime(NamedTuple):
+    """The real time that playback spends paused at notable events, and waiting for the next one."""
+
+    reading_s: float
+    wait_s: float
 
 
 def solve_and_validate_pacing(run: LessonRun) -> list[str]:
@@ -57,33 +70,31 @@ def solve_and_validate_pacing(run: LessonRun) -> list[str]:
         ValueError: An action of the solution isn't possible.
     """
     step = run.step
-    index = run.index
+    step_index = run.index
     session = run.session
     assert step is not None
-    first_id = session.cursor.position
     start = session.moment
     stepper = run.stepper
     problems: list[str] = []
-    stops: list[int] = []
-
-    def is_open() -> bool:
-        return run.is_at_task(index)
-
-    for number, action in enumerate(step.solution, start=1):
-        if is_open():
-            # The job yields at each position at which the learner would see the screen.
-            stops += [session.cursor.position for _ in perform_actions_job(run, [action])]
-        if is_open() and isinstance(action, Intervention):
+    stop_ids: list[int] = []  # The events at which the learner would see the screen.
+    for index, action in enumerate(step.solution):
+        if not run.is_at_task(step_index):
+            break
+        stop_ids += [session.cursor.position for _ in perform_actions_job(run, [action])]
+        if isinstance(action, Intervention) and run.is_at_task(step_index):
             session.advance(action.settle_ns)
             run.update()
-        if is_open() and isinstance(action, Intervention):
-            problems += _report_unchecked_task(run, _get_key(action), step.solution[number:])
-    run_job(wait_for_task_job(run, index))
-    if not is_open():
-        problems += _report_skipped_event(step, session.timeline, first_id, [*stops, session.cursor.position])
-        if not step.at_once and not session.example_name:
-            problems += _report_unsettled_end(session.cursor.state, stepper.layers)
-        problems += _report_wrong_pace(step, replace(stepper, session=session.create_viewer()), start)
+            if run.is_at_task(step_index):
+                problems += _report_unchecked_task(run, _get_key(action), step.solution[index + 1 :])
+    run_job(wait_for_task_job(run, step_index))
+    if run.is_at_task(step_index):  # The caller reports that the solution doesn't work.
+        return problems
+    stop_ids.append(session.cursor.position)
+    problems += _report_skipped_event(step, session.timeline, start.event_id, stop_ids)
+    is_recording = bool(session.example_name)
+    if not step.at_once and not is_recording:
+        problems += _report_unsettled_end(session.cursor.state, stepper.layers)
+    problems += _report_wrong_pace(step, replace(stepper, session=session.create_viewer()), start)
     return problems
 
 
@@ -95,8 +106,11 @@ def _get_key(action: LessonAction) -> str:
 
 def _report_unchecked_task(run: LessonRun, key: str, remaining: Sequence[LessonAction]) -> Iterator[str]:
     """Yield a message if more tasks ask for a key than the rest of the solution needs."""
-    waiting = [text for text, is_done in run.guide.checklist if not is_done and key in text and PLAY_KEY not in text]
-    if len(waiting) > sum(_get_key(action) == key for action in remaining):
+    unchecked = [item.text for item in run.guide.checklist if not item.is_done]
+    # A task that also asks for playback is expected to stay unchecked for a while.
+    waiting = [text for text in unchecked if key in text and PLAY_KEY not in text]
+    remaining_uses = sum(_get_key(action) == key for action in remaining)
+    if len(waiting) > remaining_uses:
         yield (
             f"The task “{waiting[0]}” stays unchecked after it is done. "
             'Check for an event that happens immediately, such as "intervened".'
@@ -109,22 +123,26 @@ def _find_predicted_check(step: LessonStep) -> TaskCheck | None:
         return None
     name = step.predict.about
     if not name and step.predict.span:
-        name = step.predict.check_names[-1]
+        _, name = step.predict.check_names  # A duration is known when its second event occurs.
     if name:
         return next((check for check in step.check if check.name == name), None)
-    if step.predict.is_ordering or step.goal or any(check.during for check in step.check):
+    waits_for_state_or_time = bool(step.goal) or any(check.during for check in step.check)
+    if step.predict.is_ordering or waits_for_state_or_time:
         return None
+    # A check with its own `task` text matches the learner's action, not the result.
     return next((check for check in step.check if check.event and not check.task), None)
 
 
-def _report_skipped_event(step: LessonStep, timeline: Timeline, first_id: int, stops: Sequence[int]) -> Iterator[str]:
-    """Yield a message unless the predicted event is on the screen at one of the event IDs in `stops`."""
-    if (check := _find_predicted_check(step)) is None:
+def _report_skipped_event(step: LessonStep, timeline: Timeline, start_id: int, stop_ids: list[int]) -> Iterator[str]:
+    """Yield a message unless the predicted event follows `start_id` and is on the screen at one of `stop_ids`."""
+    check = _find_predicted_check(step)
+    if check is None:
         return
     matcher = EventMatcher(check)
-    for stop in stops:
-        earlier = (timeline[event_id] for event_id in range(stop, first_id, -1))
-        if (event := next(filter(matcher.matches, earlier), None)) and _is_still_shown(event, timeline, stop):
+    for stop_id in stop_ids:
+        latest_first = (timeline[event_id] for event_id in range(stop_id, start_id, -1))
+        event = next(filter(matcher.matches, latest_first), None)
+        if event is not None and _is_still_shown(event, timeline, stop_id):
             return
     yield (
         f"The simulation skips the predicted event ({check.event}). End the task on that event. If the prediction is "
@@ -132,11 +150,16 @@ def _report_skipped_event(step: LessonStep, timeline: Timeline, first_id: int, s
     )
 
 
-def _is_still_shown(event: Event, timeline: Timeline, stop: int) -> bool:
-    """Return whether the screen at the event ID `stop` still shows the moment of an earlier event."""
-    if timeline[stop].time_ns - event.time_ns > MAX_OVERSHOOT_NS:
+def _is_still_shown(event: Event, timeline: Timeline, stop_id: int) -> bool:
+    """Return whether the screen at the event `stop_id` still shows the moment of an earlier event.
+
+    The token must not have moved since, unless the task had to wait for a membership to form.
+    """
+    if timeline[stop_id].time_ns - event.time_ns > MAX_OVERSHOOT_NS:
         return False
-    if not any(isinstance(timeline[later].body, TokenReceived) for later in range(event.id + 1, stop + 1)):
+    later_events = timeline.iter_range(event.id + 1, stop_id + 1)
+    has_token_moved = any(isinstance(later.body, TokenReceived) for later in later_events)
+    if not has_token_moved:
         return True
     cursor = Cursor(timeline)
     cursor.move_to(event.id)
@@ -167,16 +190,18 @@ def _report_wrong_pace(step: LessonStep, stepper: Stepper, start: Moment) -> Ite
     reading_s, wait_s = measure_playback_s(stepper, start, step.speed)
     better_speed = round_speed(duration_ns / SECOND / IDEAL_WAIT_S)
     asks_to_play = any(PLAY_KEY in text for text in (step.task, *step.hints))
+    total_s = reading_s + wait_s
+    would_slow_down = better_speed < (step.speed or 1)
     if wait_s > MAX_WAIT_S:
         yield f"Playback waits for more than {MAX_WAIT_S:.0f} s. Set speed = {better_speed:g} in this step."
-    elif reading_s + wait_s > MAX_PLAYBACK_S:
+    elif total_s > MAX_PLAYBACK_S:
         yield f"Playback takes more than {MAX_PLAYBACK_S:.0f} s. Show fewer layers, or end the task earlier."
-    elif reading_s + wait_s < MIN_PLAYBACK_S and better_speed < (step.speed or 1) and asks_to_play:
+    elif total_s < MIN_PLAYBACK_S and would_slow_down and asks_to_play:
         yield f"Playback is over in less than a second. Set speed = {better_speed:g} in this step."
 
 
-def measure_playback_s(stepper: Stepper, start: Moment, speed: float | None) -> tuple[float, float]:
-    """Play from `start` to the cursor, and return the real time spent on the steps and between them."""
+def measure_playback_s(stepper: Stepper, start: Moment, speed: float | None) -> PlaybackTime:
+    """Play from `start` to the cursor, one frame at a time, and return how long that takes."""
     session = stepper.session
     end = session.moment
     session.seek(start.event_id, start.time_ns)
@@ -184,10 +209,13 @@ def measure_playback_s(stepper: Stepper, start: Moment, speed: float | None) -> 
     reading_s = wait_s = 0.0
     while session.moment < end and reading_s + wait_s <= MAX_PLAYBACK_S:
         before = session.moment
-        if run_job(pacer.play_job(stepper, FRAME_S)) is not MoveResult.LIMIT:
+        result = run_job(pacer.play_job(stepper, FRAME_S))
+        has_played_whole_frame = result is MoveResult.LIMIT
+        if not has_played_whole_frame:
             break
-        if session.moment == before or stepper.step is not None:
+        is_reading = session.moment == before or stepper.step is not None
+        if is_reading:
             reading_s += FRAME_S
         else:
             wait_s += FRAME_S
-    return reading_s, wait_s
+    return PlaybackTime(reading_s, wait_s)

@@ -1,7 +1,8 @@
 """Placeholders in lesson text that are filled with values from the current run.
 
-The lesson authoring guide lists all placeholders. Those that refer to the UI, such as `{key:write}`, are left for the
-TUI to fill.
+A placeholder has the form `{kind:argument}`, and the lesson authoring guide lists all kinds. `span` and `value` refer
+to checks, which are the named requirements of a task, and stand for the events that met them. Placeholders that refer
+to the UI, such as `{key:write}`, are left for the TUI to fill.
 """
 
 from __future__ import annotations
@@ -30,28 +31,27 @@ def format_key_placeholder(command_id: str) -> str:
 def find_placeholder_error(text: str, event_kinds: Mapping[str, str]) -> str:
     """Return an error message for the first invalid placeholder in `text`, or "" if all are valid.
 
-    A placeholder has the form `{kind:argument}`, such as `{span:stall,loss}` or `{value:stall.took_ns}`, where `stall`
-    and `loss` are the names of task checks. `event_kinds` maps each check name that the text can use to the kind of
-    event that the check matches. The arguments of `key`, `fault`, `see`, and `variant` aren't validated.
+    `event_kinds` maps each check name that the text can use to the kind of event that the check matches. The arguments
+    of `key`, `fault`, `see`, and `variant` aren't validated.
     """
     for kind, argument in PLACEHOLDER_PATTERN.findall(text):
-        if problem := _check_placeholder(kind, argument, event_kinds):
+        if problem := _find_argument_error(kind, argument, event_kinds):
             return f"{{{kind}:{argument}}}: {problem}"
     return ""
 
 
-def _check_placeholder(kind: str, argument: str, event_kinds: Mapping[str, str]) -> str:
-    known = RUN_PLACEHOLDERS + UI_PLACEHOLDERS
-    if kind not in known and kind != VARIANT_PLACEHOLDER:
-        return f"Unknown placeholder. Use one of {', '.join(known)}."
+def _find_argument_error(kind: str, argument: str, event_kinds: Mapping[str, str]) -> str:
+    suggested_kinds = RUN_PLACEHOLDERS + UI_PLACEHOLDERS
+    if kind not in suggested_kinds and kind != VARIANT_PLACEHOLDER:
+        return f"Unknown placeholder. Use one of {', '.join(suggested_kinds)}."
     if kind == "timeout" and not set(argument.split("+")).issubset(TIMEOUT_NAMES):
         return f"Unknown timeout. Use one of {', '.join(TIMEOUT_NAMES)}."
     if kind in ("span", "value"):
-        return _check_references(kind, argument, event_kinds)
+        return _find_reference_error(kind, argument, event_kinds)
     return ""
 
 
-def _check_references(kind: str, argument: str, event_kinds: Mapping[str, str]) -> str:
+def _find_reference_error(kind: str, argument: str, event_kinds: Mapping[str, str]) -> str:
     """Return an error message if a `span` or `value` placeholder names an invalid check or field, or else ""."""
     names = [reference.split(".")[0].strip() for reference in argument.split(",")]
     if kind == "span" and len(names) != 2:
@@ -104,14 +104,14 @@ def _format_events(kind: str, argument: str, named_events: Mapping[str, Event]) 
     names = [name.strip() for name in checks.split(",")]
     if any(name not in named_events for name in names):
         return _UNKNOWN
-    first = named_events[names[0]]
-    last = named_events[names[-1]]
+    events = [named_events[name] for name in names]
     if kind == "span":
-        return format_duration(abs(last.time_ns - first.time_ns))
-    fields = get_event_fields(type(first.body))
-    if field not in fields:  # Text from a variant reaches this point without being validated.
+        return format_duration(abs(events[-1].time_ns - events[0].time_ns))
+    body = events[0].body
+    fields = get_event_fields(type(body))
+    if field not in fields:  # The texts of a lesson's outages (see `outage_variants`) aren't validated.
         return _UNKNOWN
-    return _format_field_value(field, getattr(first.body, fields[field].name))
+    return _format_field_value(field, getattr(body, fields[field].name))
 
 
 def _format_field_value(field: str, value: Any) -> str:

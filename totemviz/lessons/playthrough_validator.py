@@ -1,4 +1,8 @@
-"""Validation of a lesson by playing it, to find unreachable steps and dead ends."""
+"""Validation of a lesson by playing it, to find unreachable steps and dead ends.
+
+Each step has a solution, which is a list of actions. Those that change the cluster, such as faults and writes, are
+interventions. A near miss is a mistake that the step anticipates, and for which it has feedback and an example.
+"""
 
 from __future__ import annotations
 
@@ -28,7 +32,7 @@ MAX_RETRIES = 3
 IDLE_ACTION = WaitAction(Duration(20 * SECOND))
 """The delay of a slow learner. A task must still be solvable after this delay."""
 
-BROWSING_ACTIONS = (StepForwardAction(StepSize.HOP, 40), StepBackAction(StepSize.HOP))
+BROWSING_ACTIONS = (StepForwardAction(StepSize.HOP, times=40), StepBackAction(StepSize.HOP))
 """How a curious learner looks ahead and back before an intervention."""
 
 
@@ -46,7 +50,7 @@ def validate_lesson(lesson: Lesson) -> Iterator[str]:
     while not run.finished:
         before = run.progress_key
         yield from _validate_phase(run)
-        if run.progress_key == before:
+        if run.progress_key == before:  # The lesson is stuck, and the reason has been reported.
             return
     yield from _validate_as_slow_learner(lesson)
 
@@ -89,13 +93,14 @@ def _validate_phase(run: LessonRun) -> Iterator[str]:
     if run.phase is not Phase.TASK or run.needs_new_session:
         complete_phase(run)
         return
-    if run.live is not None:
+    if run.live is not None:  # The task isn't in the simulator, so it has no mistakes or variations to try.
         index = run.index
         complete_phase(run)
         if run.is_at_task(index):
             yield f"{_format_step_label(run)}: The goal of this live step can't be reached."
         return
-    if run.update():
+    completed_steps = run.update()
+    if completed_steps:
         if step.saw is None:  # A step with an observation question doesn't need anything to happen.
             yield (
                 f"{_format_step_label(run)}: The task is complete before the learner does anything. "
@@ -106,7 +111,7 @@ def _validate_phase(run: LessonRun) -> Iterator[str]:
 
 
 def _try_wrong_answers(run: LessonRun, question: Question) -> None:
-    if question.check_names:
+    if not question.is_multiple_choice:
         for answer in choose_answers(run, correct=False):
             run.answer(answer)
         return
@@ -137,7 +142,8 @@ def _validate_task(run: LessonRun, step: LessonStep) -> Iterator[str]:
         if question is not None and question.get_correct_answer(run.named_events) is None:
             yield f"{label}: The question “{question.question}” refers to an event that didn't happen."
     # Limit the wait, because routine events could eventually complete the task by accident.
-    timeout_ns = 2 * (run.session.cursor_time_ns - begin_ns) + 1
+    solution_ns = run.session.cursor_time_ns - begin_ns
+    timeout_ns = 2 * solution_ns + 1  # With a timeout of 0, the simulation wouldn't advance at all.
     for actions, description in _generate_alternatives(step.solution):
         if problem := _find_dead_end(copy_run(), actions, timeout_ns):
             yield f"{label}: If the learner {description}, {problem}"
@@ -149,12 +155,15 @@ def _generate_alternatives(solution: Sequence[LessonAction]) -> Iterator[tuple[l
     Consecutive actions of the same type are moved as one group.
     """
     groups = [[*actions] for _, actions in groupby(solution, type)]
-    names = {index: group[0].describe() for index, group in enumerate(groups) if isinstance(group[0], Intervention)}
-    for first, second in combinations(names, 2):
+    intervention_names: dict[int, str] = {}  # By group index
+    for index, (first_action, *_) in enumerate(groups):
+        if isinstance(first_action, Intervention):
+            intervention_names[index] = first_action.describe()
+    for first, second in combinations(intervention_names, 2):
         swapped = [*groups]
         swapped[first], swapped[second] = swapped[second], swapped[first]
-        yield list(chain(*swapped)), f"does “{names[second]}” before “{names[first]}”"
-    if names:
+        yield list(chain(*swapped)), f"does “{intervention_names[second]}” before “{intervention_names[first]}”"
+    if intervention_names:
         with_browsing: list[LessonAction] = []
         for action in solution:
             if isinstance(action, Intervention):
@@ -177,8 +186,10 @@ def _find_dead_end(run: LessonRun, actions: Sequence[LessonAction], timeout_ns: 
         if not run.is_at_task(index):
             break
         if run.guide.has_failed:
-            _try_actions(run, [UndoAction() for action in actions if isinstance(action, Intervention)], 0)
-        _try_actions(run, solution if run.guide.near_miss_text else _find_remaining_actions(run, solution), timeout_ns)
+            undos = [UndoAction() for action in actions if isinstance(action, Intervention)]
+            _try_actions(run, undos, timeout_ns=0)
+        next_attempt = solution if run.guide.near_miss_text else _find_remaining_actions(run, solution)
+        _try_actions(run, next_attempt, timeout_ns)
     if run.index < index:
         return "the lesson returns to the previous step."
     if run.is_at_task(index):
@@ -188,25 +199,34 @@ def _find_dead_end(run: LessonRun, actions: Sequence[LessonAction], timeout_ns: 
 
 def _find_remaining_actions(run: LessonRun, solution: Sequence[LessonAction]) -> list[LessonAction]:
     """Return the actions of a solution that haven't yet completed a subtask."""
-    done = []
+    performed: list[Intervened] = []
     for event in run.guide.subtask_events:
         for cause in run.session.timeline.trace_direct_causes(event.id):
             if isinstance(cause.body, Intervened):
-                done.append((cause.body.action, cause.body.arguments))
+                performed.append(cause.body)
                 break
-    return [
-        action for action in solution if (action.__struct_config__.tag, getattr(action, "arguments", {})) not in done
-    ]
+
+    def was_performed(action: LessonAction) -> bool:
+        if not isinstance(action, Intervention):
+            return False
+        return any((done.action, done.arguments) == (action.action_name, action.arguments) for done in performed)
+
+    return [action for action in solution if not was_performed(action)]
 
 
 def _try_actions(run: LessonRun, actions: Sequence[LessonAction], timeout_ns: int) -> None:
     """Perform the actions that are possible, and wait for the task to complete or for new feedback."""
     index = run.index
     previous_feedback = run.guide.near_miss_text
+
+    def has_new_feedback() -> bool:
+        feedback = run.guide.near_miss_text
+        return bool(feedback) and feedback != previous_feedback
+
     for action in actions:
         with suppress(ValueError):  # An action that can't be repeated has already taken effect.
             run_job(perform_actions_job(run, [action]))
-    run_job(wait_for_task_job(run, index, timeout_ns, lambda: run.guide.near_miss_text not in ("", previous_feedback)))
+    run_job(wait_for_task_job(run, index, timeout_ns, should_stop=has_new_feedback))
 
 
 def _validate_near_miss(run: LessonRun, near_miss: AnticipatedMistake, number: int) -> Iterator[str]:

@@ -12,6 +12,7 @@ from __future__ import annotations
 import os
 from contextlib import suppress
 from pathlib import Path
+from typing import NamedTuple
 
 import msgspec
 
@@ -44,8 +45,15 @@ _JSON_KEYS = {
 }
 """The key in a progress file for each field of `ProgressRecord` that is stored under another name."""
 
-_SPLIT_LESSONS = {"domino": (2, "hung-disk"), "write-safety": (2, "checkpoint")}
-"""Maps each lesson that was split to (its last revision before the split, the name of the new lesson)."""
+
+class _LessonSplit(NamedTuple):
+    """The last revision of a lesson before a part of it became a lesson of its own, and the name of that lesson."""
+
+    last_revision: int
+    new_name: str
+
+
+_SPLIT_LESSONS = {"domino": _LessonSplit(2, "hung-disk"), "write-safety": _LessonSplit(2, "checkpoint")}
 
 
 class ProgressRecord(msgspec.Struct, frozen=True, omit_defaults=True, rename=_JSON_KEYS):
@@ -61,7 +69,7 @@ class ProgressRecord(msgspec.Struct, frozen=True, omit_defaults=True, rename=_JS
         start_event_id: The ID of the event at which the lesson began.
         scenario: The run, as scenario TOML, or "" if the lesson is on a recording.
         position: The ID of the event at the cursor.
-        times_finished: How many times the lesson was finished. This selects the next variant.
+        times_finished: How many times the lesson was finished. If it has several outages, this selects the next one.
         step_titles: The titles of the steps, which show whether the lesson has been rewritten since.
         revision: The revision of the lesson that the saved run belongs to.
         fewest_moves: For a level of "Break the protocol," the length of the learner's shortest solution. Otherwise 0.
@@ -132,7 +140,9 @@ class ProgressStore:
         """
         names = {name for name, record in self.records.items() if record.ever_finished}
         names |= {MERGED_LESSONS[name] for name in names if name in MERGED_LESSONS}
-        return names.union(*(record.also_finished for record in self.records.values()))
+        for record in self.records.values():
+            names.update(record.also_finished)
+        return names
 
     def save(self, run: LessonRun) -> None:
         """Save the progress of a run if it has changed.
@@ -142,7 +152,7 @@ class ProgressStore:
         name = run.lesson.name
         previous = self.records.get(name, _NOT_STARTED)
         if _make_record(run, previous) != previous:
-            self.reload()
+            self.reload()  # Another instance might have finished the lesson in the meantime.
             previous = self.records.get(name, _NOT_STARTED)
             self._set_record(name, _make_record(run, previous))
         self._write_unsaved()
@@ -154,7 +164,8 @@ class ProgressStore:
     def save_solution(self, name: str, move_count: int) -> None:
         """Record that the learner has solved a level. A write error sets `warning`, as it does in `save`."""
         self.reload()
-        fewest = min(move_count, self.get_fewest_moves(name) or move_count)
+        previous_fewest = self.get_fewest_moves(name)
+        fewest = min(move_count, previous_fewest) if previous_fewest else move_count
         record = ProgressRecord(completed_steps=1, total_steps=1, ever_finished=True, fewest_moves=fewest)
         self._set_record(name, record)
         self._write_unsaved()
@@ -175,7 +186,7 @@ class ProgressStore:
                 f"Can't save your progress in {self._state_dir / PROGRESS_SUBDIR}: {error.strerror}. "
                 "Check the free space and the permissions."
             )
-            if self.save_error != previous_error:
+            if self.save_error != previous_error:  # Warn only once about the same problem.
                 self.warning = self.save_error
 
     def get_glyph(self, lesson: Lesson | Level) -> str:
@@ -186,8 +197,12 @@ class ProgressStore:
 
     def _find_record(self, name: str) -> ProgressRecord | None:
         """Return the progress of a lesson, or else the latest progress of a lesson that was merged into it."""
-        merged = (record for old_name, record in reversed(self.records.items()) if MERGED_LESSONS.get(old_name) == name)
-        return self.records.get(name) or next(merged, None)
+        if name in self.records:
+            return self.records[name]
+        for old_name, record in reversed(self.records.items()):
+            if MERGED_LESSONS.get(old_name) == name:
+                return record
+        return None
 
     def restart(self, lesson: Lesson) -> None:
         """Make the next `resume` start the lesson from the beginning. A finished lesson keeps its `✓`.
@@ -197,7 +212,7 @@ class ProgressStore:
         if (record := self.records.get(lesson.name)) is not None:
             self._unsaved[lesson.name] = ProgressRecord(
                 completed_steps=0,
-                total_steps=0,
+                total_steps=0,  # The attempt counts as finished, so it isn't resumed.
                 ever_finished=record.ever_finished,
                 times_finished=record.times_finished,
                 revision=lesson.revision,
@@ -226,10 +241,13 @@ class ProgressStore:
                 run = _restore_run(lesson, record)
             else:
                 run = yield from _play_until(lesson, record.completed_steps)
-        left_at = self._find_record(lesson.name) or _NOT_STARTED
-        if run is None and left_at.completed_steps and not left_at.finished:
+        if run is not None:
+            return run
+        last_attempt = self._find_record(lesson.name) or _NOT_STARTED
+        was_in_progress = last_attempt.completed_steps > 0 and not last_attempt.finished
+        if was_in_progress:
             self.warning = "This lesson has changed since you left it, so it starts from the beginning."
-        return run if run is not None else LessonRun.open(lesson)
+        return LessonRun.open(lesson)
 
     def _read_record(self, path: Path) -> ProgressRecord | None:
         """Decode a progress file, or return None if the file is missing or unreadable.
@@ -243,20 +261,23 @@ class ProgressStore:
         except (OSError, msgspec.MsgspecError) as error:
             reason = error.strerror if isinstance(error, OSError) else f"This is not a valid progress file ({error})"
             self.warning = f"{path}: {reason}"
+        self._rename_broken_file(path)
+        return None
+
+    def _rename_broken_file(self, path: Path) -> None:
         number = 1
         while os.path.exists(backup := path.with_name(f"{path.name}.broken-{number}")):
             number += 1
         with suppress(OSError):
             path.rename(backup)
             self.warning += f". The file was renamed to {backup.name}, and the progress in it was reset."
-        return None
 
 
 def _credit_split_lesson(name: str, record: ProgressRecord) -> ProgressRecord:
     """Return the record with `also_finished` filled in if the learner finished the lesson before it was split."""
-    last_revision, other_name = _SPLIT_LESSONS.get(name, (0, ""))
-    if record.ever_finished and record.revision <= last_revision:
-        return msgspec.structs.replace(record, also_finished=(other_name,))
+    split = _SPLIT_LESSONS.get(name)
+    if split is not None and record.ever_finished and record.revision <= split.last_revision:
+        return msgspec.structs.replace(record, also_finished=(split.new_name,))
     return record
 
 
@@ -303,10 +324,12 @@ def _play_until(lesson: Lesson, index: int) -> Job[LessonRun | None]:
 def _has_valid_predictions(lesson: Lesson, record: ProgressRecord) -> bool:
     """Return whether a record answers the questions before its tasks. Only the current step's can still be open."""
     for index, step in enumerate(lesson.steps[: record.completed_steps + 1]):
-        answer = record.predictions.get(index)
-        if step.predict is None or (answer is None and index == record.completed_steps):
+        if step.predict is None:
             continue
-        if answer is None or not step.predict.is_valid_answer(answer):
+        answer = record.predictions.get(index)
+        is_current_step = index == record.completed_steps
+        is_valid = is_current_step if answer is None else step.predict.is_valid_answer(answer)
+        if not is_valid:
             return False
     return True
 
@@ -315,8 +338,11 @@ def _restore_run(lesson: Lesson, record: ProgressRecord) -> LessonRun | None:
     """Rebuild a run from its record, or return None if the record doesn't fit the lesson."""
     if not _has_valid_predictions(lesson, record):
         return None
-    source: Scenario | str = lesson.get_recording_name(record.completed_steps)
-    if record.scenario or not source:
+    recording_name = lesson.get_recording_name(record.completed_steps)
+    source: Scenario | str
+    if recording_name and not record.scenario:
+        source = recording_name
+    else:
         try:
             source = parse_scenario(record.scenario, lesson.name, is_saved=True)
             validate_scenario(source, lesson.conf, lesson.name)

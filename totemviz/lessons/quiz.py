@@ -1,7 +1,8 @@
 """Question types for lessons, and the grading of answers.
 
 A question asks the learner to pick a choice, pick a node, put events in order, or type a duration. The last two types
-are graded against the learner's own run, so their answers always match the simulation.
+are graded against the learner's own run, so their answers always match the simulation. They name task checks, which
+are the requirements of a step's task, and use the events that met those checks.
 """
 
 from __future__ import annotations
@@ -75,9 +76,19 @@ class Question(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_def
         return tuple(name.strip() for name in names)
 
     @property
+    def is_multiple_choice(self) -> bool:
+        """Whether the learner must pick one choice, so that the correct answer doesn't depend on the run."""
+        return not self.check_names
+
+    @property
+    def is_duration(self) -> bool:
+        """Whether the learner must type a duration."""
+        return bool(self.span)
+
+    @property
     def is_ordering(self) -> bool:
         """Whether the learner must put the choices in chronological order."""
-        return bool(self.check_names) and not self.span
+        return not self.is_multiple_choice and not self.is_duration
 
     @property
     def is_asked(self) -> bool:
@@ -96,12 +107,12 @@ class Question(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_def
         duration in nanoseconds, depending on the type of question. `named_events` maps the name of each task check that
         has been met to its event. Multiple-choice questions ignore it.
         """
-        if not self.check_names:
+        if self.is_multiple_choice:
             return next((index for index, choice in enumerate(self.choices) if choice.right), None)
         events = [named_events[name] for name in self.check_names if name in named_events]
         if len(events) < len(self.check_names):
             return None
-        if self.span:
+        if self.is_duration:
             return abs(events[-1].time_ns - events[0].time_ns)
         return tuple(sorted(range(len(events)), key=lambda index: events[index].id))
 
@@ -113,12 +124,14 @@ class Question(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_def
                 duration is correct if its relative error is at most `DURATION_TOLERANCE`.
             named_events: The event that met each named check, by check name.
         """
-        correct = self.get_correct_answer(named_events)
-        if isinstance(answer, int) and not self.span:
+        if isinstance(answer, int) and not self.is_duration:
             return self.choices[answer].right
-        if isinstance(answer, int) and isinstance(correct, int):
+        correct = self.get_correct_answer(named_events)
+        if correct is None:
+            return None
+        if isinstance(answer, int) and isinstance(correct, int):  # Both are durations.
             return abs(answer - correct) <= DURATION_TOLERANCE * correct
-        return None if correct is None else answer == correct
+        return answer == correct
 
     def get_feedback(self, answer: QuizAnswer) -> str:
         """Return the text that explains an answer to the learner, or "" if the lesson has none.
@@ -126,7 +139,9 @@ class Question(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_def
         For multiple choice, `answer` is a choice index, and the result is the `because` text of that choice. For a
         duration or ordering question, the result is the question's own `because` text.
         """
-        return self.because if self.check_names or isinstance(answer, tuple) else self.choices[answer].because
+        if self.is_multiple_choice and isinstance(answer, int):
+            return self.choices[answer].because
+        return self.because
 
     def format_answer(self, answer: QuizAnswer) -> str:
         """Return an answer as text: a choice's label, labels joined by arrows, or a duration.
@@ -135,7 +150,7 @@ class Question(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_def
         """
         if isinstance(answer, tuple):
             return " → ".join(self.choices[index].text.rstrip(".") for index in answer)
-        return format_duration(answer) if self.span else self.choices[answer].text.rstrip(".")
+        return format_duration(answer) if self.is_duration else self.choices[answer].text.rstrip(".")
 
     def is_valid_answer(self, answer: QuizAnswer) -> bool:
         """Return whether an answer has the right type and range for this question, even if it is wrong.
@@ -147,7 +162,7 @@ class Question(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_def
             return self.is_ordering and sorted(answer) == list(range(len(self.choices)))
         if self.is_ordering:
             return False
-        return answer >= 0 if self.span else 0 <= answer < len(self.choices)
+        return answer >= 0 if self.is_duration else 0 <= answer < len(self.choices)
 
     def for_variant(self, variant: LessonVariant, distractors: Sequence[LessonVariant]) -> Question:
         """Return a copy whose choices are the answers of `variant` (correct) and `distractors` (wrong).
@@ -180,7 +195,7 @@ class Question(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_def
             right = next((choice for choice in choices if choice.right), None)
             if right is not None:
                 choices.remove(right)
-                choices.insert(correct_index % (len(choices) + 1), right)
+                choices.insert(correct_index % len(self.choices), right)
         return msgspec.structs.replace(self, choices=tuple(choices))
 
 
@@ -191,20 +206,21 @@ def validate_question(question: Question, is_observation: bool) -> None:
     asked before it.
     """
     choices = question.choices
-    if question.span and choices:
+    if question.is_duration and choices:
         raise LessonFieldError(("span",), "A question can't have both span and choices. Remove one of them.")
-    if not question.span and not 2 <= len(choices) <= len(CHOICE_KEYS):
+    if not question.is_duration and not 2 <= len(choices) <= len(CHOICE_KEYS):
         raise LessonFieldError(
             ("choices",),
             f"A question needs a span key or 2 to {len(CHOICE_KEYS)} choices, but this one has {len(choices)}.",
         )
-    if question.check_names and is_observation and not question.because:
+    needs_own_feedback = is_observation and not question.is_multiple_choice
+    if needs_own_feedback and not question.because:
         raise LessonFieldError((), "Wrong answers have no feedback. Add a because key that says where to look.")
     if question.is_ordering and any(not choice.event or choice.right for choice in choices):
         raise LessonFieldError(
             ("choices",), "In an ordering question, every choice needs an event, and no choice can be marked as right."
         )
-    if not question.check_names:
+    if question.is_multiple_choice:
         _validate_multiple_choice(question, is_observation)
 
 

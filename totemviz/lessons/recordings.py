@@ -53,14 +53,16 @@ class ExampleRecording:
         In the browser, the first access downloads the files, and raises `UserError` if that fails.
         """
         directory = find_lessons_dir() / "recordings" / self.name
-        if download_recording is not None and not directory.is_dir() and not download_recording(self.name):
-            raise UserError("Can't download the recording. Check your network connection, and try again.")
+        if download_recording is not None and not directory.is_dir():
+            has_downloaded = download_recording(self.name)
+            if not has_downloaded:
+                raise UserError("Can't download the recording. Check your network connection, and try again.")
         return directory
 
     def list_input_paths(self) -> list[str]:
-        """Return the paths of the captures, the logs, the corosync.conf, and the authkey."""
+        """Return the paths of the captures, the logs, the corosync.conf, and the authkey, except for empty files."""
         paths = sorted(self.directory.iterdir())
-        return [str(path) for path in paths if path.suffix != ".toml" and path.stat().st_size]
+        return [str(path) for path in paths if path.suffix != ".toml" and path.stat().st_size > 0]
 
     def open_session(self) -> Session:
         """Read the recording, and return a session with the cursor at its first anomaly."""
@@ -86,7 +88,7 @@ class ExampleRecording:
         return int(self.fault_time.timestamp()) * SECOND - timeline.start.effective_epoch_ns
 
     def find_fault_event(self, timeline: Timeline) -> Event | None:
-        """Return the packet in the recording's `timeline` with which its first write begins, if that is its fault."""
+        """Return the first packet in `timeline` that writes a file, or None unless `starts_with_write` is set."""
         from totemviz.events.multicast_dissector import extract_file_path  # noqa: PLC0415 - Listing must stay fast.
 
         if not self.starts_with_write:
@@ -100,9 +102,10 @@ class ExampleRecording:
 def list_recordings() -> list[ExampleRecording]:
     """Return the example recordings in menu order, without reading their files."""
     catalog = tomllib.loads((find_lessons_dir() / "recordings" / "catalog.toml").read_text(encoding="utf-8"))
+    common_limitations = catalog["limitations"]
     recordings = []
     for name, entry in catalog["recordings"].items():
-        entry["limitations"] = (*entry["limitations"], *catalog["limitations"])
+        entry["limitations"] = (*entry["limitations"], *common_limitations)
         recordings.append(ExampleRecording(name, **entry))
     return recordings
 

@@ -1,4 +1,4 @@
-"""Changes to a cluster that the learner can test against the outage of a challenge, such as a second link.
+"""Changes to a cluster that the learner can test against an outage after diagnosing it, such as a second link.
 
 Every repair can be tried on every outage. Only the simulation decides whether it helps.
 """
@@ -21,6 +21,7 @@ from totemviz.sim.scenario import ClusterSpec, Scenario, build_cluster_conf, gen
 from totemviz.units import SECOND
 
 if TYPE_CHECKING:
+    from totemviz.events.timeline import Timeline
     from totemviz.session.session import Session
 
 MIN_GAIN_NS = 10 * SECOND
@@ -46,12 +47,11 @@ class Repair(StrEnum):
         }[self]
 
     def apply(self, scenario: Scenario) -> Scenario:
-        """Return a scenario with a generated cluster as it would be after this change."""
+        """Return a scenario as it would be after this change. It must not have its own corosync.conf."""
         faults = scenario.interventions
         match self:
             case Repair.SECOND_LINK:
-                conf_text = generate_proxmox_conf(scenario.cluster.nodes)
-                conf_text = re.sub(r"( +)ring0_addr: 10\.77\.0\.(\d+)\n", r"\g<0>\1ring1_addr: 10.77.1.\2\n", conf_text)
+                conf_text = _add_second_link(generate_proxmox_conf(scenario.cluster.nodes))
                 # Packet loss stands for other traffic, which the new link doesn't carry.
                 faults = tuple(fault for fault in faults if not isinstance(fault, do.SetPacketLoss))
                 return replace(scenario, cluster=ClusterSpec(conf_text=conf_text), interventions=faults)
@@ -62,9 +62,16 @@ class Repair(StrEnum):
                 return replace(scenario, disks={"default": "ssd-plp"}, interventions=faults)
             case Repair.MIGRATE_POLICY:
                 faults = tuple(
-                    replace(each, policy="migrate") if isinstance(each, do.ShutDownNode) else each for each in faults
+                    replace(fault, policy="migrate") if isinstance(fault, do.ShutDownNode) else fault
+                    for fault in faults
                 )
                 return replace(scenario, interventions=faults)
+
+
+def _add_second_link(conf_text: str) -> str:
+    """Add a `ring1_addr` line, with an address in another subnet, after each `ring0_addr` line."""
+    first_link = r"(?P<indent> +)ring0_addr: 10\.77\.0\.(?P<host>\d+)\n"
+    return re.sub(first_link, r"\g<0>\g<indent>ring1_addr: 10.77.1.\g<host>\n", conf_text)
 
 
 class Damage(NamedTuple):
@@ -88,18 +95,22 @@ class Damage(NamedTuple):
 def measure_damage(session: Session, start_ns: int, end_ns: int) -> Damage:
     """Return the damage of an outage between two virtual times. The session's cursor doesn't move."""
     timeline = session.timeline
-    end = timeline.position_at(end_ns)
-    spans = session.cursor.fork(timeline, end).state.spans
+    spans = session.cursor.fork(timeline, timeline.position_at(end_ns)).state.spans
     downtime_ns = sum(span.get_duration_ns(end_ns) for span in spans if span.state is State.GUEST_DOWN)
-    lost_at_ns = dict[int, int]()
-    without_quorum_ns = 0
-    for event in timeline.iter_range(timeline.position_at(start_ns) + 1, end + 1):
+    return Damage(downtime_ns, _measure_time_without_quorum_ns(timeline, start_ns, end_ns))
+
+
+def _measure_time_without_quorum_ns(timeline: Timeline, start_ns: int, end_ns: int) -> int:
+    lost_at_ns: dict[int, int] = {}  # By node ID, for the running nodes that have no quorum
+    total_ns = 0
+    for event in timeline.iter_range(timeline.position_at(start_ns) + 1, timeline.position_at(end_ns) + 1):
         match event.body:
             case QuorumChanged(quorate=False):
                 lost_at_ns.setdefault(event.node, event.time_ns)
-            case QuorumChanged() | ev.ProcessKilled(process="corosync") if event.node in lost_at_ns:
-                without_quorum_ns += event.time_ns - lost_at_ns.pop(event.node)
-    return Damage(downtime_ns, without_quorum_ns + sum(end_ns - time_ns for time_ns in lost_at_ns.values()))
+            case QuorumChanged(quorate=True) | ev.ProcessKilled(process="corosync") if event.node in lost_at_ns:
+                total_ns += event.time_ns - lost_at_ns.pop(event.node)
+    ongoing_ns = sum(end_ns - time_ns for time_ns in lost_at_ns.values())
+    return total_ns + ongoing_ns
 
 
 def simulate_repair_job(scenario: Scenario, repair: Repair, end_ns: int) -> Job[Simulation]:

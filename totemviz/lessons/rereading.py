@@ -14,7 +14,10 @@ from totemviz.session.simulation import Simulation
 
 
 class LessonPage(NamedTuple):
-    """The introduction or the explanation of the step with the zero-based index `step_index`."""
+    """The introduction or the explanation of the step with the zero-based index `step_index`.
+
+    Pages sort in the order in which the lesson shows them.
+    """
 
     step_index: int
     is_explanation: bool
@@ -50,34 +53,42 @@ class PageHistory:
         """Record where a step's task began and ended in the current session, so that the step can be reread."""
         run = self._run
         step = run.lesson.steps[index]
-        if step.live:
+        if step.live:  # Its task doesn't run in the session, so there is no moment to return to.
             return
         start_id = run.find_task_start_id(index)
         end_id = run.completed_at.get(index, start_id)
-        state = _PageState(index, run.session, run.session.branch, Moment(0, start_id), dict(run.completed_at), end_id)
-        self._states[LessonPage(index, is_explanation=False)] = state
+        introduction = _PageState(
+            step_index=index,
+            session=run.session,
+            branch=run.session.branch,
+            moment=Moment(time_ns=0, event_id=start_id),  # Seeking replaces the 0 with the time of the event.
+            completed_at=dict(run.completed_at),
+            pause_event_id=end_id,
+        )
+        self._states[LessonPage(index, is_explanation=False)] = introduction
         if step.why:
-            self._states[LessonPage(index, is_explanation=True)] = state._replace(moment=Moment(0, end_id))
+            explanation = introduction._replace(moment=Moment(time_ns=0, event_id=end_id))
+            self._states[LessonPage(index, is_explanation=True)] = explanation
 
     def list_earlier(self) -> list[LessonPage]:
         """Return the pages that the learner can reread, in order.
 
         In a resumed lesson, they begin at the last step that switched sessions or rewound, because earlier runs aren't
-        saved. Live steps can't be reread.
+        saved. Steps that don't run in the simulator (see `live_tasks`) can't be reread.
         """
         state = self._get_current_state()
-        current = LessonPage(state.step_index, is_explanation=state.phase is Phase.EXPLAIN)
-        return sorted(page for page in self._states if page < current)
+        current_page = LessonPage(state.step_index, is_explanation=state.phase is Phase.EXPLAIN)
+        return sorted(page for page in self._states if page < current_page)
 
     def show(self, page: LessonPage | None) -> None:
         """Show an earlier page, or return to the current step if `page` is None. No answer or progress is lost."""
-        current = self._get_current_state()
+        current_state = self._get_current_state()
         self.shown = page
         if page is None:
             self._state_before_rereading = None
-            self._restore(current)
+            self._restore(current_state)
         else:
-            self._state_before_rereading = current
+            self._state_before_rereading = current_state
             self._restore(self._states[page])
 
     def _get_current_state(self) -> _PageState:

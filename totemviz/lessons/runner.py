@@ -1,4 +1,8 @@
-"""The state machine that takes a learner through the phases and steps of a lesson."""
+"""The state machine that takes a learner through the phases and steps of a lesson.
+
+A step can have a prediction, a task, a question about what happened, and an explanation (see `Phase`). Progress is tied
+to event IDs in the session's timeline. An undo creates another branch of that timeline, so it can reopen a task.
+"""
 
 from __future__ import annotations
 
@@ -27,6 +31,8 @@ from totemviz.session.simulation import Simulation
 from totemviz.sim.scenario import Scenario
 from totemviz.units import Duration
 
+_NO_UNDO_LIMIT = -1
+
 
 class LessonRunSnapshot(NamedTuple):
     """The learner's progress in a lesson, which `LessonRun.restore` continues from.
@@ -49,7 +55,7 @@ class LessonRunSnapshot(NamedTuple):
 def _count_common_events(first: Timeline, second: Timeline) -> int:
     """Return the number of events that two timelines share before they diverge."""
     for count, (one, other) in enumerate(zip(first, second, strict=False)):
-        if one is not other and one != other:
+        if one is not other and one != other:  # Branches share most event objects, so the first test saves time.
             return count
     return min(len(first), len(second))
 
@@ -88,9 +94,10 @@ class LessonRun(LessonState):
         self.predictions = dict(progress.predictions)
         self.completed_at = dict(progress.completed_at)
         self.named_events = dict(progress.named_events)
-        if self.step is not None and self.step.live:  # Its run isn't saved, so the task is open again.
+        if self.step is not None and self.step.live:  # The run of a live task isn't saved, so it is open again.
             self.completed_at.pop(self.index, None)
-        for index in range(min(self.completed_at, default=self.index), self.index):
+        first_index_in_session = min(self.completed_at, default=self.index)
+        for index in range(first_index_in_session, self.index):
             self.pages.remember_step(index)
 
     @classmethod
@@ -150,29 +157,37 @@ class LessonRun(LessonState):
         self._check_task()
         if self._newly_completed and self.has_performed_task:
             self._pause_on_cascade_step()
+        if self.is_paused:
+            self._limit_cursor()
+        completed_steps = self._newly_completed
+        self._newly_completed = []
+        return completed_steps
+
+    def _limit_cursor(self) -> None:
+        """Move the cursor back if it is past the point at which the lesson has paused."""
         session = self.session
-        if self.is_paused and session.cursor.position > self.pause_event_id:
+        if session.cursor.position > self.pause_event_id:
             session.cursor.move_to(self.pause_event_id)
-        if self.is_paused and self.phase is Phase.PREDICT:
+        if self.phase is Phase.PREDICT:
             if self._prediction_asked_at is None:
                 self._prediction_asked_at = session.moment
             elif session.moment > self._prediction_asked_at:
                 session.seek(self._prediction_asked_at.event_id, self._prediction_asked_at.time_ns)
-        done = self._newly_completed
-        self._newly_completed = []
-        return done
 
     def _pause_on_cascade_step(self) -> None:
         """If the event that completed the task belongs to a cascade step, pause at the end of that step.
 
-        The step can include a few status reports that follow the event.
+        A cascade step shows one effect of a fault. It can include a few status reports that follow the event.
         """
         event = self._timeline[self.pause_event_id]
-        step = next(self.session.cascade.iter_after(Moment(event.time_ns, event.id - 1)), None)
-        if step and step.moment.time_ns == event.time_ns and event.id in (span.id for span in step.spans):
-            self.pause_event_id = step.moment.event_id
-            self.completed_at[self.index] = step.moment.event_id
-            self.session.show(step)
+        just_before = Moment(event.time_ns, event.id - 1)
+        cascade_step = next(self.session.cascade.iter_after(just_before), None)
+        if cascade_step is None or cascade_step.moment.time_ns != event.time_ns:
+            return
+        if any(span.id == event.id for span in cascade_step.spans):
+            self.pause_event_id = cascade_step.moment.event_id
+            self.completed_at[self.index] = cascade_step.moment.event_id
+            self.session.show(cascade_step)
 
     def answer(self, number: int) -> None:
         """Answer the open question, and continue with the next phase if the answer is accepted.
@@ -181,7 +196,7 @@ class LessonRun(LessonState):
         wrong, `retry_feedback` is set, and the question stays open.
 
         Args:
-            number: If `question.span` is set, the duration in nanoseconds that the learner typed. Otherwise, the index
+            number: For a duration question, the duration in nanoseconds that the learner typed. Otherwise, the index
                 of a choice, starting at 0. For an ordering question, call this once per choice, earliest first.
                 Repeating a choice removes it from the order.
 
@@ -263,7 +278,7 @@ class LessonRun(LessonState):
 
     def _get_undo_limit(self) -> int:
         """Return the ID of the event after which interventions can be undone. Earlier tasks must stay complete."""
-        return -1 if self.in_free_play or self.finished else self.task_start_id
+        return _NO_UNDO_LIMIT if self.in_free_play or self.finished else self.task_start_id
 
     # Free play
 
@@ -290,10 +305,13 @@ class LessonRun(LessonState):
         """Return whether the simulation must pause. This runs before every event, so it must be fast."""
         tracker = self.tracker
         event = self.session.cursor.event
-        if tracker is not None and event is not None and not tracker.is_relevant(event, self.session):
+        is_irrelevant = tracker is not None and event is not None and not tracker.is_relevant(event, self.session)
+        if is_irrelevant:
             return False
         self._check_task()
-        if self.guide.is_awaiting_intervention or (self.is_paused and self.is_at_pause_point):
+        if self.guide.is_awaiting_intervention:
+            return True
+        if self.is_paused and self.is_at_pause_point:
             return True
         if self.tracker is None or self.in_free_play:
             return False
@@ -307,7 +325,11 @@ class LessonRun(LessonState):
         is_at_task = self.phase is Phase.TASK and not self.finished
         if is_at_task and self.live is not None and self.live.is_done:
             self._complete_task(self.task_start_id)
-        while self.tracker is not None and self.tracker.update(self.session):
+        # Completing a task can open the next one, which the same events might complete too.
+        while self.tracker is not None:
+            is_complete = self.tracker.update(self.session)
+            if not is_complete:
+                break
             self.pause_event_id = self.tracker.completed_at
             self.named_events |= self.tracker.named_events
             self._complete_task(self.tracker.completed_at)
@@ -335,16 +357,20 @@ class LessonRun(LessonState):
         self.phase = phase
         self.pages.remember_step(self.index)
         self.pause_event_id = self.completed_at.get(self.index, self.task_start_id)
-        if phase is Phase.TASK and not self.needs_new_session and step.live is None:
+        is_simulator_task = phase is Phase.TASK and step.live is None
+        if is_simulator_task and not self.needs_new_session:
             self._apply_background_interventions(step)
             self.tracker = TaskTracker(step, self.session, self.task_start_id)
 
     def _find_pending_phase(self, step: LessonStep, after: Phase | None) -> Phase | None:
-        saw = step.saw
+        question = step.saw
+        can_ask = (
+            question is not None and question.is_asked and question.get_correct_answer(self.named_events) is not None
+        )
         is_pending = {
             Phase.PREDICT: step.predict is not None and self.index not in self.predictions,
             Phase.TASK: bool(step.task) and self.index not in self.completed_at,
-            Phase.OBSERVE: saw is not None and saw.is_asked and saw.get_correct_answer(self.named_events) is not None,
+            Phase.OBSERVE: can_ask,
             Phase.EXPLAIN: bool(self.explanation),
         }
         phases = list(Phase)
@@ -364,7 +390,7 @@ class LessonRun(LessonState):
 
     def _rewind_to(self, event_id: int) -> None:
         """Go back to an event, and continue on a branch without its future. The old branch remains for rereading."""
-        self.session.seek(event_id, 0)
+        self.session.seek(event_id, time_ns=0)
         if isinstance(self.session, Simulation):
             run_job(self.session.fork_job(LESSON_BRANCH_NAME))
         self.attach(self.session)  # Otherwise, the new branch would reopen the previous task.
@@ -374,10 +400,13 @@ class LessonRun(LessonState):
         session = self.session
         if not isinstance(session, Simulation):
             return
-        applied = self.list_task_interventions()
-        untimed = [msgspec.structs.replace(intervention.without_position(), at=Duration(0)) for intervention in applied]
+        # The interventions in a lesson file have no time, so remove it before comparing.
+        already_applied = [
+            msgspec.structs.replace(intervention.without_position(), at=Duration(0))
+            for intervention in self.list_task_interventions()
+        ]
         for intervention in step.meanwhile:
-            if intervention not in untimed:
+            if intervention not in already_applied:
                 session.intervene(intervention)
 
     def _handle_branch_change(self) -> None:
@@ -389,7 +418,9 @@ class LessonRun(LessonState):
         last_common_id = _count_common_events(self._timeline, self.session.timeline) - 1
         self._timeline = self.session.timeline
         undone_steps = [index for index, event_id in self.completed_at.items() if event_id > last_common_id]
-        self.completed_at = {index: at for index, at in self.completed_at.items() if index not in undone_steps}
+        self.completed_at = {
+            index: event_id for index, event_id in self.completed_at.items() if index not in undone_steps
+        }
         self.start_event_id = min(self.start_event_id, last_common_id)
         if undone_steps:
             self.index = min(undone_steps)

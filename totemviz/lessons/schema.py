@@ -1,5 +1,8 @@
 """The schema of lesson files, and a loader that validates them.
 
+A lesson is a series of steps. The task of a step is complete when all of its checks are met. A near miss is a mistake
+for which the step has feedback. A lesson can have variants, which are alternative outages for the same steps.
+
 Each error is one line that gives the file, the line number, and the fix. The lesson authoring guide describes every
 field.
 """
@@ -39,13 +42,15 @@ NEAR_MISS_EVENT_NAME = "it"
 """The name by which the text of a near miss refers to the event that revealed it."""
 
 DEFAULT_SHOWN_NAMES = ("fault",)
-"""The layers that are visible until a step sets `show`. The TUI validates the names of layers and pages."""
+"""The parts of the UI that are visible until a step sets `show`. The TUI validates these names."""
 
 MAX_LIVE_CHOICES = 3
+"""The limit for a question in a live step, which is a step that doesn't run in the simulator (see `live_tasks`)."""
 
 _SIMULATOR_FIELDS = ("host_model", "rewind", "compare", "meanwhile", "check", "goal", "near", "solution", "headline")
 
-_RUN_LIMITS = {**dict.fromkeys(("start", "during", "duration"), Duration(1800 * SECOND)), "times": 10_000}
+_MAX_DURATION = Duration(1800 * SECOND)
+_RUN_LIMITS = {"start": _MAX_DURATION, "during": _MAX_DURATION, "duration": _MAX_DURATION, "times": 10_000}
 """The largest value of each key that determines how long the simulation runs."""
 
 
@@ -162,6 +167,8 @@ class LessonStep(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_d
 
 
 class _LessonFile(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True):
+    """The top-level keys of a lesson file. `Lesson` describes them."""
+
     title: str
     summary: str
     steps: tuple[LessonStep, ...]
@@ -200,6 +207,7 @@ class Lesson(_LessonFile, frozen=True, kw_only=True):
 
     path: Path
     conf: CorosyncConf
+    # The encoded name "variants" is taken by `variants_file`.
     variants: tuple[LessonVariant, ...] = msgspec.field(default=(), name="drawn_from")
     variant: LessonVariant | None = None
 
@@ -281,21 +289,25 @@ class Lesson(_LessonFile, frozen=True, kw_only=True):
 
         The index starts at 0. A step without a `show` list inherits that of the previous step.
         """
-        return next((step.show for step in self.steps[index::-1] if step.show), DEFAULT_SHOWN_NAMES)
+        return next((step.show for step in self._get_steps_back_from(index) if step.show), DEFAULT_SHOWN_NAMES)
 
     def get_host_model(self, index: int) -> HostModel:
         """Return the host model (how disk stalls affect corosync) for the step at `index`, which starts at 0.
 
         A step that doesn't set a model inherits that of an earlier step, or that of the scenario.
         """
-        return next((step.host_model for step in self.steps[index::-1] if step.host_model), self.scenario.host_model)
+        models = (step.host_model for step in self._get_steps_back_from(index) if step.host_model)
+        return next(models, self.scenario.host_model)
 
     def get_recording_name(self, index: int) -> str:
         """Return the name of the example recording on which a step runs, or "" if the step runs on a simulation.
 
         `index` starts at 0. A step that doesn't name a recording inherits that of an earlier step.
         """
-        return next((step.recording for step in self.steps[index::-1] if step.recording), "")
+        return next((step.recording for step in self._get_steps_back_from(index) if step.recording), "")
+
+    def _get_steps_back_from(self, index: int) -> tuple[LessonStep, ...]:
+        return self.steps[index::-1]
 
 
 def _mark_scripted(interventions: tuple[AnyIntervention, ...]) -> tuple[AnyIntervention, ...]:
@@ -336,9 +348,8 @@ def parse_lesson(text: str, path: Path) -> Lesson:
     try:
         _check_run_times(file)
         if unknown := next((name for name in file.levels if name not in PUZZLE_TRACK.lessons), ""):
-            raise LessonFieldError(
-                ("levels",), f"unknown level {unknown!r}; {suggest_names(PUZZLE_TRACK.lessons, unknown)}"
-            )
+            advice = suggest_names(PUZZLE_TRACK.lessons, unknown)
+            raise LessonFieldError(("levels",), f"unknown level {unknown!r}; {advice}")
         # Questions get their choices from a variant, so validate them with the first one.
         sample = lesson.for_variant(msgspec.structs.replace(variants[0], asks_fix=True)) if variants else lesson
         _validate_steps(sample.steps, conf)
@@ -394,12 +405,14 @@ def _validate_steps(steps: tuple[LessonStep, ...], conf: CorosyncConf) -> None:
                 raise LessonFieldError(
                     (), f"Step {index + 1} has no task or question. Add a task key or a [steps.predict] table."
                 )
-            if any(each.recording for each in steps[: index + 1]):
+            runs_on_recording = any(reached.recording for reached in steps[: index + 1])
+            if runs_on_recording:
                 _validate_recorded_step(step)
             if step.live is None:
                 _validate_task(step, conf)
             else:
-                _validate_live_step(step, step.live, steps[index - 1].live if index else None)
+                previous_setup = steps[index - 1].live if index > 0 else None
+                _validate_live_step(step, step.live, previous_setup)
             for name, question in (("predict", step.predict), ("saw", step.saw)):
                 if question is not None:
                     with _error_location(name):
@@ -437,7 +450,8 @@ def _validate_recorded_step(step: LessonStep) -> None:
     except UserError as error:
         raise LessonFieldError(("recording",), str(error)) from None
     is_navigation = all(isinstance(action, WaitAction | StepForwardAction | StepBackAction) for action in step.solution)
-    if step.host_model or step.live or step.meanwhile or step.near or not is_navigation:
+    needs_simulation = any((step.host_model, step.live, step.meanwhile, step.near))
+    if needs_simulation or not is_navigation:
         raise LessonFieldError(
             (),
             "A recording can't be changed. Remove host_model, live, meanwhile, near, and any interventions.",
@@ -538,6 +552,7 @@ def _validate_question_texts(
 ) -> None:
     _validate_text(question.question, kinds_when_asked, key, "question")
     _validate_text(question.because, kinds_when_graded, key, "because")
+    # The names of checks in `span` and `event` follow the same rules as those in a `span` placeholder.
     if question.span:
         _validate_text(f"{{span:{question.span}}}", kinds_when_graded, key, "span")
     for number, choice in enumerate(question.choices):
@@ -555,9 +570,12 @@ def _validate_text(text: str, event_kinds: dict[str, str], *key_path: str | int)
 
 
 def _validate_check(check: TaskCheck) -> None:
-    if bool(check.event or check.goal) == (check.during > 0):
+    has_event_or_goal = bool(check.event or check.goal)
+    has_during = check.during > 0
+    has_no_event = check.no_event is not None
+    if has_event_or_goal == has_during:
         raise LessonFieldError((), "A check needs an event, a goal, or both no_event and during.")
-    if (check.during > 0) != (check.no_event is not None):
+    if has_during != has_no_event:
         raise LessonFieldError(("during",), "no_event and during must be used together.")
     if check.event:
         EventMatcher(check)

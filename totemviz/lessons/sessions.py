@@ -36,16 +36,22 @@ def restore_session(lesson: Lesson, source: Scenario | str, position: int) -> Se
         recording.cursor.move_to(position)
         return recording
     simulation = Simulation(source, lesson.conf)
-    while len(simulation.timeline) <= position and simulation.world.step(by_stage=True):
-        pass
+    while len(simulation.timeline) <= position:
+        has_stepped = simulation.world.step(by_stage=True)  # The position can be in the middle of a token visit.
+        if not has_stepped:
+            break
     simulation.cursor.move_to(position)
     return simulation
 
 
 def restart_in_host_model(lesson: Lesson, simulation: Simulation, model: HostModel) -> Simulation:
-    """Return the same scenario in another host model, at the lesson's start time or before an earlier intervention."""
+    """Return the same scenario in another host model (how disk stalls affect corosync).
+
+    The new simulation has run to the lesson's start time, or to just before its first intervention if that is earlier.
+    """
     restarted = simulation.with_host_model(model)
     start_ns = int(lesson.start)
-    first_ns = min((int(action.at) for action in restarted.scenario.interventions), default=start_ns)
-    restarted.advance(max(0, min(start_ns, first_ns - MS)))
+    first_intervention_ns = min((int(action.at) for action in restarted.scenario.interventions), default=start_ns)
+    stop_ns = min(start_ns, first_intervention_ns - MS)
+    restarted.advance(max(0, stop_ns))
     return restarted

@@ -14,7 +14,7 @@ def format_correct_answer(question: Question, answer: QuizAnswer) -> str:
     text = f"**{question.format_answer(answer)}.**"
     if question.has_node_choices:
         return f"{question.question.strip()} {text}"
-    return f"It took {text}" if question.span else text
+    return f"It took {text}" if question.is_duration else text
 
 
 def format_verdict(question: Question, prediction: QuizAnswer, correct: QuizAnswer | None, *, is_right: bool) -> str:
@@ -25,21 +25,21 @@ def format_verdict(question: Question, prediction: QuizAnswer, correct: QuizAnsw
     reason = question.get_feedback(prediction).strip()
     if correct is None:
         return reason
-    answer = question.format_answer(correct)
+    actual = question.format_answer(correct)
     chosen = question.format_answer(prediction)
-    asked = question.question.strip()
-    if question.span:
-        result = f"You predicted {chosen}, and it took {answer}. {reason}".strip()
-        return result if is_right else f"{asked} {result}"
+    question_text = question.question.strip()
+    if question.is_duration:
+        result = f"You predicted {chosen}, and it took {actual}. {reason}".strip()
+        return result if is_right else f"{question_text} {result}"
     if is_right:
         return f"{format_correct_answer(question, prediction)} {reason}".strip()
     # The reason refutes the wrong choice, so it must not seem to be about the correct one.
-    return f"{asked} You chose “{chosen}.” {reason} The answer is “**{answer}.**”"
+    return f"{question_text} You chose “{chosen}.” {reason} The answer is “**{actual}.**”"
 
 
 def confirm_observation(question: Question, named_events: Mapping[str, Event]) -> str:
     """Return the feedback on the accepted answer to the question after a task, or "" if that answer isn't known yet."""
-    # Only predictions are saved, but this question accepts only a correct answer.
+    # The learner's answer isn't stored. It must have been the correct one, because no other is accepted.
     answer = question.get_correct_answer(named_events)
     return "" if answer is None else format_correct_answer(question, answer)
 
@@ -47,7 +47,8 @@ def confirm_observation(question: Question, named_events: Mapping[str, Event]) -
 def format_step_explanation(step: LessonStep, verdict: str) -> str:
     """Return `verdict` (the feedback on the last answer), followed by the step's `why` text.
 
-    If the step has a `saw` question but no `why` text, the result is "". Placeholders aren't filled in.
+    If the step has a question after its task (`saw`) but no `why` text, the result is "", so that a correct answer
+    leads straight to the next step. Placeholders aren't filled in.
     """
     why = step.why.strip()
     if step.saw is not None and not why:

@@ -1,4 +1,8 @@
-"""Where the arrow keys and playback stop in a lesson step. Each `index` is that of a step, starting at 0."""
+"""Where the arrow keys and playback stop in a lesson step.
+
+A lesson step shows only some layers (parts) of the cluster's picture, and the simulator stops at the events that those
+layers show. Each `index` is that of a lesson step, starting at 0.
+"""
 
 from __future__ import annotations
 
@@ -20,7 +24,7 @@ def find_upcoming_layers(lesson: Lesson, index: int) -> frozenset[Layer]:
     layers = get_step_layers(lesson, index)
     for later_index in range(index + 1, len(lesson.steps)):
         later_layers = resolve_layers(lesson.get_shown_names(later_index))
-        if not later_layers >= layers:
+        if not later_layers.issuperset(layers):
             break
         layers = later_layers
     return layers
@@ -35,7 +39,8 @@ def create_stepper(lesson: Lesson, index: int, session: Session) -> Stepper:
 def _is_about_token_loss(lesson: Lesson, index: int) -> bool:
     """Return whether a step shows the timers or the phases of a membership change, or waits for one of them."""
     names = lesson.get_shown_names(index)
-    if "timers" in names or "phases" in names or get_focus(resolve_step_layers(names)).stops_at_phases:
+    shows_timers_or_phases = "timers" in names or "phases" in names
+    if shows_timers_or_phases or get_focus(resolve_step_layers(names)).stops_at_phases:
         return True
     return any(
         check.event in ("timer_expired", "state_entered") or check.where.get("state") in TOKEN_LOSS_STATES

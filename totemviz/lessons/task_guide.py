@@ -1,4 +1,8 @@
-"""What the learner has to do next in a lesson's task: its checklist, its hints, and the actions that it expects."""
+"""What the learner has to do next in a lesson's task: its checklist, its hints, and the actions that it expects.
+
+An intervention is an action that changes the cluster, such as a fault or a write. A command is what the learner presses
+to perform one. A near miss is a mistake for which the lesson has feedback.
+"""
 
 from __future__ import annotations
 
@@ -42,8 +46,9 @@ class TaskGuide:
         step = run.step
         if step is None:
             return ()
-        if run.live is not None and step.live is not None and step.live.subtask:
-            subtasks = [ChecklistItem(step.live.subtask, run.live.is_subtask_done)]
+        live_subtask = step.live.subtask if step.live else ""  # A live step doesn't run in the simulator.
+        if run.live is not None and live_subtask:
+            subtasks = [ChecklistItem(live_subtask, run.live.is_subtask_done)]
         elif run.tracker is None:
             subtasks = [ChecklistItem(check.task) for check in step.check if check.task]
         else:
@@ -89,7 +94,7 @@ class TaskGuide:
         """Add the next hint to `hints` and return True, or return False if all hints are already shown."""
         for hint in self._list_all_hints()[self.hints_shown :]:
             self.hints_shown += 1
-            if hint:
+            if hint:  # A hint is empty if the learner has already done what it suggests.
                 return True
         return False
 
@@ -128,7 +133,7 @@ class TaskGuide:
         reached_id = run.session.cursor.position
         if run.tracker is not None:
             reached_id = max(reached_id, run.tracker.last_seen_id)
-        return [each for each in run.list_task_interventions() if each.after_event < reached_id]
+        return [action for action in run.list_task_interventions() if action.after_event < reached_id]
 
     # The commands that the checklist asks for
 
@@ -143,7 +148,8 @@ class TaskGuide:
         key = format_key_placeholder(command_id)
         checklist = self.checklist
         finished = list(takewhile(lambda item: item.is_done, checklist))
-        if key not in checklist[len(finished)].text:
+        first_open = checklist[len(finished)]
+        if key not in first_open.text:
             return []
         groups = _group_interventions(step.solution, command_id)
         used_count = sum(key in item.text for item in finished)
@@ -155,8 +161,8 @@ class TaskGuide:
         if step is None or command_id not in map(get_command_id, step.solution):
             return False
         key = format_key_placeholder(command_id)
-        current, *later = (item for item in self.checklist if not item.is_done)
-        return key not in current.text and any(key in item.text for item in later)
+        first_open, *later = (item for item in self.checklist if not item.is_done)
+        return key not in first_open.text and any(key in item.text for item in later)
 
     # Interventions that must happen at a particular moment
 
@@ -182,9 +188,11 @@ class TaskGuide:
             return False
         session = self._run.session
         start_id = self._subtask_start_id
-        action = session.cursor.state.last_intervention
-        if awaited.settle_ns and action is not None and action.id > start_id:  # Let the action take effect first.
-            return session.cursor_time_ns > action.time_ns + awaited.settle_ns
+        last_action = session.cursor.state.last_intervention
+        if last_action is not None and last_action.id > start_id:
+            needs_time_to_take_effect = awaited.settle_ns > 0
+            if needs_time_to_take_effect:
+                return session.cursor_time_ns > last_action.time_ns + awaited.settle_ns
         return session.cursor.position >= start_id
 
     def seek_for_intervention(self) -> None:
@@ -201,6 +209,7 @@ class TaskGuide:
 
     @property
     def _subtask_start_id(self) -> int:
+        """The ID of the event that completed the latest subtask, or else of the event at which the task began."""
         return max((event.id for event in self.subtask_events), default=self._run.task_start_id)
 
 

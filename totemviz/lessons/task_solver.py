@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 
+from totemviz.events.events import Event
 from totemviz.lessons.learner_actions import (
     TIMED_COMMANDS,
     LessonAction,
@@ -15,6 +16,7 @@ from totemviz.lessons.learner_actions import (
     perform_action,
 )
 from totemviz.lessons.phases import Phase
+from totemviz.lessons.quiz import Question
 from totemviz.lessons.runner import LessonRun
 from totemviz.session.jobs import Job, run_job
 from totemviz.sim.interventions import Intervention
@@ -39,14 +41,16 @@ def solve_task_job(run: LessonRun) -> Job[None]:
     index = run.index
     if step is None or run.phase is not Phase.TASK:
         return
-    if run.live is not None:
+    if run.live is not None:  # The task doesn't run in the simulator.
         yield from run.live.solve_job()
         run.update()
         return
     timed_ids = [command_id for command_id in TIMED_COMMANDS if step.names_key(command_id)]
     for action in run.guide.remaining_solution:
-        is_done = get_command_id(action) in timed_ids and action != run.guide.awaited_intervention
-        if run.index == index and not is_done:
+        # The lesson pauses for each timed action, so if it isn't waiting for this one, the learner has performed it.
+        is_timed = get_command_id(action) in timed_ids
+        was_performed = is_timed and action != run.guide.awaited_intervention
+        if run.index == index and not was_performed:
             yield from perform_actions_job(run, [action])
     yield from wait_for_task_job(run, index)
 
@@ -94,7 +98,7 @@ def perform_actions_job(run: LessonRun, actions: Sequence[LessonAction]) -> Job[
                 run.guide.seek_for_intervention()
             perform_action(run.stepper, action)
             if isinstance(action, WhatIfAction):
-                run.attach(session)
+                run.attach(session)  # Otherwise, the new branch would reopen earlier tasks.
             run.update()
             yield 0.0
 
@@ -111,7 +115,8 @@ def complete_phase(run: LessonRun, *, correct: bool = True) -> None:
     if run.needs_new_session:
         run.switch_session()
     elif run.question is not None:
-        for number in choose_answers(run, correct or run.phase is Phase.OBSERVE):
+        must_be_correct = run.phase is Phase.OBSERVE
+        for number in choose_answers(run, correct or must_be_correct):
             run.answer(number)
     elif run.phase is Phase.EXPLAIN:
         run.next_step()
@@ -130,19 +135,24 @@ def choose_answers(run: LessonRun, correct: bool) -> Sequence[int]:
         One choice index, all choice indexes for an ordering question, or one duration in nanoseconds.
     """
     question = run.question
-    named_events = run.named_events
     assert question is not None
-    if not question.check_names:
-        return [next((index for index, choice in enumerate(question.choices) if choice.right is correct), 0)]
-    if run.phase is Phase.PREDICT:  # The answer depends on future events, so solve the task in a copy of the run.
-        copy_run = run.snapshot()
-        ahead = copy_run()
-        any_answer = [0] if question.span else range(len(question.choices))
-        for number in any_answer:
-            ahead.answer(number)
-        run_job(solve_task_job(ahead))
-        named_events = ahead.named_events
-    correct_answer = question.get_correct_answer(named_events) or 0
+    if question.is_multiple_choice:
+        matching_indexes = (index for index, choice in enumerate(question.choices) if choice.right is correct)
+        return [next(matching_indexes, 0)]
+    named_events = _foresee_named_events(run, question) if run.phase is Phase.PREDICT else run.named_events
+    correct_answer = question.get_correct_answer(named_events) or 0  # If it is unknown, any answer will do.
     if isinstance(correct_answer, tuple):
-        return correct_answer if correct else correct_answer[::-1]
-    return [correct_answer if correct else 2 * correct_answer + SECOND]
+        return correct_answer if correct else tuple(reversed(correct_answer))
+    far_too_long_ns = 2 * correct_answer + SECOND
+    return [correct_answer if correct else far_too_long_ns]
+
+
+def _foresee_named_events(run: LessonRun, prediction: Question) -> dict[str, Event]:
+    """Solve the task in a copy of the run, and return the events that decide the open prediction."""
+    create_copy = run.snapshot()
+    copy = create_copy()
+    any_answer = [0] if prediction.is_duration else range(len(prediction.choices))
+    for number in any_answer:
+        copy.answer(number)
+    run_job(solve_task_job(copy))
+    return copy.named_events

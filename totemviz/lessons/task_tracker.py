@@ -1,5 +1,8 @@
 """Detection of completed lesson tasks, based on the events up to the cursor.
 
+A task is complete when all of its checks are met. A check requires events, a goal (a condition on the cluster's state),
+or a quiet period (a time without a forbidden event). A near miss is a mistake for which the lesson has feedback.
+
 Checks can be met in any order, unless a check names a predecessor in `after`. A learner therefore never has to repeat
 an action because they did something else first.
 """
@@ -30,7 +33,8 @@ def is_membership_forming(state: ClusterState) -> bool:
     nodes = [node for node in state.nodes.values() if node.corosync_alive]
     rings = {node.ring_id for node in nodes}
     votes_by_ring = {(node.ring_id, node.votes) for node in nodes}
-    if len(votes_by_ring) > len(rings):
+    do_votes_differ = len(votes_by_ring) > len(rings)
+    if do_votes_differ:
         return True
     return any(node.state in FORMING_STATES or node.quorum_ring_id != node.ring_id for node in nodes)
 
@@ -51,7 +55,7 @@ class _CheckState:
 
     Attributes:
         after: The checks that must be completed before events count for this one.
-        forbidden: The matcher for `no_event`, or None. The time without such an event is called the quiet period.
+        forbidden: The matcher for `no_event`, or None.
         completed_by: The earliest event that completed the check, or None if the check isn't complete.
     """
 
@@ -81,7 +85,8 @@ class _CheckState:
         """Recompute `completed_by`. The predecessors of this check must already be up to date."""
         if self.goal is None:
             eligible = [event for event in self.matched_events if self.is_in_order(event)]
-            self.completed_by = eligible[self.check.count - 1] if len(eligible) >= self.check.count else None
+            required_count = self.check.count
+            self.completed_by = eligible[required_count - 1] if len(eligible) >= required_count else None
 
 
 def _compile_checks(step: LessonStep, nodes: tuple[NodeInfo, ...]) -> list[_CheckState]:
@@ -123,14 +128,18 @@ class TaskTracker:
         self._goals = [tracked.goal for tracked in self._checks if tracked.goal is not None]
         if step.goal:
             self._goals.append(compile_condition(step.goal, nodes))
-        self._near_misses = [(near, EventMatcher(near)) for near in step.near]
-        self._near_miss_goals = {near.goal: compile_condition(near.goal, nodes) for near in step.near if near.goal}
+        self._mistakes = [(mistake, EventMatcher(mistake)) for mistake in step.near]
+        self._mistake_goals = {
+            mistake.goal: compile_condition(mistake.goal, nodes) for mistake in step.near if mistake.goal
+        }
         self._next_event_id = start_event_id + 1
-        self._quiet_since_ns = self.timeline[start_event_id].time_ns if 0 <= start_event_id < len(self.timeline) else 0
+        has_start_event = 0 <= start_event_id < len(self.timeline)
+        self._quiet_since_ns = self.timeline[start_event_id].time_ns if has_start_event else 0
         self._quiet_period_ns = max((check.during for check in step.check), default=0)
         self._was_forming = False
         # A recording doesn't show the votes of each node, so its memberships never appear to be complete.
-        self._can_end_while_forming = step.at_once or bool(session.example_name)
+        is_recording = bool(session.example_name)
+        self._can_end_while_forming = step.at_once or is_recording
         self._relevant_types = {BODY_BY_KIND[pattern.event] for pattern in (*step.check, *step.near) if pattern.event}
 
     def is_relevant(self, event: Event, session: Session) -> bool:
@@ -149,7 +158,8 @@ class TaskTracker:
             self._next_event_id += 1
         if self.near_miss is not None and not self._still_applies(self.near_miss.mistake, session):
             self.near_miss = None
-        if not self.done and self.failed_at is None and self._has_quiet_period_passed(session.cursor_time_ns):
+        is_open = not self.done and self.failed_at is None
+        if is_open and self._has_quiet_period_passed(session.cursor_time_ns):
             self._evaluate_goals(session, position)
         return self.done
 
@@ -200,7 +210,8 @@ class TaskTracker:
         event = self.timeline[position] if position >= 0 else None
         is_forming = is_membership_forming(state) and not self._can_end_while_forming
         if not is_forming and all(goal.is_true(state, event, now_ns) for goal in self._goals):
-            waited_for_state = self._goals or self._was_forming
+            # A task that needed only events ends at the last processed one, which can be before the cursor.
+            waited_for_state = bool(self._goals) or self._was_forming
             self.completed_at = position if waited_for_state else min(position, self.last_seen_id)
             self.done = True
             self._collect_named_events(position)
@@ -217,39 +228,46 @@ class TaskTracker:
                 is_expected |= tracked.is_in_order(event)
         if is_expected:
             return
-        met = {tracked.check.name for tracked in self._checks if tracked.completed_by is not None} - {""}
-        for near_miss, matcher in self._near_misses:
-            if near_miss.before not in met and matcher.matches(event) and self._still_applies(near_miss, session):
-                self.near_miss = NearMiss(near_miss, event)
+        met_names = {tracked.check.name for tracked in self._checks if tracked.completed_by is not None}
+        for mistake, matcher in self._mistakes:
+            is_now_allowed = bool(mistake.before) and mistake.before in met_names
+            if not is_now_allowed and matcher.matches(event) and self._still_applies(mistake, session):
+                self.near_miss = NearMiss(mistake, event)
                 return
 
-    def _still_applies(self, near_miss: AnticipatedMistake, session: Session) -> bool:
-        """Return whether the goal of a near miss holds at the cursor. True if it has no goal."""
-        goal = self._near_miss_goals.get(near_miss.goal)
+    def _still_applies(self, mistake: AnticipatedMistake, session: Session) -> bool:
+        """Return whether the goal of a mistake holds at the cursor. True if it has no goal."""
+        goal = self._mistake_goals.get(mistake.goal)
         return goal is None or goal.is_true(session.cursor.state, None, session.cursor_time_ns)
 
     def _record_match(self, matched: _CheckState, event: Event) -> None:
         """Record that an event matches a check, and update all checks."""
         matched.matched_events.append(event)
-        completed_before = sum(check.completed_by is not None for check in self._checks)
-        for check in self._checks:
-            check.update()
-        if sum(check.completed_by is not None for check in self._checks) > completed_before:
+        completed_before = self._count_completed_checks()
+        for tracked in self._checks:
+            tracked.update()
+        if self._count_completed_checks() > completed_before:
             self._quiet_since_ns = event.time_ns
             if self.near_miss is not None and self._corrects_near_miss(matched, self.near_miss.mistake):
                 self.near_miss = None
 
-    def _corrects_near_miss(self, matched: _CheckState, near_miss: AnticipatedMistake) -> bool:
+    def _count_completed_checks(self) -> int:
+        return sum(tracked.completed_by is not None for tracked in self._checks)
+
+    def _corrects_near_miss(self, matched: _CheckState, mistake: AnticipatedMistake) -> bool:
         """Return whether completing the check `matched` clears a near miss.
 
         If any checks expect the same kind of event as the near miss, only those checks clear it. Otherwise, any check
         does.
         """
-        similar = [tracked for tracked in self._checks if tracked.check.event == near_miss.event]
+        similar = [tracked for tracked in self._checks if tracked.check.event == mistake.event]
         return matched in similar or not similar
 
     def _collect_named_events(self, position: int) -> None:
-        """Fill `named_events`. If the learner repeated an action, the latest matching events are used."""
+        """Fill `named_events`. If the learner repeated an action, the latest matching events are used.
+
+        The checks are visited from last to first, so that each one gets an event from before those of its successors.
+        """
         selected: dict[_CheckState, Event] = {}
         for tracked in reversed(self._checks):
             successor_ids = [event.id for other, event in selected.items() if tracked in other.after]

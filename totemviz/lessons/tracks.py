@@ -1,4 +1,4 @@
-"""The tracks of the course, which put the bundled lessons in order."""
+"""The tracks of the course, which put the bundled lessons in order. They are defined in `tracks.toml`."""
 
 from __future__ import annotations
 

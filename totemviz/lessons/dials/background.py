@@ -1,4 +1,7 @@
-"""Computes a dial's runs in the background, using the CPUs that the user interface doesn't need."""
+"""Computes a dial's runs in the background, using the CPUs that the user interface doesn't need.
+
+A dial runs one scenario with several values of one field. A chain collects the repeated runs for one of those values.
+"""
 
 from __future__ import annotations
 
@@ -64,9 +67,9 @@ class BackgroundRuns:
     def _delegate(self) -> None:
         idle_count = self._process_count - len(self._futures)
         waiting = self._experiment.list_waiting_chains()[1:]  # The caller computes the first one.
-        unstarted = [chain for chain in waiting if not chain.progress]
+        unstarted = [chain for chain in waiting if not chain.has_run_in_progress]
         for chain in unstarted[:idle_count]:
             if self._pool is None:
                 self._pool = self._resources.enter_context(open_process_pool(self._process_count))
-            self._futures[chain] = self._pool.submit(run_trial, chain.create_trial(len(chain.runs)))
+            self._futures[chain] = self._pool.submit(run_trial, chain.create_next_trial())
             chain.is_delegated = True

@@ -1,4 +1,7 @@
-"""A cache of dial results. Runs are deterministic, so each result depends only on the inputs and the code."""
+"""A cache for the results of dials, which run one scenario with several values of one field.
+
+Runs are deterministic, so each result depends only on the inputs and the code.
+"""
 
 from __future__ import annotations
 
@@ -22,6 +25,8 @@ BUNDLED_DIR = find_lessons_dir() / "dials" / "results"
 
 MAX_CACHE_BYTES = 5_000_000
 """The size above which the oldest results are deleted. One result takes a few kilobytes."""
+
+_KEY_LENGTH = 32
 
 
 class RunCache:
@@ -49,17 +54,19 @@ class RunCache:
         return self.directory / f"{hash_inputs((get_code_digest(), inputs))}.run"
 
     def _trim(self) -> None:
-        files = {path: path.stat() for path in self.directory.glob("*.run")}
+        stats = {path: path.stat() for path in self.directory.glob("*.run")}
+        newest_first = sorted(stats, key=lambda path: stats[path].st_mtime_ns, reverse=True)
         total_bytes = 0
-        for path in sorted(files, key=lambda path: files[path].st_mtime_ns, reverse=True):
-            total_bytes += files[path].st_size
+        for path in newest_first:
+            total_bytes += stats[path].st_size
             if total_bytes > MAX_CACHE_BYTES:
                 path.unlink(missing_ok=True)
 
 
 def load_bundled_run(inputs: object) -> DialRun | None:
     """Return the result that ships with totemviz, or None if there is none for these inputs."""
-    return _decode_run(_read_bundled_runs().get(hash_inputs(inputs), b""))
+    encoded = _read_bundled_runs().get(hash_inputs(inputs))
+    return None if encoded is None else _decode_run(encoded)
 
 
 @cache
@@ -74,11 +81,11 @@ def _read_bundled_runs() -> dict[str, bytes]:
 
 def hash_inputs(inputs: object) -> str:
     """Return the key under which the result for JSON-serializable inputs is stored."""
-    return hashlib.sha256(msgspec.json.encode(inputs)).hexdigest()[:32]
+    return hashlib.sha256(msgspec.json.encode(inputs)).hexdigest()[:_KEY_LENGTH]
 
 
 def encode_run(run: DialRun) -> bytes:
-    """Return a result in the form in which it is stored."""
+    """Return a result in the form in which it is stored. `_decode_run` reverses this."""
     return zlib.compress(msgspec.msgpack.encode(run, enc_hook=vars))
 
 

@@ -1,4 +1,9 @@
-"""The format of a dial's file, and a loader that validates it. The guide "Write a dial" describes every key."""
+"""The format of a dial's file, and a loader that validates it. The guide "Write a dial" describes every key.
+
+A dial runs one scenario with several values of one field, and each value is a position of the dial. The consequences
+that it watches, such as a token timeout, are called dominoes. It can compare host models, which are the alternative
+assumptions about how a disk stall affects corosync.
+"""
 
 from __future__ import annotations
 
@@ -85,6 +90,11 @@ class DialFile(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=
     captions: dict[HostModel, _Text] = {}
     scenario: Scenario
 
+    @property
+    def varies_disk(self) -> bool:
+        """Whether the values are disk types."""
+        return self.field.startswith("disks.")
+
 
 class Position(NamedTuple):
     """One setting of a dial.
@@ -149,13 +159,14 @@ class Dial:
             scenario = scenario.without_ha()
         label = self._format_value(value)
         target = _name_target([find_first_fault(scenario)], conf)
-        writer = _name_target([action for action in scenario.interventions if isinstance(action, WriteFile)], conf)
+        writes = [action for action in scenario.interventions if isinstance(action, WriteFile)]
+        writer = _name_target(writes, conf)
         heading = self.file.label.replace("{value}", label).replace("{node}", target or "a node")
         scenario = msgspec.structs.replace(scenario, title=heading, idle_writes=True)
         return Position(value, label, heading, scenario, target, writer)
 
     def _format_value(self, value: Value) -> str:
-        if self.file.field.startswith("disks."):
+        if self.file.varies_disk:
             return get_profile(str(value)).short_title
         if isinstance(value, bool):
             return "on" if value else "off"
@@ -168,7 +179,7 @@ def find_first_fault(scenario: Scenario) -> AnyIntervention:
 
     Interventions at time 0 only set up the cluster.
     """
-    return min((action for action in scenario.interventions if action.at), key=lambda action: action.at)
+    return min((action for action in scenario.interventions if action.at > 0), key=lambda action: action.at)
 
 
 def list_dial_names() -> list[str]:
@@ -193,7 +204,8 @@ def find_dial(name: str, conf: CorosyncConf | None = None, *, allows_ha: bool = 
     text = read_small_text(path)
     file = parse_toml(text, path, DialFile, DialError, lambda _: _GUIDE_HINT)
     dial = Dial(file, conf, allows_ha)
-    for key_path, message in _iter_errors(dial):
+    if first_error := next(_iter_errors(dial), None):
+        key_path, message = first_error
         raise DialError(f"{path}:{find_line_number(text, key_path)}: {message}")
     return dial
 
@@ -202,15 +214,16 @@ def find_dial(name: str, conf: CorosyncConf | None = None, *, allows_ha: bool = 
 
 
 def _iter_errors(dial: Dial) -> Iterator[tuple[list[str], str]]:
-    """Yield (key path, message) for the errors in a dial. Each check relies on the earlier ones."""
+    """Yield (key path, message) for the errors in a dial. Stop at the first, because later checks rely on it."""
     file = dial.file
-    if not 2 <= len(file.values) <= MAX_VALUES or len(set(file.values)) < len(file.values):
+    has_duplicates = len(set(file.values)) < len(file.values)
+    if has_duplicates or not 2 <= len(file.values) <= MAX_VALUES:
         yield ["values"], f"list 2 to {MAX_VALUES} different values"
     if file.start is not None and file.start not in file.values:
         yield ["start"], f"start is {file.start!r}; use one of the values"
     if not 1 <= file.runs <= MAX_RUNS:
         yield ["runs"], f"runs is {file.runs}; use 1 to {MAX_RUNS}"
-    if file.disk_verdicts and not file.field.startswith("disks."):
+    if file.disk_verdicts and not file.varies_disk:
         yield ["disk_verdicts"], "only disks can get verdicts; use a field such as disks.3"
     if file.disk_verdicts and not any(isinstance(action, WriteFile) for action in file.scenario.interventions):
         yield ["disk_verdicts"], 'a verdict needs a write; add an intervention with action = "write"'
@@ -274,11 +287,11 @@ def _validate_scenario(scenario: Scenario) -> CorosyncConf:
     try:
         conf = build_cluster_conf(scenario)
     except ScenarioError as error:
-        _, _, without_place = str(error).partition(": ")
-        raise LessonFieldError(["cluster"], without_place) from None
-    for key_path, message in iter_scenario_errors(scenario, conf):
-        raise LessonFieldError(key_path, message)
-    if not any(action.at for action in scenario.interventions):
+        _location, _, problem = str(error).partition(": ")
+        raise LessonFieldError(["cluster"], problem) from None
+    if first_error := next(iter_scenario_errors(scenario, conf), None):
+        raise LessonFieldError(*first_error)
+    if not any(action.at > 0 for action in scenario.interventions):
         raise LessonFieldError([], 'nothing happens in the scenario; add an intervention with at = "12s"')
     if max(scenario.stop_after, find_faults_end_ns(scenario.interventions)) > MAX_SCRIPT_TIME:
         raise LessonFieldError([], f"the scenario takes too long; let it end within {MAX_SCRIPT_TIME}")
@@ -315,17 +328,19 @@ def _set_field(scenario: Scenario, field: str, value: Value) -> Scenario:
         raise LessonFieldError(key_path, message) from None
 
 
-def _move_to_cluster(scenario: Scenario, old: CorosyncConf, new: CorosyncConf) -> Scenario:
+def _move_to_cluster(scenario: Scenario, old_conf: CorosyncConf, new_conf: CorosyncConf) -> Scenario:
     """Adapt a scenario to another cluster. Nodes are mapped in order, and any extra nodes map to the last node."""
-    new_ids = sorted(node.nodeid for node in new.nodes)
-    old_ids = sorted(node.nodeid for node in old.nodes)
+    new_ids = sorted(node.nodeid for node in new_conf.nodes)
+    old_ids = sorted(node.nodeid for node in old_conf.nodes)
     id_map = {nodeid: new_ids[min(index, len(new_ids) - 1)] for index, nodeid in enumerate(old_ids)}
     disk_keys = {str(old_id): str(new_id) for old_id, new_id in id_map.items()}
     guests = {name: id_map[nodeid] for name, nodeid in scenario.ha.guests.items()}
-    other_ids = tuple(nodeid for nodeid in new_ids if nodeid not in guests.values())
-    guest_nodes = other_ids if scenario.ha.get_placement(old) else ()
+    # If the scenario has guests, each node without a named guest gets a default one.
+    has_guests = bool(scenario.ha.get_placement(old_conf))
+    nodes_without_guest = tuple(nodeid for nodeid in new_ids if nodeid not in guests.values())
+    guest_nodes = nodes_without_guest if has_guests else ()
     return msgspec.structs.replace(
-        embed_conf(scenario, new),
+        embed_conf(scenario, new_conf),
         ha=HaSpec(guest_nodes, scenario.ha.boot_time, guests, managed=scenario.ha.managed),
         disks={disk_keys.get(key, key): disk for key, disk in scenario.disks.items()},
         interventions=tuple(_replace_nodes(action, id_map) for action in scenario.interventions),
@@ -336,7 +351,8 @@ def _replace_nodes(action: AnyIntervention, id_map: dict[int, int]) -> AnyInterv
     fields = msgspec.structs.asdict(action)
     changes: dict[str, object] = {name: id_map[fields[name]] for name in _NODE_FIELDS if fields.get(name) in id_map}
     if "nodes" in fields:
-        changes["nodes"] = tuple(dict.fromkeys(id_map.get(node, node) for node in fields["nodes"]))
+        mapped_nodes = [id_map.get(node, node) for node in fields["nodes"]]
+        changes["nodes"] = tuple(dict.fromkeys(mapped_nodes))  # Several nodes can map to the same one.
     return msgspec.structs.replace(action, **changes)
 
 
@@ -344,7 +360,7 @@ def _name_target(actions: Iterable[AnyIntervention], conf: CorosyncConf) -> str:
     """Return the label of the node that the actions target, or "" unless there is exactly one such node."""
     nodeids: list[object] = []
     for action in actions:
-        nodeids += [getattr(action, name, 0) for name in _NODE_FIELDS]
+        nodeids += [getattr(action, name, None) for name in _NODE_FIELDS]
         nodeids += getattr(action, "nodes", ())
     labels = [node.label for node in build_node_infos(conf) if node.nodeid in nodeids]
     return labels[0] if len(labels) == 1 else ""

@@ -1,6 +1,7 @@
 """Verdicts on system disks, and the user's own `pveperf` figures.
 
-The verdicts describe the profiles in `disk_profiles.toml`, not real hardware.
+The dial `system-disk` runs the same backup on several types of disk. Each `Chain` holds the runs for one of them. The
+verdicts describe the profiles in `disk_profiles.toml`, not real hardware.
 """
 
 from __future__ import annotations
@@ -48,7 +49,7 @@ class Verdict(StrEnum):
     UNKNOWN = "unknown"
 
 
-_PREDICATES = {
+_VERDICT_PHRASES = {
     Verdict.GOOD: "is good enough",
     Verdict.USABLE: "is usable if backups stay off it",
     Verdict.WEAK: f"is a poor choice (under {LOW_FSYNCS_PER_SECOND} fsyncs/s)",
@@ -62,12 +63,17 @@ def get_disk(chain: Chain) -> DiskProfile:
     return get_profile(str(chain.position.value))
 
 
+def _is_built_in(disk: DiskProfile) -> bool:
+    """Return whether a disk is one of the bundled profiles, rather than the user's own figures."""
+    return disk.name in DISK_PROFILES
+
+
 def find_slowest_write_ns(chain: Chain) -> int | None:
     """Return the slowest write in the finished runs, or None if there are none or if a write didn't succeed."""
     times_ns = [run.slowest_write_ns for run in chain.runs]
     if None in times_ns:
         return None
-    return max(filter(None, times_ns), default=None)
+    return max((time_ns for time_ns in times_ns if time_ns), default=None)
 
 
 def is_fenced(chain: Chain) -> bool:
@@ -76,8 +82,8 @@ def is_fenced(chain: Chain) -> bool:
 
 
 def find_race_end_ns(experiment: DialExperiment) -> int:
-    """Return the slowest write of any disk, but at most the watchdog's timeout."""
-    writes_ns = filter(None, map(find_slowest_write_ns, experiment.list_all_chains()))
+    """Return the length of the animation that compares the disks: the slowest write, up to the watchdog's timeout."""
+    writes_ns = [find_slowest_write_ns(chain) or 0 for chain in experiment.list_all_chains()]
     return min(max(writes_ns, default=0), CLIENT_TIMEOUT_S * SECOND)
 
 
@@ -90,7 +96,7 @@ def judge_disk(chain: Chain) -> Verdict | None:
     if disk.is_speed_guessed:
         return Verdict.WEAK if has_low_rate else Verdict.UNKNOWN
     write_ns = find_slowest_write_ns(chain)
-    affects_cluster = any(not _CLUSTER_PROBLEMS.isdisjoint(run.outcome.states_s) for run in chain.runs)
+    affects_cluster = any(_CLUSTER_PROBLEMS.intersection(run.outcome.states_s) for run in chain.runs)
     if affects_cluster or write_ns is None or write_ns >= ROUND_S * SECOND:
         return Verdict.UNFIT
     if has_low_rate:
@@ -104,8 +110,8 @@ def describe_verdict(chain: Chain) -> str:
     if verdict is None:
         return ""
     disk = get_disk(chain)
-    subject = f"This {disk.title}" if disk.name in DISK_PROFILES else "Your disk"
-    sentence = f"{subject} {_PREDICATES[verdict]}."
+    subject = f"This {disk.title}" if _is_built_in(disk) else "Your disk"
+    sentence = f"{subject} {_VERDICT_PHRASES[verdict]}."
     if disk.is_speed_guessed:
         return sentence
     if is_fenced(chain):
@@ -141,7 +147,7 @@ def iter_assumptions(chain: Chain) -> Iterator[str]:
         yield "The effect of a backup depends on the write speed, which is unknown."
     else:
         yield f"The verdict assumes a write speed of {format_write_speed(disk)} MB/s."
-    if disk.name in DISK_PROFILES:
+    if _is_built_in(disk):
         yield chain.dial.file.note
         return
     if not disk.is_speed_guessed:
@@ -158,15 +164,19 @@ def parse_pveperf(text: str, write_speed: str = "") -> str:
     Raises:
         ValueError: The text doesn't have exactly one valid figure, or the speed is invalid.
     """
-    rate, *others = _PVEPERF_RATE.findall(text) or [text.strip()]
-    if others:
+    rates = _PVEPERF_RATE.findall(text)
+    if len(rates) > 1:
         raise ValueError("Paste the output of only one run of pveperf.")
+    rate = rates[0] if rates else text.strip()
     if "," in rate:
         raise ValueError("The number can't contain a comma. Enter it like 1850 or 33.18.")
     name = f"{rate} fsyncs/s"
-    if not rate[:1].isdigit() or find_profile_error(name):
+    starts_with_digit = rate[:1].isdigit()
+    if not starts_with_digit or find_profile_error(name):
         raise ValueError(f"Enter a number from 1 to {MAX_FSYNCS_PER_SECOND}, such as 250.")
-    speed = write_speed or next(iter(_PVEPERF_READS.findall(text)), "")
+    speed = write_speed
+    if not speed and (read_rate := _PVEPERF_READS.search(text)):
+        speed = read_rate[1]
     if not speed:
         return name
     if match := _SPEED.fullmatch(speed):

@@ -1,4 +1,9 @@
-"""Reads from a run which dominoes have fallen, and how close the others came. A domino falls if its state occurs."""
+"""Reads from a run which dominoes have fallen, and how close the others came.
+
+A dial runs one scenario with several values of one field, and watches a chain of consequences, such as a token timeout
+and then a removal. Each consequence is a state that is drawn as a domino, which falls if the state occurs. A span or
+period is a stretch of time that a node spent in a state.
+"""
 
 from __future__ import annotations
 
@@ -32,7 +37,7 @@ _AFTERMATH_STATES = frozenset({State.FENCED, State.REMOVED, State.KNET_DOWN, Sta
 
 
 class Domino(NamedTuple):
-    """The result for one watched state in a run. A domino "falls" if its state occurs, and "stands" otherwise.
+    """The result for one watched state in a run. A domino that hasn't fallen is standing.
 
     Attributes:
         span: The first occurrence of the state, or None if the domino still stands.
@@ -78,7 +83,7 @@ class DialRun(NamedTuple):
     def slowest_write_ns(self) -> int | None:
         """The duration of the slowest of the scenario's writes, or None unless there are some and all succeeded."""
         writes = self.outcome.writes
-        if writes is None or writes.by_ha:
+        if writes is None or writes.by_ha:  # HA's own writes are measured only if the scenario has none.
             return None
         if writes.failed or writes.hanging or writes.longest_s is None:
             return None
@@ -87,15 +92,16 @@ class DialRun(NamedTuple):
 
 def is_chain_decided(states: Sequence[State], session: Simulation) -> bool:
     """Return whether the faults have ended and no further fencing or state in `states` is expected."""
-    latest_ns = session.world.now_ns - AFTERMATH_NS
-    if latest_ns < find_faults_end_ns(session.scenario.interventions):
+    cutoff_ns = session.world.now_ns - AFTERMATH_NS
+    if cutoff_ns < find_faults_end_ns(session.scenario.interventions):
         return False
     problems = [span for span in session.cursor.state.spans.list_current() if not span.is_neutral]
     if not problems:
         return True
-    if not all(span.state in _AFTERMATH_STATES or span.status.part is Part.HA for span in problems):
+    is_only_aftermath = all(span.state in _AFTERMATH_STATES or span.status.part is Part.HA for span in problems)
+    if not is_only_aftermath:
         return False
-    occurred = {period.state for period in _list_consequences(session) if period.start_ns <= latest_ns}
+    occurred = {period.state for period in _list_consequences(session) if period.start_ns <= cutoff_ns}
     return occurred.issuperset(states)
 
 
@@ -103,8 +109,10 @@ def measure_run(states: Sequence[State], session: Simulation) -> DialRun:
     """Return the result of a simulation whose cursor is at the end, with one domino for each of `states`."""
     outcome = measure_outcome(session)
     periods = _list_consequences(session)
+    # A lower rank is worse.
     worst = min(filter(is_serious, periods), key=lambda period: period.rank, default=None)
-    if worst is not None and worst.rank < min(map(get_rank, states)):
+    worst_watched_rank = min(map(get_rank, states))
+    if worst is not None and worst.rank < worst_watched_rank:
         states = [*states, worst.state]
     cluster = session.cursor.state
     end_ns = session.world.now_ns
@@ -127,7 +135,7 @@ def _list_consequences(session: Simulation) -> list[Span]:
 
 def _measure_domino(state: State, periods: Sequence[Span], session: Simulation, outcome: Outcome) -> Domino:
     if spans := [period for period in periods if period.state is state]:
-        nodeids = {span.node for span in spans} - {WORLD}
+        nodeids = {span.node for span in spans if span.node != WORLD}
         return Domino(state, spans[0], session.history.abbreviate_nodes(nodeids), nodeids=tuple(sorted(nodeids)))
     margin_ns = _measure_margin_ns(state, session, outcome)
     if margin_ns <= 0:
@@ -143,7 +151,8 @@ def _is_close_for_totem(margin_ns: int, outcome: Outcome) -> bool:
     ping can cause a timeout.
     """
     was_unlucky = depends_on_luck(outcome) and State.TOKEN_LOST in outcome.states_s
-    return was_unlucky or margin_ns < outcome.token_timeout_s * SECOND / 2
+    link_recovery_ns = outcome.token_timeout_s * SECOND / 2
+    return was_unlucky or margin_ns < link_recovery_ns
 
 
 def _measure_margin_ns(state: State, session: Simulation, outcome: Outcome) -> int:
@@ -165,7 +174,7 @@ def _iter_consensus_margins_ns(session: Simulation) -> Iterator[int]:
         if period.state is not State.TOKEN_TIMEOUT or period.end_id is None:
             continue
         deadline_ns = None
-        # A span keeps only its last report, in which the timer has already stopped.
+        # The period has only its last status, in which the timer has already stopped, so read the earlier ones.
         for event in session.timeline.iter_range(period.id, period.end_id + 1):
             if isinstance(event.body, Status) and event.node == period.node and _is_token_state(event.body):
                 if deadline_ns is not None:
@@ -174,4 +183,5 @@ def _iter_consensus_margins_ns(session: Simulation) -> Iterator[int]:
 
 
 def _is_token_state(status: Status) -> bool:
+    """Return whether a status reports a lasting state of the token, rather than a single moment."""
     return status.part is Part.TOKEN and not get_row(status.state).is_moment

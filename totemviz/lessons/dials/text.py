@@ -1,4 +1,8 @@
-"""The words for a dial's results, which the screen, the web page, and the command line share."""
+"""The text for a dial's results, which the screen, the web page, and the command line share.
+
+A dial runs one scenario with several values of one field, and each value is a position. Each consequence that the dial
+watches, such as a token timeout, is a domino, which falls if it occurs. A chain has the runs for one position.
+"""
 
 from __future__ import annotations
 
@@ -25,12 +29,13 @@ _GENERAL_WORDS = {"name": "guest", "peers": "a node"}
 def name_domino(domino: Domino, target: str) -> list[str]:
     """Return the two lines of a domino's label, such as `pmxcfs` and `blocked`.
 
-    The wording matches the state's tile in the Timeline view. `target` is the label of the node that the fault affects,
+    The wording matches that of the Timeline view. `target` is the label of the node that the fault affects,
     or "". This label is omitted before the names of that node's components.
     """
     subject, verb = _get_templates(domino.state)
     who = domino.nodes or target or "nodes"
-    fill_line = partial(fill, is_plural=" " in who or who == "nodes")
+    is_plural = who == "nodes" or len(who.split()) > 1  # Several labels look like `A B`.
+    fill_line = partial(fill, is_plural=is_plural)
     values = _GENERAL_WORDS | {"who": who}
     is_node_obvious = who == target or not target
     # A template that needs the node yields "" without it.
@@ -41,9 +46,11 @@ def name_domino(domino: Domino, target: str) -> list[str]:
 
 
 def _get_templates(state: State) -> Sequence[str]:
-    """Return the templates of a label's two lines. For a state without a tile, they come from the state's name."""
-    part, _, condition = state.value.replace("_", " ").rpartition(" ")
-    return get_row(state).tile or (part or "{who}", condition)
+    """Return the templates of a label's two lines. If the Timeline view has none, they come from the state's name."""
+    if templates := get_row(state).tile:
+        return templates
+    subject, _, last_word = state.value.replace("_", " ").rpartition(" ")
+    return subject or "{who}", last_word
 
 
 def format_domino(domino: Domino, target: str) -> str:
@@ -58,7 +65,10 @@ def format_fall(chain: Chain, run: DialRun, domino: Domino) -> str:
     """
     if chain.depends_on_timing(domino):
         return f"in {chain.count_falls(domino)} of {len(chain.runs)}"
-    return "" if domino.span is None else f"+{(domino.span.start_ns - run.start_ns) / SECOND:.1f} s"
+    if domino.span is None:
+        return ""
+    delay_s = (domino.span.start_ns - run.start_ns) / SECOND
+    return f"+{delay_s:.1f} s"
 
 
 def format_time_left(domino: Domino) -> str:
@@ -108,8 +118,9 @@ def describe_result(chain: Chain) -> str:
         return chain.error
     if not run.sentences:
         return "Nothing went wrong."
+    headline = run.sentences[0]
     has_only_the_fault = len(run.outcome.states_s) == 1
-    return f"{run.sentences[0]} Nothing else went wrong." if has_only_the_fault else run.sentences[0]
+    return f"{headline} Nothing else went wrong." if has_only_the_fault else headline
 
 
 def describe_position(experiment: DialExperiment) -> str:
@@ -121,11 +132,14 @@ def describe_position(experiment: DialExperiment) -> str:
 
 def iter_warnings(chain: Chain) -> Iterator[str]:
     """Yield warnings about other outcomes and close calls, which the worst run's dominoes don't show."""
-    groups = group_by((run.outcome for run in chain.runs), classify_ending)
+    by_ending = group_by((run.outcome for run in chain.runs), classify_ending)
     has_different_victims = len({run.outcome.fenced for run in chain.runs}) > 1
-    if len(groups) > 1 or has_different_victims or any(_exceeds_dominoes(chain, run) for run in chain.runs):
-        for _, outcomes in sorted(groups.items(), reverse=True):
-            clauses = describe_ending(outcomes, outcomes[0].letters.__getitem__)
+    do_runs_differ = len(by_ending) > 1 or has_different_victims
+    if do_runs_differ or any(_exceeds_dominoes(chain, run) for run in chain.runs):
+        for ending in sorted(by_ending, reverse=True):
+            outcomes = by_ending[ending]
+            letters_by_name = outcomes[0].letters
+            clauses = describe_ending(outcomes, letters_by_name.__getitem__)
             yield format_sentence(f"in {format_share(len(outcomes), len(chain.runs))}, {join_clauses(clauses)}")
     worst = chain.worst_run
     limit = chain.next_limit
@@ -138,8 +152,10 @@ def iter_warnings(chain: Chain) -> Iterator[str]:
 def _exceeds_dominoes(chain: Chain, run: DialRun) -> bool:
     """Return whether a run's outcome is worse than any that the dial's configured dominoes can show."""
     has_lost_node = bool(run.outcome.removed or run.outcome.without_quorum_s)
+    # A lower rank is worse.
     shows_loss = any(get_rank(domino.state) <= get_rank(State.SEPARATED) for domino in run.fallen)
-    return len(run.dominoes) > len(chain.states) or (has_lost_node and not shows_loss)
+    has_extra_domino = len(run.dominoes) > len(chain.states)
+    return has_extra_domino or (has_lost_node and not shows_loss)
 
 
 def describe_progress(chain: Chain) -> str:
@@ -155,7 +171,7 @@ def choose_note(experiment: DialExperiment) -> str:
         sentences.insert(0, f"{chain.model.value.capitalize()} model:")
     if experiment.dial.file.disk_verdicts:
         sentences += iter_assumptions(chain)
-    elif unfinished := [each for each in experiment.chains if not each.is_final]:
+    elif unfinished := [other for other in experiment.chains if not other.is_final]:
         sentences.append(describe_progress(unfinished[0]))
     elif not sentences and chain.next_limit and chain.next_limit.is_close_call:
         sentences.append("A close call means that the domino might fall with other timing.")

@@ -1,4 +1,8 @@
-"""The three-node cluster on which every level is played, and the facts about it that goals depend on."""
+"""The three-node cluster on which every level is played, and the facts about it that goals depend on.
+
+A level is a puzzle in which the learner makes moves, such as dropping a packet, to cause the damage that is its goal.
+Each node has an admin who can set the memory of VM 100 to that admin's own value.
+"""
 
 from __future__ import annotations
 
@@ -132,15 +136,15 @@ class PuzzleCluster:
         """Make a move. If it applies to a packet, `sent_event` is the ID of the event that sent the packet."""
         world = self.world
         nodeid = NODE_IDS[move.node]
-        hop = world.scenario.network.delay
+        hop_time = world.scenario.network.delay
         match move.verb:
             case Verb.DROP:
                 world.intervene(do.DropPacket(sent_event=sent_event, target=nodeid))
             case Verb.DELAY:
-                delay = Duration(DELAY_HOPS * hop)
+                delay = Duration(DELAY_HOPS * hop_time)
                 world.intervene(do.DelayPacket(sent_event=sent_event, target=nodeid, duration=delay))
             case Verb.DUPLICATE:
-                world.intervene(do.DuplicatePacket(sent_event=sent_event, target=nodeid, duration=hop))
+                world.intervene(do.DuplicatePacket(sent_event=sent_event, target=nodeid, duration=hop_time))
             case Verb.WRITE:
                 self.write(move.node)
             case Verb.CUT_POWER:
@@ -162,7 +166,7 @@ class PuzzleCluster:
     def observe(self, event: ev.Event) -> Write | None:
         """Update the facts that the daemons don't keep, and return the write that the event acknowledges, if any."""
         match event.body:
-            case ev.WriteFinished(write=number, result=result) if number > 0:
+            case ev.WriteFinished(is_requested=True, result=result):
                 write = self.writes[NODES[event.node]]
                 if result is None:
                     write.result = "aborted"
@@ -186,4 +190,5 @@ class PuzzleCluster:
         """Return the path of the VM's configuration on a node. HA moves the file when it recovers the VM."""
         read_file = self.world.hosts[NODE_IDS[node]].processes.read_file
         paths = [CONFIG_PATH.format(nodeid=nodeid) for nodeid in NODES]
-        return next((path for path in paths if read_file(path) is not None), paths[0])
+        path_of_new_file = paths[0]
+        return next((path for path in paths if read_file(path) is not None), path_of_new_file)

@@ -1,4 +1,9 @@
-"""A learner's way through one level: the attack, undo, hints, and the replay with the rule on."""
+"""A learner's way through one level: the attack, undo, hints, and the replay with the rule on.
+
+A level is a puzzle in which one rule of the protocol is off. In an attack, the learner makes moves on targets (packets
+or nodes) to cause damage. The attack records moments, which are the events that explain its result. After a win, the
+same moves are replayed with the rule on.
+"""
 
 from __future__ import annotations
 
@@ -61,7 +66,7 @@ class Review:
         if self.moment is None:
             self.session.seek(world.event_count - 1, world.now_ns)
         else:
-            self.session.seek(self.moment.event_id, 0)
+            self.session.seek(self.moment.event_id, time_ns=0)
 
     def go_to_present(self) -> None:
         """Show the current turn, or the result if the attack has ended."""
@@ -101,6 +106,7 @@ class Game:
         self.selected: int | None = None
         self.hints_shown = 0
         self._decisions: list[Move | None] = []
+        """The learner's move at each turn so far, or None for a pass."""
 
     @property
     def targets(self) -> tuple[Target, ...]:
@@ -115,9 +121,10 @@ class Game:
     @property
     def damage(self) -> NotableMoment | None:
         """The moment at which a winning attack exploited the missing rule, or None if there is no such moment."""
-        moments = self.attack.moments if self.attack.is_won else []
+        if not self.attack.is_won:
+            return None
         kind = DAMAGE_BY_RULE[self.level.rule].kind
-        return next((moment for moment in reversed(moments) if moment.kind is kind), None)
+        return next((moment for moment in reversed(self.attack.moments) if moment.kind is kind), None)
 
     @property
     def can_undo(self) -> bool:
@@ -127,7 +134,9 @@ class Game:
     @property
     def decisive_moment(self) -> NotableMoment | None:
         """The first moment of the replay at which the level's rule acts, or None if there is none."""
-        moments = self.outcomes.with_rule.attack.moments if self.outcomes else []
+        if self.outcomes is None:
+            return None
+        moments = self.outcomes.with_rule.attack.moments
         return next((moment for moment in moments if moment.kind.rule == self.level.rule), None)
 
     @property
@@ -164,9 +173,10 @@ class Game:
         """Choose the next (`step` is 1) or previous (-1) target that has a possible move, wrapping around."""
         indexes = list_playable(self.targets)
         if self.selected is not None:
-            self.selected = indexes[(indexes.index(self.selected) + step) % len(indexes)]
+            position = indexes.index(self.selected) + step
+            self.selected = indexes[position % len(indexes)]
         elif indexes:
-            self.selected = indexes[0 if step > 0 else -1]
+            self.selected = min(indexes) if step > 0 else max(indexes)
 
     def make_move(self, verb: Verb) -> None:
         """Apply one of its verbs to the chosen target, and run to the next decision."""
@@ -216,6 +226,7 @@ class Game:
         self._show(attack)
 
     def _show(self, attack: PuzzleAttack) -> None:
+        """Make an attack the current one, and show its open turn, its failure, or the damage that it has done."""
         if attack is not self.review.attack:
             self.attack = attack
             self.review = Review(attack)

@@ -1,4 +1,8 @@
-"""The goals that a level can set. Each is checked against the simulated daemons once the cluster has settled."""
+"""The goals that a level can set. Each is checked against the simulated daemons once the cluster has settled.
+
+A level is a puzzle in which the learner attacks a cluster of three nodes. A value is the `memory` setting of one VM,
+which each node's admin can write. A moment is a notable event of the attack.
+"""
 
 from __future__ import annotations
 
@@ -8,6 +12,7 @@ from itertools import permutations
 from typing import NamedTuple
 
 from totemviz.formatting import join_with_and, pluralize
+from totemviz.grouping import group_by
 from totemviz.lessons.puzzles.cluster import VMID, PuzzleCluster
 from totemviz.lessons.puzzles.moments import MomentKind, NotableMoment
 from totemviz.lessons.puzzles.moves import Node
@@ -45,7 +50,11 @@ class Goal(StrEnum):
 
     def find_defense(self, moments: Sequence[NotableMoment]) -> NotableMoment | None:
         """Return the moment that did the most to prevent this damage, or None if the attack never threatened it."""
-        return next((moment for kind in _DEFENSES[self] for moment in moments if moment.kind is kind), None)
+        for kind in _DEFENSES[self]:
+            for moment in moments:
+                if moment.kind is kind:
+                    return moment
+        return None
 
 
 class Verdict(NamedTuple):
@@ -61,12 +70,12 @@ def _format_holders(nodes: Sequence[Node], value: int | str) -> str:
 
 def _describe_values(values: dict[Node, int]) -> str:
     """Return a clause that says which node has which value, beginning with the smallest group."""
-    groups = {value: [node for node in values if values[node] == value] for value in values.values()}
-    first, *others = sorted(groups, key=lambda value: len(groups[value]))
-    clause = _format_holders(groups[first], f"memory: {first}")
-    if not others:
+    holders = group_by(values, lambda node: values[node])
+    rarest_value, *other_values = sorted(holders, key=lambda value: len(holders[value]))
+    clause = _format_holders(holders[rarest_value], f"memory: {rarest_value}")
+    if not other_values:
         return clause
-    return f"{clause}, but {join_with_and(_format_holders(groups[value], value) for value in others)}"
+    return f"{clause}, but {join_with_and(_format_holders(holders[value], value) for value in other_values)}"
 
 
 def _check_files_differ(cluster: PuzzleCluster) -> Verdict:
@@ -98,11 +107,12 @@ def _check_write_hangs(cluster: PuzzleCluster) -> Verdict:
 
 def _check_both_sides_write(cluster: PuzzleCluster) -> Verdict:
     accepted = [write for write in cluster.writes.values() if write.isolated and write.result == "ok"]
-    for alone, other in permutations(accepted, 2):
-        is_same_split = alone.isolated == other.isolated
-        if is_same_split and alone.node == alone.isolated:
-            first, second = (f"{write.node} accepted memory: {write.value}" for write in (alone, other))
-            return Verdict(True, f"{first}, while {second}.")
+    for first, second in permutations(accepted, 2):
+        is_same_split = first.isolated == second.isolated
+        is_first_on_isolated_node = first.node == first.isolated
+        if is_same_split and is_first_on_isolated_node:
+            clauses = [f"{write.node} accepted memory: {write.value}" for write in (first, second)]
+            return Verdict(True, f"{', while '.join(clauses)}.")
     if accepted:
         return Verdict(False, "Only one side of the split accepted a write.")
     return Verdict(False, "No write was accepted while the cluster was split.")
@@ -117,14 +127,14 @@ def _check_guest_runs_twice(cluster: PuzzleCluster) -> Verdict:
 
 def _check_acknowledged_write_lost(cluster: PuzzleCluster) -> Verdict:
     values = cluster.values
-    value = cluster.acknowledged_value
+    acknowledged = cluster.acknowledged_value
     if len(values) < MAJORITY or cluster.isolated:
         return Verdict(False, "The goal needs a majority that is running, with no node isolated.")
-    if not value:
+    if not acknowledged:
         return Verdict(False, "No admin got an OK, so no promise was broken.")
-    if holders := [node for node in values if values[node] == value]:
-        return Verdict(False, f"The write survived: {_format_holders(holders, f'memory: {value}')}.")
-    return Verdict(True, f"The admin got an OK for {value}, but {_describe_values(values)}.")
+    if holders := [node for node, value in values.items() if value == acknowledged]:
+        return Verdict(False, f"The write survived: {_format_holders(holders, f'memory: {acknowledged}')}.")
+    return Verdict(True, f"The admin got an OK for {acknowledged}, but {_describe_values(values)}.")
 
 
 _CHECKS: dict[Goal, Callable[[PuzzleCluster], Verdict]] = {

@@ -1,12 +1,15 @@
 """The format of a level file, which the guide "Write a level" describes.
 
+A level is a puzzle in which one rule of the protocol is off. The learner attacks the cluster with moves, such as
+dropping a packet, and then watches a replay of the same moves with the rule on.
+
 A level might come from a stranger. It therefore only selects from fixed rules, goals, and moves, and everything that
 affects the running time has a limit.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 from pathlib import Path
 from typing import Annotated, Literal, TypeAlias
 
@@ -34,6 +37,7 @@ PUZZLE_RULE_NAMES = RULE_NAMES | {SAFE_DELIVERY: "safe delivery"}
 MAX_MOVES = 3
 MAX_SETTLE_NS = 30 * SECOND
 MAX_WAIT_NS = 300 * SECOND
+_MAX_QUOTED_LENGTH = 40
 
 _Line: TypeAlias = Annotated[str, msgspec.Meta(min_length=1, max_length=100)]
 _Text: TypeAlias = Annotated[str, msgspec.Meta(min_length=1, max_length=600)]
@@ -75,6 +79,8 @@ class Explanation(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
 
 class _LevelFile(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
+    """The keys of a level file. `Level` describes them."""
+
     title: _Line
     rule: str
     also_without: tuple[str, ...] = ()
@@ -135,7 +141,8 @@ class Level(_LevelFile, frozen=True, kw_only=True):
     def preselect(self, turn: Turn) -> int | None:
         """Return the index of the target that is selected when a turn begins, or None if the learner must choose."""
         indexes = list_playable(turn.targets)
-        return indexes[0] if len(indexes) == 1 or self.is_tutorial else None
+        must_choose = len(indexes) != 1 and not self.is_tutorial
+        return None if must_choose else indexes[0]
 
     @property
     def rule_name(self) -> str:
@@ -144,16 +151,16 @@ class Level(_LevelFile, frozen=True, kw_only=True):
 
     def build_scenario(self, *, has_rule: bool) -> Scenario:
         """Return the cluster for the attack or, with `has_rule`, for the replay."""
-        missing = set(self.also_without)
+        disabled_rules = set(self.also_without)
         if not has_rule:
-            missing.add(self.rule)
-        missing.discard(SAFE_DELIVERY)  # The simulator has it as a quirk, not as a rule.
+            disabled_rules.add(self.rule)
+        disabled_rules.discard(SAFE_DELIVERY)  # The simulator controls it with `Quirks`, not `Rules`.
         has_safe_delivery = has_rule and self.rule == SAFE_DELIVERY
         return Scenario(
             title=self.title,
             ha=HaSpec(guests={VMID: GUEST_NODE_ID}, managed=self.goal is Goal.GUEST_RUNS_TWICE),
             watch=WatchSpec(f"{VMID}.conf"),
-            rules=Rules(**dict.fromkeys(missing, False)),
+            rules=Rules(**dict.fromkeys(disabled_rules, False)),
             quirks=Quirks(only_agreed_delivery=not has_safe_delivery),
         )
 
@@ -171,7 +178,8 @@ def parse_level(text: str, path: Path) -> Level:
     file = parse_toml(
         text, path, _LevelFile, LevelError, lambda _: ". The guide “Write a level” describes all fields.", _clean_texts
     )
-    for key, message in _iter_errors(file):
+    if first_error := next(_iter_errors(file), None):
+        key, message = first_error
         raise LevelError(f"{path}:{find_line_number(text, [key])}: {message}")
     return Level(**msgspec.structs.asdict(file), path=path)
 
@@ -185,23 +193,30 @@ def _clean_texts(value: object) -> object:
     return escape_controls(" ".join(value.split())) if isinstance(value, str) else value
 
 
+def _describe_unknown_rule(rule: str, valid_names: Collection[str]) -> str:
+    shortened = rule[:_MAX_QUOTED_LENGTH]
+    return f"unknown rule {shortened!r}; {suggest_names(valid_names, shortened)}"
+
+
 def _iter_errors(file: _LevelFile) -> Iterator[tuple[str, str]]:
     """Yield (key, message) for each error that the types of the fields don't catch."""
     if file.rule not in PUZZLE_RULE_NAMES:
-        yield "rule", f"unknown rule {file.rule[:40]!r}; {suggest_names(PUZZLE_RULE_NAMES, file.rule[:40])}"
+        yield "rule", _describe_unknown_rule(file.rule, PUZZLE_RULE_NAMES)
     for rule in file.also_without:
         if rule == file.rule:
             yield "also_without", f"the replay needs {rule}, so remove it from also_without"
         elif rule not in RULE_NAMES:
-            yield "also_without", f"unknown rule {rule[:40]!r}; {suggest_names(RULE_NAMES, rule[:40])}"
+            yield "also_without", _describe_unknown_rule(rule, RULE_NAMES)
     writers = (*file.opening, *file.closing)
     if len(set(writers)) < len(writers):
-        yield "closing" if file.closing else "opening", "each admin writes only once, so name each node only once"
+        key = "closing" if file.closing else "opening"
+        yield key, "each admin writes only once, so name each node only once"
     if not 0 < file.settle <= MAX_SETTLE_NS:
         yield "settle", f"settle is out of range; use more than 0s and at most {Duration(MAX_SETTLE_NS)}"
     if not 0 <= file.wait <= MAX_WAIT_NS:
         yield "wait", f"wait is out of range; use at most {Duration(MAX_WAIT_NS)}"
     allows_a_move = any(file.moves.list_verbs(kind) for kind in CueKind)
+    # Every level has a quiet turn. The other kinds of turn occur only after a write.
     has_turn = file.moves.quiet or (writers and allows_a_move)
     if not has_turn:
         yield "moves", "the learner never gets a turn; allow a move at quiet, or allow another move and set opening"

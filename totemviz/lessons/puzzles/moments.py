@@ -1,4 +1,9 @@
-"""The moments of an attack that explain its result, such as a resent message or a refused write."""
+"""The moments of an attack that explain its result, such as a resent message or a refused write.
+
+An attack is one attempt at a puzzle in which a rule of the protocol is off. Each node's admin can set a VM's `memory`
+to that admin's own value, so a value identifies a write. The token's aru (all received up to) is the sequence number up
+to which the nodes have every message.
+"""
 
 from __future__ import annotations
 
@@ -83,7 +88,7 @@ DAMAGE_BY_RULE = {
     "safe_delivery": Damage(MomentKind.MEMBERSHIP, "No member had a copy of the write."),
 }
 
-_SHARED_KINDS = (MomentKind.APPLIED, MomentKind.HELD_UNTIL_SAFE, MomentKind.NO_QUORUM, MomentKind.FENCED)
+_MERGEABLE_KINDS = (MomentKind.APPLIED, MomentKind.HELD_UNTIL_SAFE, MomentKind.NO_QUORUM, MomentKind.FENCED)
 """The kinds whose sentence can name several nodes, so that consecutive moments can become one."""
 
 _TOKEN_TYPES = (totem.TokenReceived, totem.TokenPassed)
@@ -116,6 +121,13 @@ class NotableMoment(NamedTuple):
         return self.kind.template.format(nodes=join_with_and(self.nodes), value=self.value, detail=self.detail)
 
 
+class _PacketCopy(NamedTuple):
+    """The copy of a packet that is on its way to one node. `sent_event` is the ID of the event that sent it."""
+
+    sent_event: int
+    recipient: Node
+
+
 class MomentRecorder:
     """Collects the `moments` of one attack. Call `observe` with each event, as soon as its scheduler step has run.
 
@@ -133,10 +145,11 @@ class MomentRecorder:
         self._messages_by_value: dict[int, Mcast] = {}
         self._last_applied: dict[Node, Mcast] = {}
         self._dropped_values: set[tuple[int, Node]] = set()
-        # A packet on its way to one node is identified by the ID of the event that sent it, and by that node.
-        self._verbs_by_packet: dict[tuple[int, Node], Verb] = {}
-        self._arrived_packets: set[tuple[int, Node]] = set()
-        self._reported: set[tuple[MomentKind, Node, int]] = set()
+        """The (value, recipient) of each write message that the learner has dropped."""
+        self._verbs_by_packet: dict[_PacketCopy, Verb] = {}
+        self._arrived_packets: set[_PacketCopy] = set()
+        self._reported: set[tuple[MomentKind, tuple[Node, ...], int]] = set()
+        """The (kind, nodes, value) of each moment that `_report_once` has yielded."""
 
     @property
     def _last_event_id(self) -> int:
@@ -144,7 +157,7 @@ class MomentRecorder:
 
     def note_move(self, move: Move, sent_event: int) -> None:
         """Add a move that has just been made. `sent_event` identifies the packet that it applied to, if any."""
-        self._verbs_by_packet[sent_event, move.node] = move.verb
+        self._verbs_by_packet[_PacketCopy(sent_event, move.node)] = move.verb
         if move.verb is Verb.DROP and move.cue.kind is CueKind.MESSAGE:
             self._dropped_values.add((move.cue.value, move.node))
         self._add(NotableMoment(MomentKind.MOVE, self._last_event_id, (move.node,), detail=move.describe()))
@@ -183,8 +196,8 @@ class MomentRecorder:
         last = self.moments[-1]
         if last.kind is MomentKind.TIMED_OUT and moment.kind is MomentKind.TIMED_OUT:
             return  # Only the first node's timeout matters.
-        moment = moment._replace(event_id=max(moment.event_id, last.event_id))
-        if moment.kind in _SHARED_KINDS and (last.kind, last.value) == (moment.kind, moment.value):
+        moment = moment._replace(event_id=max(moment.event_id, last.event_id))  # Keep the moments in event order.
+        if moment.kind in _MERGEABLE_KINDS and (last.kind, last.value) == (moment.kind, moment.value):
             self.moments[-1] = moment._replace(nodes=tuple(sorted({*last.nodes, *moment.nodes})))
         else:
             self.moments.append(moment)
@@ -202,14 +215,15 @@ class MomentRecorder:
             case totem.StateEntered(reason=GatherReason.TOKEN_LOST_OPERATIONAL):
                 yield NotableMoment(MomentKind.TIMED_OUT, event.id, (node,))
             case totem.MembershipInstalled(ring_id=ring_id, members=members) if ring_id.rep == event.node:
+                # Every member installs the membership, so only the representative's event counts.
                 yield NotableMoment(MomentKind.MEMBERSHIP, event.id, tuple(NODES[nodeid] for nodeid in members))
 
     def _read_host_event(self, event: ev.Event, node: Node) -> Iterator[NotableMoment]:
         cluster = self._cluster
         match event.body:
             case ChangeApplied(operation="write", entry=entry) if entry and parse_value(entry.data):
-                yield self._read_application(event, node, parse_value(entry.data))
-            case ev.WriteFinished(write=number, result=int(result)) if number > 0:
+                yield self._read_applied_write(event, node, parse_value(entry.data))
+            case ev.WriteFinished(is_requested=True, result=int(result)):
                 yield NotableMoment(self._classify_answer(node, result), event.id, (node,), VALUES[node])
             case ChangeCommitted(rows=rows) if rows:
                 yield NotableMoment(MomentKind.TRANSFERRED, event.id, (node,), cluster.values.get(node, 0))
@@ -231,11 +245,12 @@ class MomentRecorder:
             elif not can_request and (value, node) in self._dropped_values:
                 yield from self._report_once(NotableMoment(MomentKind.NOT_REQUESTED, event.id, (node,), value))
 
-    def _read_application(self, event: ev.Event, node: Node, value: int) -> NotableMoment:
+    def _read_applied_write(self, event: ev.Event, node: Node, value: int) -> NotableMoment:
         kind = MomentKind.APPLIED
         if message := self._messages_by_value.get(value):
             previous = self._last_applied.get(node, message)
-            if previous.ring_id == message.ring_id and previous.seq > message.seq:
+            is_out_of_order = previous.ring_id == message.ring_id and previous.seq > message.seq
+            if is_out_of_order:
                 kind = MomentKind.OVERWRITTEN
             self._last_applied[node] = message
         return NotableMoment(kind, event.id, (node,), value)
@@ -248,10 +263,10 @@ class MomentRecorder:
     def _read_transmission(self, packet: Packet) -> Iterator[NotableMoment]:
         cue = packet.cue
         nodes = (packet.source,)
-        if packet.message is None:
-            if cue.transmission > 1:
+        if packet.message is None:  # The packet is a token.
+            if cue.is_resent:
                 yield NotableMoment(MomentKind.TOKEN_RESENT, self._last_event_id, nodes)
-        elif cue.transmission == 1:
+        elif not cue.is_resent:
             self._messages_by_value[cue.value] = packet.message
             yield NotableMoment(MomentKind.SENT, self._last_event_id, nodes, cue.value, packet.message.seq)
         else:
@@ -259,7 +274,7 @@ class MomentRecorder:
             yield NotableMoment(kind, self._last_event_id, nodes, cue.value)
 
     def _read_arrival(self, packet: Packet, node: Node) -> Iterator[NotableMoment]:
-        copy = (packet.sent_event, node)
+        copy = _PacketCopy(packet.sent_event, node)
         machine = self._cluster.get_totem(node)
         if copy in self._arrived_packets:
             yield NotableMoment(MomentKind.DUPLICATE, self._last_event_id, (node,))
@@ -269,18 +284,29 @@ class MomentRecorder:
             yield NotableMoment(MomentKind.LATE, self._last_event_id, (node,))
         if packet.message is None or packet.is_recovery or machine is None:
             return
-        if machine.high_delivered < packet.message.seq and machine.config.rules.total_order:
+        is_undelivered = machine.high_delivered < packet.message.seq
+        if is_undelivered and machine.config.rules.total_order:
             kind = MomentKind.HELD if machine.config.quirks.only_agreed_delivery else MomentKind.HELD_UNTIL_SAFE
             yield from self._report_once(NotableMoment(kind, self._last_event_id, (node,), packet.cue.value))
 
     def _read_aru(self, event: ev.Event, node: Node, aru: int) -> Iterator[NotableMoment]:
         """Yield what a node did with aru while some node lacked a write."""
-        machines = {each: self._cluster.get_totem(each) for each in self._cluster.running}
+        machines = {running: self._cluster.get_totem(running) for running in self._cluster.running}
         for value, message in self._list_messages(node):
-            lacking = [each for each, machine in machines.items() if machine and machine.aru < message.seq]
+            lacking = [other for other, machine in machines.items() if machine and machine.aru < message.seq]
+            aru_shows_gap = aru < message.seq
+            kind = None
             if isinstance(event.body, totem.TokenPassed):
-                if node in lacking and aru < message.seq:
-                    yield from self._report_once(NotableMoment(MomentKind.ARU_LOWERED, event.id, (node,), value, aru))
+                if node in lacking and aru_shows_gap:
+                    kind = MomentKind.ARU_LOWERED
+            elif lacking and node not in lacking and (own_machine := machines[node]):
+                has_copy = message.seq in own_machine.regular.slots
+                if not aru_shows_gap:
+                    kind = MomentKind.KEPT if has_copy else MomentKind.DISCARDED
+                elif has_copy:
+                    kind = MomentKind.WARNED
+            if kind is not None:
+                yield from self._report_once(NotableMoment(kind, event.id, (node,), value, aru))
             elif lacking and node not in lacking and (machine := machines[node]):
                 has_copy = message.seq in machine.regular.slots
                 if aru >= message.seq:
@@ -299,6 +325,7 @@ class MomentRecorder:
         return [(value, sent) for value, sent in self._messages_by_value.items() if sent.ring_id == machine.ring_id]
 
     def _report_once(self, moment: NotableMoment) -> Iterator[NotableMoment]:
-        if (key := (moment.kind, moment.nodes[0], moment.value)) not in self._reported:
+        key = (moment.kind, moment.nodes, moment.value)
+        if key not in self._reported:
             self._reported.add(key)
             yield moment

@@ -1,4 +1,4 @@
-"""The moves that a learner can make, and the turns at which they are possible.
+"""The moves that a learner can make in a puzzle, such as dropping a packet, and the turns at which they are possible.
 
 A move names its moment by content, such as "the message that sets the memory to 4096," and never by a time or an event
 ID. The same moves can therefore be replayed after a rule has changed the timing of the run.
@@ -68,11 +68,16 @@ class Cue(NamedTuple):
         return self.kind in (CueKind.MESSAGE, CueKind.TOKEN)
 
     @property
+    def is_resent(self) -> bool:
+        """Whether the packet has been sent before."""
+        return self.transmission > 1
+
+    @property
     def content(self) -> str:
         """What the packet is or carries, such as `the token` or `memory: 4096`."""
         if self.kind is CueKind.TOKEN:
-            return "the token" if self.transmission == 1 else "the resent token"
-        return f"memory: {self.value}" if self.transmission == 1 else f"the resent memory: {self.value}"
+            return "the resent token" if self.is_resent else "the token"
+        return f"the resent memory: {self.value}" if self.is_resent else f"memory: {self.value}"
 
 
 QUIET = Cue(CueKind.QUIET)

@@ -1,4 +1,7 @@
-"""Recognizes the few packets that matter in a level among the thousands that the cluster sends."""
+"""Recognizes the few packets that matter in a puzzle among the thousands that the cluster sends.
+
+Each node's admin can set a VM's `memory` to that admin's own value, so a value identifies a write.
+"""
 
 from __future__ import annotations
 
@@ -16,7 +19,7 @@ class Packet(NamedTuple):
     """One transmission of an admin's write, or of the token that follows it.
 
     Attributes:
-        cue: The name of the transmission.
+        cue: The name by which moves refer to the packet: its kind, its write, and how often it has been sent.
         source: The sender.
         recipients: The other nodes to which it was sent.
         sent_event: The ID of the event that sent it.
@@ -49,27 +52,40 @@ class PacketNamer:
 
     def name(self, event_id: int, sent: ev.DatagramSent) -> Packet | None:
         """Return the packet that an event sent, or None if it is other traffic. Pass every sent packet, in order."""
-        source = NODES[sent.source]
+        packet = None
         if sent.kind == "orf_token":
-            if source in self._just_sent:
-                self._token_values[sent.data] = self._just_sent.pop(source)
-            if sent.data in self._token_values:
-                cue = self._count(CueKind.TOKEN, self._token_values[sent.data])
-                self.packets[event_id] = Packet(cue, source, (NODES[sent.target],), event_id)
-        elif sent.kind == "mcast" and parse_value(sent.data):
-            message = _decode_mcast(sent.data)
-            is_recovery = message.encapsulated == wire.ENCAPSULATED
-            if is_recovery:
-                message = _decode_mcast(message.payload)
-            if value := _find_written_value(message):
-                cue = self._count(CueKind.MESSAGE, value)
-                if cue.transmission == 1:
-                    self._just_sent[source] = value
-                recipients = tuple(node for node in NODE_IDS if node != source)
-                self.packets[event_id] = Packet(cue, source, recipients, event_id, message, is_recovery)
-        return self.packets.get(event_id)
+            packet = self._name_token(event_id, sent)
+        elif sent.kind == "mcast" and parse_value(sent.data):  # This test avoids decoding every message.
+            packet = self._name_message(event_id, sent)
+        if packet is not None:
+            self.packets[event_id] = packet
+        return packet
 
-    def _count(self, kind: CueKind, value: int) -> Cue:
+    def _name_token(self, event_id: int, sent: ev.DatagramSent) -> Packet | None:
+        source = NODES[sent.source]
+        if source in self._just_sent:
+            self._token_values[sent.data] = self._just_sent.pop(source)
+        if sent.data not in self._token_values:
+            return None
+        cue = self._count_transmission(CueKind.TOKEN, self._token_values[sent.data])
+        return Packet(cue, source, (NODES[sent.target],), event_id)
+
+    def _name_message(self, event_id: int, sent: ev.DatagramSent) -> Packet | None:
+        source = NODES[sent.source]
+        message = _decode_mcast(sent.data)
+        is_recovery = message.encapsulated == wire.ENCAPSULATED
+        if is_recovery:  # The original message is the payload.
+            message = _decode_mcast(message.payload)
+        value = _find_written_value(message)
+        if not value:
+            return None
+        cue = self._count_transmission(CueKind.MESSAGE, value)
+        if not cue.is_resent:
+            self._just_sent[source] = value
+        recipients = tuple(node for node in NODE_IDS if node != source)
+        return Packet(cue, source, recipients, event_id, message, is_recovery)
+
+    def _count_transmission(self, kind: CueKind, value: int) -> Cue:
         self._transmissions[kind, value] += 1
         return Cue(kind, value, self._transmissions[kind, value])
 
@@ -82,5 +98,7 @@ def _decode_mcast(data: bytes) -> wire.Mcast:
 
 def _find_written_value(message: wire.Mcast) -> int:
     """Return the value that a message writes, or 0. A state transfer also carries the file, but isn't a write."""
-    writes = (content for content in ContentReader().read(message) if content.operation == "write")
-    return next(filter(None, (parse_value(content.data) for content in writes)), 0)
+    for content in ContentReader().read(message):
+        if content.operation == "write" and (value := parse_value(content.data)):
+            return value
+    return 0

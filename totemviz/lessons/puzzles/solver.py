@@ -1,4 +1,8 @@
-"""The exhaustive search that checks a level for `totemviz lesson --check`."""
+"""The exhaustive search that checks a level for `totemviz lesson --check`.
+
+A level is a puzzle in which one rule of the protocol is off. An attack is one attempt at it. At each turn of an attack,
+the learner can make moves on targets, which are packets or nodes.
+"""
 
 from __future__ import annotations
 
@@ -16,7 +20,7 @@ from totemviz.lessons.puzzles.moves import Move, Turn
 MAX_SEARCH_EVENTS = 30_000_000
 """The number of simulated events that ends a search, which is a few minutes of work."""
 
-_EVENTS_PER_COLLECTION = 200_000
+_EVENTS_PER_GC = 200_000
 
 
 class LevelReport(NamedTuple):
@@ -31,6 +35,20 @@ class LevelReport(NamedTuple):
     problems: list[str]
     solution: tuple[Move, ...]
     attacks_defeated: int
+
+
+class _Candidate(NamedTuple):
+    """The moves to try, and the number of the turn at which the last one is made (None if there are no moves)."""
+
+    moves: tuple[Move, ...]
+    last_turn: int | None
+
+
+class _SearchResult(NamedTuple):
+    """The moves of the first win (None if there is none), and the number of attacks that failed before it."""
+
+    winning_moves: tuple[Move, ...] | None
+    failure_count: int
 
 
 def describe_moves(moves: tuple[Move, ...]) -> str:
@@ -55,7 +73,7 @@ def _find_win_without_choosing(level: Level) -> PuzzleAttack | None:
 def iter_attacks(
     level: Level, *, has_rule: bool, list_moves: Callable[[Turn], list[Move]] = lambda turn: turn.moves
 ) -> Iterator[tuple[PuzzleAttack, int]]:
-    """Yield a finished attack for every possible sequence of moves, shortest first, and how many are known to follow.
+    """Yield a finished attack for every possible sequence of moves, shortest first, and the number still queued.
 
     Moves at the same turn happen at the same instant, so they are tried in only one order. `list_moves` returns the
     moves to try at a turn.
@@ -63,25 +81,37 @@ def iter_attacks(
     Raises:
         LevelError: The level has too many sequences, or one of them never settles.
     """
-    # Each entry has the moves to try, and the number of the turn at which the last of them is made.
-    queue: deque[tuple[tuple[Move, ...], int | None]] = deque([((), None)])
+    queue = deque([_Candidate(moves=(), last_turn=None)])
     event_count = 0
-    next_collection = _EVENTS_PER_COLLECTION
+    next_gc_at = _EVENTS_PER_GC
     while queue:
         moves, last_turn = queue.popleft()
         attack = PuzzleAttack(level, has_rule=has_rule)
         for turn in attack.follow(moves):
-            later = [move for move in list_moves(turn) if turn.number != last_turn or move > moves[-1]]
-            queue.extend(((*moves, move), turn.number) for move in later)
+            next_moves = list_moves(turn)
+            if turn.number == last_turn:  # Try simultaneous moves only in sorted order.
+                next_moves = [move for move in next_moves if move > moves[-1]]
+            queue.extend(_Candidate((*moves, move), turn.number) for move in next_moves)
         event_count += attack.cluster.world.event_count
         if attack.verdict is RUNAWAY:
             raise LevelError(f"{level.path}: The cluster never settles if {describe_moves(moves)}. Allow fewer moves.")
         if event_count > MAX_SEARCH_EVENTS:
             raise LevelError(f"{level.path}: The level is too large to check. Allow fewer moves, or shorten the times.")
-        if event_count > next_collection:  # Each cluster is a reference cycle, and automatic collections are too rare.
-            next_collection = event_count + _EVENTS_PER_COLLECTION
+        if event_count > next_gc_at:  # Each cluster is a reference cycle, and automatic collections are too rare.
+            next_gc_at = event_count + _EVENTS_PER_GC
             gc.collect()
         yield attack, len(queue)
+
+
+def _search_for_win(level: Level, on_progress: Callable[[float], object], *, has_rule: bool) -> _SearchResult:
+    failure_count = 0
+    for attack, queued_count in iter_attacks(level, has_rule=has_rule):
+        known_count = failure_count + 1 + queued_count
+        on_progress(failure_count / known_count if has_rule else 0.0)  # Without the rule, the search ends early.
+        if attack.is_won:
+            return _SearchResult(tuple(attack.moves), failure_count)
+        failure_count += 1
+    return _SearchResult(None, failure_count)
 
 
 def check_level(level: Level, on_progress: Callable[[float], object] = lambda _: None) -> LevelReport:
@@ -93,18 +123,7 @@ def check_level(level: Level, on_progress: Callable[[float], object] = lambda _:
     Raises:
         LevelError: The level has too many sequences, or one of them never settles.
     """
-
-    def find_win(*, has_rule: bool) -> tuple[tuple[Move, ...] | None, int]:
-        """Return the moves of the first win or None, and the number of attacks that failed before it."""
-        failures = 0
-        for attack, remaining in iter_attacks(level, has_rule=has_rule):
-            on_progress(failures / (failures + remaining + 1) if has_rule else 0.0)
-            if attack.is_won:
-                return tuple(attack.moves), failures
-            failures += 1
-        return None, failures
-
-    solution, _ = find_win(has_rule=False)
+    solution = _search_for_win(level, on_progress, has_rule=False).winning_moves
     if solution is None:
         return LevelReport([f"No sequence of up to {MAX_MOVES} moves wins. Allow other moves."], (), 0)
     if not solution:
@@ -115,7 +134,7 @@ def check_level(level: Level, on_progress: Callable[[float], object] = lambda _:
     if not level.is_tutorial and (attack := _find_win_without_choosing(level)):
         moves = describe_moves(tuple(attack.moves))
         problems.append(f"Without choosing a target, you win if {moves}. Allow moves on other targets too.")
-    exploit, failures = find_win(has_rule=True)
+    exploit, failures = _search_for_win(level, on_progress, has_rule=True)
     if exploit is not None:
         problems.append(f"Even with {level.rule_name}, you win if {describe_moves(exploit)}. Allow fewer moves.")
     return LevelReport(problems, solution, failures)

@@ -1,4 +1,7 @@
-"""One simulated cluster of the stall screen, with two clients that keep writing."""
+"""One simulated cluster of the stall screen, with two clients that keep writing.
+
+On the stall screen, the learner stalls and releases the disk of node C while the simulation runs in real time.
+"""
 
 from __future__ import annotations
 
@@ -25,12 +28,13 @@ VICTIM = 3
 
 FIRST_WRITE_NS = 5 * SECOND
 START_NS = 8 * SECOND
+"""The simulated time at which the learner first sees the cluster."""
 TURN_NS = SECOND // 2
 """The two clients take turns, so each one writes once per second, unless it is still waiting."""
 
 
 class Rescue(NamedTuple):
-    """A countdown that stopped at `time_ns`, before it ran out."""
+    """A countdown to the removal or the reset of node C that stopped at `time_ns`, before it ran out."""
 
     countdown: Countdown
     time_ns: int
@@ -42,10 +46,11 @@ class Rescue(NamedTuple):
 
 
 class StallCluster:
-    """A simulation of three nodes in one host model, which has run until `START_NS`. A fenced node stays off.
+    """A simulation of three nodes that has run until `START_NS`. A fenced node stays off.
 
     Attributes:
-        chain: The current state of node C and of the ring.
+        model: The host model, which determines how a disk stall affects corosync.
+        chain: The chain of effects so far, which is the current state of node C and of the ring.
         laps: The number of laps that the token has made.
         rescue: The last countdown since the latest stall, if it stopped in time. Otherwise, None.
     """
@@ -72,7 +77,7 @@ class StallCluster:
         return [write for write in self.simulation.cursor.state.writes.values() if write.node == nodeid]
 
     def list_dominoes(self) -> dict[State, Span]:
-        """Return the first span of each state that the stalls have led to, in the order in which they began."""
+        """Return the first period of each state that the stalls have led to, in the order in which they began."""
         return list_fallen_dominoes(self.simulation.cursor.state, VICTIM, self.now_ns)
 
     def list_stalls(self) -> list[Span]:
@@ -83,9 +88,10 @@ class StallCluster:
         """Stall or release the disk on node C, unless the node is off."""
         if self.chain.is_fenced:
             return
-        self.simulation.intervene(
-            InjectDiskFault(node=VICTIM, fault="stuck") if is_stalled else RepairDisk(node=VICTIM)
-        )
+        if is_stalled:
+            self.simulation.intervene(InjectDiskFault(node=VICTIM, fault="stuck"))
+        else:
+            self.simulation.intervene(RepairDisk(node=VICTIM))
         self.run_until(self.now_ns)
         if is_stalled:
             self.rescue = None
@@ -93,17 +99,19 @@ class StallCluster:
     def run_until(self, time_ns: int) -> None:
         """Simulate up to a time, and update the attributes."""
         self._write_until(time_ns)
-        before = self.chain
+        previous_countdown = self.chain.countdown
         self.chain = read_disk_chain(self.simulation.cursor.state, VICTIM, WITNESS, time_ns)
+        is_safe = self.chain.is_circulating and self.chain.countdown is None
         if self.chain.is_removed or self.chain.is_doomed:
             self.rescue = None
-        elif before.countdown and self.chain.is_circulating and not self.chain.countdown:
-            self.rescue = Rescue(before.countdown, time_ns)
+        elif previous_countdown is not None and is_safe:
+            self.rescue = Rescue(previous_countdown, time_ns)
 
     def _write_until(self, time_ns: int) -> None:
         while self._next_turn_ns <= time_ns:
             self._simulate_until(self._next_turn_ns)
-            self._write(VICTIM if self._next_turn_ns % SECOND else WITNESS)
+            is_whole_second = self._next_turn_ns % SECOND == 0
+            self._write(WITNESS if is_whole_second else VICTIM)
             self._next_turn_ns += TURN_NS
         self._simulate_until(time_ns)
 
@@ -112,12 +120,16 @@ class StallCluster:
         is_waiting = bool(writes) and not writes[-1].is_finished
         if not is_waiting and not self.simulation.cursor.state.nodes[nodeid].is_powered_off:
             path = f"nodes/pve{nodeid}/qemu-server/1{nodeid}0.conf"
-            content = f"cores: {self.now_ns // SECOND % 8 + 1}\n"
+            cores = self.now_ns // SECOND % 8 + 1  # Any value that changes each second will do.
+            content = f"cores: {cores}\n"
             self.simulation.intervene(WriteInPlace(node=nodeid, path=path, content=content))
 
     def _simulate_until(self, time_ns: int) -> None:
         self.simulation.world.run_until(time_ns)
         self.simulation.seek_to_simulated_end()
+        self._count_laps()
+
+    def _count_laps(self) -> None:
         witness = self.simulation.cursor.state.nodes[WITNESS]
         if witness.last_token and witness.members:
             seq = witness.last_token.token_seq  # Each visit increments it, and each ring starts again at 0.
@@ -131,23 +143,21 @@ class StallCluster:
         The simulator follows each write step by step, so the routine writes would distract from the stall.
         """
         scenario = self.simulation.to_scenario().without_positions()
-        blocked_at_ns = [
-            span.start_ns
-            for span in self.simulation.cursor.state.spans
-            if span.state is State.PMXCFS_BLOCKED and span.get_duration_ns(self.now_ns) >= MIN_WAIT_NS
-        ]
-        interventions: list[AnyIntervention] = [
-            write
-            for write in scenario.interventions
-            if isinstance(write, WriteInPlace) and any(0 <= at_ns - write.at < MIN_WAIT_NS for at_ns in blocked_at_ns)
-        ]
+        writes = [action for action in scenario.interventions if isinstance(action, WriteInPlace)]
+        interventions: list[AnyIntervention] = [*self._select_blocking_writes(writes)]
         for stall in self.list_stalls():
             duration = Duration(stall.get_duration_ns(self.now_ns))
-            if stall.end_ns is None:  # It lasts beyond the end of the scenario.
+            if stall.end_ns is None:  # Round up, so that the stall lasts beyond the end of the scenario.
                 duration = Duration((duration // SECOND + 1) * SECOND)
-            if duration:
+            if duration > 0:
                 interventions.append(StallDisk(at=Duration(stall.start_ns), node=VICTIM, duration=duration))
         interventions.sort(key=lambda intervention: intervention.at)
         return replace(
             scenario, title="Your stall", interventions=tuple(interventions), stop_after=Duration(self.now_ns)
         )
+
+    def _select_blocking_writes(self, writes: list[WriteInPlace]) -> list[WriteInPlace]:
+        """Return the writes immediately after which pmxcfs blocked for a noticeable time."""
+        blocks = [span for span in self.simulation.cursor.state.spans if span.state is State.PMXCFS_BLOCKED]
+        starts_ns = [block.start_ns for block in blocks if block.get_duration_ns(self.now_ns) >= MIN_WAIT_NS]
+        return [write for write in writes if any(0 <= start_ns - write.at < MIN_WAIT_NS for start_ns in starts_ns)]

@@ -1,8 +1,13 @@
-"""The clock of the stall screen, which keeps its clusters in sync and decides when to speed up and when to stop."""
+"""The clock of the stall screen, which keeps its clusters in sync and decides when to speed up and when to stop.
+
+On the stall screen, the user stalls and releases the disk of node C in one or two clusters. Each cluster has its own
+host model, which determines how a stall affects corosync. Its `chain` says how far the effects have spread.
+"""
 
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
+from typing import NamedTuple
 
 from totemviz.lessons.stall.cluster import START_NS, StallCluster
 from totemviz.model.analysis.disk_chain import Stage
@@ -31,7 +36,17 @@ LAP_S = 2.0
 FAST_LAP_S = 1.0
 
 _LAG_MEMORY_S = 2.0
+"""How long a late frame counts toward `is_lagging`."""
 _WAITING_STAGES = (Stage.REMOVED, Stage.EXPIRED, Stage.OVERDUE, Stage.BLOCKED)
+"""The stages of a stall in which nothing changes for a long time."""
+
+
+class _Situation(NamedTuple):
+    """The facts whose changes the user must have the chance to see."""
+
+    stages: list[Stage]
+    watchdog_count: int
+    is_last_chance: bool
 
 
 class StallRun:
@@ -84,7 +99,8 @@ class StallRun:
         if not self.has_ha:
             return self.is_stalled and self.now_ns >= self._longest_stall_end_ns
         stages = {cluster.chain.stage for cluster in self.clusters}
-        return Stage.FENCED_AND_REMOVED in stages and stages <= {Stage.FENCED_AND_REMOVED, Stage.HEALTHY}
+        have_all_settled = stages.issubset({Stage.FENCED_AND_REMOVED, Stage.HEALTHY})
+        return have_all_settled and Stage.FENCED_AND_REMOVED in stages
 
     @property
     def is_stopped(self) -> bool:
@@ -97,12 +113,11 @@ class StallRun:
         return self.stalled_ns + LONGEST_STALL_NS
 
     @property
-    def _situation(self) -> object:
-        """A value that differs after each change that the user must have the chance to see."""
+    def _situation(self) -> _Situation:
         chains = [cluster.chain for cluster in self.clusters]
         watchdogs = [chain.watchdog for chain in chains if chain.watchdog and not chain.is_doomed]
         is_last_chance = any(watchdog.end_ns - self.now_ns <= LAST_CHANCE_NS for watchdog in watchdogs)
-        return [chain.stage for chain in chains], len(watchdogs), is_last_chance
+        return _Situation([chain.stage for chain in chains], len(watchdogs), is_last_chance)
 
     # The speed
 
@@ -114,17 +129,23 @@ class StallRun:
         """
         chains = [cluster.chain for cluster in self.clusters]
         is_waiting = self.is_stalled and any(chain.stage in _WAITING_STAGES for chain in chains)
-        if not is_waiting or self.has_ended or not all(chain.is_circulating for chain in chains):
+        is_any_token_stopped = not all(chain.is_circulating for chain in chains)
+        if not is_waiting or is_any_token_stopped or self.has_ended:
             return None
-        limits_ns = [chain.watchdog.end_ns - LAST_CHANCE_NS for chain in chains if chain.watchdog]
-        left_ns = min(limits_ns, default=self._longest_stall_end_ns) - self.now_ns
+        slowdown_times_ns = [chain.watchdog.end_ns - LAST_CHANCE_NS for chain in chains if chain.watchdog]
+        left_ns = min(slowdown_times_ns, default=self._longest_stall_end_ns) - self.now_ns
         reading_s = max(0.0, READING_TIME_S - self._unchanged_s)
         return reading_s if left_ns > reading_s * SECOND else None
 
     @property
+    def is_fast(self) -> bool:
+        """Whether the clock has sped up."""
+        return self.fast_in_s == 0
+
+    @property
     def speed(self) -> int:
         """The simulated seconds per real second."""
-        return FAST_SPEED if self.fast_in_s == 0 else 1
+        return FAST_SPEED if self.is_fast else 1
 
     @property
     def is_lagging(self) -> bool:
@@ -154,33 +175,37 @@ class StallRun:
         """Continue for `elapsed_s` real seconds, but not beyond the next change, so that each change gets a frame."""
         if self.is_paused or self.is_stopped:
             return
+        self._record_frame(elapsed_s)
+        elapsed_s = min(elapsed_s, MAX_FRAME_S)
+        lap_s = FAST_LAP_S if self.is_fast else LAP_S
+        self.token_laps += elapsed_s / lap_s
+        self._due_ns += round(elapsed_s * self.speed * SECOND)
+        self._unchanged_s += elapsed_s
+        while self._due_ns >= TICK_NS:
+            self._due_ns -= TICK_NS
+            has_changed = self.tick()
+            if has_changed:
+                self._due_ns = 0
+        if self._unchanged_s > IDLE_PAUSE_S:
+            self.set_paused(True)
+
+    def _record_frame(self, elapsed_s: float) -> None:
+        """Note whether a frame came too late, and forget the late frames that are no longer recent."""
         self._real_time_s += elapsed_s
         memory_s = _LAG_MEMORY_S + elapsed_s
         self._late_frames_s = [at_s for at_s in self._late_frames_s if self._real_time_s - at_s < memory_s]
         if elapsed_s > MAX_FRAME_S:
             self._late_frames_s.append(self._real_time_s)
-            elapsed_s = MAX_FRAME_S
-        speed = self.speed
-        lap_s = FAST_LAP_S if speed == FAST_SPEED else LAP_S
-        self.token_laps += elapsed_s / lap_s
-        self._due_ns += round(elapsed_s * speed * SECOND)
-        self._unchanged_s += elapsed_s
-        while self._due_ns >= TICK_NS:
-            self._due_ns -= TICK_NS
-            if self.tick():
-                self._due_ns = 0
-        if self._unchanged_s > IDLE_PAUSE_S:
-            self.set_paused(True)
 
     def skip_job(self) -> Job[None]:
-        """Return a job that runs to the next change, or for one second if all clusters are healthy.
-
-        Each chunk of the job advances the clusters.
-        """
+        """Return a job that runs to the next change, or for one second if all clusters are healthy."""
         start_ns = self.now_ns
         limit_ns = SECOND if self.is_healthy else LONGEST_STALL_NS
         self._unchanged_s = 0.0
-        while not self.is_stopped and self.now_ns - start_ns < limit_ns and not self.tick():
+        while not self.is_stopped and self.now_ns - start_ns < limit_ns:
+            has_changed = self.tick()
+            if has_changed:
+                return
             yield (self.now_ns - start_ns) / limit_ns
 
     def tick(self) -> bool:

@@ -1,4 +1,8 @@
-"""The words of the stall screen. Each sentence about a cluster depends only on that cluster's own state and spans."""
+"""The text of the stall screen, on which the user stalls the disk of node C and watches the effects in real time.
+
+The screen can compare two clusters with different host models. One behaves as popular articles claim, and the other as
+real nodes do. Each sentence about a cluster depends only on that cluster's own state and history.
+"""
 
 from __future__ import annotations
 
@@ -11,7 +15,7 @@ from totemviz.units import SECOND
 
 TITLES = {HostModel.ARTICLE: "What articles claim", HostModel.MEASURED: "What real nodes do"}
 
-_SENTENCES = {
+_SENTENCE_BY_STAGE = {
     Stage.FENCED: "The watchdog has reset C, so the token is lost.",
     Stage.TIMED_OUT: "The token timed out, so A and B check who is online.",
     Stage.FORMING: "The nodes are agreeing on a new membership.",
@@ -29,7 +33,7 @@ _INTRODUCTIONS = {
     HostModel.MEASURED: "This cluster behaves as real nodes did in our tests.",
 }
 
-_PARTS_NOTE = (
+_COMPONENTS_NOTE = (
     "Corosync passes a token between the nodes, and only the token holder can send. "
     "pmxcfs stores the cluster's configuration on each node's disk."
 )
@@ -48,40 +52,43 @@ _NO_HA_VERDICT = (
 )
 _RESCUE_VERDICT = "You released the disk in time for a real node, but too late for the node in the articles."
 _RESET_VERDICT = "The articles are right that a stalled disk can take the node down."
-_PATH_VERDICT = f"{_RESET_VERDICT} However, the cause is usually the watchdog, not the token."
+_WATCHDOG_VERDICT = f"{_RESET_VERDICT} However, the cause is usually the watchdog, not the token."
 
-MAX_NOTE_LENGTH = max(map(len, (_PARTS_NOTE, _HA_NOTE, _NO_HA_VERDICT, _PATH_VERDICT)))
+MAX_NOTE_LENGTH = max(map(len, (_COMPONENTS_NOTE, _HA_NOTE, _NO_HA_VERDICT, _WATCHDOG_VERDICT)))
 
 
 def format_wait(duration_ns: int) -> str:
     """Format a running time with only as many digits as can be read, such as `0.4 s` or `41 s`."""
     if duration_ns < 10 * SECOND:
-        return f"{duration_ns // (SECOND // 10) / 10:.1f} s"
+        tenths = duration_ns * 10 // SECOND
+        return f"{tenths / 10:.1f} s"
     return f"{duration_ns // SECOND} s"
 
 
 def describe_cluster(run: StallRun, cluster: StallCluster) -> str:
     """Return the sentence above a cluster."""
     stage = cluster.chain.stage
-    if run.stalled_ns is None:
+    has_ever_stalled = run.stalled_ns is not None
+    if not has_ever_stalled:
         return _INTRODUCTIONS[cluster.model]
     if stage is Stage.FENCED_AND_REMOVED:
-        return _describe_order(cluster)
+        return _describe_reset_order(cluster)
     if run.has_ended:
         return _describe_survivor(cluster)
     if stage is Stage.STALLED and cluster.model is HostModel.MEASURED:
         return "Nothing is blocked yet, because writes go to RAM."
     if stage is Stage.OVERDUE and not cluster.chain.is_pmxcfs_blocked:
         return "The watchdog counts down until C renews its lock."
-    return _SENTENCES[stage]
+    return _SENTENCE_BY_STAGE[stage]
 
 
 def _has_timed_out_before_reset(cluster: StallCluster) -> bool:
-    order = list(cluster.list_dominoes())
-    return State.TOKEN_TIMEOUT in order[: order.index(State.FENCED)]
+    states_in_order = list(cluster.list_dominoes())
+    states_before_reset = states_in_order[: states_in_order.index(State.FENCED)]
+    return State.TOKEN_TIMEOUT in states_before_reset
 
 
-def _describe_order(cluster: StallCluster) -> str:
+def _describe_reset_order(cluster: StallCluster) -> str:
     if _has_timed_out_before_reset(cluster):
         return "The token timed out first. C was reset later."
     return "C was reset first. Only then did the token time out."
@@ -105,7 +112,7 @@ def choose_note(run: StallRun) -> str:
         return _HA_NOTE
     if not run.has_ha:
         return _NO_HA_NOTE
-    return _PARTS_NOTE
+    return _COMPONENTS_NOTE
 
 
 def _give_verdict(run: StallRun) -> str:
@@ -114,7 +121,7 @@ def _give_verdict(run: StallRun) -> str:
         return _NO_HA_VERDICT
     if not measured.chain.is_fenced:
         return _RESCUE_VERDICT
-    return _RESET_VERDICT if _has_timed_out_before_reset(measured) else _PATH_VERDICT
+    return _RESET_VERDICT if _has_timed_out_before_reset(measured) else _WATCHDOG_VERDICT
 
 
 def describe_run(run: StallRun) -> str:
