@@ -41,7 +41,7 @@ from totemviz.session.stepper import Stepper
 from totemviz.sim import interventions as do
 from totemviz.sim.scenario import HaSpec, Scenario, build_cluster_conf
 from totemviz.sim.world import build_node_infos
-from totemviz.tui.animated_canvas import FRAME_COUNT, AnimatedCanvas
+from totemviz.tui.animated_canvas import TRANSITION_FRAMES, AnimatedCanvas
 from totemviz.tui.files.frame_capture import STEP_DURATION_S
 from totemviz.tui.headless.idle_wait import wait_until_settled
 from totemviz.units import SECOND
@@ -86,12 +86,12 @@ class MotionRecorder(KeyRecorder):
         picture.transition = Transition(self._previous, picture.still)
         self._previous = picture.still
         if picture.transition:
-            for frame in range(FRAME_COUNT):
+            for frame in range(TRANSITION_FRAMES):
                 picture.frame = frame
                 picture.request_redraw()
                 picture.refresh()
-                super().capture(MOTION_S / FRAME_COUNT)
-        picture.frame = FRAME_COUNT
+                super().capture(MOTION_S / TRANSITION_FRAMES)
+        picture.frame = TRANSITION_FRAMES
         picture.refresh()
 
 

@@ -40,7 +40,7 @@ async def test_start(size: tuple[int, int], snapshot: SnapshotAssertion) -> None
 async def test_start_picture_appears_although_the_process_is_held_up(monkeypatch: pytest.MonkeyPatch) -> None:
     lags_s = count(step=0.003)  # Each reading of the clock takes longer than the pause between two slices of work.
     monkeypatch.setattr(timer, "_time", SimpleNamespace(get_time=lambda: monotonic() + min(next(lags_s), 1)))
-    start._get_step_recorder.cache_clear()
+    start._get_shared_runner.cache_clear()
     async with drive(TotemvizApp(start_screen=True), (80, 24)) as user:
         await user.wait_until(lambda: "pve1" in user.text)
         assert "pve1" in user.text

@@ -1,4 +1,8 @@
-"""The base class of the pictures in which the token and the messages slide from one step to the next."""
+"""The base class of the pictures in which the token and the messages slide from one step to the next.
+
+A `Still` is the finished picture of one step. Its sprites are the parts that can move, such as the token. In a time
+lapse, playback is too fast to show each step.
+"""
 
 from __future__ import annotations
 
@@ -13,7 +17,7 @@ from totemviz.views.drawing.canvas import Canvas
 from totemviz.views.drawing.transition import Still, Transition
 
 TRANSITION_S = 0.4
-FRAME_COUNT = 16
+TRANSITION_FRAMES = 16
 """The number of frames between two finished pictures."""
 
 MIN_STEP_INTERVAL_S = 0.15
@@ -29,7 +33,7 @@ class AnimatedCanvas(CanvasWidget):
     Attributes:
         still: The latest finished picture, at which the animation ends.
         transition: The animation that is running, or None.
-        frame: The progress of that animation, which Textual's animator moves from 0 to `FRAME_COUNT`.
+        frame: The progress of that animation, which Textual's animator moves from 0 to `TRANSITION_FRAMES`.
     """
 
     app: BaseApp
@@ -41,7 +45,7 @@ class AnimatedCanvas(CanvasWidget):
         self.still = Still(Canvas(0, 0))
         self.transition: Transition | None = None
         self._is_still_current = False
-        self._stepped_at_s = 0.0
+        self._stepped_at_s = 0.0  # The real time of the user's last step.
 
     def draw_still(self, width: int, height: int) -> Still:
         """Return the finished picture, which must have `width` × `height` cells. Subclasses must implement this."""
@@ -71,7 +75,7 @@ class AnimatedCanvas(CanvasWidget):
             self._stepped_at_s = monotonic()
 
     def watch_frame(self, old: float, new: float) -> None:
-        if new == FRAME_COUNT:
+        if new == TRANSITION_FRAMES:
             self.transition = None
             self._request_frame()
         elif int(new) > int(old) and self.app.throttle.admit_optional_frame():
@@ -87,7 +91,7 @@ class AnimatedCanvas(CanvasWidget):
         if not self.transition:
             return self.still.canvas
         # The fraction is never 0 or 1, because those are the two finished pictures.
-        fraction = (int(self.frame) + 1) / (FRAME_COUNT + 1)
+        fraction = (int(self.frame) + 1) / (TRANSITION_FRAMES + 1)
         return self.transition.draw(self.still.canvas, fraction)
 
     def _update_transition(self, before: Still, after: Still) -> None:
@@ -95,7 +99,8 @@ class AnimatedCanvas(CanvasWidget):
         if not after.follows(before):
             self.transition = None
             return
-        if after.event_id == before.event_id or self.app.animation_level != "full":
+        is_same_step = after.event_id == before.event_id
+        if is_same_step or self.app.animation_level != "full":
             return
         if after.is_time_lapse and self.transition:
             return  # A time lapse changes the picture all the time, so each animation is allowed to finish.
@@ -115,4 +120,4 @@ class AnimatedCanvas(CanvasWidget):
         if transition:  # It is false if no sprite has moved.
             self.frame = 0
             self.app.throttle.measure_round_trip()
-            self.animate("frame", FRAME_COUNT, duration=duration_s, easing="linear")
+            self.animate("frame", TRANSITION_FRAMES, duration=duration_s, easing="linear")

@@ -68,7 +68,7 @@ class BaseApp(App[None]):
         self._sanitizing_filter = SanitizingFilter()
         self._terminal_filters: list[LineFilter] = []
         self.color_depth = ColorDepth.TRUECOLOR
-        self._colors: dict[str, str] = {}
+        self._css_variables: dict[str, str] = {}
         self.set_keymap(settings.keys)
 
     # Appearance
@@ -93,17 +93,17 @@ class BaseApp(App[None]):
         for theme in build_themes(self.color_depth):
             self.register_theme(build_textual_theme(theme))
         self.theme = self.settings.theme
-        self._colors = self.get_css_variables()
-        self.stylesheet.set_variables(self._colors)
+        self._css_variables = self.get_css_variables()
+        self.stylesheet.set_variables(self._css_variables)
 
     def refresh_css(self, animate: bool = True) -> None:
         """Reapply the stylesheet, but only if a theme color has changed.
 
         This overrides Textual's method, and passes `animate` on to it.
         """
-        colors = self.get_css_variables()
-        if colors != self._colors:
-            self._colors = colors
+        variables = self.get_css_variables()
+        if variables != self._css_variables:
+            self._css_variables = variables
             super().refresh_css(animate)
 
     def get_theme_variable_defaults(self) -> dict[str, str]:
@@ -167,7 +167,8 @@ class BaseApp(App[None]):
         if is_exiting and isinstance(event, events.InputEvent | events.Paste):
             return
         if isinstance(event, _ORDERED_EVENTS) and not event.is_forwarded:
-            if not self.input_queue.admit(event) or self._is_paging_an_invisible_list(event):
+            is_admitted = self.input_queue.admit(event)
+            if not is_admitted or self._is_paging_an_invisible_list(event):
                 return
             self.input_signal.publish(event)
             if isinstance(event, events.Paste):
@@ -207,13 +208,13 @@ class BaseApp(App[None]):
         waiting. If no shell with job control is present, the kernel ignores the signal and the app shows a
         notification.
         """
-        resumed: list[int] = []
+        resume_signals: list[int] = []
         if hasattr(signal, "SIGTSTP"):
             with suppress(SuspendNotSupported), self.suspend():
                 old_sigtstp = signal.signal(signal.SIGTSTP, signal.SIG_DFL)
-                old_sigcont = signal.signal(signal.SIGCONT, lambda number, _: resumed.append(number))
-                os.kill(0, signal.SIGTSTP)
+                old_sigcont = signal.signal(signal.SIGCONT, lambda number, _: resume_signals.append(number))
+                os.kill(0, signal.SIGTSTP)  # This returns when the process is continued.
                 signal.signal(signal.SIGTSTP, old_sigtstp)
                 signal.signal(signal.SIGCONT, old_sigcont)
-        if not resumed:
+        if not resume_signals:
             self.notify("totemviz can't be suspended, because there is no shell that could resume it.")

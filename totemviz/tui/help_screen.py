@@ -51,6 +51,8 @@ SYMBOLS = (
 )
 KEY_COLUMN_WIDTH = 36
 MIN_TERM_WIDTH = 6
+MIN_TEXT_WIDTH = 8
+TERM_GAP = 2
 MAX_WIDTH = 84
 CHROME_WIDTH = 7
 """The columns of the dialog that its text can't use."""
@@ -67,10 +69,9 @@ def describe_screen(screen: Screen[Any]) -> HelpSection | None:
     """Return the help of a screen that has its own, with the keys that work on it now. Otherwise, return None."""
     if not screen.HELP:
         return None
-    bindings = (
-        active.binding for active in screen.active_bindings.values() if active.node is screen and active.binding.id
-    )
-    keys = [(format_key(binding.key), binding.description) for binding in bindings if binding.description]
+    own_bindings = [active.binding for active in screen.active_bindings.values() if active.node is screen]
+    command_bindings = [binding for binding in own_bindings if binding.id and binding.description]
+    keys = [(format_key(binding.key), binding.description) for binding in command_bindings]
     return HelpSection("This screen", [("Overview", screen.HELP), *keys])
 
 
@@ -78,7 +79,8 @@ def _list_key_sections(keymap: Keymap) -> list[HelpSection]:
     """Return a section for each group of commands that has keys."""
     sections = []
     for group in CommandGroup:
-        entries = [(each.key_label, each.title) for each in keymap.values() if each.keys and each.group is group]
+        commands = [command for command in keymap.values() if command.keys and command.group is group]
+        entries = [(command.key_label, command.title) for command in commands]
         entries += [(key.lower(), title) for key, title in keymap.list_other_keys(group)]
         if entries:
             sections.append(HelpSection(group.value, entries))
@@ -89,13 +91,14 @@ def _draw_section(section: HelpSection, width: int) -> Iterator[Content]:
     """Yield the lines of a section. The terms form a column, or headings if the screen is narrow."""
     yield Content.styled(section.heading, "bold $accent")
     term_width = max(MIN_TERM_WIDTH, *(cell_len(term) for term, _ in section.entries))
-    indent = min(term_width, width // 4) + 2
+    max_term_width = width // 4
+    indent = min(term_width, max_term_width) + TERM_GAP
     for term, text in section.entries:
         label = Content.styled(term, "bold")
         if cell_len(term) >= indent:
             yield label
             label = Content()
-        for line in Content(text).wrap(max(8, width - indent)):
+        for line in Content(text).wrap(max(MIN_TEXT_WIDTH, width - indent)):
             yield label.pad_right(indent - label.cell_length) + line.rstrip()
             label = Content()
     yield Content()
@@ -108,8 +111,9 @@ def _draw_sections(sections: Sequence[HelpSection], width: int) -> list[Content]
 def _draw_two_columns(key_sections: Sequence[HelpSection]) -> list[Content]:
     """Return the lines of the key sections in two columns, which begin with the first two sections."""
     first, second, *others = key_sections
-    left_lines = _draw_sections([first, *others[:2]], KEY_COLUMN_WIDTH)
-    right_lines = _draw_sections([second, *others[2:]], KEY_COLUMN_WIDTH)
+    more_on_left = 2  # This gives the columns about the same length.
+    left_lines = _draw_sections([first, *others[:more_on_left]], KEY_COLUMN_WIDTH)
+    right_lines = _draw_sections([second, *others[more_on_left:]], KEY_COLUMN_WIDTH)
     pairs = zip_longest(left_lines, right_lines, fillvalue=Content())
     return [left.pad_right(KEY_COLUMN_WIDTH + 1 - left.cell_length) + right for left, right in pairs]
 
@@ -175,10 +179,12 @@ class HelpDialog(Dialog[None]):
                 found.append(HelpSection(heading, sorted(matches, key=self._rank_entry)))
         return found
 
-    def _rank_entry(self, entry: tuple[str, str]) -> tuple[bool, bool]:
+    def _rank_entry(self, entry: tuple[str, str]) -> int:
         """Return a sort key that puts the exact term first, and then the terms that contain the search text."""
         term, _ = entry
-        return term.lower() != self._search, self._search not in term.lower()
+        if term.lower() == self._search:
+            return 0
+        return 1 if self._search in term.lower() else 2
 
     def _draw(self) -> None:
         width = min(MAX_WIDTH, self.size.width) - CHROME_WIDTH

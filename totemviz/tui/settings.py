@@ -10,9 +10,9 @@ reported in `Settings.ignored`.
 from __future__ import annotations
 
 import os
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from pathlib import Path
-from typing import Annotated, Any
+from typing import Annotated, Any, NamedTuple
 
 import msgspec
 
@@ -30,6 +30,14 @@ MAX_WARNINGS = 20
 
 class _SettingsError(UserError):
     """The settings file isn't valid TOML."""
+
+
+class _Assignment(NamedTuple):
+    """An unchecked value of a setting. `source` says where it comes from, for a warning."""
+
+    source: str
+    name: str
+    value: object
 
 
 class Settings(msgspec.Struct, frozen=True):
@@ -72,17 +80,26 @@ def load_settings(path: Path | None = None, environment: Mapping[str, str] = os.
     path = path or get_settings_path()
     ignored: list[str] = []
     file = _read_settings_file(path, ignored)
-    candidates = [(f"{path}: {name}", name, value) for name, value in file.items() if name != "keys"]
-    names = {f"TOTEMVIZ_{name.upper()}": name for name in SETTING_DESCRIPTIONS}
-    candidates += [(source, name, environment[source]) for source, name in names.items() if environment.get(source)]
     values: dict[str, Any] = {}
-    for source, name, value in candidates:
+    for source, name, value in _iter_assignments(file, path, environment):
         try:
             values |= _validate_setting(name, value)
         except ValueError as error:
-            ignored.append(f"{source}: {parse_validation_error(str(error))[0]}")
+            message, _ = parse_validation_error(str(error))
+            ignored.append(f"{source}: {message}")
     keys = _read_custom_keys(file, path, ignored)
     return Settings(**values, keys=keys, ignored=tuple(ignored[:MAX_WARNINGS]))
+
+
+def _iter_assignments(file: dict[str, Any], path: Path, environment: Mapping[str, str]) -> Iterator[_Assignment]:
+    """Yield the settings in the file, and then those in the environment, which therefore override them."""
+    for name, value in file.items():
+        if name != "keys":
+            yield _Assignment(f"{path}: {name}", name, value)
+    for name in SETTING_DESCRIPTIONS:
+        variable = f"TOTEMVIZ_{name.upper()}"
+        if environment.get(variable):
+            yield _Assignment(variable, name, environment[variable])
 
 
 def _read_settings_file(path: Path, ignored: list[str]) -> dict[str, Any]:
@@ -155,14 +172,14 @@ def _check_custom_key(keys: Mapping[str, Any], command_id: str) -> str:
     defaults = {command.id: command.keys for command in COMMANDS}
     if command_id not in defaults:
         return f"There is no command {command_id!r}. Run `totemviz settings` to list the commands."
-    owners = {}
+    command_by_key = {}
     for other_id, default in defaults.items():
         if other_id != command_id:
             for name in str(keys.get(other_id, default)).split(","):
-                owners[name.strip()] = other_id
+                command_by_key[name.strip()] = other_id
     for name in keys[command_id].split(","):
-        if name in owners:
-            return f"{name!r} is already the key of {owners[name]!r}. Change one of the two keys."
+        if name in command_by_key:
+            return f"{name!r} is already the key of {command_by_key[name]!r}. Change one of the two keys."
     return ""
 
 

@@ -54,7 +54,7 @@ class ShutdownGuard:
     def __init__(self, app: App[Any], workspace: Workspace) -> None:
         self._app = app
         self._workspace = workspace
-        self._has_terminal = sys.stdin is not None and sys.stdin.isatty()
+        self._had_terminal = sys.stdin is not None and sys.stdin.isatty()
         self._last_warning_s = 0.0
         self._loop: asyncio.AbstractEventLoop | None = None
         self._previous_handlers: dict[int, Any] = {}
@@ -74,13 +74,15 @@ class ShutdownGuard:
 
         If the terminal was closed without a SIGHUP, the app exits instead.
         """
-        if self._has_terminal and not os.isatty(sys.stdin.fileno()):
+        was_terminal_closed = self._had_terminal and not os.isatty(sys.stdin.fileno())
+        if was_terminal_closed:
             self._handle_signal(getattr(signal, "SIGHUP", signal.SIGTERM))  # Windows has no SIGHUP.
             return
         if (autosaver := self._workspace.autosaver) is None:
             return
         autosaver.save()
-        if autosaver.error and time.monotonic() - self._last_warning_s > WARNING_INTERVAL_S:
+        is_warning_due = time.monotonic() - self._last_warning_s > WARNING_INTERVAL_S
+        if autosaver.error and is_warning_due:
             self._last_warning_s = time.monotonic()
             hint = f"To save it elsewhere, press {self._workspace.keymap.describe('share')}."
             text = f"Your work isn't being saved. {autosaver.error}. {hint}"
@@ -157,7 +159,10 @@ async def run_with_shutdown_guard(app: App[Any], workspace: Workspace) -> ExitRe
         await app.run_async()
     finally:
         guard.stop()
-    code = app.return_code or 0
+    return _describe_exit(app.return_code or 0, workspace)
+
+
+def _describe_exit(code: int, workspace: Workspace) -> ExitResult:
     autosaver = workspace.autosaver
     if autosaver is None or not autosaver.has_unsaved_changes:
         message = f"{workspace.exit_message}\n"
@@ -166,10 +171,10 @@ async def run_with_shutdown_guard(app: App[Any], workspace: Workspace) -> ExitRe
         return ExitResult(code, message, workspace.progress_error)
     from totemviz.session import serialize  # noqa: PLC0415 - the simulator isn't needed for the first frame
 
-    session = serialize.serialize_session(autosaver.session)
+    scenario = serialize.serialize_session(autosaver.session)
     warning = (
         f"Your session couldn't be saved. {autosaver.error}. To restore it from this string, run `totemviz run STRING`."
     )
-    if private := serialize.describe_private_data(session):
+    if private := serialize.describe_private_data(scenario):
         warning += f"\nThe string contains {private}. Share it only with people you trust."
-    return ExitResult(code, serialize.encode_share_string(session), f"{workspace.progress_error}\n{warning}")
+    return ExitResult(code, serialize.encode_share_string(scenario), f"{workspace.progress_error}\n{warning}")

@@ -16,7 +16,7 @@ from textual.reactive import var
 from textual.screen import Screen
 from textual.widgets import OptionList, Static
 
-from totemviz.model.steps.layers import resolve_layers
+from totemviz.model.steps.layers import Layer, resolve_layers
 from totemviz.model.steps.step import Step
 from totemviz.session.jobs import Job
 from totemviz.session.simulation import Simulation
@@ -37,18 +37,20 @@ LOGO = (
     (" █  █ █  █  █▄█ █ █ █ ", "█ █ █  ▄▀"),
     (" █▄ █▄█  █▄ █▄▄ █ █ █ ", "▀▄▀ █ █▄▄"),
 )
+"""The rows of the logo, each split into "totem" and "viz," which have different colors."""
 TAGLINE = "See how Totem and pmxcfs keep a Proxmox VE cluster in sync."
 RETURN_COMMAND = Command("back", "Continue", "", description="Return to where you were")
 MENU_CHROME_WIDTH = 6
 """The columns that the gap before the descriptions, the padding, and the scrollbar need."""
 
 FRAME_INTERVAL_S = 1.5
+# The animation is simulated in slices of this length, with pauses in which the menu handles input.
 BOOT_SLICE_S = 0.03
 BOOT_PAUSE_S = 0.002
-FRAME_COUNT = 12
+ANIMATION_STEPS = 12
 
-LAYERS = resolve_layers(["slots"])
-"""The layers of the animation, which shows only the ring and the messages on each node."""
+LAYERS = resolve_layers([Layer.SLOTS])
+"""The parts of the Cluster view that the animation shows besides the ring: only the messages on each node."""
 
 
 def _draw_logo(rows: Sequence[tuple[str, str]]) -> Content:
@@ -56,7 +58,7 @@ def _draw_logo(rows: Sequence[tuple[str, str]]) -> Content:
 
 
 @cache
-def _get_step_recorder() -> JobRunner:
+def _get_shared_runner() -> JobRunner:
     """Return the runner of `_record_steps`, which is shared so that the animation is simulated only once."""
     return JobRunner(_record_steps())
 
@@ -72,7 +74,7 @@ def _record_steps() -> Job[tuple[Simulation, list[Step]]]:
     for nodeid in sorted(session.world.hosts):
         session.intervene(SendMessage(node=nodeid))
     steps = []
-    for step in islice(Stepper(session, LAYERS).iter_steps(), FRAME_COUNT):
+    for step in islice(Stepper(session, LAYERS).iter_steps(), ANIMATION_STEPS):
         steps.append(step)
         yield 0.0
     return session, steps
@@ -106,7 +108,7 @@ class StartScreen(Screen[None]):
         self._footer.hints = (KeyHint("down"), KeyHint("lesson.next", "open"))
         self._session: Simulation | None = None
         self._frames: list[Step] = []
-        self._frame_count = 0
+        self._frame_index = 0
 
     def compose(self) -> ComposeResult:
         name = _draw_logo([("totem", "viz")])
@@ -124,8 +126,11 @@ class StartScreen(Screen[None]):
         self._fill_menu()
         if self._can_return:
             self.menu.highlighted = self.entries.index(RETURN_COMMAND)
-        # While the app is starting, a screen's own `call_after_refresh` doesn't wait for the first frame.
-        self.app.call_after_refresh(self.call_later, self._prepare_picture, _get_step_recorder())
+        # While the app is starting, only the app's `call_after_refresh` waits for the first frame.
+        self.app.call_after_refresh(self._schedule_picture)
+
+    def _schedule_picture(self) -> None:
+        self.call_later(self._prepare_picture)  # Textual drops this call if the screen has already closed.
 
     def on_resize(self) -> None:
         self._fill_menu()
@@ -148,29 +153,34 @@ class StartScreen(Screen[None]):
         self.menu.set_options(build_menu_options(items, self.size.width))
         self.menu.highlighted = highlighted
 
-    def _prepare_picture(self, runner: JobRunner) -> None:
+    def _prepare_picture(self) -> None:
         """Run the simulation in short slices, so that the menu responds in the meantime."""
-        if runner.result is not None or runner.run_for(BOOT_SLICE_S):
+        runner = _get_shared_runner()
+        is_done = runner.result is not None
+        if not is_done:
+            is_done = runner.run_for(BOOT_SLICE_S)
+        if is_done:
             self._session, self._frames = runner.result
             self._draw_picture()
             self.set_interval(FRAME_INTERVAL_S, self._show_next_frame)
         else:
-            call_after_delay(self, BOOT_PAUSE_S, lambda: self._prepare_picture(runner))
+            call_after_delay(self, BOOT_PAUSE_S, self._prepare_picture)
 
     def _show_next_frame(self) -> None:
         if self.is_active:
-            self._frame_count += 1
+            self._frame_index += 1
             self._draw_picture()
 
     def _draw_picture(self) -> None:
         if (session := self._session) is None:
             return
-        step = self._frames[self._frame_count % len(self._frames)]
+        step = self._frames[self._frame_index % len(self._frames)]
         session.show(step)
         context = RenderContext(session, session.cursor_time_ns, step=step)
         self._picture.revealed = LAYERS
         self._picture.render_context = context
-        self._caption.update(Content(Stepper(session, LAYERS).headline[0]), layout=False)
+        first_sentence, *_ = Stepper(session, LAYERS).headline
+        self._caption.update(Content(first_sentence), layout=False)
 
     @on(OptionList.OptionSelected)
     def run_entry(self, event: OptionList.OptionSelected) -> None:

@@ -1,4 +1,7 @@
-"""Conversions between the colors of the drawings and Textual's themes."""
+"""Conversions between the colors of the drawings and Textual's themes.
+
+The drawings name their colors by purpose, with a `Tone`. A `Palette` maps each tone to a color.
+"""
 
 from __future__ import annotations
 
@@ -52,15 +55,19 @@ def read_palette(theme: TextualTheme, *, flat: bool = False, monochrome: bool = 
 
     def read_color(name: str) -> Color:
         # A generated color can have an opacity ("#d5dae1 80%"), which plain text doesn't need.
-        return Color.parse(getattr(theme, name) or theme.to_color_system().generate()[name].split(maxsplit=1)[0])
+        if own_color := getattr(theme, name):
+            return Color.parse(own_color)
+        generated_color, *_ = theme.to_color_system().generate()[name].split()
+        return Color.parse(generated_color)
 
     page = read_color("background")
     text = read_color("foreground")
 
-    def read_gray(name: str, share: float) -> Color:
+    def read_gray(name: str, text_share: float) -> Color:
+        """Return the theme's own gray, or else a mix of the background with this fraction of the text color."""
         if name in theme.variables:
             return Color.parse(theme.variables[name])
-        return text if theme.ansi else page.blend(text, share)
+        return text if theme.ansi else page.blend(text, text_share)
 
     colors = {
         Tone.PAGE: page,
@@ -78,11 +85,12 @@ def read_palette(theme: TextualTheme, *, flat: bool = False, monochrome: bool = 
         Tone.SUCCESS: read_color("success"),
         Tone.MEMBERSHIP: Color.parse(theme.variables.get("membership", _choose_violet(theme))),
     }
-    for tone in SENDER_TONES[1:]:
+    for tone in SENDER_TONES[1:]:  # Each node's messages have a color. The first node's is `Tone.DATA`.
         colors[tone] = Color.parse(theme.variables[tone]) if tone in theme.variables else colors[Tone.DATA]
     if monochrome:  # Converted to gray, red would be darker than ordinary text.
         colors |= dict.fromkeys((*HUES, *SENDER_TONES), colors[Tone.HEAD])
     rich_colors = {tone: color.rich_color for tone, color in colors.items()}
+    # A theme can define two shaded backgrounds for each hue.
     tints = {
         hue: (RichColor.parse(theme.variables[f"{hue}-tint"]), RichColor.parse(theme.variables[f"{hue}-bar"]))
         for hue in HUES

@@ -100,8 +100,8 @@ def _is_visible(screen: Screen[Any], app: TotemvizApp) -> bool:
 
 def _render_dial_or_stall(host: LessonHostScreen[Any]) -> dict[str, Any]:
     state: dict[str, Any] = {"lessonInfo": {}, "lesson": ""}
-    if host.lesson is not None and host.lesson_text is not None:
-        state["lessonInfo"] = {"name": host.lesson.lesson.name, "summary": host.lesson.lesson.summary}
+    if host.lesson_run is not None and host.lesson_text is not None:
+        state["lessonInfo"] = {"name": host.lesson_run.lesson.name, "summary": host.lesson_run.lesson.summary}
         state["lesson"] = _render_lesson_text(host.lesson_text, host.keymap, _render_footer(host.footer, host.keymap))
     if isinstance(host, StallScreen):
         return state | {

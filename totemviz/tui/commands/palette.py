@@ -12,16 +12,16 @@ from textual.command import CommandPalette, DiscoveryHit, Hit, Hits, Provider
 from textual.content import Content
 
 
-class Match(IntEnum):
+class MatchQuality(IntEnum):
     """Where an entry contains the terms of a search, from the worst match to the best.
 
     Whole words outrank parts of words, so that "HA" doesn't find "Change" and "Share" first.
     """
 
-    OTHER_PARTS = auto()
+    PARTS_ANYWHERE = auto()
     PARTS_OF_TITLE = auto()
     START_OF_TITLE = auto()
-    OTHER_WORDS = auto()
+    WORDS_ANYWHERE = auto()
     WORDS_OF_TITLE = auto()
     WHOLE_TITLE = auto()
 
@@ -48,7 +48,7 @@ class PaletteEntry(NamedTuple):
     key: str = ""
     keywords: str = ""
 
-    def rank(self, query: str) -> Match | None:
+    def rank(self, query: str) -> MatchQuality | None:
         """Return how well the entry matches what the user has typed, or None if one of the words doesn't occur."""
         terms = query.lower().split()
         title = self.title.lower()
@@ -56,14 +56,16 @@ class PaletteEntry(NamedTuple):
         if not all(term in text for term in terms):
             return None
         if title.split() == terms:
-            return Match.WHOLE_TITLE
+            return MatchQuality.WHOLE_TITLE
         if _has_words(title, terms):
-            return Match.WORDS_OF_TITLE
+            return MatchQuality.WORDS_OF_TITLE
         if _has_words(text, terms):
-            return Match.OTHER_WORDS
+            return MatchQuality.WORDS_ANYWHERE
         if title.startswith(" ".join(terms)):
-            return Match.START_OF_TITLE
-        return Match.PARTS_OF_TITLE if all(term in title for term in terms) else Match.OTHER_PARTS
+            return MatchQuality.START_OF_TITLE
+        if all(term in title for term in terms):
+            return MatchQuality.PARTS_OF_TITLE
+        return MatchQuality.PARTS_ANYWHERE
 
     def draw(self, title: Content) -> Content:
         """Return the styled row, which consists of `title` (this entry's title as content), key, and description."""
@@ -85,8 +87,9 @@ class PaletteEntryProvider(Provider):
     async def search(self, query: str) -> Hits:
         """Yield the entries that contain every word of the query. Equally good matches keep their order."""
         for index, entry in enumerate(self.entries):
-            if match := entry.rank(query):
-                score = (match - index / len(self.entries)) / max(Match)  # Textual expects a score from 0 to 1.
+            if quality := entry.rank(query):
+                order_penalty = index / len(self.entries)  # This is less than 1, so it only breaks ties.
+                score = (quality - order_penalty) / max(MatchQuality)  # Textual expects a score from 0 to 1.
                 yield Hit(score, entry.draw(Content(entry.title)), entry.run, entry.title)
 
 

@@ -1,4 +1,8 @@
-"""The controller that opens dials, and switches between a dial and one of its runs in the simulator."""
+"""The controller that opens dials, and switches between a dial and one of its runs in the simulator.
+
+A dial is an experiment that simulates one fault with several values of a setting. A `Chain` holds the runs for one of
+those values.
+"""
 
 from __future__ import annotations
 
@@ -43,12 +47,16 @@ class DialController:
         except (UserError, OSError) as error:
             self._workspace.show_dialog(TextDialog("The dial can't be opened", [str(error)]))
             return
-        if name not in self._experiments or self._experiments[name].dial != dial:
+        has_current_results = name in self._experiments and self._experiments[name].dial == dial
+        if not has_current_results:
             self._experiments[name] = DialExperiment(dial, cache=RunCache())
         self.show(self._experiments[name], on_back)
 
     def show(self, experiment: DialExperiment, on_back: Callable[[], None] | None = None) -> None:
-        """Show a dial. A dial that compares disks begins with their race. Escape calls `on_back`, if it is given."""
+        """Show a dial. Escape calls `on_back`, if it is given.
+
+        A dial that compares disks begins with a race, which animates the same backup on all of them.
+        """
         if experiment.dial.file.disk_verdicts:
             experiment.race_ns = 0
         self._push(experiment, on_back)
@@ -70,5 +78,5 @@ class DialController:
             workspace.conclusion = describe_result(chain)
         elif on_back is not None:
             on_back()
-        elif workspace.return_to_origin is not None or not workspace.has_session:
+        elif not workspace.has_own_session:
             self._show_start_screen()

@@ -1,4 +1,8 @@
-"""The screen for the "Write your own Totem" exercises, which watches the learner's file and shows the test results."""
+"""The screen for the "Write your own Totem" exercises, which watches the learner's file and shows the test results.
+
+The results are a series of slides. Each slide has a code listing, and can add a picture of the ring, a second listing
+to compare with, or the rack, which draws the parts of each node as boxes.
+"""
 
 from __future__ import annotations
 
@@ -43,6 +47,7 @@ SLIDE_S = 1.2
 """How long playback shows each slide."""
 
 MIN_WIDTH_FOR_TWO_LISTINGS = 156
+SCROLL_ROWS = 2
 
 _OWN_COMMANDS = (Command("build.edit", "Edit", "", "e"), Command("build.lesson", "Lesson", "", "l"))
 
@@ -132,8 +137,8 @@ class BuildScreen(Screen[str]):
             "start": lambda: course.go_to(0),
             "end": lambda: course.go_to(len(course.slides)),
             "play": self._toggle_playback,
-            "up": lambda: self._scroll_code(-2),
-            "down": lambda: self._scroll_code(2),
+            "up": lambda: self._scroll_code(-SCROLL_ROWS),
+            "down": lambda: self._scroll_code(SCROLL_ROWS),
             "lesson.next": course.proceed,
             "lesson.hint": course.show_more_help,
             "back": lambda: self.dismiss(""),
@@ -150,7 +155,7 @@ class BuildScreen(Screen[str]):
 
     def on_mount(self) -> None:
         self._rack.revealed = FINALE_LAYERS
-        self._playback = self.set_interval(SLIDE_S, self._play_next_slide)
+        self._slide_timer = self.set_interval(SLIDE_S, self._play_next_slide)
         self.set_interval(POLL_INTERVAL_S, self._poll_file)
         self._poll_file()
         self._redraw()
@@ -172,7 +177,7 @@ class BuildScreen(Screen[str]):
             reading = _FileReading(source=read_source(self.course.path))
         except UserError as error:
             reading = _FileReading(problem=str(error))
-        is_stable = self._last_reading in (None, reading)
+        is_stable = self._last_reading is None or reading == self._last_reading
         self._last_reading = reading
         if not is_stable or reading == self._handled_reading:
             return
@@ -194,13 +199,14 @@ class BuildScreen(Screen[str]):
         course = self.course
         async with aclosing(check_in_child(request)) as updates:
             async for update in updates:
-                if isinstance(update, Report) and not course.is_stale:
+                has_reported_before = not course.is_stale
+                if isinstance(update, Report) and has_reported_before:
                     self.notify(f"A longer search has found a failure in exercise {update.passed + 1}.", timeout=15)
                 old_slides = course.slides
                 course.apply(update)
                 if course.slides is not old_slides:
                     self._is_playing = course.phase is Phase.PASSED and self.app.animation_level != "none"
-                    self._playback.reset()
+                    self._slide_timer.reset()
                 if isinstance(update, Progress):
                     self._redraw_status()
                 else:
@@ -218,11 +224,12 @@ class BuildScreen(Screen[str]):
         self._ring.shown = slide.ring
         self._code.listing = slide.code
         self._other_code.listing = slide.other_code
-        self._rack.render_context = None if slide.rack is None else _seek(slide.rack)
+        self._rack.render_context = None if slide.rack is None else _seek_and_create_context(slide.rack)
         self.set_class(slide.ring is not None, "-ring")
         self.set_class(slide.rack is not None, "-rack")
-        self.set_class(slide.other_code is not None, "-comparing")
-        self.set_class(slide.other_code is not None and self.size.width < MIN_WIDTH_FOR_TWO_LISTINGS, "-stacked")
+        is_comparing = slide.other_code is not None
+        self.set_class(is_comparing, "-comparing")
+        self.set_class(is_comparing and self.size.width < MIN_WIDTH_FOR_TWO_LISTINGS, "-stacked")
 
     def _redraw_status(self) -> None:
         self._progress.update(draw_progress(self.course, self.size.width), layout=False)
@@ -257,14 +264,15 @@ class BuildScreen(Screen[str]):
 
     def _toggle_playback(self) -> None:
         self._is_playing = not self._is_playing
-        self._playback.reset()
+        self._slide_timer.reset()
         if self._is_playing:
             self.course.go_to(0 if self.course.is_at_end else self.course.index + 1)
 
     def _play_next_slide(self) -> None:
         if self._is_playing and self.is_active:
             self.course.go_to(self.course.index + 1)
-            self._is_playing = not (self.course.is_at_end or self.course.slide.other_code)
+            if self.course.is_at_end or self.course.slide.other_code:  # A comparison takes time to read.
+                self._is_playing = False
             self._redraw()
 
     def _scroll_code(self, rows: int) -> None:
@@ -299,7 +307,7 @@ def _run_editor(command: list[str]) -> str:
     return ""
 
 
-def _seek(position: RackPosition) -> RenderContext:
+def _seek_and_create_context(position: RackPosition) -> RenderContext:
     """Move a session's cursor to the event that a slide shows, and return the context for drawing the rack."""
     session, event_id = position
     session.seek(event_id, session.timeline[event_id].time_ns)

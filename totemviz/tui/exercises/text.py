@@ -1,4 +1,7 @@
-"""The text on the build screen: the progress line, the headline, the task, and the key hints."""
+"""The text of the "Write your own Totem" screen: the progress line, the headline, the task, and the key hints.
+
+The learner passes numbered exercises, whose tests are shown as slides. The finale then runs the same code under pmxcfs.
+"""
 
 from __future__ import annotations
 
@@ -67,36 +70,38 @@ def draw_task(course: Course, keymap: Keymap) -> Content:
 
 
 def _iter_paragraphs(course: Course, keymap: Keymap) -> Iterator[Content]:
-    edit = f"Press `{keymap.describe('build.edit')}` to edit"
+    edit_prompt = f"Press `{keymap.describe('build.edit')}` to edit"
     match course.phase:
         case Phase.ERROR:
-            yield render_inline_markup(f"{edit} your file. It is checked again when you save it.")
+            yield render_inline_markup(f"{edit_prompt} your file. It is checked again when you save it.")
         case Phase.FINALE:
             yield from map(render_inline_markup, course.slide.text.splitlines())
         case Phase.PASSED if not course.is_stale:
             passed = f"Exercise {course.exercise} passed {course.progress.test_count:,} tests"
             yield Content.styled(f"{passed}{'' if course.progress.is_done else ' so far'}.", "bold $success")
             test = "the test that failed before" if course.has_failed_before else "one of them"
-            following = "the finale" if course.exercise == DISCARD else "the next exercise"
+            is_last_exercise = course.exercise == DISCARD
+            following = "the finale" if is_last_exercise else "the next exercise"
             yield render_inline_markup(f"This is {test}. Press `{keymap.describe('lesson.next')}` for {following}.")
         case Phase.FAILED if course.exercise == FINALE:
-            yield render_inline_markup(f"Your code passed the exercises, but failed under pmxcfs. {edit} it.")
+            yield render_inline_markup(f"Your code passed the exercises, but failed under pmxcfs. {edit_prompt} it.")
         case Phase.TASK | Phase.FAILED:
             yield render_inline_markup(EXERCISES[course.exercise].task)
-            yield _draw_advice(course, keymap, edit)
+            yield _draw_advice(course, keymap, edit_prompt)
 
 
-def _draw_advice(course: Course, keymap: Keymap, edit: str) -> Content:
-    if 0 < course.help_level <= HINT_COUNT:
+def _draw_advice(course: Course, keymap: Keymap, edit_prompt: str) -> Content:
+    shows_hint = 0 < course.help_level <= HINT_COUNT  # The level after the last hint shows the solution.
+    if shows_hint:
         hint = EXERCISES[course.exercise].hints[course.help_level - 1]
         return Content.styled("Hint: ", "bold $accent") + render_inline_markup(hint)
     step = f"`{keymap.describe('step.next')}`"
     if course.phase is Phase.TASK:
-        advice = f"{edit} your file, or {step} to watch what it should do."
+        advice = f"{edit_prompt} your file, or {step} to watch what it should do."
     elif course.report and (note := course.report.describe_unused_code()):
         advice = note
     else:
-        advice = f"{edit} your file, or {step} to step through the failed test."
+        advice = f"{edit_prompt} your file, or {step} to step through the failed test."
     return render_inline_markup(advice).stylize_before(_DIM)
 
 

@@ -1,6 +1,7 @@
 """The entries of the fault menus, and the parsing of what the user types into their prompts.
 
-`catalog.toml` lists the entries. This module assigns the typed values to fields, and `sim.fault_syntax` checks them.
+Each entry builds an intervention, which is an action on the simulation, such as a fault or a repair. `catalog.toml`
+lists the entries. This module assigns the typed values to fields, and `sim.fault_syntax` checks them.
 """
 
 from __future__ import annotations
@@ -113,6 +114,16 @@ class FaultMenuEntry(NamedTuple):
         """Whether the user has to choose a node for this fault."""
         return "{node}" in self.label
 
+    @property
+    def search_text(self) -> str:
+        """The words that find this entry in the menu. The article "a" is left out, because it would name node A."""
+        return " ".join(word for word in self.label.split() if "{node}" not in word and word != "a")
+
+    @property
+    def is_repair(self) -> bool:
+        """Whether the entry undoes a fault."""
+        return self.kind in (do.StartNode, do.RestoreLinks, do.RepairDisk)
+
     def contains(self, terms: Iterable[str], group: str) -> bool:
         """Return whether each search term starts a word in the label, the keywords, or the group name `group`."""
         return contains_search_terms(f"{self.label} {self.keywords} {group}", terms)
@@ -155,7 +166,8 @@ class FaultMenuEntry(NamedTuple):
         try:
             return build_intervention(kind, fields | typed, infos)
         except UserError as error:
-            problem = str(error) if typed or self.kind is None else "Enter a value."
+            is_answer_missing = self.kind is not None and not typed
+            problem = "Enter a value." if is_answer_missing else str(error)
             raise UserError(f"{problem} Example: {self.default}") from None
 
     def _read_answer(self, kind: type[Intervention], text: str, nodes: list[NodeInfo]) -> dict[str, object]:
@@ -177,7 +189,9 @@ class FaultMenuEntry(NamedTuple):
         for word in words:
             name, equals, value = word.partition("=")
             unanswered = next((field for field in self.asks if field not in fields), None)
-            if unanswered == "key" and name not in list_field_names(kind):
+            # A prompt for a setting takes a word such as token=5000, which fills the fields `key` and `value`.
+            is_setting = unanswered == "key" and name not in list_field_names(kind)
+            if is_setting:
                 if not equals:
                     raise UserError(f"“{word}” doesn't have the form key=value. Example: {self.default}")
                 fields["key"] = name
@@ -207,22 +221,23 @@ def list_node_faults(state: ClusterState, nodeid: int) -> list[FaultMenuEntry]:
     node = state.nodes[nodeid]
     links = [state.links.get((nodeid, peer)) for peer in state.nodes if peer != nodeid]
     is_isolated = bool(links) and all(link is not None and link.cut for link in links)
-    network = _RECONNECT if is_isolated else _find_fault(do.CutLinks)
+    network = _RECONNECT if is_isolated else _find_entry(do.CutLinks)
     if node.is_powered_off:
-        return [_find_fault(do.StartNode), network]
+        return [_find_entry(do.StartNode), network]
     actions = [
-        _find_fault(do.CutPower),
+        _find_entry(do.CutPower),
         network,
-        _find_fault(do.RepairDisk if has_disk_fault(state, nodeid) else do.StallDisk),
-        _SEND if node.corosync_alive else _find_fault(do.StartNode),
+        _find_entry(do.RepairDisk if has_disk_fault(state, nodeid) else do.StallDisk),
+        _SEND if node.corosync_alive else _find_entry(do.StartNode),
     ]
-    return sorted(actions, key=lambda action: action.kind not in _REPAIRS)
+    repairs = [action for action in actions if action.is_repair]
+    return repairs + [action for action in actions if not action.is_repair]
 
 
 def choose_default_node(state: ClusterState) -> int:
     """Return the ID of the first node that needs a repair, or else of the last node. There must be a node."""
     for nodeid in sorted(state.nodes):
-        if any(action.kind in _REPAIRS for action in list_node_faults(state, nodeid)):
+        if any(action.is_repair for action in list_node_faults(state, nodeid)):
             return nodeid
     return max(state.nodes)
 
@@ -233,7 +248,7 @@ def has_disk_fault(state: ClusterState, nodeid: int) -> bool:
     return disk is not None and not disk.is_neutral
 
 
-def _find_fault(kind: type[Intervention]) -> FaultMenuEntry:
+def _find_entry(kind: type[Intervention]) -> FaultMenuEntry:
     return next(fault for fault in ALL_FAULTS if fault.kind is kind)
 
 
@@ -270,7 +285,6 @@ def list_link_faults(source: int, target: int, link_name: str) -> tuple[FaultMen
     return repair, loss, delay
 
 
-_REPAIRS = (do.StartNode, do.RestoreLinks, do.RepairDisk)
 _SEND = FaultMenuEntry("Send a message from {node}", do.SendMessage)
 _RECONNECT = FaultMenuEntry("Reconnect {node}", do.RestoreLinks, node_field="nodes")
 

@@ -83,10 +83,11 @@ class FaultMenu(Dialog[tuple[Intervention, ...] | None]):
         super().__init__(heading, keys)
         self._groups = groups
         self._cluster_nodes = nodes
-        self._check = check
+        self._find_objection = check
         self._labels = {node.info.nodeid: node.info.label for node in nodes}
+        # The node that was chosen with the buttons or the arrow keys.
         self._chosen_nodeid = nodeid if nodeid in self._labels else nodes[0].info.nodeid
-        self._named_nodeid: int | None = None  # A node in the search text overrides the one chosen with the buttons.
+        self._named_nodeid: int | None = None  # The node that the search text names, which overrides that choice.
         self._search = search
         self._items: list[MenuItem[FaultMenuEntry]] = []
         self._list = OptionList(compact=True)
@@ -127,10 +128,11 @@ class FaultMenu(Dialog[tuple[Intervention, ...] | None]):
         words = self._search.lower().strip().replace(" a ", " ").split()  # In "run a backup," the article isn't node A.
         terms = [word for word in words if word not in names]
         self._filter_items(terms)
-        named = next((names[word] for word in reversed(words) if word in names), None)
-        if named is None or named != self._named_nodeid:  # Otherwise, typing would undo a later choice.
-            self.nodeid = named or self._chosen_nodeid
-            self._named_nodeid = named
+        named_nodeid = next((names[word] for word in reversed(words) if word in names), None)
+        # If the text still names the same node, the user might have chosen another one with the buttons since.
+        if named_nodeid is None or named_nodeid != self._named_nodeid:
+            self.nodeid = named_nodeid or self._chosen_nodeid
+            self._named_nodeid = named_nodeid
         self._fill_list(self._find_matching_label(terms))
 
     def _filter_items(self, terms: list[str]) -> None:
@@ -138,10 +140,11 @@ class FaultMenu(Dialog[tuple[Intervention, ...] | None]):
         self._items = []
         for name, group in self._groups.items():
             matches = [fault for fault in group if fault.contains(terms, name)]
-            matches.sort(key=lambda fault: not contains_search_terms(fault.label, terms))
+            by_label = [fault for fault in matches if contains_search_terms(fault.label, terms)]
+            by_keyword = [fault for fault in matches if not contains_search_terms(fault.label, terms)]
             if matches and name:
                 self._items.append(MenuItem(None, name))
-            self._items += [MenuItem(fault, fault.label) for fault in matches]
+            self._items += [MenuItem(fault, fault.label) for fault in by_label + by_keyword]
 
     def _find_matching_label(self, terms: list[str]) -> int | None:
         """Return the index of the first fault whose label contains all terms, or None."""
@@ -152,7 +155,7 @@ class FaultMenu(Dialog[tuple[Intervention, ...] | None]):
 
     def _fill_list(self, highlighted: int | None) -> None:
         items = [item._replace(label=self._format_label(item.value)) if item.value else item for item in self._items]
-        self._list.set_options(build_menu_options(items or [MenuItem(None, "No fault matches your search.")], 0))
+        self._list.set_options(build_menu_options(items or [MenuItem(None, "No fault matches your search.")], width=0))
         self._list.highlighted = highlighted
         self.query_one("#error").display = False
         if highlighted is None:
@@ -187,7 +190,8 @@ class FaultMenu(Dialog[tuple[Intervention, ...] | None]):
         if fault is None or not self.is_active:
             return
         is_offline = any(node.is_powered_off for node in self._cluster_nodes if node.info.nodeid == self.nodeid)
-        if is_offline and fault.needs_node and fault.kind is not None and fault.kind.needs_power:
+        needs_running_node = fault.needs_node and fault.kind is not None and fault.kind.needs_power
+        if is_offline and needs_running_node:
             error = self.query_one("#error", Label)
             error.update(Content(f"{self._labels[self.nodeid]} is offline. Start it first, or choose another node."))
             error.display = True
@@ -204,7 +208,7 @@ class FaultMenu(Dialog[tuple[Intervention, ...] | None]):
         self.app.push_screen(prompt, self._finish_prompt)
 
     def _suggest_parameters(self, fault: FaultMenuEntry) -> str:
-        """Return the fault's default parameters for this cluster."""
+        """Return the fault's default parameters, in which `{half}` stands for the first half of the nodes."""
         labels = list(self._labels.values())
         half_count = max(1, len(labels) // 2)
         return fault.default.format(half=" ".join(labels[:half_count]))
@@ -225,9 +229,9 @@ class FaultMenu(Dialog[tuple[Intervention, ...] | None]):
         else:  # The fault ignores its node, so it must be applied only once.
             nodeids = [self._cluster_nodes[0].info.nodeid]
         candidates = [fault.build_intervention(nodeid, text, self._cluster_nodes) for nodeid in nodeids]
-        possible = [intervention for intervention in candidates if not self._check(intervention)]
+        possible = [intervention for intervention in candidates if not self._find_objection(intervention)]
         if fault.prompt and not possible:
-            raise UserError(self._check(candidates[0]))
+            raise UserError(self._find_objection(candidates[0]))
         return tuple(possible or candidates[:1])  # Applying an impossible intervention shows the reason as a notice.
 
     BINDINGS: ClassVar[list[BindingType]] = [

@@ -1,4 +1,7 @@
-"""The menu that switches a rule of the protocols off or on in a simulation."""
+"""The menu that switches a rule of the protocols off or on in a simulation.
+
+A rule is a safety mechanism, such as quorum or recovery. Running without one shows why it is needed.
+"""
 
 from __future__ import annotations
 
@@ -17,7 +20,7 @@ def choose_rule(workspace: Workspace) -> None:
 
     def rerun(choice: MenuChoice[str]) -> None:
         was_off = choice.value in rules.missing
-        new_rules = replace(rules, **{choice.value: was_off})
+        new_rules = replace(rules, **{choice.value: was_off})  # Each rule is a field that is True if the rule is on.
         scenario = replace(session.to_scenario().without_positions(), rules=new_rules)
         conf = replace(session.conf, totem=replace(session.conf.totem, rules=new_rules))
         simulation = Simulation(scenario, conf)

@@ -1,4 +1,7 @@
-"""The default write, which changes one number in a guest's configuration and needs no input from the user."""
+"""The default write, which changes one number in a guest's configuration and needs no input from the user.
+
+The Cluster view follows one line of one file in /etc/pve from node to node. That line holds the watched value.
+"""
 
 from __future__ import annotations
 
@@ -21,7 +24,7 @@ _INCREMENTS = {"cores": 2, "memory": 2048}
 
 
 def suggest_write(state: ClusterState, nodeid: int) -> WriteInPlace | WriteFile:
-    """Return a single-message write that increases the watched value, which is the value shown in the rack.
+    """Return a single-message write that increases the watched value.
 
     If the watched file has no such value, another guest's file is changed. If no guest exists, the write creates one.
     If `nodeid` is 0, the first node on which pmxcfs is running is used.
@@ -67,5 +70,6 @@ def _create_guest(state: ClusterState, nodeid: int, guest_paths: list[str]) -> W
     written_paths = [write.path for write in state.writes.values()]
     used_names = {basename(path) for path in guest_paths + written_paths}
     vmid = next(vmid for vmid in count(FIRST_VMID) if f"{vmid}.conf" not in used_names)
+    # The number grows with each write, so that the user can tell the writes apart.
     cores = _INCREMENTS["cores"] * (len(state.writes) + 1)
     return WriteFile(node=nodeid, path=f"qemu-server/{vmid}.conf", content=f"cores: {cores}\nmemory: 2048\n")

@@ -29,7 +29,7 @@ class ClusterDialog(Dialog[Simulation | None]):
     """A form with the options of a cluster. Its result is a new simulation, or None if the user cancels.
 
     Args:
-        current: The simulation whose options fill the fields, or None for the default cluster.
+        simulation: The simulation whose options fill the fields, or None for the default cluster.
     """
 
     AUTO_FOCUS = "Input"
@@ -40,16 +40,16 @@ class ClusterDialog(Dialog[Simulation | None]):
         Binding("down", "app.focus_next", "Next field", show=False),
     ]
 
-    def __init__(self, current: Simulation | None) -> None:
+    def __init__(self, simulation: Simulation | None) -> None:
         super().__init__("Choose a cluster", {"enter": "start", "down": "next", "escape": "cancel"})
         self._default = build_scenario(ClusterOptions())
-        self._initial = (current.scenario, current.conf) if current else self._default
+        self._initial = (simulation.scenario, simulation.conf) if simulation else self._default
 
     def compose_content(self) -> ComposeResult:
         scenario, conf = self._initial
         _, default_conf = self._default
         disk = scenario.default_disk_profile
-        disks = {each.name: each.title for each in (*DISK_PROFILES.values(), disk)}
+        disks = {profile.name: profile.title for profile in (*DISK_PROFILES.values(), disk)}
         with Grid(classes="form"):
             yield Label("Nodes")
             yield Input(str(len(conf.nodes)), id="node-count", compact=True, max_length=MAX_NUMBER_CHARS)
@@ -83,12 +83,14 @@ class ClusterDialog(Dialog[Simulation | None]):
         """Return the options that differ from the default cluster, as a user would give them to `totemviz run`."""
         options = ClusterOptions(qdevice=self._read_choice("qdevice") == "on")
         if nodes := self._read_text("node-count"):
+            # Text that isn't a number is passed on, so that `build_scenario` reports it.
             options = options._replace(nodes=int(nodes) if nodes.isdecimal() else nodes)
         if self._read_choice("ha") == "off":
             options = options._replace(ha=False)
         if (disk := self._read_choice("disk")) != default.default_disk_profile.name:
             options = options._replace(disk=(disk,))
-        if (token_ms := self._read_text("token")) not in ("", str(default_conf.totem.token_base_ms)):
+        token_ms = self._read_text("token")
+        if token_ms and token_ms != str(default_conf.totem.token_base_ms):
             options = options._replace(totem=(f"token={token_ms}",))
         return options
 

@@ -74,20 +74,28 @@ def choose_keyframes(stepper: Stepper, events: range) -> list[Keyframe]:
     last = Keyframe(Moment(timeline[events[-1]].time_ns, events[-1]), FINAL_DURATION_S)
     if len(events) == 1:
         return [last]
-    room = MAX_FRAMES - 2  # The first and the last frame are always included.
-    steps = list(islice(_iter_steps(stepper, first.moment, last.moment), room + 1))
-    if len(steps) > room:
-        busy_steps = list(_iter_steps(replace(stepper, skips_idle_ring=True), first.moment, last.moment))
-        steps = busy_steps or steps[:room]
-    if len(steps) > room:
-        steps = [steps[index * len(steps) // room] for index in range(room)]
+    max_steps = MAX_FRAMES - 2  # The first and the last frame are always included.
+    steps = _choose_steps(stepper, first.moment, last.moment, max_steps)
     keyframes = [first, *steps, last]
     waits = [frame for pair in pairwise(keyframes) for frame in _list_wait_frames(timeline, *pair)]
-    return sorted(keyframes + waits) if len(steps) + len(waits) <= room else keyframes
+    has_room_for_waits = len(keyframes) + len(waits) <= MAX_FRAMES
+    return sorted(keyframes + waits) if has_room_for_waits else keyframes
+
+
+def _choose_steps(stepper: Stepper, start: Moment, end: Moment, max_steps: int) -> list[Keyframe]:
+    steps = list(islice(_iter_steps(stepper, start, end), max_steps + 1))  # One more reveals that there are too many.
+    if len(steps) <= max_steps:
+        return steps
+    busy_steps = list(_iter_steps(replace(stepper, skips_idle_ring=True), start, end))
+    if not busy_steps:
+        return steps[:max_steps]
+    if len(busy_steps) <= max_steps:
+        return busy_steps
+    return [busy_steps[index * len(busy_steps) // max_steps] for index in range(max_steps)]
 
 
 def _iter_steps(stepper: Stepper, start: Moment, end: Moment) -> Iterator[Keyframe]:
-    viewer = stepper.session.create_viewer()
+    viewer = stepper.session.create_viewer()  # A viewer has its own cursor.
     viewer.seek(start.event_id, start.time_ns)
     for step in replace(stepper, session=viewer).iter_steps(end.time_ns):
         if step.moment < end:
@@ -98,7 +106,8 @@ def _list_wait_frames(timeline: Timeline, before: Keyframe, after: Keyframe) -> 
     wait_ns = after.moment.time_ns - before.moment.time_ns
     if wait_ns <= SECOND:
         return []
-    times_ns = (before.moment.time_ns + wait_ns * (index + 1) // (WAIT_FRAMES + 1) for index in range(WAIT_FRAMES))
+    part_count = WAIT_FRAMES + 1  # The frames divide the wait into equal parts.
+    times_ns = (before.moment.time_ns + wait_ns * part // part_count for part in range(1, part_count))
     moments = (Moment(time_ns, timeline.position_at(time_ns)) for time_ns in times_ns)
     return [Keyframe(moment, TIME_LAPSE_DURATION_S, is_wait=True) for moment in moments]
 

@@ -57,8 +57,8 @@ class SaveAndShareController:
     def _share(self, scenario: Scenario) -> None:
         text = encode_share_string(scenario)
         instructions = "To open this run, use `totemviz run STRING` with this string:"
-        if page := self.workspace.settings.page:
-            text = f"{page}{SHARE_URL_FRAGMENT}{text}"
+        if web_url := self.workspace.settings.page:
+            text = f"{web_url}{SHARE_URL_FRAGMENT}{text}"
             instructions = "This link opens the run as you see it now:"
         self.workspace.screen.app.copy_to_clipboard(text)
         if len(text) <= MAX_SHOWN_CHARS:
@@ -67,7 +67,7 @@ class SaveAndShareController:
                 "It has been copied to the clipboard, if your terminal allows that. To save the run, enter a file name:"
             )
         else:
-            fallback = "share the file" if page else "print the string with `totemviz export FILE --share`"
+            fallback = "share the file" if web_url else "print the string with `totemviz export FILE --share`"
             label = (
                 f"{instructions}\n\n{text[:MAX_PREVIEW_CHARS]}…\n\nIt has {len(text)} characters. "
                 f"All of them have been copied to the clipboard, if your terminal allows that. Otherwise, save the run "
@@ -83,7 +83,8 @@ class SaveAndShareController:
         Raises:
             ValueError: The file exists or can't be written.
         """
-        if not name or name != self._saved_path:
+        is_own_file = bool(name) and name == self._saved_path
+        if not is_own_file:
             validate_new_filename(name)
         try:
             is_private = bool(describe_private_data(scenario))

@@ -19,6 +19,12 @@ if TYPE_CHECKING:
     from totemviz.tui.app import TotemvizApp
 
 
+QUIET_ROUNDS = 2
+"""How many consecutive checks must find nothing pending before the app counts as settled."""
+
+POLL_INTERVAL_S = 0.001
+
+
 def _is_settled(app: TotemvizApp) -> bool:
     """Return whether no input, playback, worker, message, or layout is pending at this moment."""
     screen = app.screen
@@ -35,13 +41,14 @@ def _is_settled(app: TotemvizApp) -> bool:
 
 async def wait_until_settled(app: TotemvizApp) -> None:
     """Wait until all input has taken effect and the layout is final, or until the app has exited."""
-    quiet_rounds = 0  # The number of consecutive checks that found nothing pending.
-    while quiet_rounds < 2 and app.is_running and app.return_code is None:
+    quiet_rounds = 0
+    while quiet_rounds < QUIET_ROUNDS and app.is_running and app.return_code is None:
         screen = app.screen
         await flush_messages(app)
         await flush_messages(screen)
-        if app.screen_stack and screen is app.screen and screen.is_running:
+        is_still_on_top = bool(app.screen_stack) and screen is app.screen
+        if is_still_on_top and screen.is_running:
             with report_incompatible_textual():
                 update_screen_now(screen)
                 quiet_rounds = quiet_rounds + 1 if _is_settled(app) else 0
-        await asyncio.sleep(0 if quiet_rounds else 0.001)
+        await asyncio.sleep(0 if quiet_rounds else POLL_INTERVAL_S)

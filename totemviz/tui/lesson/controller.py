@@ -27,7 +27,7 @@ from totemviz.sim.scenario import build_cluster_conf, make_default_scenario
 from totemviz.tui.lesson.paper_differences import PaperDifferenceController
 from totemviz.tui.lesson.placeholders import find_mentioned_commands, find_mentioned_step_size, validate_ui_references
 from totemviz.tui.lesson.repairs import RepairController
-from totemviz.tui.lesson.text import LessonText, build_lesson_text
+from totemviz.tui.lesson.text import LessonText, TextInputs, build_lesson_text
 from totemviz.tui.widgets.dialogs import ReflowingTextDialog
 from totemviz.tui.workspace.playback import Motion
 from totemviz.tui.workspace.state import Workspace
@@ -44,10 +44,10 @@ class LessonController:
     def __init__(self, workspace: Workspace) -> None:
         self.workspace = workspace
         self.paper_differences = PaperDifferenceController(workspace)
-        self._own_simulation: Simulation | None = None
+        self._own_simulation: Simulation | None = None  # What the user had open before the lessons.
         self._repairs: RepairController | None = None
         self._text: LessonText | None = None
-        self._text_key: object = None
+        self._text_inputs: TextInputs | None = None
 
     @cached_property
     def lessons(self) -> dict[str, Lesson]:
@@ -71,7 +71,8 @@ class LessonController:
         workspace = self.workspace
         validate_ui_references(lesson)
         workspace.save_progress()
-        if workspace.settings.page:  # In a browser, redrawing a progress bar would slow this down to minutes.
+        is_web_version = bool(workspace.settings.page)
+        if is_web_version:  # In a browser, redrawing a progress bar would slow this down to minutes.
             self._open(LessonRun.open(lesson) if is_challenge(lesson) else workspace.progress.resume(lesson))
         elif is_challenge(lesson):
             workspace.run_job(LessonRun.open_job(lesson), self._open, "Simulating the outage")
@@ -92,13 +93,14 @@ class LessonController:
         The search starts at the current lesson, or in the most recent track, and wraps around at the end of the course.
         """
         progress = self.workspace.progress
-        last = next(reversed(progress.records), "")
-        last = MERGED_LESSONS.get(last, last)
         if self.workspace.lesson is not None:
-            last = self.run.lesson.name
-        elif last in progress.finished_names and (track := find_track(last)):
-            last = track.lessons[0]  # A lesson might have moved since it was finished.
-        start = COURSE_ORDER.index(last) if last in COURSE_ORDER else 0
+            start_name = self.run.lesson.name
+        else:
+            latest_name = next(reversed(progress.records), "")
+            start_name = MERGED_LESSONS.get(latest_name, latest_name)  # Old progress can name a former lesson.
+            if start_name in progress.finished_names and (track := find_track(start_name)):
+                start_name = track.lessons[0]  # A lesson might have moved since it was finished.
+        start = COURSE_ORDER.index(start_name) if start_name in COURSE_ORDER else 0
         names = (*COURSE_ORDER[start:], *COURSE_ORDER[:start])
         return next((self.lessons[name] for name in names if name not in progress.finished_names), None)
 
@@ -125,10 +127,12 @@ class LessonController:
         from totemviz.lessons.course_summary import build_course_summary  # noqa: PLC0415
         from totemviz.report.renderers import render_text  # noqa: PLC0415 - needed only after the last lesson
 
-        default = build_cluster_conf(make_default_scenario())
-        own = self.workspace.session if self.workspace.lesson is None else self._own_simulation
-        conf = own.conf if isinstance(own, Simulation) and own.conf.nodes != default.nodes else default
-        summary = build_course_summary(conf, is_own_cluster=conf is not default)
+        default_conf = build_cluster_conf(make_default_scenario())
+        own_session = self.workspace.session if self.workspace.lesson is None else self._own_simulation
+        if isinstance(own_session, Simulation) and own_session.conf.nodes != default_conf.nodes:
+            summary = build_course_summary(own_session.conf, is_own_cluster=True)
+        else:
+            summary = build_course_summary(default_conf, is_own_cluster=False)
         self.workspace.show_dialog(
             ReflowingTextDialog("Course summary", lambda width: render_text(summary, min(MAX_SUMMARY_WIDTH, width)))
         )
@@ -147,13 +151,11 @@ class LessonController:
     def text(self) -> LessonText:
         """The content of the lesson panel."""
         run = self.run
-        guide = run.guide
-        key: tuple[object, ...] = (run, run.progress_key, guide.hints_shown, guide.near_miss_text, run.retry_feedback)
-        key += (guide.checklist, run.partial_order, run.pages.shown)
-        if self._text is None or key != self._text_key:
+        inputs = TextInputs.read(run)
+        if self._text is None or inputs != self._text_inputs:
             next_lesson = self.find_next_lesson() if run.finished else None
             self._text = build_lesson_text(run, self.workspace.keymap, next_lesson)
-            self._text_key = key
+            self._text_inputs = inputs
         return self._text
 
     def _list_instructions(self) -> list[str]:
@@ -199,9 +201,9 @@ class LessonController:
             return [*mentioned, "step.back"]
         solution_ids = filter(None, map(get_command_id, run.step.solution))
         # If the step names a command's key, the command is offered only while a current instruction mentions it.
-        needed = [each for each in solution_ids if each in mentioned or not run.step.names_key(each)]
+        needed = [name for name in solution_ids if name in mentioned or not run.step.names_key(name)]
         useful = dict.fromkeys(("step.next", *needed, "lesson.hint", *mentioned, "play"))
-        return [each for each in useful if not run.guide.is_too_early_for(each)]
+        return [command_id for command_id in useful if not run.guide.is_too_early_for(command_id)]
 
     # What the lesson allows
 
@@ -229,9 +231,11 @@ class LessonController:
         between the start of the run and that point.
         """
         run = self.run
-        if direction == 1 and run.guide.is_awaiting_intervention:
+        is_forward = direction == 1
+        is_backward = direction == -1
+        if is_forward and run.guide.is_awaiting_intervention:
             return "The simulation waits for you. Follow the instruction marked ▸."
-        is_looking_back = direction == -1 or (direction == 1 and not run.is_at_pause_point)
+        is_looking_back = is_backward or (is_forward and not run.is_at_pause_point)
         if not run.is_paused or is_looking_back:
             return ""
         if run.question is None:
@@ -365,7 +369,9 @@ class LessonController:
         run = self.run
         if run.finished or run.is_paused:
             workspace.show_notice(self.get_freeze_reason())
-        elif run.guide.reveal_hint():
+            return
+        had_another_hint = run.guide.reveal_hint()
+        if had_another_hint:
             workspace.refresh()
         else:
             workspace.playback.pause()

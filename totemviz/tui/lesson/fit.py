@@ -1,4 +1,9 @@
-"""Checks that all lesson text fits in the lesson panel of an 80×24 terminal."""
+"""Checks that all lesson text fits in the lesson panel of an 80×24 terminal.
+
+What the panel shows at one time is called a screen here. A step has several: its text with a prediction
+(`step.predict`), with its tasks, with the feedback on a likely mistake (`step.near`), or with a question about what
+happened (`step.saw`), and finally its explanation.
+"""
 
 from __future__ import annotations
 
@@ -25,12 +30,13 @@ from totemviz.units import SECOND
 # The space under the panel's heading, as `app.tcss` defines it.
 TEXT_COLUMNS = 76
 TEXT_ROWS = 7
-LIVE_TEXT_ROWS = 6
+LIVE_TEXT_ROWS = 6  # For a step that shows a dial or a stalling disk instead of the simulator.
 
 _RUN_VALUE = re.compile(rf"\{{({'|'.join(RUN_PLACEHOLDERS)}):[^}}]*\}}")
 _TYPICAL_VALUE = "3125 ms"
 _TYPICAL_DURATION_NS = 10 * SECOND
-_TIME_INPUT = Paragraph("5 s")
+_TIME_INPUT = Paragraph("5 s")  # A stand-in for the row of the input field.
+_QUOTED_WORDS = 6
 
 
 def find_overflows(lesson: Lesson) -> Iterator[str]:
@@ -68,8 +74,8 @@ def _indent(text: str) -> Paragraph:
 def _iter_screens(step: LessonStep) -> Iterator[tuple[str, list[Paragraph]]]:
     """Yield a description and paragraphs for each possible state of the panel during a step."""
     text = Paragraph(step.text)
-    tasks = [_indent(each) for each in step.instructions]
-    verdicts = [""]
+    tasks = [_indent(instruction) for instruction in step.instructions]
+    verdicts = [""]  # The feedback that can precede the explanation. Without a question, there is none.
     if step.predict is not None:
         yield "The text with its prediction", [text, *_list_question(step.predict)]
         tasks.append(TEST_PREDICTION)
@@ -90,7 +96,7 @@ def _iter_screens(step: LessonStep) -> Iterator[tuple[str, list[Paragraph]]]:
 
 
 def _quote_start(text: str) -> str:
-    return f"“{' '.join(text.split()[:6])}…”"
+    return f"“{' '.join(text.split()[:_QUOTED_WORDS])}…”"
 
 
 def _list_question(question: Question) -> list[Paragraph]:
@@ -100,9 +106,13 @@ def _list_question(question: Question) -> list[Paragraph]:
     return paragraphs
 
 
+def _is_multiple_choice(question: Question) -> bool:
+    return not question.check_names
+
+
 def _list_correct_answers(question: Question) -> list[QuizAnswer]:
     """Return each correct choice, or a typical answer if the question asks for a duration or an order."""
-    if question.check_names:
+    if not _is_multiple_choice(question):
         order = tuple(range(len(question.choices)))
         return [order] if question.choices else [_TYPICAL_DURATION_NS]
     return [number for number, choice in enumerate(question.choices) if choice.right]
@@ -111,7 +121,7 @@ def _list_correct_answers(question: Question) -> list[QuizAnswer]:
 def _list_verdicts(question: Question) -> list[str]:
     """Return the feedback on each choice, or on a wrong answer if the question asks for a duration or an order."""
     correct = _list_correct_answers(question)[0]
-    if question.check_names:
+    if not _is_multiple_choice(question):
         return [format_verdict(question, correct, correct, is_right=False)]
     choices = enumerate(question.choices)
     return [format_verdict(question, number, correct, is_right=choice.right) for number, choice in choices]

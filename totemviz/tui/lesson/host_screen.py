@@ -1,4 +1,8 @@
-"""The base class of the stall screen and the dial screen, which can show a lesson's step instead of the simulator."""
+"""The base class of the screens that can show a lesson's step instead of the simulator.
+
+There are two: the stall screen, on which a disk hangs while the clock runs, and the dial screen, which simulates one
+fault with several values of a setting. Both also work outside a lesson.
+"""
 
 from __future__ import annotations
 
@@ -18,14 +22,16 @@ from totemviz.tui.base_app import BaseApp
 from totemviz.tui.commands.table import Keymap
 from totemviz.tui.lesson.controller import LessonController
 from totemviz.tui.lesson.panel import LessonPanel
-from totemviz.tui.lesson.text import LessonText, build_lesson_text
+from totemviz.tui.lesson.text import LessonText, TextInputs, build_lesson_text
 from totemviz.tui.widgets.canvas_widget import CanvasWidget
-from totemviz.tui.widgets.footer import KeyFooter, KeyHint
+from totemviz.tui.widgets.footer import LOW_PRIORITY, TOP_PRIORITY, KeyFooter, KeyHint
 from totemviz.tui.widgets.messages import QuestionAnswered
 from totemviz.views.drawing.palette import Palette, create_palette
 from totemviz.views.drawing.theme import DARK
 
 _Result = TypeVar("_Result")
+
+_CONTINUE_HINT = KeyHint("lesson.next", priority=TOP_PRIORITY)
 
 
 class LessonHostScreen(Screen[_Result]):
@@ -36,7 +42,7 @@ class LessonHostScreen(Screen[_Result]):
     Args:
         view: The picture.
         keymap: The commands and their keys.
-        lessons: The controller of the lesson that the screen belongs to, or None.
+        controller: The controller of the lesson that the screen belongs to, or None.
     """
 
     app: BaseApp
@@ -45,19 +51,19 @@ class LessonHostScreen(Screen[_Result]):
 
     palette: var[Palette] = var(lambda: create_palette(DARK), init=False)
 
-    def __init__(self, view: CanvasWidget, keymap: Keymap, lessons: LessonController | None) -> None:
-        super().__init__(classes="-lesson" if lessons else None)
+    def __init__(self, view: CanvasWidget, keymap: Keymap, controller: LessonController | None) -> None:
+        super().__init__(classes="-lesson" if controller else None)
         self.view = view
         self.keymap = keymap
-        self.lessons = lessons
-        self.lesson = lessons.run if lessons else None
+        self.lesson_controller = controller
+        self.lesson_run = controller.run if controller else None
         self.lesson_panel = LessonPanel()
         self.footer = KeyFooter(keymap)
-        self._shown_text_key: object = None
+        self._text_inputs: TextInputs | None = None
 
     def compose(self) -> ComposeResult:
         yield self.view
-        if self.lesson:
+        if self.lesson_run:
             yield self.lesson_panel
         yield self.footer
 
@@ -76,7 +82,7 @@ class LessonHostScreen(Screen[_Result]):
     @property
     def is_in_control(self) -> bool:
         """Whether the user can change the experiment. A lesson prevents that while it asks or explains something."""
-        return self.lesson is None or not self.lesson.is_paused
+        return self.lesson_run is None or not self.lesson_run.is_paused
 
     def list_own_hints(self) -> list[KeyHint]:
         """Return the keys for the footer while the user is in control."""
@@ -85,66 +91,68 @@ class LessonHostScreen(Screen[_Result]):
     def redraw(self) -> None:
         """Update the picture, the lesson panel, and the footer. In a lesson, first check whether the task is done."""
         hints = []
-        if self.lessons and self.lesson:
-            if self.lesson.update():
-                self.lessons.workspace.show_notice("")
-            self._show_lesson(self.lessons, self.lesson)
-            hints = self._list_lesson_hints(self.lesson)
+        if self.lesson_controller and self.lesson_run:
+            self._update_lesson(self.lesson_controller, self.lesson_run)
+            hints = self._list_lesson_hints(self.lesson_run)
         if self.is_in_control:
             hints += self.list_own_hints()
-        self.footer.hints = (*hints, KeyHint("back", "menu" if self.lesson else "back", priority=-1))
+        back_caption = "menu" if self.lesson_run else "back"
+        self.footer.hints = (*hints, KeyHint("back", back_caption, priority=LOW_PRIORITY))
         self.view.request_redraw()
 
-    def _show_lesson(self, lessons: LessonController, lesson: LessonRun) -> None:
-        guide = lesson.guide
-        key = lesson.progress_key, guide.hints_shown, guide.near_miss_text, lesson.retry_feedback, guide.checklist
-        if key != self._shown_text_key:
-            self._shown_text_key = key
-            next_lesson = lessons.find_next_lesson() if lesson.finished else None
-            self.lesson_panel.text = build_lesson_text(lesson, self.keymap, next_lesson)
+    def _update_lesson(self, controller: LessonController, run: LessonRun) -> None:
+        completed_steps = run.update()
+        if completed_steps:
+            controller.workspace.show_notice("")
+        inputs = TextInputs.read(run)
+        if inputs != self._text_inputs:
+            self._text_inputs = inputs
+            next_lesson = controller.find_next_lesson() if run.finished else None
+            self.lesson_panel.text = build_lesson_text(run, self.keymap, next_lesson)
 
-    def _list_lesson_hints(self, lesson: LessonRun) -> list[KeyHint]:
-        if lesson.finished and lesson.lesson.levels:
-            return [KeyHint("lesson.next", priority=3), KeyHint("lesson.level")]
-        if lesson.finished or lesson.phase is Phase.EXPLAIN or lesson.needs_new_session:
-            return [KeyHint("lesson.next", priority=3)]
-        return [KeyHint("lesson.hint")] if lesson.phase is Phase.TASK else []
+    def _list_lesson_hints(self, run: LessonRun) -> list[KeyHint]:
+        if run.finished and run.lesson.levels:
+            return [_CONTINUE_HINT, KeyHint("lesson.level")]
+        can_continue = run.finished or run.phase is Phase.EXPLAIN or run.needs_new_session
+        if can_continue:
+            return [_CONTINUE_HINT]
+        return [KeyHint("lesson.hint")] if run.phase is Phase.TASK else []
 
     def require_control(self) -> bool:
         """Return `is_in_control`. If it is false, show how to continue the lesson."""
-        if self.lessons and not self.is_in_control:
-            self.lessons.workspace.show_notice(self.lessons.get_freeze_reason())
+        if self.lesson_controller and not self.is_in_control:
+            self.lesson_controller.workspace.show_notice(self.lesson_controller.get_freeze_reason())
         return self.is_in_control
 
     def finish_command(self) -> None:
         """Redraw after a command. A lesson's notice is cleared, because the user has moved on."""
-        if self.lessons:
-            self.lessons.workspace.show_notice("")
+        if self.lesson_controller:
+            self.lesson_controller.workspace.show_notice("")
         self.redraw()
 
     def check_action(self, action: str, parameters: tuple[object, ...]) -> bool | None:
-        """Return whether Textual can run an action. A key has its meaning in a lesson only during a lesson."""
-        return self.lesson is not None or not action.startswith("lesson_")
+        """Return whether Textual can run an action. Outside a lesson, the `lesson_*` actions are disabled."""
+        return self.lesson_run is not None or not action.startswith("lesson_")
 
     def action_lesson_answer(self, number: int) -> None:
-        assert self.lessons is not None
-        self.lessons.answer(number)
+        assert self.lesson_controller is not None
+        self.lesson_controller.answer(number)
 
     @on(QuestionAnswered)
     def answer(self, message: QuestionAnswered) -> None:
         self.action_lesson_answer(message.number)
 
     def action_lesson_continue(self) -> None:
-        assert self.lessons is not None
-        self.lessons.advance()
+        assert self.lesson_controller is not None
+        self.lesson_controller.advance()
 
     def action_lesson_hint(self) -> None:
-        assert self.lessons is not None
-        self.lessons.show_hint()
+        assert self.lesson_controller is not None
+        self.lesson_controller.show_hint()
 
     async def action_lesson_level(self) -> None:
-        assert self.lessons is not None
-        await self.lessons.workspace.screen.run_action("open_level")
+        assert self.lesson_controller is not None
+        await self.lesson_controller.workspace.screen.run_action("open_level")
 
     # A subclass lists these before its own bindings for the same keys.
     LESSON_BINDINGS: ClassVar[list[BindingType]] = [

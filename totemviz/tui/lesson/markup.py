@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from typing import NamedTuple
 
 from textual.content import Content
 from textual.style import Style
@@ -25,6 +26,14 @@ COLORED_TERM = re.compile(r"\[(?P<words>[^\[\]]+)\]\((?P<object>\w+)\)")
 
 _MARKUP = re.compile(rf"\*\*(?P<bold>.+?)\*\*|\*(?P<italic>.+?)\*|`(?P<code>.+?)`|{COLORED_TERM.pattern}")
 _GLOSSARY_TERMS = {term.lower(): term for term in GLOSSARY}
+
+
+class ColoredSpan(NamedTuple):
+    """The character offsets of a colored term, and its `tone`, which is the name of a color in the palette."""
+
+    start: int
+    end: int
+    tone: Tone
 
 
 def render_inline_markup(text: str) -> Content:
@@ -55,10 +64,10 @@ def _render_span(match: re.Match[str]) -> Content:
     return span
 
 
-def list_colored_spans(content: Content) -> list[tuple[int, int, Tone]]:
-    """Return (start, end, tone) for each colored term in a result of `render_inline_markup`."""
+def list_colored_spans(content: Content) -> list[ColoredSpan]:
+    """Return the colored terms in a result of `render_inline_markup`."""
     return [
-        (start, end, Tone(style.meta["tone"]))
+        ColoredSpan(start, end, Tone(style.meta["tone"]))
         for start, end, style in content.spans
         if isinstance(style, Style) and "tone" in style.meta
     ]

@@ -1,4 +1,4 @@
-"""The menus of lessons, levels, and challenges."""
+"""The menus of lessons, puzzle levels, and challenges, which are exercises in diagnosing an outage."""
 
 from __future__ import annotations
 
@@ -15,6 +15,8 @@ from totemviz.tui.commands.table import Command
 from totemviz.tui.lesson.controller import LessonController
 from totemviz.tui.widgets.dialogs import MenuChoice, MenuDialog, MenuItem
 from totemviz.tui.workspace.state import Workspace
+
+RESTART_KEY = "r"
 
 
 def add_progress_to_title(entry: Command, finished: Collection[str]) -> Command:
@@ -48,7 +50,9 @@ def choose_lesson(controller: LessonController, tracks: Sequence[Track]) -> None
         if len(tracks) > 1:
             items.append(MenuItem(None, heading))
         lessons = [controller.lessons[name] for name in track.lessons]
-        items += [MenuItem(each, f"{progress.get_glyph(each)} {each.title}", each.summary) for each in lessons]
+        items += [
+            MenuItem(lesson, f"{progress.get_glyph(lesson)} {lesson.title}", lesson.summary) for lesson in lessons
+        ]
     if len(tracks) > 1:
         title = "Lessons"
         selected = controller.find_next_lesson()
@@ -58,12 +62,12 @@ def choose_lesson(controller: LessonController, tracks: Sequence[Track]) -> None
         selected = next(unfinished, None)
 
     def start(choice: MenuChoice[Lesson]) -> None:
-        if choice.key == "r":
+        if choice.key == RESTART_KEY:
             workspace.lesson = None  # Otherwise, its progress would be saved again.
             workspace.progress.restart(choice.value)
         controller.start(choice.value)
 
-    keys = {"enter": "open", "r": "restart"}
+    keys = {"enter": "open", RESTART_KEY: "restart"}
     workspace.show_dialog(MenuDialog(title, items, keys, selected), start)
 
 
@@ -77,9 +81,9 @@ def choose_level(workspace: Workspace, start: Callable[[Level], None]) -> None:
     items = []
     progress.reload()
     for level in levels:
-        count = progress.get_fewest_moves(level.name)
-        detail = f"Solved in {format_count(count, 'move')}" if count else level.task
-        if count > level.fewest_moves:
+        best_moves = progress.get_fewest_moves(level.name)  # This is 0 for an unsolved level.
+        detail = f"Solved in {format_count(best_moves, 'move')}" if best_moves else level.task
+        if best_moves > level.fewest_moves:
             detail += f", but {level.fewest_moves} would do"
         items.append(MenuItem(level, f"{progress.get_glyph(level)} {level.number:>2}  {level.title}", detail))
     unsolved = next((level for level in levels if level.name not in progress.finished_names), None)
@@ -88,7 +92,7 @@ def choose_level(workspace: Workspace, start: Callable[[Level], None]) -> None:
 
 
 def choose_challenge(controller: LessonController) -> None:
-    """Open a menu of the challenges (exercises in diagnosing an outage), and start the chosen one.
+    """Open a menu of the challenges, and start the chosen one.
 
     The first unsolved challenge is highlighted.
     """

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Collection
+from typing import NamedTuple
 
 from textual import events, on
 from textual.app import ComposeResult
@@ -28,21 +29,30 @@ from totemviz.views.drawing.theme import DARK
 
 _DEFAULT_PALETTE = create_palette(DARK)
 _MIN_TEXT_HEIGHT = 2
+_MIN_TEXT_WIDTH = 4
 _MARK_STYLES = {"right": "$success", "done": "$success", "wrong": "bold $error", "later": "$frame-title"}
 _TEXT_STYLES = {"done": "$frame-title", "later": "$frame-title", "question": "bold"}
 
 
 def wrap_paragraph(paragraph: Paragraph, width: int, palette: Palette = _DEFAULT_PALETTE) -> list[Content]:
     """Wrap a paragraph into styled lines of at most `width` cells, including the paragraph's mark."""
-    mark = Content.styled(paragraph.mark and f"{paragraph.mark} ", _MARK_STYLES.get(paragraph.kind, CODE_STYLE))
+    mark_text = f"{paragraph.mark} " if paragraph.mark else ""
+    mark = Content.styled(mark_text, _MARK_STYLES.get(paragraph.kind, CODE_STYLE))
     text = render_inline_markup(paragraph.text).stylize_before(_TEXT_STYLES.get(paragraph.kind, ""))
     for start, end, tone in list_colored_spans(text):
         text = text.stylize(Style(foreground=Color.from_rich_color(palette.color(tone))), start, end)
     lines = []
-    for line in text.wrap(max(4, width - mark.cell_length)):
+    for line in text.wrap(max(_MIN_TEXT_WIDTH, width - mark.cell_length)):
         lines.append(mark + line.rstrip())
         mark = Content(" " * mark.cell_length)
     return lines
+
+
+class _WrappedLine(NamedTuple):
+    """A line on the screen, and the paragraph that it belongs to, which is None for a blank line."""
+
+    content: Content
+    paragraph: Paragraph | None = None
 
 
 class ParagraphList(Widget):
@@ -57,20 +67,20 @@ class ParagraphList(Widget):
     paragraphs: reactive[tuple[Paragraph, ...]] = reactive((), layout=True)
     palette: reactive[Palette] = reactive(_DEFAULT_PALETTE)
 
-    def _wrap(self, width: int, height: int) -> list[tuple[Content, Paragraph | None]]:
-        """Return (line, paragraph) pairs. Blank lines are omitted unless everything fits in `height` rows."""
-        lines: list[tuple[Content, Paragraph | None]] = []
+    def _wrap(self, width: int, height: int) -> list[_WrappedLine]:
+        """Return the lines of all paragraphs. Blank lines are omitted unless everything fits in `height` rows."""
+        lines: list[_WrappedLine] = []
         for paragraph in self.paragraphs:
             if paragraph.has_gap and lines:
-                lines.append((Content(), None))
-            lines += [(line, paragraph) for line in wrap_paragraph(paragraph, width, self.palette)]
-        return lines if len(lines) <= height else [(line, paragraph) for line, paragraph in lines if paragraph]
+                lines.append(_WrappedLine(Content()))
+            lines += [_WrappedLine(content, paragraph) for content in wrap_paragraph(paragraph, width, self.palette)]
+        return lines if len(lines) <= height else [line for line in lines if line.paragraph]
 
     def get_content_height(self, container: Size, viewport: Size, width: int) -> int:
-        return len(self._wrap(width, 0))
+        return len(self._wrap(width, height=0))  # Blank lines are optional, so no rows are requested for them.
 
     def render(self) -> Content:
-        return Content("\n").join(line for line, _ in self._wrap(*self.size))
+        return Content("\n").join(line.content for line in self._wrap(*self.size))
 
     def on_mouse_move(self, event: events.MouseMove) -> None:
         term = event.style.meta.get("term")
@@ -78,7 +88,7 @@ class ParagraphList(Widget):
 
     async def on_click(self, event: events.Click) -> None:
         lines = self._wrap(*self.size)
-        paragraph = lines[event.y][1] if 0 <= event.y < len(lines) else None
+        paragraph = lines[event.y].paragraph if 0 <= event.y < len(lines) else None
         if paragraph is not None and paragraph.kind == "choice":
             self.post_message(QuestionAnswered(CHOICE_KEYS.index(paragraph.mark)))
         elif paragraph is not None and paragraph.command_id:
@@ -163,7 +173,8 @@ class LessonPanel(Container):
 
     def _handle_overflow(self) -> None:
         """If the text doesn't fit, hide the optional prompt. Notify the screen of any change."""
-        if self.can_scroll and self._prompt_box.display and self.text is not None and self.text.is_prompt_optional:
+        is_prompt_optional = self.text is not None and self.text.is_prompt_optional
+        if self.can_scroll and self._prompt_box.display and is_prompt_optional:
             self._prompt_box.display = False
             self._scroller.show_vertical_scrollbar = False
         self.post_message(LessonOverflowChanged())
@@ -173,21 +184,26 @@ class LessonPanel(Container):
         if text is None or not self.time_input.is_attached:
             return
         if text.body != self._body.paragraphs:
-            self._body.paragraphs = text.body
-            self._prompt_box.display = True
-            # The previous text's scrollbar would narrow this text, which could then need a scrollbar for that reason.
-            self._scroller.show_vertical_scrollbar = False
-            has_hint = any(paragraph.kind == "hint" for paragraph in text.body)
-            self._scroller.anchor(has_hint)
-            if not has_hint:
-                self._scroller.scroll_home(animate=False, immediate=True)
+            self._show_body(text.body)
         self._prompt.paragraphs = text.prompt
         if not text.is_prompt_optional:
             self._prompt_box.display = True
-        self.set_class(all(paragraph.command_id for paragraph in text.prompt), "-explaining")
+        only_offers_keys = all(paragraph.command_id for paragraph in text.prompt)
+        self.set_class(only_offers_keys, "-explaining")
         self.time_input.display = text.asks_for_time
         self.time_input.clear()
         self.screen.set_focus(self.time_input if text.asks_for_time else None)
+
+    def _show_body(self, body: tuple[Paragraph, ...]) -> None:
+        """Show a new text from its beginning or, if it has hints, from its end, where the latest hint is."""
+        self._body.paragraphs = body
+        self._prompt_box.display = True
+        # The previous text's scrollbar would narrow this text, which could then need a scrollbar for that reason.
+        self._scroller.show_vertical_scrollbar = False
+        has_hint = any(paragraph.kind == "hint" for paragraph in body)
+        self._scroller.anchor(has_hint)
+        if not has_hint:
+            self._scroller.scroll_home(animate=False, immediate=True)
 
     @property
     def can_scroll(self) -> bool:

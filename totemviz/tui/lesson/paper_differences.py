@@ -1,4 +1,7 @@
-"""The menu of the differences between corosync and the Totem paper."""
+"""The menu of the differences between corosync and the Totem paper.
+
+Each difference is called a quirk. It has a scenario that can run with corosync's behavior or with the paper's.
+"""
 
 from __future__ import annotations
 
@@ -49,6 +52,7 @@ class PaperDifferenceController:
         scenario = session.scenario
         workspace.open(session, boot=False)
         workspace.show_notice(f"To return to the list, press {workspace.keymap.describe('palette')} and type “paper.”")
+        # The description has two paragraphs: what the paper says, and what the simulation shows.
         paper, simulation = scenario.description.replace("`", "").strip().split("\n\n")
         if has_quirk:
             status = "This run has corosync's quirk. It is paused where the difference appears."

@@ -31,6 +31,13 @@ class StepKey(NamedTuple):
     size: StepSize
 
 
+class _Problem(NamedTuple):
+    """An invalid reference: the `message` for the author, and the `excerpt` of the lesson that it is about."""
+
+    message: str
+    excerpt: str
+
+
 STEP_KEYS = {
     f"{name}.{direction}": StepKey(f"step.{direction}", StepSize(name))
     for name in (*StepSize, *OLD_SIZE_NAMES)
@@ -38,7 +45,7 @@ STEP_KEYS = {
 }
 """The names such as `hop.next`, which stand for an arrow key and make the lesson choose a step size."""
 
-_INLINE_CODE = re.compile(r"`([^`\n]+)`")
+_INLINE_CODE = re.compile(r"`(?P<code>[^`\n]+)`")
 _TAB_NUMBER = re.compile(r"\btabs?\s+`?\d")
 
 
@@ -90,7 +97,7 @@ def fill_ui_placeholders(text: str, keymap: Keymap) -> str:
             return f"`{keymap.describe(_resolve_key(name))}`"
         if kind == "fault":
             return get_fault_labels()[name]
-        return name if kind == "see" else match[0]
+        return name if kind == "see" else match.group()
 
     return PLACEHOLDER_PATTERN.sub(substitute, keymap.reword_clicks(text))
 
@@ -119,8 +126,8 @@ def _create_error(lesson: Lesson, message: str, excerpt: str) -> LessonError:
     return LessonError(f"{lesson.path}:{line_number}: {excerpt}: {message}")
 
 
-def _find_problems(tree: object) -> Iterator[tuple[str, str]]:
-    """Yield (message, offending text) for each invalid reference in the strings nested in `tree`."""
+def _find_problems(tree: object) -> Iterator[_Problem]:
+    """Yield each invalid reference in the strings nested in `tree`."""
     if isinstance(tree, dict):
         yield from _find_problems(list(tree.values()))
     elif isinstance(tree, list | tuple):
@@ -131,24 +138,27 @@ def _find_problems(tree: object) -> Iterator[tuple[str, str]]:
         yield from _find_hard_coded_names(tree)
         for match in COLORED_TERM.finditer(tree):
             if match["object"] not in OBJECT_TONES:
-                yield f"unknown object; {suggest_names(OBJECT_TONES, match['object'])}", match[0]
+                yield _Problem(f"unknown object; {suggest_names(OBJECT_TONES, match['object'])}", match.group())
 
 
-def _find_unknown_placeholders(text: str) -> Iterator[tuple[str, str]]:
-    known = {"key": [command.id for command in COMMANDS], "fault": [*get_fault_labels()]}
+def _find_unknown_placeholders(text: str) -> Iterator[_Problem]:
+    valid_names = {"key": [command.id for command in COMMANDS], "fault": [*get_fault_labels()]}
     for match in PLACEHOLDER_PATTERN.finditer(text):
         kind, name = match.groups()
-        name = name if kind == "fault" else _resolve_key(name)
-        if kind in known and name not in known[kind]:
-            yield f"unknown {kind}; {suggest_names(known[kind], name)}", match[0]
+        if kind == "key":
+            name = _resolve_key(name)
+        if kind in valid_names and name not in valid_names[kind]:
+            yield _Problem(f"unknown {kind}; {suggest_names(valid_names[kind], name)}", match.group())
 
 
-def _find_hard_coded_names(text: str) -> Iterator[tuple[str, str]]:
+def _find_hard_coded_names(text: str) -> Iterator[_Problem]:
     id_by_label = {command.key_label: command.id for command in COMMANDS if command.keys}
     for match in _INLINE_CODE.finditer(text):
-        if match[1] in id_by_label:
-            yield f"Users can change keys, so write {{key:{id_by_label[match[1]]}}} instead.", match[0]
-        if match[1] in BODY_BY_KIND and "_" in match[1]:
-            yield "The screen doesn't show the names of events. Describe what happens instead.", match[0]
+        code = match["code"]
+        if code in id_by_label:
+            yield _Problem(f"Users can change keys, so write {{key:{id_by_label[code]}}} instead.", match.group())
+        if code in BODY_BY_KIND and "_" in code:  # A name without an underscore can be an ordinary word.
+            message = "The screen doesn't show the names of events. Describe what happens instead."
+            yield _Problem(message, match.group())
     for match in _TAB_NUMBER.finditer(text):
-        yield "Pages don't have numbers. Write {key:tab.NAME} instead.", match[0]
+        yield _Problem("Pages don't have numbers. Write {key:tab.NAME} instead.", match.group())

@@ -1,4 +1,8 @@
-"""The last part of a challenge, in which the learner tests changes to the cluster against the same outage."""
+"""The last part of a challenge, in which the learner tests changes to the cluster against the same outage.
+
+A challenge is a lesson in which the learner diagnoses an outage. A repair is a change that might have prevented it,
+such as a second link. The damage of a run is how long guests were down and quorum was lost.
+"""
 
 from __future__ import annotations
 
@@ -14,6 +18,7 @@ from totemviz.tui.workspace.state import Workspace
 from totemviz.units import SECOND
 
 BAR_WIDTH = 12
+WATCH_KEY = "w"
 
 _Choice: TypeAlias = Repair | Literal["unchanged"]
 
@@ -48,13 +53,14 @@ class RepairController:
         items: list[MenuItem[_Choice]] = [MenuItem("unchanged", "As it happened", self._describe("unchanged"))]
         items += [MenuItem(repair, repair.describe(node_count), self._describe(repair)) for repair in Repair]
         heading = "Which fix would have helped?"
-        menu = MenuDialog(heading, items, {"enter": "run", "w": "watch"}, highlighted, is_stacked=True)
+        menu = MenuDialog(heading, items, {"enter": "run", WATCH_KEY: "watch"}, highlighted, is_stacked=True)
         self.workspace.show_dialog(menu, self._choose)
 
     def _choose(self, choice: MenuChoice[_Choice]) -> None:
         def show(session: Session) -> None:
             self._record(choice.value, session)
-            if choice.key == "w" or choice.value == "unchanged":
+            wants_to_watch = choice.key == WATCH_KEY or choice.value == "unchanged"
+            if wants_to_watch:
                 self._watch(session, self._end_ns)
             else:
                 self.show_menu(choice.value)
@@ -77,7 +83,7 @@ class RepairController:
         original = self._trials["unchanged"].damage
         if original.downtime_ns:
             length = round(BAR_WIDTH * damage.downtime_ns / original.downtime_ns)
-        else:
+        else:  # No guest went down, so the bar compares the time without quorum.
             length = round(BAR_WIDTH * damage.without_quorum_ns / max(1, original.without_quorum_ns))
         bar = ("█" * min(BAR_WIDTH, length)).ljust(BAR_WIDTH, "░")
         figures = f"guests down {damage.downtime_ns // SECOND} s, no quorum {damage.without_quorum_ns // SECOND} s"

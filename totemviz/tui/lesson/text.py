@@ -1,4 +1,8 @@
-"""The content of the lesson panel, which the terminal and the web page both display."""
+"""The content of the lesson panel, which the terminal and the web page both display.
+
+A lesson is a series of steps. Each step has a text, can ask for a prediction, sets a task, can ask what the learner saw
+(`step.saw`), and ends with an explanation. A challenge is a lesson in which the learner diagnoses an outage.
+"""
 
 from __future__ import annotations
 
@@ -67,6 +71,33 @@ class LessonText(NamedTuple):
     is_prompt_optional: bool = False
 
 
+class TextInputs(NamedTuple):
+    """The parts of a lesson's state that its text depends on. While they stay equal, the text can be reused."""
+
+    run: LessonRun
+    progress: object
+    hints_shown: int
+    near_miss_text: str
+    retry_feedback: str
+    checklist: object
+    partial_order: tuple[int, ...]
+    reread_page: object
+
+    @classmethod
+    def read(cls, run: LessonRun) -> TextInputs:
+        """Return the current values of a lesson in progress."""
+        return cls(
+            run=run,
+            progress=run.progress_key,
+            hints_shown=run.guide.hints_shown,
+            near_miss_text=run.guide.near_miss_text,
+            retry_feedback=run.retry_feedback,
+            checklist=run.guide.checklist,
+            partial_order=run.partial_order,
+            reread_page=run.pages.shown,
+        )
+
+
 def build_lesson_text(run: LessonRun, keymap: Keymap, next_lesson: Lesson | None = None) -> LessonText:
     """Return the content of the lesson panel for the current phase of a lesson, with all placeholders filled in.
 
@@ -108,7 +139,7 @@ def split_paragraph(paragraph: Paragraph) -> Iterator[Paragraph]:
             text = " ".join(part.removeprefix("- ").split())
             bullet = "•" if part.startswith("- ") else ""
             yield paragraph._replace(text=text, mark=bullet or mark, has_gap=paragraph.has_gap and index == 0)
-            mark = " " if mark else ""
+            mark = " " if mark else ""  # A blank mark keeps the indent.
 
 
 def _iter_body(run: LessonRun) -> Iterator[Paragraph]:
@@ -118,8 +149,8 @@ def _iter_body(run: LessonRun) -> Iterator[Paragraph]:
     elif run.required_recording:
         yield Paragraph("The next step uses a recording of a real cluster.")
     elif run.required_host_model is not None:
-        model = list_model_labels(run.required_host_model.value)[0]
-        yield Paragraph(f"The next step runs the same cluster again in the **{model}**.")
+        explained_model, *_ = list_model_labels(run.required_host_model.value)
+        yield Paragraph(f"The next step runs the same cluster again in the **{explained_model}**.")
     elif run.pages.shown is not None and not run.pages.shown.is_explanation:
         yield Paragraph(step.text)
     elif run.phase is Phase.EXPLAIN:
@@ -189,16 +220,22 @@ def _iter_prompt(run: LessonRun, next_lesson: Lesson | None) -> Iterator[Paragra
     elif run.question is not None:
         yield from iter_question(run.question, run.partial_order)
     else:
-        current = next(index for index, (_, is_done) in enumerate(run.guide.checklist) if not is_done)
-        if run.index in run.predictions and current == 0:  # The first action can already show the result.
-            yield TEST_PREDICTION
-        for index, (text, is_done) in enumerate(run.guide.checklist):
-            if is_done:
-                yield Paragraph(text, GLYPH_FINISHED, "done")
-            elif index == current:
-                yield Paragraph(text, GLYPH_STARTED, "task")
-            else:
-                yield Paragraph(text, GLYPH_NOT_STARTED, "later")
+        yield from _iter_tasks(run)
+
+
+def _iter_tasks(run: LessonRun) -> Iterator[Paragraph]:
+    checklist = run.guide.checklist
+    open_index = next(index for index, item in enumerate(checklist) if not item.is_done)
+    has_predicted = run.index in run.predictions
+    if has_predicted and open_index == 0:  # After the first task, the learner might have seen the result.
+        yield TEST_PREDICTION
+    for index, (text, is_done) in enumerate(checklist):
+        if is_done:
+            yield Paragraph(text, GLYPH_FINISHED, "done")
+        elif index == open_index:
+            yield Paragraph(text, GLYPH_STARTED, "task")
+        else:
+            yield Paragraph(text, GLYPH_NOT_STARTED, "later")
 
 
 def iter_question(question: Question, ordered_choices: tuple[int, ...]) -> Iterator[Paragraph]:

@@ -27,6 +27,8 @@ HOST_MODEL_REMARK = (
     "In both models, a disk that keeps hanging gets an HA node fenced. On a real node, the cause is that pmxcfs "
     "blocks, the HA lock isn't renewed, and the watchdog expires."
 )
+COMPARE_KEY = "c"
+DELETE_KEY = "d"
 MAX_LABEL_WIDTH = 28
 MAX_CELL_ROWS = 4
 SEPARATORS_WIDTH = 6
@@ -100,15 +102,15 @@ class BranchController:
         workspace = self.workspace
         session = self.workspace.simulation
         workspace.playback.pause()
-        current = session.world.scenario.host_model
-        other = current.other
+        model = session.world.scenario.host_model
+        other = model.other
         original = session.branch
         has_interventions = bool(session.world.applied)
 
         def on_branched(branch: Branch) -> None:
             workspace.show_notice(f"This is the same run in the {other.value} model. {HOST_MODEL_DESCRIPTIONS[other]}")
             if has_interventions:
-                names = f"{current.value} model", f"{other.value} model"
+                names = f"{model.value} model", f"{other.value} model"
                 self._compare_branches(original, branch, names, HOST_MODEL_REMARK if session.has_disk_fault else "")
 
         workspace.run_job(session.switch_host_model_job(other), on_branched)
@@ -122,7 +124,7 @@ class BranchController:
             indent = "   " * (depth - 1) + "└─ " if depth else ""
             label = f"{indent}{'●' if branch is session.branch else '○'} {branch.name}"
             items.append(MenuItem(branch, label, f"simulated up to {branch.world.now_ns / SECOND:.3f} s"))
-        keys = {"enter": "switch", "c": "compare", "d": "delete"}
+        keys = {"enter": "switch", COMPARE_KEY: "compare", DELETE_KEY: "delete"}
         self.workspace.show_dialog(MenuDialog("Branches", items, keys, session.branch), self._handle_branch_choice)
 
     def _handle_branch_choice(self, choice: MenuChoice[Branch]) -> None:
@@ -131,7 +133,7 @@ class BranchController:
         if choice.key == "enter":
             session.switch_branch(branch)
             self.workspace.show_notice(f"You are on the branch “{branch.name}”.")
-        elif choice.key == "d":
+        elif choice.key == DELETE_KEY:
             try:
                 session.branch_tree.remove(branch)
             except ValueError as error:
@@ -152,11 +154,11 @@ class BranchController:
         session = self.workspace.session
         nodes = self.workspace.state.sorted_nodes
         items: list[MenuItem[Callable[[], None]]] = []
-        if (current := session.branch) is not None:
+        if (active := session.branch) is not None:
             items += [
-                MenuItem(partial(self._compare_branches, current, branch), f"This branch and “{branch.name}”")
+                MenuItem(partial(self._compare_branches, active, branch), f"This branch and “{branch.name}”")
                 for branch in session.branches
-                if branch is not current
+                if branch is not active
             ]
         first = self.workspace.state.nodes.get(nodeid, nodes[0])
         for node in nodes:
@@ -187,12 +189,13 @@ class BranchController:
         width = self.workspace.text_width
         comparison = compare_runs(first.cursor, second.cursor, now_ns)
         names = names or (first.name, second.name)
-        lines = [*wrap_text(remark, width, len(remark)), ""] if remark else []
+        lines = [*wrap_text(remark, width, rows=len(remark)), ""] if remark else []
         only_in_first = list_extra_actions(first.timeline, second.timeline, now_ns)
         only_in_second = list_extra_actions(second.timeline, first.timeline, now_ns)
         differing_events = comparison.first_difference or ()
         # The first difference must not seem to explain the effects of other actions.
-        if any(action not in differing_events for action in (*only_in_first, *only_in_second)):
+        has_other_actions = any(action not in differing_events for action in only_in_first + only_in_second)
+        if has_other_actions:
             lines.append("Actions that are in only one branch:")
             for name, actions in zip(names, (only_in_first, only_in_second), strict=True):
                 lines += self._format_events(name, actions)
@@ -225,9 +228,10 @@ def format_comparison_table(rows: tuple[DiffRow, ...], first: str, second: str, 
 
     lines = [format_line(" ", "", first, second)]
     for row in rows:
-        pairs = ((row.label, label_width), (row.first, value_width), (row.second, value_width))
-        wrapped = zip_longest(*(wrap_text(text, size, MAX_CELL_ROWS) for text, size in pairs), fillvalue="")
-        for number, texts in enumerate(wrapped):
-            mark = "≠" if row.differs and not number else " "
+        label_lines = wrap_text(row.label, label_width, MAX_CELL_ROWS)
+        first_lines = wrap_text(row.first, value_width, MAX_CELL_ROWS)
+        second_lines = wrap_text(row.second, value_width, MAX_CELL_ROWS)
+        for index, texts in enumerate(zip_longest(label_lines, first_lines, second_lines, fillvalue="")):
+            mark = "≠" if row.differs and index == 0 else " "
             lines.append(format_line(mark, *texts).rstrip())
     return lines

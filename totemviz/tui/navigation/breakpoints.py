@@ -7,6 +7,7 @@ from functools import partial
 from totemviz.tui.widgets.dialogs import MenuChoice, MenuDialog, MenuItem, PromptDialog, PromptField
 from totemviz.tui.workspace.state import Workspace
 
+DELETE_KEY = "d"
 BREAKPOINT_HELP = """\
 Pause when this condition becomes true. Examples:
   membership_installed
@@ -23,18 +24,19 @@ def show_breakpoints(workspace: Workspace) -> None:
         *(MenuItem(text, text) for text in workspace.session.breakpoints),
     ]
     workspace.show_dialog(
-        MenuDialog("Breakpoints", items, {"enter": "add", "d": "delete"}), partial(_edit_breakpoint, workspace)
+        MenuDialog("Breakpoints", items, {"enter": "add", DELETE_KEY: "delete"}), partial(_edit_breakpoint, workspace)
     )
 
 
 def _edit_breakpoint(workspace: Workspace, choice: MenuChoice[str]) -> None:
+    """Delete the chosen breakpoint, or ask for a new one, with the chosen condition (or "") as the initial text."""
     session = workspace.session
 
     def add(condition: str) -> str:
         session.add_breakpoint(condition)
         return condition
 
-    if choice.key == "d":
+    if choice.key == DELETE_KEY:
         session.breakpoints.pop(choice.value, None)
         show_breakpoints(workspace)
     else:

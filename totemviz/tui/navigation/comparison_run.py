@@ -1,4 +1,8 @@
-"""The controller for the second run in the Timeline view."""
+"""The controller for the second run in the Timeline view.
+
+The second run is a simulation that shares the session's time axis. It can be another branch, the run without its fault,
+or the run in the other host model, which makes other assumptions about how daemons wait for the disk.
+"""
 
 from __future__ import annotations
 
@@ -56,6 +60,7 @@ class ComparisonRunController:
         self.workspace = workspace
         self._option: _Option | None = None
         self._comparison: compare.ComparisonRun | None = None
+        # What the second run was started for, to detect that it is out of date.
         self._session: Session | None = None
         self._scenario: Scenario | None = None
         self._notice = ""
@@ -88,7 +93,8 @@ class ComparisonRunController:
             self._start(self._option)
         if self._comparison is None:
             return True
-        until_ns = min(max(session.now_ns, session.cursor_time_ns), session.cursor_time_ns + LOOKAHEAD_NS)
+        session_end_ns = max(session.now_ns, session.cursor_time_ns)
+        until_ns = min(session_end_ns, session.cursor_time_ns + LOOKAHEAD_NS)
         budget_s = FRAME_BUDGET_S if self.workspace.playback.is_moving else PAUSED_BUDGET_S
         return JobRunner(self._comparison.advance_job(until_ns)).run_for(budget_s)
 
@@ -160,11 +166,12 @@ class ComparisonRunController:
         options = self._list_options()
         session = self.workspace.session
         if isinstance(session, Simulation) and not session.has_disk_fault:
-            options = [*options[1:], options[0]]  # The host models differ only in how they treat a slow disk.
+            other_model, *rest = options
+            options = [*rest, other_model]  # The host models differ only in how they treat a slow disk.
         if self._option is not None:
             identifiers = [option.identifier for option in options]
-            current = self._option.identifier
-            following = options[identifiers.index(current) + 1 :] if current in identifiers else []
+            shown = self._option.identifier
+            following = options[identifiers.index(shown) + 1 :] if shown in identifiers else []
             self._show(following[0] if following else None)
         elif options:
             self._show(options[0])
@@ -201,8 +208,10 @@ class ComparisonRunController:
         remark = HOST_MODEL_DESCRIPTIONS[model] if is_other_model else ""
         if workspace.session.is_demo_unfinished and not workspace.playback.is_moving:
             remark = f"Press {workspace.keymap.describe('play')} to run both to the end."
+        # When two models are compared, the article model is always on top.
         place = "upper" if is_other_model and model is HostModel.ARTICLE else "lower"
-        self._notice = f"The {place} timeline shows {option.title[0].lower()}{option.title[1:]}. {remark}".strip()
+        subject = option.title[0].lower() + option.title[1:]
+        self._notice = f"The {place} timeline shows {subject}. {remark}".strip()
         workspace.show_notice(self._notice)
 
     def dismiss_notice(self) -> None:

@@ -16,6 +16,8 @@ Enter a time (12.3s or 00:51:38), an offset (+2s or -500ms), an event number (#1
 search backward, prefix the text with a minus sign."""
 
 _MINUTES_AND_SECONDS = re.compile(r"(\d+):([0-5]\d)(\.\d+)?")
+_TIME_OR_OFFSET = re.compile(r"[+-]?\d.*")
+_EVENT_NUMBER = re.compile(r"#\d+")
 
 
 def seek_to_problem(workspace: Workspace, times_ns: Iterable[int], direction: int) -> None:
@@ -27,13 +29,18 @@ def seek_to_problem(workspace: Workspace, times_ns: Iterable[int], direction: in
         direction: 1 to search after the cursor, or -1 to search before it.
     """
     now_ns = workspace.session.cursor_time_ns
-    if candidates := [time_ns for time_ns in times_ns if (time_ns - now_ns) * direction > 0]:
-        workspace.playback.seek_to_time(min(candidates) if direction > 0 else max(candidates))
-    elif direction > 0 and workspace.session.can_intervene:
+    is_forward = direction > 0
+    if is_forward:
+        target_ns = min((time_ns for time_ns in times_ns if time_ns > now_ns), default=None)
+    else:
+        target_ns = max((time_ns for time_ns in times_ns if time_ns < now_ns), default=None)
+    if target_ns is not None:
+        workspace.playback.seek_to_time(target_ns)
+    elif is_forward and workspace.session.can_intervene:
         play = workspace.keymap.describe("play")
         workspace.show_notice(f"No later problem has been simulated yet. Press {play} to run the simulation.")
     else:
-        workspace.show_notice(f"No problems were found {'after' if direction > 0 else 'before'} this point.")
+        workspace.show_notice(f"No problems were found {'after' if is_forward else 'before'} this point.")
 
 
 def prompt_for_target(workspace: Workspace) -> None:
@@ -61,9 +68,9 @@ def _parse_target(workspace: Workspace, target: str) -> Callable[[], None]:
     if re.fullmatch(TIME_OF_DAY_PATTERN, target) and run is not None:
         time_ns = session.resolve_time_of_day_ns(run.to_run_time_ns(parse_time_of_day(target)))
         return partial(workspace.playback.seek_by, time_ns - session.cursor_time_ns)
-    if re.fullmatch(r"[+-]?\d.*", target):
+    if _TIME_OR_OFFSET.fullmatch(target):
         return partial(workspace.playback.seek_by, _parse_distance_ns(target, session.cursor_time_ns))
-    if re.fullmatch(r"#\d+", target):
+    if _EVENT_NUMBER.fullmatch(target):
         number = int(target.removeprefix("#"))
         if not 1 <= number <= len(session.timeline):
             raise ValueError(f"There is no event {target}. The last event is #{len(session.timeline)}.")

@@ -25,7 +25,10 @@ SOURCE_WIDTH = 90
 
 MIN_PICTURE_WIDTH = 80
 WIDTH_PER_NODE = {Picture.RING: 15, Picture.RACK: 0}
-"""The minimum width per node, in columns, that the Cluster view needs when the source code panel is shown."""
+"""The minimum width per node, in columns, that the Cluster view needs when the source code panel is shown.
+
+The ring draws the nodes around a circle. The rack, which draws their parts as boxes, needs only `MIN_PICTURE_WIDTH`.
+"""
 
 
 def _create_view(page: Page) -> Widget:
@@ -74,7 +77,7 @@ class ViewSwitcher(ContentSwitcher):
         view = _create_view(Page.CLUSTER)
         view.id = _get_view_id(Page.CLUSTER)
         super().__init__(view, initial=view.id)
-        self.source: SourcePanel | None = None
+        self.source: SourcePanel | None = None  # The panel beside the Cluster view, once it has been shown.
 
     @property
     def timeline(self) -> TimelineView | None:
@@ -118,7 +121,8 @@ class ViewSwitcher(ContentSwitcher):
         """Show the source code panel beside the Cluster view if the panel is enabled and fits. Otherwise, hide it."""
         picture_width = max(MIN_PICTURE_WIDTH, WIDTH_PER_NODE[picture] * len(context.state.nodes))
         has_room = self.is_mounted and self.app.size.width >= picture_width + SOURCE_WIDTH
-        if not (is_wanted and has_room and self.page is Page.CLUSTER):
+        is_shown = is_wanted and has_room and self.page is Page.CLUSTER
+        if not is_shown:
             if self.source is not None:
                 self.source.display = False
             return

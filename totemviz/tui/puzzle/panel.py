@@ -1,4 +1,8 @@
-"""The widgets that show a level's headline, and its rows and buttons below the Cluster view."""
+"""The widgets that show the text and the buttons of a level of the "Break the protocol" puzzles.
+
+From top to bottom, the screen has captions about earlier moments, a headline, the Cluster view, and a panel. A mood is
+the color of a text. The app gives the screen the class `-short` or `-tall`, depending on its height.
+"""
 
 from __future__ import annotations
 
@@ -18,6 +22,9 @@ from totemviz.tui.lesson.markup import CODE_STYLE, render_inline_markup
 from totemviz.tui.puzzle.text import Button, Mood, PuzzleText
 
 LABEL_WIDTH = 11
+MIN_TEXT_WIDTH = 4
+MAX_ROWS_ON_SHORT_SCREEN = 2
+"""How many of the last rows are kept if a hint would otherwise shrink the picture."""
 
 _MOOD_STYLES: dict[Mood, str] = {"plain": "", "dim": "$frame-title", "damage": "$error", "safe": "$success"}
 
@@ -45,19 +52,21 @@ class _PuzzleWidget(Widget):
 
 
 def _wrap(text: Content, width: int) -> list[Content]:
-    return [line.rstrip() for line in text.wrap(max(4, width))] if text else []
+    return [line.rstrip() for line in text.wrap(max(MIN_TEXT_WIDTH, width))] if text else []
 
 
 class PuzzleCaptions(_PuzzleWidget):
     """The latest captions, above the headline. The style sheet sets the height, so that the picture holds still."""
 
     def draw_lines(self, width: int) -> Iterator[Content]:
-        captions = self.text.captions
+        captions = self.text.past_moments
         # The caption of the decisive moment stays, however many others follow it.
-        by_priority = sorted(range(len(captions)), key=lambda index: (captions[index].mood == "dim", -index))
+        newest_first = range(len(captions) - 1, -1, -1)
+        decisive = [index for index in newest_first if captions[index].mood != "dim"]
+        ordinary = [index for index in newest_first if captions[index].mood == "dim"]
         free_rows = self.size.height
         shown: dict[int, list[Content]] = {}
-        for index in by_priority:
+        for index in decisive + ordinary:
             caption = captions[index]
             lines = _wrap(Content.styled(caption.text, _MOOD_STYLES[caption.mood]), width)
             if len(lines) > free_rows:
@@ -83,7 +92,7 @@ class PuzzleRows(_PuzzleWidget):
     def draw_lines(self, width: int) -> Iterator[Content]:
         rows = self.text.rows
         if self.text.has_hint and self.screen.has_class("-short"):
-            rows = rows[-2:]  # Drop the first rows to make room for the hint without shrinking the picture.
+            rows = rows[-MAX_ROWS_ON_SHORT_SCREEN:]
         for label, text, mood in rows:
             margin = Content.styled(label.ljust(LABEL_WIDTH), _MOOD_STYLES["dim"])
             for line in _wrap(render_inline_markup(text).stylize_before(_MOOD_STYLES[mood]), width - LABEL_WIDTH):
@@ -97,7 +106,8 @@ class PuzzlePrompt(_PuzzleWidget):
     def draw_lines(self, width: int) -> Iterator[Content]:
         text = self.text
         is_tall = self.screen.has_class("-tall")
-        if text.prompt and (is_tall or not text.targets):
+        is_turn = bool(text.targets)
+        if text.prompt and (is_tall or not is_turn):
             yield from _wrap(render_inline_markup(text.prompt), width)
             if is_tall:
                 yield Content()

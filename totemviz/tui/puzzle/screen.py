@@ -1,4 +1,9 @@
-"""The screen on which a level is played."""
+"""The screen on which a level of the puzzle "Break the protocol" is played.
+
+In a level, the learner attacks a cluster that lacks one rule of the protocol. At each turn, the learner can make a move
+on a target, which is a packet or a node. The attack is shown as a list of notable moments, and `game.review` is a
+cursor that steps through them. After a win, the same moves are replayed with the rule on.
+"""
 
 from __future__ import annotations
 
@@ -44,15 +49,15 @@ from totemviz.views.drawing.context import RenderContext
 from totemviz.views.drawing.palette import Palette, create_palette
 from totemviz.views.drawing.theme import DARK
 
-# The real time over which the consequences of a move are shown, and the limits for each of their moments.
+# The real time over which the consequences of a move are shown, and the limits for command_id of their moments.
 PLAYBACK_S = 4.0
 MIN_MOMENT_S = 0.6
 MAX_MOMENT_S = 1.0
 
 MIN_WIDTH_FOR_TRACK_TITLE = 110
 
-_MECHANISMS = {"second_aru_reading": "copies", "state_transfer": "sync"}
-"""The Cluster view layer to show for each rule that the order table doesn't illustrate well."""
+_LAYER_BY_RULE = {"second_aru_reading": "copies", "state_transfer": "sync"}
+"""The Cluster view layer to show for command_id rule that the order table doesn't illustrate well."""
 
 _PAST_TENSE = {Verb.DROP: "dropped", Verb.DELAY: "delayed", Verb.DUPLICATE: "duplicated"}
 
@@ -63,13 +68,15 @@ def _choose_layers(game: Game) -> frozenset[Layer]:
     if level.goal is Goal.GUEST_RUNS_TWICE:
         return resolve_layers(["ha", "quorum"])
     names = ["client", "messages"]
-    if level.moves.quiet:
+    can_attack_idle_cluster = bool(level.moves.quiet)
+    if can_attack_idle_cluster:
         names.append("quorum")
-    # At the end, the mechanism is busy with unrelated messages.
+    # At the end, the rule's own layer would show only unrelated messages.
     shows_result = game.review.attack.verdict is not None and game.review.moment is None
-    if level.rule in _MECHANISMS and not shows_result:
-        names.append(_MECHANISMS[level.rule])
-    elif level.opening or level.closing:
+    has_scripted_writes = bool(level.opening or level.closing)
+    if level.rule in _LAYER_BY_RULE and not shows_result:
+        names.append(_LAYER_BY_RULE[level.rule])
+    elif has_scripted_writes:
         names.append("order")
     return resolve_layers(names) - {Layer.FUSE}
 
@@ -77,6 +84,11 @@ def _choose_layers(game: Game) -> frozenset[Layer]:
 def _mark_packet(target: Target) -> MarkedPacket:
     content = "" if target.cue.kind is CueKind.TOKEN else f"memory: {target.cue.value}"
     return MarkedPacket(NODE_IDS[target.source], NODE_IDS[target.node], target.sent_event, content)
+
+
+def _cut_line(line: str, width: int) -> list[str]:
+    """Cut a line into pieces of `width` characters. Unlike word wrapping, this keeps every character of a link."""
+    return [line[start : start + width] for start in range(0, len(line), width)] or [""]
 
 
 class PuzzleScreen(Screen[None]):
@@ -118,8 +130,8 @@ class PuzzleScreen(Screen[None]):
         self.footer = KeyFooter(workspace.keymap)
         self._captions = PuzzleCaptions()
         self._next_level = self._find_next_level()
-        self._playback: Timer | None = None
-        self._playback_end = 0
+        self._playback_timer: Timer | None = None
+        self._playback_end = 0  # The index of the moment at which playback stops.
 
     def compose(self) -> ComposeResult:
         yield from (self._header, self._captions, self._headline, self._cluster, self._panel, self.footer)
@@ -140,6 +152,11 @@ class PuzzleScreen(Screen[None]):
         """The number of the level, if it is part of the track, and its title."""
         level = self.game.level
         return f"Level {level.number}: {level.title}" if level.number else level.title
+
+    @property
+    def _is_bundled_level(self) -> bool:
+        """Whether the level comes with totemviz. Only those levels have a number."""
+        return self.game.level.number > 0
 
     def list_useful_commands(self) -> list[str]:
         """Return the IDs of the commands that would have an effect now, apart from those with a button in the panel."""
@@ -163,7 +180,7 @@ class PuzzleScreen(Screen[None]):
         game = self.game
         session = self.game.review.session
         next_title = self._next_level.title if self._next_level else ""
-        is_playing = self._playback is not None
+        is_playing = self._playback_timer is not None
         self.text = build_puzzle_text(game, self._workspace.keymap, is_playing=is_playing, next_title=next_title)
         self._headline.text = self._captions.text = self.text
         self._panel.show(self.text)
@@ -201,7 +218,8 @@ class PuzzleScreen(Screen[None]):
             for move, target in zip(attack.moves, attack.targets, strict=True)
             if target.cue.is_packet and target.sent_event <= position
         }
-        if self.text.targets and game.targets[0].cue.is_packet:
+        is_choosing_packet = bool(self.text.targets) and game.targets[0].cue.is_packet  # All are of the same kind.
+        if is_choosing_packet:
             return tuple(
                 _mark_packet(target)._replace(
                     number=index + 1 if target.verbs else 0,
@@ -217,22 +235,23 @@ class PuzzleScreen(Screen[None]):
 
     def _list_key_hints(self) -> tuple[KeyHint, ...]:
         game = self.game
-        hints = [KeyHint("undo")] if game.can_undo and game.outcomes is None else []
+        is_replay = game.outcomes is not None
+        hints = [KeyHint("undo")] if game.can_undo and not is_replay else []
         if game.phase in (Phase.SETUP, Phase.TURN, Phase.FAILED):
             hints.append(KeyHint("lesson.hint"))
         if game.review.attack.moments:
-            hints.append(KeyHint("step.next", "step" if game.outcomes else "look back"))
+            hints.append(KeyHint("step.next", "step" if is_replay else "look back"))
         return *hints, KeyHint("back")
 
     # Input
 
     def on_key(self, event: events.Key) -> None:
         keymap = self._workspace.keymap
-        command_id = next((each for each in self.COMMAND_IDS if event.key in keymap[each].key_names), "")
+        command_id = next((name for name in self.COMMAND_IDS if event.key in keymap[name].key_names), "")
         action = self._find_key_action(event.key)
         if action is not None or command_id:
             event.stop()  # Otherwise, the key would also reach the screen that it has just opened.
-        if self._playback is not None and command_id != "back":
+        if self._playback_timer is not None and command_id != "back":
             self._finish_playback()
         elif action is not None:
             action()
@@ -278,14 +297,15 @@ class PuzzleScreen(Screen[None]):
             case "step.back":
                 review.go_to(review.index - 1)
             case "play":
-                self._play(review.index + 1 if review.moment else 0, len(review.attack.moments))
+                first = review.index + 1 if review.moment else 0  # From the end, playback starts over.
+                self._play(first, len(review.attack.moments))
             case "up":
                 game.select_next(-1)
             case "down" | "tab.next":
                 game.select_next(1)
             case "share":
                 self._share()
-            case _:
+            case "back" | "menu":
                 self._leave()
         self._redraw()
         return True
@@ -296,23 +316,25 @@ class PuzzleScreen(Screen[None]):
         self._finish_playback()
         for index, target in enumerate(self.game.targets):
             nodeid = NODE_IDS[target.node]
-            if target.verbs and message.selection in (Selection(nodeid), Selection(nodeid, target.sent_event)):
+            is_clicked = message.selection in (Selection(nodeid), Selection(nodeid, target.sent_event))
+            if is_clicked and target.verbs:
                 self.game.select(index)
                 break
         self._redraw()
 
     def _proceed(self) -> None:
         game = self.game
-        if game.phase is Phase.TURN and game.review.moment is not None:
+        is_looking_back = game.review.moment is not None
+        if game.phase is Phase.TURN and is_looking_back:
             game.review.go_to_present()
-        elif game.phase in (Phase.WON, Phase.REPLAY) and game.review.moment is not None:
+        elif game.phase in (Phase.WON, Phase.REPLAY) and is_looking_back:
             self._play(game.review.index + 1, len(game.review.attack.moments))
         elif game.phase is not Phase.EXPLANATION:
             self._advance(game.proceed)
         elif self._next_level is not None:
             self.game = Game(self._next_level)
             self._next_level = self._find_next_level()
-        elif game.level.number:
+        elif self._is_bundled_level:
             self._show_recap()
         else:
             self._leave()
@@ -320,14 +342,16 @@ class PuzzleScreen(Screen[None]):
     def _advance(self, decide: Callable[[], None]) -> None:
         """Let the game continue, record a win, and step through the moments that the learner hasn't seen."""
         game = self.game
-        phase = game.phase
-        review = game.review
+        earlier_phase = game.phase
+        earlier_review = game.review
         seen_count = len(game.review.attack.moments)
         decide()
-        if game.phase is Phase.WON and game.level.number and not game.shared_moves:
+        is_own_win = game.phase is Phase.WON and not game.shared_moves
+        if is_own_win and self._is_bundled_level:
             self._save_progress()
-        if phase in (Phase.SETUP, Phase.TURN, Phase.WON):
-            self._play(seen_count if game.review is review else 0, game.review.index)
+        if earlier_phase in (Phase.SETUP, Phase.TURN, Phase.WON):
+            is_same_run = game.review is earlier_review
+            self._play(seen_count if is_same_run else 0, game.review.index)
 
     def _save_progress(self) -> None:
         self._workspace.progress.save_solution(self.game.level.name, len(self.game.attack.moves))
@@ -340,7 +364,7 @@ class PuzzleScreen(Screen[None]):
         if end - first > 1 and self.app.animation_level != "none":
             self._playback_end = end
             interval_s = max(MIN_MOMENT_S, min(MAX_MOMENT_S, PLAYBACK_S / (end - first)))
-            self._playback = self.set_interval(interval_s, self._show_next_moment)
+            self._playback_timer = self.set_interval(interval_s, self._show_next_moment)
             self.game.review.go_to(first)
         else:
             self.game.review.go_to(end)
@@ -354,9 +378,9 @@ class PuzzleScreen(Screen[None]):
             self._redraw()
 
     def _finish_playback(self) -> None:
-        if self._playback is not None:
-            self._playback.stop()
-            self._playback = None
+        if self._playback_timer is not None:
+            self._playback_timer.stop()
+            self._playback_timer = None
             self.game.review.go_to(self._playback_end)
             self._redraw()
 
@@ -373,21 +397,19 @@ class PuzzleScreen(Screen[None]):
 
     def _share(self) -> None:
         game = self.game
-        page = self._workspace.settings.page
+        web_url = self._workspace.settings.page
         if not game.attack.is_won:
             self.notify("Solve the level first. Then you can share your solution.")
             return
-        is_bundled = game.level.number > 0
-        line = encode_solution(game.level.name if is_bundled else game.level.path.name, game.attack.moves)
-        text = f"{page}#lesson={line}" if page and is_bundled else f"totemviz lesson {line}"
+        is_bundled = self._is_bundled_level
+        solution = encode_solution(game.level.name if is_bundled else game.level.path.name, game.attack.moves)
+        text = f"{web_url}#lesson={solution}" if web_url and is_bundled else f"totemviz lesson {solution}"
         self.app.copy_to_clipboard(text)
         lines = ["With this, another user can watch your solution or try the level first:", "", text, ""]
         if not is_bundled:
             lines.append(f"Send the file {game.level.path.name} too.")
         lines.append("It has been copied to the clipboard, if your terminal allows that.")
-        width = self._workspace.text_width
-        # Unlike word wrapping, cutting the lines keeps every character of the link.
-        pieces = [line[start : start + width] for line in lines for start in range(0, len(line) or 1, width)]
+        pieces = [piece for line in lines for piece in _cut_line(line, self._workspace.text_width)]
         self._workspace.show_dialog(TextDialog("Share your solution", pieces))
 
     def _open_sandbox(self) -> None:

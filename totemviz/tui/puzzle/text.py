@@ -1,4 +1,10 @@
-"""Everything that a level says and offers at one point, which the terminal and the web page both display."""
+"""Everything that a level of "Break the protocol" says and offers, which the terminal and the web page both display.
+
+The learner attacks a cluster that lacks one rule. At each turn, the learner can apply a verb, such as "drop," to a
+target, which is a packet or a node. A target's cue is the occasion of the turn, such as a message in flight. The attack
+is shown as a list of moments, and `game.review` is a cursor in that list. `game.damage` is the moment at which the
+cluster broke. After a win, the same moves are replayed with the rule on.
+"""
 
 from __future__ import annotations
 
@@ -16,6 +22,7 @@ from totemviz.model.narration.formatting import format_sentence
 from totemviz.tui.commands.table import Keymap
 
 Mood: TypeAlias = Literal["plain", "dim", "damage", "safe"]
+"""The meaning of a text, which determines its color."""
 
 SHARE_KEY = "s"
 SANDBOX_KEY = "f"
@@ -25,7 +32,7 @@ _INFINITIVES = {Verb.WRITE: "write on", Verb.CUT_POWER: "turn off"}
 """The words that follow "Choose a node to," where they differ from the caption of the verb."""
 
 
-class Caption(NamedTuple):
+class PastMoment(NamedTuple):
     """A sentence about an earlier moment. Its `mood` is "dim" unless the moment decided the run."""
 
     text: str
@@ -72,7 +79,7 @@ class PuzzleText(NamedTuple):
         prompt: The sentence above the buttons, or "".
         targets: The packets or nodes to choose from.
         actions: What the learner can do now.
-        captions: What happened before the headline, oldest first.
+        past_moments: What happened before the headline, oldest first.
         has_hint: Whether the last row is a hint.
     """
 
@@ -83,7 +90,7 @@ class PuzzleText(NamedTuple):
     prompt: str = ""
     targets: tuple[Button, ...] = ()
     actions: tuple[Button, ...] = ()
-    captions: tuple[Caption, ...] = ()
+    past_moments: tuple[PastMoment, ...] = ()
     has_hint: bool = False
 
 
@@ -101,7 +108,12 @@ def build_puzzle_text(game: Game, keymap: Keymap, *, is_playing: bool = False, n
     if game.phase in (Phase.SETUP, Phase.EXPLANATION):
         return text
     earlier = game.review.attack.moments[: game.review.index]
-    return text._replace(captions=tuple(Caption(moment.text, _choose_mood(game, moment)) for moment in earlier))
+    return text._replace(past_moments=tuple(PastMoment(moment.text, _choose_mood(game, moment)) for moment in earlier))
+
+
+def _has_every_rule(level: Level) -> bool:
+    """Return whether a level attacks unmodified corosync. Its missing "rule," safe delivery, is only in the paper."""
+    return level.rule == SAFE_DELIVERY
 
 
 def _shows_hint(game: Game) -> bool:
@@ -118,7 +130,7 @@ def build_recap(levels: Iterable[Level], solved_names: Collection[str], width: i
     """Yield lines of at most `width` cells that say which damage each level allows, and mark the solved levels."""
     for level in levels:
         missing = join_with_and(PUZZLE_RULE_NAMES[rule] for rule in (level.rule, *level.also_without))
-        condition = "Even with every rule on" if level.rule == SAFE_DELIVERY else f"Without {missing}"
+        condition = "Even with every rule on" if _has_every_rule(level) else f"Without {missing}"
         mark = GLYPH_FINISHED if level.name in solved_names else GLYPH_NOT_STARTED
         sentence = f"{condition}, you can {level.task[0].lower()}{level.task[1:]}"
         yield from textwrap.wrap(sentence, width, initial_indent=f"{mark} ", subsequent_indent="  ")
@@ -144,7 +156,8 @@ class _TextBuilder:
         game = self._game
         moment = self._game.review.moment
         if is_playing and moment is not None:
-            prompt = f"The same moves, with {self._level.rule_name}:" if game.outcomes else "The cluster reacts."
+            is_replay = game.outcomes is not None
+            prompt = f"The same moves, with {self._level.rule_name}:" if is_replay else "The cluster reacts."
             return PuzzleText(moment.text, rows=self._list_status(), prompt=prompt, actions=(Button("space", "skip"),))
         text = {
             Phase.SETUP: self._build_setup,
@@ -182,17 +195,26 @@ class _TextBuilder:
         return self._button("lesson.next", caption)
 
     def _list_status(self, *, is_won: bool = False) -> tuple[Row, ...]:
-        """Return the rows with the goal, the moves so far, and the latest hint."""
-        game = self._game
-        level = self._level
-        moves = game.attack.moves
+        return self._build_goal_row(is_won=is_won), self._build_moves_row(), *self._list_hint_rows()
+
+    def _build_goal_row(self, *, is_won: bool = False) -> Row:
+        mark = "✓ " if is_won else ""
+        return Row("Goal", f"{mark}**{self._level.task}**")
+
+    def _build_moves_row(self) -> Row:
+        """Return the row with a full dot for each move that is left, and the moves so far."""
+        moves = self._game.attack.moves
         dots = " ".join("●" * (MAX_MOVES - len(moves)) + "○" * len(moves))
         summary = self._describe_moves() if moves else f"You have {MAX_MOVES} moves."
-        mark = "✓ " if is_won else ""
-        rows = [Row("Goal", f"{mark}**{level.task}**"), Row("Moves", f"{dots}  {summary}")]
-        if _shows_hint(game):
-            rows.append(Row(f"Hint {game.hints_shown}/{len(level.hints)}", level.hints[game.hints_shown - 1]))
-        return tuple(rows)
+        return Row("Moves", f"{dots}  {summary}")
+
+    def _list_hint_rows(self) -> list[Row]:
+        """Return a row with the latest hint, or no row if none is shown."""
+        if not _shows_hint(self._game):
+            return []
+        hints = self._level.hints
+        number = self._game.hints_shown
+        return [Row(f"Hint {number}/{len(hints)}", hints[number - 1])]
 
     def _describe_moves(self) -> str:
         return f"You {join_with_and(move.describe() for move in self._game.attack.moves)}."
@@ -200,12 +222,8 @@ class _TextBuilder:
     def _build_setup(self) -> PuzzleText:
         level = self._level
         shared = self._game.shared_moves
-        if level.rule == SAFE_DELIVERY:
-            headline = "Every rule is on."
-        else:
-            headline = f"This cluster runs without {level.rule_name}."
-        goal, _, *hint = self._list_status()
-        rows = (Row("Setup", level.setup), goal, *hint)
+        headline = "Every rule is on." if _has_every_rule(level) else f"This cluster runs without {level.rule_name}."
+        rows = (Row("Setup", level.setup), self._build_goal_row(), *self._list_hint_rows())
         if not shared:
             return PuzzleText(headline, level.effect, rows=rows, actions=(self._enter("start"),))
         prompt = f"Someone solved this level in {format_count(len(shared), 'move')}."
@@ -219,27 +237,29 @@ class _TextBuilder:
         detail = self._level.effect
         if cue.is_packet:
             prompt = "Delivering costs no move."
-            passing = "deliver" if len(playable) == 1 else "deliver all"
+            pass_caption = "deliver" if len(playable) == 1 else "deliver all"
         elif cue.kind is CueKind.OK:
             detail = f"The write just got its OK. {self._describe_values()}"
             prompt = "Continuing costs no move."
-            passing = "continue"
+            pass_caption = "continue"
         else:
             prompt = "Waiting ends your attack."
-            passing = "wait"
+            pass_caption = "wait"
         targets = tuple(
             Button(str(index + 1), describe_target(game.targets[index]), index == game.selected) for index in playable
         )
         verbs = game.chosen.verbs if game.chosen else ()
-        actions = (*(VERB_BUTTONS[verb] for verb in verbs), self._enter(passing))
+        actions = (*(VERB_BUTTONS[verb] for verb in verbs), self._enter(pass_caption))
         headline = f"Your move. Choose a {'packet' if cue.is_packet else 'node'} to {self._describe_verbs()}."
-        return PuzzleText(headline, detail, "plain", self._list_status(), prompt, targets, actions)
+        return PuzzleText(headline, detail, rows=self._list_status(), prompt=prompt, targets=targets, actions=actions)
 
     def _describe_verbs(self) -> str:
         """Return what the learner can do at this turn, such as "drop or delay"."""
         verbs = [verb for verb in Verb if any(verb in target.verbs for target in self._game.targets)]
-        *others, last = (_INFINITIVES.get(verb, VERB_BUTTONS[verb].caption) for verb in verbs)
-        return f"{', '.join(others)}, or {last}" if len(others) > 1 else " or ".join([*others, last])
+        phrases = [_INFINITIVES.get(verb, VERB_BUTTONS[verb].caption) for verb in verbs]
+        if len(phrases) <= 2:
+            return " or ".join(phrases)
+        return f"{', '.join(phrases[:-1])}, or {phrases[-1]}"
 
     def _describe_values(self) -> str:
         cluster = self._game.attack.cluster
@@ -254,17 +274,18 @@ class _TextBuilder:
         game = self._game
         defense = self._game.defense
         assert game.attack.verdict is not None
-        goal, *others = self._list_status()
+        rows = [self._build_goal_row()]
         actions = [self._enter("try again"), self._button("undo", "undo")]
         if defense is not None:
             rule = PUZZLE_RULE_NAMES.get(defense.kind.rule, "")
             if rule:
-                others.insert(0, Row("Saved by", f"**{format_sentence(rule)}** {defense.text}", "safe"))
+                rows.append(Row("Saved by", f"**{format_sentence(rule)}** {defense.text}", "safe"))
             else:
-                others.insert(0, Row("Why", defense.text, "safe"))
+                rows.append(Row("Why", defense.text, "safe"))
             actions.append(self._button("tab.why", "show me"))
+        rows += [self._build_moves_row(), *self._list_hint_rows()]
         headline = "The cluster survived your attack." if game.attack.moves else "You made no move, so nothing broke."
-        return PuzzleText(headline, game.attack.verdict.text, "safe", (goal, *others), actions=tuple(actions))
+        return PuzzleText(headline, game.attack.verdict.text, "safe", tuple(rows), actions=tuple(actions))
 
     def _build_win(self) -> PuzzleText:
         game = self._game
@@ -275,23 +296,17 @@ class _TextBuilder:
         prompt += "That is the minimum." if count <= level.fewest_moves else f"It can be done in {level.fewest_moves}."
         replay = "replay with the rule on"
         question = f"Can the same attack beat {level.rule_name}?"
-        if level.rule == SAFE_DELIVERY:
+        if _has_every_rule(level):
             replay = "replay with safe delivery"
             question = "Would safe delivery, which corosync lacks, prevent this?"
         actions = (self._enter(replay), Button(SHARE_KEY, "share"))
         rows = self._list_status(is_won=True)
-        return PuzzleText(
-            game.attack.verdict.text,
-            f"You broke it. {question}",
-            "damage",
-            rows,
-            prompt,
-            actions=actions,
-        )
+        detail = f"You broke it. {question}"
+        return PuzzleText(game.attack.verdict.text, detail, "damage", rows=rows, prompt=prompt, actions=actions)
 
     def _iter_outcomes(self) -> Iterator[Row]:
         assert self._game.outcomes is not None
-        names = ("Corosync", "Paper") if self._level.rule == SAFE_DELIVERY else ("Rule off", "Rule on")
+        names = ("Corosync", "Paper") if _has_every_rule(self._level) else ("Rule off", "Rule on")
         for review, name in zip(self._game.outcomes, names, strict=True):
             verdict = review.attack.verdict
             assert verdict is not None
@@ -309,7 +324,7 @@ class _TextBuilder:
         assert attack.verdict is not None
         if attack is self._game.attack:
             return PuzzleText(attack.verdict.text, f"This is the end of your attack without {name}.", "damage")
-        if self._level.rule == SAFE_DELIVERY:
+        if _has_every_rule(self._level):
             name = "the Totem paper's safe delivery, which corosync lacks"
         detail = f"This is the end of the replay with {name}."
         if len(attack.moves) < len(self._game.attack.moves):

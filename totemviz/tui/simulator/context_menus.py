@@ -1,4 +1,8 @@
-"""The menus of the nodes and packets in the Cluster view."""
+"""The menus of the nodes and packets in the Cluster view.
+
+A menu offers interventions, which are actions on the simulation, such as a fault. A lesson can restrict them. A
+`Selection` identifies a node, the token, or one copy of a packet in the picture.
+"""
 
 from __future__ import annotations
 
@@ -7,7 +11,7 @@ from functools import partial
 from string import ascii_letters
 from typing import TYPE_CHECKING
 
-from textual.geometry import Region
+from textual.geometry import Region, Spacing
 
 from totemviz.events.events import DatagramSent, Event
 from totemviz.events.labels import PACKET_LABELS
@@ -110,19 +114,26 @@ class ContextMenuController:
         if run is None or run.step is None:
             return self._can_experiment
         needs_fault = "fault" in map(get_command_id, run.step.solution)
-        return needs_fault and not (run.step.names_key("fault") or run.is_paused or run.hides_cause)
+        is_learners_choice = needs_fault and not run.step.names_key("fault")  # Otherwise, the key applies the fault.
+        return is_learners_choice and not run.is_paused and not run.hides_cause
 
     def _offer(self, interventions: dict[str, Intervention]) -> dict[str, Action]:
         """Return an entry for each intervention that is allowed. A lesson allows only what its task asks for."""
         apply = partial(self._screen.interventions.apply, keeps_picture=True)
+        return {
+            label: partial(apply, [intervention])
+            for label, intervention in interventions.items()
+            if self._is_allowed(intervention)
+        }
+
+    def _is_allowed(self, intervention: Intervention) -> bool:
         if self._can_choose_fault:
-            return {label: partial(apply, [each]) for label, each in interventions.items()}
+            return True
         run = self._workspace.guiding_lesson
         if run is None or not run.guide.is_awaiting_intervention:
-            return {}
-        awaited = run.guide.awaited_intervention
-        assert awaited is not None
-        return {label: partial(apply, [each]) for label, each in interventions.items() if _fulfills(each, awaited)}
+            return False
+        assert run.guide.awaited_intervention is not None
+        return _fulfills(intervention, run.guide.awaited_intervention)
 
     def _request(self, command_id: str) -> Action:
         return partial(self._screen.post_message, CommandRequested(command_id))
@@ -136,7 +147,7 @@ class ContextMenuController:
                 action()
 
         keymap = self._workspace.keymap
-        passed = {key: self._request(each) for each in _PASSED_COMMANDS for key in keymap[each].key_names}
+        passed = {key: self._request(name) for name in _PASSED_COMMANDS for key in keymap[name].key_names}
         tab_caption = ""
         if "tab" in shortcuts:
             tab_caption = "next packet" if selection.is_packet else "next node"
@@ -144,12 +155,14 @@ class ContextMenuController:
         self._screen.app.push_screen(menu, on_close)
 
     def _locate(self, selection: Selection) -> Surroundings:
+        margin = Spacing(right=1, left=NUMBER_WIDTH)  # A packet's number is drawn on its left.
         regions = {
-            each: Region(*region).grow((0, 1, 0, NUMBER_WIDTH)).translate(self._view.region.offset)
-            for each, region in locate_selections(self._view.canvas).items()
+            selectable: Region(*region).grow(margin).translate(self._view.region.offset)
+            for selectable, region in locate_selections(self._view.canvas).items()
         }
         anchor = regions.get(selection, Region(*self._view.region.offset))
-        return Surroundings(anchor, [*filter(None, regions.values())], self._view.region.y)
+        obstacles = [region for region in regions.values() if region.area]
+        return Surroundings(anchor, obstacles, self._view.region.y)
 
     # Nodes
 
@@ -187,18 +200,20 @@ class ContextMenuController:
 
     def _select_packet(self, selection: Selection) -> None:
         session = self._workspace.session
-        sent = _find_token_packet(session, selection.nodeid) if selection.is_token else selection.event_id
-        if sent is None:
+        sent_event_id = _find_token_packet(session, selection.nodeid) if selection.is_token else selection.event_id
+        if sent_event_id is None:
             self._workspace.show_notice("No packet is known for this token.")
             return
-        event = session.timeline[sent]
+        event = session.timeline[sent_event_id]
         assert isinstance(event.body, DatagramSent)
-        packet = InFlightPacket(event.node, event.body.target or selection.nodeid, sent, event.body.kind, event.time_ns)
+        packet = InFlightPacket(
+            event.node, event.body.target or selection.nodeid, sent_event_id, event.body.kind, event.time_ns
+        )
         heading = self._name_packet(packet)
         entries = self._list_packet_entries(packet, heading, partial(self._show_fields, heading, event))
         packets = list_visible_packets(self._view.canvas)
         shortcuts: dict[str, Action] = {
-            key: partial(self.select, each) for key, each in zip(NUMBER_KEYS, packets, strict=False)
+            key: partial(self.select, other) for key, other in zip(NUMBER_KEYS, packets, strict=False)
         }
         if selection in packets and len(packets) > 1:
             shortcuts["tab"] = partial(self.select, packets[(packets.index(selection) + 1) % len(packets)])
@@ -216,15 +231,16 @@ class ContextMenuController:
         if packet.source == packet.target:  # This packet doesn't cross the network.
             return inspect
         cursor = self._workspace.session.cursor
-        sent = packet.send_event_id
-        has_left_network = sent <= cursor.position and (sent, packet.target) not in cursor.state.packets_in_flight
+        sent_event_id = packet.send_event_id
+        was_sent = sent_event_id <= cursor.position
+        has_left_network = was_sent and (sent_event_id, packet.target) not in cursor.state.packets_in_flight
         if has_left_network:
             if packet.kind != "orf_token":
                 return inspect
             return self._offer({"Drop the next token": DropToken()}) | inspect
         duration = TOKEN_DELAY if packet.kind in _TOKEN_KINDS else MESSAGE_DELAY
-        delay = DelayPacket(sent_event=sent, target=packet.target, kind=packet.kind, duration=duration)
-        drop = DropPacket(sent_event=sent, target=packet.target, kind=packet.kind)
+        delay = DelayPacket(sent_event=sent_event_id, target=packet.target, kind=packet.kind, duration=duration)
+        drop = DropPacket(sent_event=sent_event_id, target=packet.target, kind=packet.kind)
         entries = self._offer({"Drop it": drop, f"Delay it by {format_duration(duration)}": delay}) | inspect
         if self._can_choose_fault:
             entries[_MORE] = partial(self._screen.interventions.show_packet_menu, heading, packet)
@@ -249,7 +265,7 @@ def _find_token_packet(session: Session, nodeid: int) -> int | None:
     A token visit takes no virtual time, so at any stage of a visit, the result refers to the outgoing token.
     """
     if isinstance(session, Simulation) and session.world.rest_of_visit:
-        session.world.run_until(session.world.now_ns)
+        session.world.run_until(session.world.now_ns)  # Finish the visit, so that the token has been sent.
     last = session.timeline.position_at(session.cursor_time_ns)
     for event_id in range(last, max(-1, last - _MAX_SEARCHED_EVENTS), -1):
         body = session.timeline[event_id].body

@@ -17,32 +17,31 @@ def format_link_status(state: ClusterState, now_ns: int) -> list[str]:
     if not state.host_links:
         return ["The recording doesn't show the status of any link at this point."]
     lines = []
-    are_unnoticed = []  # For each link that is down, whether the node's membership is still the same.
-    has_marks = False
+    are_memberships_unchanged = []  # One flag for each link that is down.
+    has_active_link = False
     is_redundant = any(link != 0 for _, _, link in state.host_links)
-    for (nodeid, host, link), event in sorted(state.host_links.items()):
+    for (nodeid, peer, link), event in sorted(state.host_links.items()):
         assert isinstance(event.body, HostLinkChanged)
         node = state.nodes[nodeid]
         age = format_duration(now_ns - event.time_ns)
-        is_marked = False
+        is_active_link = False
         status = "down" if event.body.change == "down" else "up"
-        if node.state in (
-            DaemonState.UNKNOWN,
-            DaemonState.DOWN,
-        ):  # Only a running corosync reports the changes of its links.
+        # Only a running corosync reports the changes of its links.
+        if node.state in (DaemonState.UNKNOWN, DaemonState.DOWN):
             status = f"unknown (was {status} {age} ago)"
         elif event.body.change == "down":
             status += f" for {age}"
-            are_unnoticed.append(host in node.members and node.state_since_ns < event.time_ns)
+            are_memberships_unchanged.append(peer in node.members and node.state_since_ns < event.time_ns)
         else:
-            if event.body.latency_ns >= 0:
+            is_latency_known = event.body.latency_ns >= 0
+            if is_latency_known:
                 status += f", round trip {format_duration(event.body.latency_ns)}"
-            is_marked = is_redundant and state.best_links.get((nodeid, host)) == link
-        has_marks |= is_marked
-        name = f"{format_node(state, nodeid)} → {format_node(state, host)} link {link}"
-        lines.append(f"{'◆' if is_marked else ' '} {name}  {status}")
-    if has_marks:
+            is_active_link = is_redundant and state.best_links.get((nodeid, peer)) == link
+        has_active_link |= is_active_link
+        name = f"{format_node(state, nodeid)} → {format_node(state, peer)} link {link}"
+        lines.append(f"{'◆' if is_active_link else ' '} {name}  {status}")
+    if has_active_link:
         lines += ["", "◆ marks the link that carries the token and the messages."]
-    if are_unnoticed and all(are_unnoticed):
+    if are_memberships_unchanged and all(are_memberships_unchanged):
         lines += ["", "The membership has not changed since the link went down."]
     return lines

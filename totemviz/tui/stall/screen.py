@@ -1,4 +1,8 @@
-"""The screens on which the user stalls and releases a disk while the clock runs. `views.stall` draws the picture."""
+"""The screens on which the user stalls and releases a disk while the clock runs. `views.stall` draws the picture.
+
+A run simulates the same stall in one cluster for each host model, which is an assumption about how daemons wait for
+the disk. Besides the clusters, the picture has a status line, and a note that explains what is happening.
+"""
 
 from __future__ import annotations
 
@@ -19,7 +23,7 @@ from totemviz.tui.lesson.host_screen import LessonHostScreen
 from totemviz.tui.terminal.delayed_call import call_after_delay
 from totemviz.tui.widgets.canvas_widget import CanvasWidget
 from totemviz.tui.widgets.dialogs import MenuDialog, MenuItem
-from totemviz.tui.widgets.footer import KeyHint
+from totemviz.tui.widgets.footer import HIGH_PRIORITY, LOW_PRIORITY, RAISED_PRIORITY, KeyHint
 from totemviz.tui.workspace.state import Workspace
 from totemviz.views.drawing.canvas import Canvas
 from totemviz.views.drawing.palette import Tone
@@ -73,8 +77,8 @@ class StallScreen(LessonHostScreen[Destination]):
     def __init__(self, run: StallRun, workspace: Workspace, lessons: LessonController | None = None) -> None:
         super().__init__(StallView(run, self.describe), workspace.keymap.with_buttons(BUTTONS), lessons)
         self.workspace = workspace
-        self._frame_at_s: float | None = None
-        self._is_frame_due = False
+        self._last_frame_s: float | None = None  # The real time of the last frame, or None while the clock is stopped.
+        self._is_frame_scheduled = False
 
     @property
     def run(self) -> StallRun:
@@ -85,6 +89,10 @@ class StallScreen(LessonHostScreen[Destination]):
     def starts_paused(self) -> bool:
         """Whether the user has turned off animations."""
         return self.app.animation_level == "none"
+
+    @property
+    def _has_ever_stalled(self) -> bool:
+        return self.run.stalled_ns is not None
 
     def on_mount(self) -> None:
         self.run.set_paused(self.run.is_paused or self.starts_paused)
@@ -102,18 +110,18 @@ class StallScreen(LessonHostScreen[Destination]):
         """Update the screen, and schedule the next frame if the clock is running."""
         super().redraw()
         if not self._is_running:
-            self._frame_at_s = None
-        elif self._frame_at_s is None:
-            self._frame_at_s = monotonic()
+            self._last_frame_s = None
+        elif self._last_frame_s is None:
+            self._last_frame_s = monotonic()
         self._schedule_frame()
 
     def _schedule_frame(self) -> None:
-        if self._is_running and not self._is_frame_due:
-            self._is_frame_due = True
+        if self._is_running and not self._is_frame_scheduled:
+            self._is_frame_scheduled = True
             call_after_delay(self, FRAME_S, self._play_when_ready)
 
     def _play_when_ready(self) -> None:
-        self._is_frame_due = False
+        self._is_frame_scheduled = False
         self._schedule_frame()
         self.app.throttle.draw_when_ready(self.play_frame)
 
@@ -121,9 +129,9 @@ class StallScreen(LessonHostScreen[Destination]):
         """Advance the run by the real time since the last frame, and draw it."""
         if not self.is_attached:  # The screen has closed while it waited for the terminal.
             return
-        if self._is_running and self._frame_at_s is not None:
-            elapsed_s = monotonic() - self._frame_at_s
-            self._frame_at_s += elapsed_s
+        if self._is_running and self._last_frame_s is not None:
+            elapsed_s = monotonic() - self._last_frame_s
+            self._last_frame_s += elapsed_s
             self.run.play(elapsed_s)
         self.redraw()
 
@@ -134,7 +142,7 @@ class StallScreen(LessonHostScreen[Destination]):
         raise NotImplementedError
 
     def format_prompt(self, wording: str) -> Line:
-        """Return an instruction in which each command ID in braces is replaced with its key."""
+        """Return an instruction in which cluster command ID in braces is replaced with its key."""
         line = []
         for part in re.split(r"(\{.*?\})", self.keymap.reword_clicks(wording)):
             if part.startswith("{"):
@@ -147,14 +155,14 @@ class StallScreen(LessonHostScreen[Destination]):
         """Return the keys that do something now, except those that the toolbar of a touch screen has."""
         run = self.run
         hints = []
-        if not self.keymap.buttons:
+        if not self.keymap.is_touch_screen:
             if run.can_toggle:
-                hints.append(KeyHint("fault", "release" if run.is_stalled else "stall", priority=2))
+                hints.append(KeyHint("fault", "release" if run.is_stalled else "stall", priority=HIGH_PRIORITY))
             if not run.has_ended:
-                hints.append(KeyHint("play", "run" if run.is_paused else "pause", priority=1))
+                hints.append(KeyHint("play", "run" if run.is_paused else "pause", priority=RAISED_PRIORITY))
             if run.is_paused and not run.has_ended:
-                hints.append(KeyHint("step.next", "next", priority=1, is_paired=False))
-        if run.stalled_ns is not None:
+                hints.append(KeyHint("step.next", "next", priority=RAISED_PRIORITY, is_paired=False))
+        if self._has_ever_stalled:
             hints.append(KeyHint("lesson.back", "start over"))
         return hints
 
@@ -198,7 +206,7 @@ class FreeStallScreen(StallScreen):
         run = self.run
         if run.has_ended and run.has_ha:
             prompts = ["Now try it without HA."]
-            if not self.keymap.buttons:
+            if not self.keymap.is_touch_screen:
                 prompts.insert(0, "Press {lesson.hint} to try it without HA, or {lesson.back} to start over.")
         elif run.is_paused and not run.is_healthy and not run.has_ended:
             prompts = ["Press {step.next} for the next change, or {play} to run.", "Press {step.next} to continue."]
@@ -216,8 +224,9 @@ class FreeStallScreen(StallScreen):
         run = self.run
         hints = super().list_own_hints()
         hints.append(KeyHint("lesson.hint", "HA off" if run.has_ha else "HA on"))
-        if run.stalled_ns is not None:
-            hints.append(KeyHint("lesson.next", "step through", priority=1 if run.has_ended else -1))
+        if self._has_ever_stalled:
+            priority = RAISED_PRIORITY if run.has_ended else LOW_PRIORITY
+            hints.append(KeyHint("lesson.next", "step through", priority=priority))
         return [*hints, KeyHint("packets", "dial")]
 
     def action_start_over(self) -> None:
@@ -233,11 +242,12 @@ class FreeStallScreen(StallScreen):
 
     def action_open_run(self) -> None:
         run = self.run
-        if not any(stall.get_duration_ns(run.now_ns) for stall in run.clusters[0].list_stalls()):
+        stalls = run.clusters[0].list_stalls()  # All clusters get the same stalls.
+        if not any(stall.get_duration_ns(run.now_ns) for stall in stalls):
             self.notify("Stall the disk first. You can then step through what happened.")
             return
         run.set_paused(True)
-        items = [MenuItem(each, TITLES[each.model], describe_cluster(run, each)) for each in run.clusters]
+        items = [MenuItem(cluster, TITLES[cluster.model], describe_cluster(run, cluster)) for cluster in run.clusters]
         menu = MenuDialog("Step through one cluster's run", items, {"enter": "open"}, run.clusters[-1])
         self.workspace.show_dialog(menu, lambda choice: self.dismiss(choice.value))
 
@@ -255,12 +265,14 @@ class FreeStallScreen(StallScreen):
 class LessonStallScreen(StallScreen):
     """The stall screen above a lesson's panel. Assign the task of the current step to `step_task`."""
 
-    lesson: LessonRun
+    lesson_run: LessonRun
 
     def __init__(self, step_task: StallTask, lessons: LessonController) -> None:
         super().__init__(step_task.run, lessons.workspace, lessons)
         self.step_task = step_task
-        self._started: tuple[StallTask, StallRun] | None = None
+        # The task and the run whose clock was last set up. Starting over gives the same task a new run.
+        self._started_task: StallTask | None = None
+        self._started_run: StallRun | None = None
 
     def on_resize(self) -> None:
         self.lesson_panel.set_class(self.size.height <= _MAX_SHORT_HEIGHT, "-untitled")
@@ -269,10 +281,11 @@ class LessonStallScreen(StallScreen):
         """Show the task's run. A task that begins with a countdown begins paused, so that there is time to read."""
         run = self.view.run = self.step_task.run
         run.should_stop = self._is_held_by_lesson
-        if self._started != (self.step_task, run):
+        if self._started_task != self.step_task or self._started_run != run:
             has_countdown = any(cluster.chain.countdown for cluster in run.clusters)
             if self.is_in_control:
-                self._started = self.step_task, run
+                self._started_task = self.step_task
+                self._started_run = run
                 run.set_paused(self.starts_paused or has_countdown)
             elif self.starts_paused:
                 run.set_paused(True)
@@ -280,7 +293,7 @@ class LessonStallScreen(StallScreen):
 
     def _is_held_by_lesson(self) -> bool:
         """Return whether the task is done, or the lesson asks or explains something while a cluster is in trouble."""
-        if self.lesson.finished:
+        if self.lesson_run.finished:
             return False
         return self.step_task.is_done if self.is_in_control else not self.run.is_healthy
 
@@ -288,10 +301,11 @@ class LessonStallScreen(StallScreen):
         """Return a notice, or a heading that can say how to continue from a pause. There is no note."""
         if self.workspace.notice:
             return [[(self.workspace.notice, Tone.HEAD)]], ""
-        heading = [(self.lesson.lesson.title, Tone.DIM)]
+        heading = [(self.lesson_run.lesson.title, Tone.DIM)]
         if self.lesson_text and self.lesson_panel.has_class("-untitled"):
             heading = [(self.lesson_text.title, Tone.DATA), (f"   {self.lesson_text.position}", Tone.DIM)]
-        if not self.run.is_paused or self.run.is_stopped or not self.is_in_control:
+        can_resume = self.run.is_paused and not self.run.is_stopped and self.is_in_control
+        if not can_resume:
             return [heading], ""
         long_prompt = self.format_prompt("   Press {play} to run, or {step.next} to step.")
         short_prompt = self.format_prompt("   Press {play} to run.")

@@ -27,6 +27,12 @@ HELD_KEY_COUNT = 6
 MIN_REPEAT_INTERVAL_S = 0.01
 MAX_REPEAT_INTERVAL_S = 0.1
 
+SEARCH_POLL_INTERVAL_S = 0.01
+
+
+def _is_repeat_interval(interval_s: float) -> bool:
+    return MIN_REPEAT_INTERVAL_S <= interval_s <= MAX_REPEAT_INTERVAL_S
+
 
 class InputQueue:
     """Holds back each key or click until the previous one has taken effect, so that it reaches the right widget.
@@ -38,7 +44,7 @@ class InputQueue:
     def __init__(self, app: App[Any]) -> None:
         self._app = app
         self._pending: deque[events.Event] = deque()
-        self._released: events.Event | None = None
+        self._released: events.Event | None = None  # The event that was last posted again, which may now pass.
         self._latest_keys: deque[events.Key] = deque(maxlen=HELD_KEY_COUNT)
         self.is_open = False
         self._drain_task: asyncio.Task[None] | None = None
@@ -60,7 +66,7 @@ class InputQueue:
             return False
         intervals_s = [later.time - earlier.time for earlier, later in pairwise(keys)]
         median_s = sorted(intervals_s)[len(intervals_s) // 2]
-        return all(MIN_REPEAT_INTERVAL_S <= each_s <= MAX_REPEAT_INTERVAL_S for each_s in (median_s, intervals_s[-1]))
+        return _is_repeat_interval(median_s) and _is_repeat_interval(intervals_s[-1])
 
     def open(self) -> None:
         """Start to deliver input, beginning with whatever was typed during startup."""
@@ -90,12 +96,14 @@ class InputQueue:
 
     async def _wait_for_search(self) -> None:
         """Wait for the search of the command palette, if it is open, so that Enter acts on the final results."""
-        palettes = [screen for screen in self._app.screen_stack[-1:] if isinstance(screen, CommandPalette)]
-        while self._app.is_running and any(
-            worker.node in palettes and not worker.is_finished for worker in self._app.workers
-        ):
-            await asyncio.sleep(0.01)
+        screens = self._app.screen_stack
+        if screens and isinstance(palette := screens[-1], CommandPalette):
+            while self._app.is_running and self._is_searching(palette):
+                await asyncio.sleep(SEARCH_POLL_INTERVAL_S)
         await self._settle()
+
+    def _is_searching(self, palette: CommandPalette) -> bool:
+        return any(worker.node is palette and not worker.is_finished for worker in self._app.workers)
 
     async def _settle(self) -> None:
         """Wait until a message has traveled from the focused widget to the app without causing further messages."""
@@ -104,7 +112,8 @@ class InputQueue:
             path = self._list_message_path()
             for pump in path:
                 await flush_messages(pump)
-            if path == self._list_message_path() and not any(pump.message_queue_size for pump in path):
+            has_same_focus = path == self._list_message_path()
+            if has_same_focus and not any(pump.message_queue_size for pump in path):
                 return
 
     def _list_message_path(self) -> list[MessagePump]:

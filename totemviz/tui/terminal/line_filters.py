@@ -79,18 +79,26 @@ _GLYPH_FALLBACKS = {
 }
 
 
+# The bits of the dots in each column of a braille cell, from top to bottom.
+_LEFT_DOTS = (0x01, 0x02, 0x04, 0x40)
+_RIGHT_DOTS = (0x08, 0x10, 0x20, 0x80)
+_HALF_CELL_ROWS = 2
+
+
 def _approximate_braille(bits: int) -> str:
     """Return the ASCII character that best matches the position and slope of a braille cell's dots."""
-    left = [row for row, dot in enumerate((0x01, 0x02, 0x04, 0x40)) if bits & dot]
-    right = [row for row, dot in enumerate((0x08, 0x10, 0x20, 0x80)) if bits & dot]
+    left = [row for row, dot in enumerate(_LEFT_DOTS) if bits & dot]
+    right = [row for row, dot in enumerate(_RIGHT_DOTS) if bits & dot]
     rows = left + right
     if not rows:
         return " "
-    if max(rows) == 0:
+    top = min(rows)
+    bottom = max(rows)
+    if bottom == 0:
         return "'"
-    if min(rows) >= 2:
+    if top >= _HALF_CELL_ROWS:
         return "."
-    if max(rows) - min(rows) < 2:
+    if bottom - top < _HALF_CELL_ROWS:
         return "-"
     if not left or not right:
         return "|"
@@ -109,16 +117,20 @@ _VGA_COLORS = (
     "000000 aa0000 00aa00 aa5500 0000aa aa00aa 00aaaa aaaaaa 555555 ff5555 55ff55 ffff55 5555ff ff55ff 55ffff ffffff"
 )
 _TRIPLETS: list[tuple[int, int, int]] = [*map(parse_rgb_hex, _VGA_COLORS.split())]
-CONSOLE_THEME = TerminalTheme(_TRIPLETS[0], _TRIPLETS[7], _TRIPLETS[:8], _TRIPLETS[8:])
-"""The console's colors. Behind a menu, Textual converts filtered colors back to RGB, which must not change them."""
 
 _BLACK = 0
+_GREEN = 2
+_CYAN = 6
 _GRAY = 7
 _BRIGHT = 8
 """The difference between the numbers of a bright color and of its plain version."""
 _WHITE = _GRAY + _BRIGHT
-_LIGHT_BACKGROUNDS = (2, 6, _GRAY)
-"""Green, cyan, and gray need black text. The other backgrounds need white text, including yellow, which is brown."""
+
+CONSOLE_THEME = TerminalTheme(_TRIPLETS[_BLACK], _TRIPLETS[_GRAY], _TRIPLETS[:_BRIGHT], _TRIPLETS[_BRIGHT:])
+"""The console's colors. Behind a menu, Textual converts filtered colors back to RGB, which must not change them."""
+
+_LIGHT_BACKGROUNDS = (_GREEN, _CYAN, _GRAY)
+"""The backgrounds that need black text. The others need white text, including yellow, which is brown."""
 
 
 def _find_standard_number(color: RichColor | None, default: int) -> int:
@@ -171,8 +183,10 @@ def _has_similar_hue(color: ColorTriplet, candidate: ColorTriplet) -> bool:
     is_candidate_gray = max(candidate) == min(candidate)
     if is_gray or is_candidate_gray:
         return is_gray and is_candidate_gray
-    error = abs(rgb_to_hsv(*color.normalized)[0] - rgb_to_hsv(*candidate.normalized)[0])
-    return min(error, 1 - error) <= _MAX_HUE_ERROR
+    hue, _, _ = rgb_to_hsv(*color.normalized)
+    candidate_hue, _, _ = rgb_to_hsv(*candidate.normalized)
+    error = abs(hue - candidate_hue)
+    return min(error, 1 - error) <= _MAX_HUE_ERROR  # Hues lie on a circle from 0 to 1.
 
 
 @lru_cache(maxsize=1024)

@@ -1,4 +1,7 @@
-"""The base class of the widgets that draw the session on a canvas."""
+"""The base class of the widgets that draw the session on a canvas.
+
+A canvas is a grid of character cells. Its hotspots are the regions that react to the mouse.
+"""
 
 from __future__ import annotations
 
@@ -67,6 +70,7 @@ class CanvasWidget(Widget):
         self._canvas = Canvas(0, 0)
         self._is_canvas_current = False
         self._strips: dict[int, Strip] = {}
+        """The rendered rows that are still up to date, by row number."""
         self._changed_rows: set[int] = set()
         """The rows to repaint. Their strips might be up to date, because Textual renders more than it paints."""
 
@@ -123,15 +127,15 @@ class CanvasWidget(Widget):
             self.refresh()
         elif self._changed_rows:
             # Textual's work grows with the number of regions, so adjacent rows share one.
-            runs = groupby(range(canvas.height), self._changed_rows.__contains__)
-            changed = [list(rows) for is_changed, rows in runs if is_changed]
+            groups = groupby(range(canvas.height), key=self._changed_rows.__contains__)
+            blocks = [list(rows) for is_changed, rows in groups if is_changed]
             self._changed_rows.clear()
-            self.refresh(*(Region(0, rows[0], canvas.width, len(rows)) for rows in changed))
+            self.refresh(*(Region(0, block[0], canvas.width, len(block)) for block in blocks))
 
     def render_lines(self, crop: Region) -> list[Strip]:
         canvas = self.canvas
         strips = [self._render_row(canvas, y) for y in crop.line_range]
-        # The canvas has already escaped control characters.
+        # The canvas has already escaped control characters, and only an ANSI theme has colors to convert.
         skipped = (SanitizingFilter,) if self.app.current_theme.ansi else (SanitizingFilter, ANSIToTruecolor)
         for line_filter in self.get_line_filters():
             if not isinstance(line_filter, skipped):
@@ -176,7 +180,8 @@ class CanvasWidget(Widget):
     def on_click(self, event: events.Click) -> None:
         self._hide_tooltip()
         for hotspot in self.find_hotspots(event):
-            if self.handle_click(hotspot, event):
+            was_handled = self.handle_click(hotspot, event)
+            if was_handled:
                 return
 
     def handle_click(self, hotspot: Hotspot, event: events.Click) -> bool:

@@ -85,10 +85,13 @@ class ContextMenu(Dialog[Action | None]):
         height = len(self.entries) + self.CHROME_HEIGHT
         surroundings = self._locate()
         anchor = surroundings.anchor
+        # The candidates, in order of preference: beside the anchor, and then aligned with one of its edges.
         columns = anchor.right, anchor.x - width, anchor.x, anchor.right - width
-        rows = (max(y, surroundings.top) for y in (anchor.y - 1, anchor.bottom, anchor.y - height))
-        places = (Region(x, y, width, height).translate_inside(self.app.size.region) for y in rows for x in columns)
-        return min(places, key=lambda place: (place.overlaps(anchor), surroundings.measure_covered_share(place)))
+        # Level with the anchor, below it, and above it.
+        rows = [max(y, surroundings.top) for y in (anchor.y - 1, anchor.bottom, anchor.y - height)]
+        places = [Region(x, y, width, height).translate_inside(self.app.size.region) for y in rows for x in columns]
+        clear_of_anchor = [place for place in places if not place.overlaps(anchor)]
+        return min(clear_of_anchor or places, key=surroundings.measure_covered_share)
 
     @on(OptionList.OptionSelected)
     def choose_entry(self, event: OptionList.OptionSelected) -> None:

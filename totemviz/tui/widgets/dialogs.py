@@ -25,6 +25,7 @@ T = TypeVar("T")
 
 MAX_FIELD_CHARS = 65_536
 MIN_DETAIL_WIDTH = 38
+DETAIL_GAP = 2
 PROGRESS_DELAY_S = 1.0
 """Jobs that finish within this time don't show a progress dialog."""
 
@@ -96,7 +97,9 @@ class Dialog(ModalScreen[ScreenResultType]):
 
     def on_click(self, event: events.Click) -> None:
         """Cancel the dialog after a single click outside its box, if `CLOSES_ON_OUTSIDE_CLICK` is set."""
-        if self.CLOSES_ON_OUTSIDE_CLICK and event.widget is self and event.chain == 1:
+        is_outside = event.widget is self
+        is_single_click = event.chain == 1
+        if self.CLOSES_ON_OUTSIDE_CLICK and is_outside and is_single_click:
             self.action_cancel()
 
     BINDINGS: ClassVar[list[BindingType]] = [Binding("escape,q,ctrl+c", "cancel", "Close", show=False)]
@@ -144,7 +147,9 @@ class PromptDialog(Dialog[T | None]):
     def compose_content(self) -> ComposeResult:
         for index, field in enumerate(self._fields):
             yield Label(Content(field.label))
-            yield Input(field.value, id=f"input-{index}", compact=True, max_length=MAX_FIELD_CHARS if index else 0)
+            # A later field can hold a file's content. For the first one, 0 leaves the app's limit on pasted text.
+            max_length = MAX_FIELD_CHARS if index > 0 else 0
+            yield Input(field.value, id=f"input-{index}", compact=True, max_length=max_length)
         yield Label(id="error")
 
     @on(Input.Submitted)
@@ -183,12 +188,13 @@ def build_menu_options(items: Sequence[MenuItem[T]], width: int, *, is_stacked: 
     The details form a second column if there is room, and otherwise, or with `is_stacked`, a second line. Headings
     become disabled options.
     """
-    column = max((cell_len(item.label) for item in items if item.detail), default=0) + 2
+    column = max((cell_len(item.label) for item in items if item.detail), default=0) + DETAIL_GAP
     has_columns = width - column >= MIN_DETAIL_WIDTH and not is_stacked
     options = []
     for index, (value, label, detail) in enumerate(items):
         if value is None:
-            options.append(Option(Content.styled(f"\n{label}" if index else label, "bold $accent"), disabled=True))
+            heading = label if index == 0 else f"\n{label}"
+            options.append(Option(Content.styled(heading, "bold $accent"), disabled=True))
         elif detail and has_columns:
             gap = " " * (column - cell_len(label))
             text = f"\n{' ' * column}".join(textwrap.wrap(detail, width - column))
@@ -381,7 +387,8 @@ class ProgressDialog(Dialog[bool]):
     def _run_slice(self) -> None:
         if not self.is_active:
             return
-        if self._runner.run_for(JOB_SLICE_S):
+        has_ended = self._runner.run_for(JOB_SLICE_S)
+        if has_ended:
             self.dismiss(True)
         else:
             self._bar.progress = self._runner.progress

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from typing import NamedTuple
 
 from textual import events
@@ -14,6 +14,14 @@ from totemviz.tui.commands.table import Keymap
 from totemviz.tui.widgets.messages import CommandRequested
 
 MAX_KEYS = 12
+
+# The priorities of hints. On a narrow screen, those with the lowest priority are dropped first.
+LOW_PRIORITY = -1
+NORMAL_PRIORITY = 0
+RAISED_PRIORITY = 1
+HIGH_PRIORITY = 2
+TOP_PRIORITY = 3
+
 _MIN_WIDTH_FOR_WIDE_GAPS = 110
 _PINNED_KEYS = {"palette": 100, "help": 0, "quit": 70}
 """The commands at the right end of the footer, each with the minimum width at which it appears."""
@@ -27,19 +35,34 @@ class KeyHint(NamedTuple):
     Attributes:
         command_id: The ID of the command.
         caption: The text after the key. By default, it is the caption of the command.
-        priority: On a narrow screen, the hints with the lowest priority are dropped first.
+        priority: One of the `*_PRIORITY` constants.
         is_paired: Whether a command that has an opposite is shown together with it.
     """
 
     command_id: str
     caption: str = ""
-    priority: int = 0
+    priority: int = NORMAL_PRIORITY
     is_paired: bool = True
 
     @property
     def command_ids(self) -> tuple[str, ...]:
         """The ID of the command, or both IDs if it shares its caption with its opposite, as `up` and `down` do."""
-        return next((pair for pair in _PAIRS if self.is_paired and self.command_id in pair), (self.command_id,))
+        if self.is_paired:
+            for pair in _PAIRS:
+                if self.command_id in pair:
+                    return pair
+        return (self.command_id,)
+
+
+class _Part(NamedTuple):
+    """A piece of the footer, and the ID of the command that a click on it runs, or ""."""
+
+    text: Content
+    command_id: str = ""
+
+
+def _measure(parts: Iterable[_Part]) -> int:
+    return sum(part.text.cell_length for part in parts)
 
 
 class KeyFooter(Widget):
@@ -63,21 +86,22 @@ class KeyFooter(Widget):
         command = self._keymap[hint.command_id]
         return hint.caption or command.caption or command.title.lower()
 
-    def _draw_hint(self, hint: KeyHint, gap: int) -> Iterator[tuple[Content, str]]:
-        """Yield the parts of a hint, each with the command that a click on it runs."""
-        if self._keymap.buttons and len(hint.command_ids) == 1:  # Only a pair needs its symbols on a touch screen.
-            yield Content.styled(f" {self.get_caption(hint)}{' ' * gap}", "bold $foreground"), hint.command_id
+    def _draw_hint(self, hint: KeyHint, gap: int) -> Iterator[_Part]:
+        """Yield the keys of a hint and its caption, which is followed by `gap` spaces."""
+        caption = f" {self.get_caption(hint)}{' ' * gap}"
+        if self._keymap.is_touch_screen and len(hint.command_ids) == 1:  # Only a pair needs its symbols there.
+            yield _Part(Content.styled(caption, "bold $foreground"), hint.command_id)
             return
         for command_id in hint.command_ids:
             label = self._keymap[command_id].key_label or f"{self._keymap['palette'].key_label} ▸"
-            yield Content.styled(f" {label}", "bold $foreground"), command_id
-        yield Content(f" {self.get_caption(hint)}{' ' * gap}"), hint.command_ids[-1]
+            yield _Part(Content.styled(f" {label}", "bold $foreground"), command_id)
+        yield _Part(Content(caption), hint.command_ids[-1])
 
     def _choose_hints(self, room: int, max_keys: int, gap: int) -> list[KeyHint]:
         """Return the most useful hints that fit in `room` columns, in their original order."""
         fitting = set()
         for hint in sorted(self.hints, key=lambda hint: -hint.priority):
-            needed = sum(text.cell_length for text, _ in self._draw_hint(hint, gap))
+            needed = _measure(self._draw_hint(hint, gap))
             if needed <= room and len(hint.command_ids) <= max_keys:
                 fitting.add(hint)
                 room -= needed
@@ -88,14 +112,16 @@ class KeyFooter(Widget):
         width = self.size.width
         gap = 2 if width >= _MIN_WIDTH_FOR_WIDE_GAPS else 1
         pinned = [KeyHint(name) for name, min_width in _PINNED_KEYS.items() if width >= min_width]
-        right = [part for hint in pinned for part in self._draw_hint(hint, 1 if hint is pinned[-1] else gap)]
-        room = width - sum(text.cell_length for text, _ in right)
+        *inner_hints, last_hint = pinned
+        right = [part for hint in inner_hints for part in self._draw_hint(hint, gap)]
+        right += self._draw_hint(last_hint, gap=1)
+        room = width - _measure(right)
         hints = self._choose_hints(room, MAX_KEYS - len(pinned), gap)
         left = [part for hint in hints for part in self._draw_hint(hint, gap)]
-        room -= sum(text.cell_length for text, _ in left)
+        padding = _Part(Content(" " * (room - _measure(left))))
         line = Content()
         self._click_targets = []
-        for text, command_id in (*left, (Content(" " * room), ""), *right):
+        for text, command_id in (*left, padding, *right):
             self._click_targets.append((range(line.cell_length, line.cell_length + text.cell_length), command_id))
             line += text
         return line

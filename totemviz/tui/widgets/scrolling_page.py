@@ -13,6 +13,7 @@ from totemviz.views.drawing.context import RenderContext
 from totemviz.views.drawing.text import Line
 
 SCROLLBAR_WIDTH = 1
+PAGE_OVERLAP_ROWS = 2
 
 
 class ScrollingPage(CanvasWidget, ScrollView, Navigable, can_focus=False):
@@ -27,7 +28,10 @@ class ScrollingPage(CanvasWidget, ScrollView, Navigable, can_focus=False):
     """
 
     _top = 0
+    """The index of the first visible row."""
+
     _subject: Hashable = None
+    _visible_row_count: int | None = None
 
     def place_window(self, row_count: int, visible_rows: int, subject: Hashable, preferred_top: int) -> range:
         """Update the scrollbar, and return the indexes of the rows to draw.
@@ -39,15 +43,21 @@ class ScrollingPage(CanvasWidget, ScrollView, Navigable, can_focus=False):
                 stays where the user has scrolled to.
             preferred_top: The index of the row that should be at the top.
         """
-        if (subject, visible_rows) != self._subject:
-            self._subject = (subject, visible_rows)
+        if subject != self._subject or visible_rows != self._visible_row_count:
+            self._subject = subject
+            self._visible_row_count = visible_rows
             self._top = preferred_top
         top = self._top = max(0, min(self._top, row_count - visible_rows))
-        self.virtual_size = Size(0, row_count + self.size.height - visible_rows)
+        fixed_rows = self.size.height - visible_rows
+        self.virtual_size = Size(0, row_count + fixed_rows)
         self.scroll_y = self.scroll_target_y = top
         self.vertical_scrollbar.position = top  # Textual doesn't move a scrollbar that isn't shown yet.
         self._top = top  # Textual limits `scroll_y` by the previous size until it has finished the layout.
         return range(top, min(row_count, top + visible_rows))
+
+    def clear_window(self, height: int) -> None:
+        """Reset the scrollbar of a page that has no rows."""
+        self.place_window(0, height, None, 0)
 
     def watch_scroll_y(self, old_value: float, new_value: float) -> None:
         super().watch_scroll_y(old_value, new_value)
@@ -59,7 +69,7 @@ class ScrollingPage(CanvasWidget, ScrollView, Navigable, can_focus=False):
         self.scroll_relative(y=rows, animate=False, immediate=True)
 
     def move_page(self, pages: int) -> None:
-        self.move(pages * max(1, self.size.height - 2))
+        self.move(pages * max(1, self.size.height - PAGE_OVERLAP_ROWS))
 
 
 class TextPage(ScrollingPage):

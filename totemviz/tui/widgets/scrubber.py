@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from bisect import bisect_left
 from itertools import pairwise
+from typing import NamedTuple
 
 from textual import events
 
@@ -37,6 +38,7 @@ MARK_TONES = {
 
 MIN_PROBLEM_GAP_NS = SECOND
 LEFT_MARGIN = 1
+MIN_BAR_WIDTH = 10
 
 LEGEND = """\
 The whole run. Click or drag to move in time.
@@ -56,8 +58,11 @@ def _choose_mark(event: Event) -> str:
             return MEMBERSHIP_MARK
         case ev.Intervened() | Status(state=State.TOKEN_LOST | State.MESSAGE_LOST):
             return FAILURE_MARK
-        case Status(state=state) if get_row(state).severity is Severity.FAULT and not get_row(state).after:
-            return FAILURE_MARK
+        case Status(state=state):
+            row = get_row(state)
+            is_notable_at_once = not row.after  # A healthy cluster passes through the other states too.
+            if row.severity is Severity.FAULT and is_notable_at_once:
+                return FAILURE_MARK
     return ""
 
 
@@ -99,7 +104,8 @@ class MarkIndex(IncrementalIndex):
             self._stopped_guests.add(body.guest)
         elif isinstance(body, ev.GuestStarted) and body.guest in self._stopped_guests:
             self._stopped_guests.remove(body.guest)
-            mark = "" if body.source else RECOVERY_MARK
+            was_migrated = bool(body.source)
+            mark = "" if was_migrated else RECOVERY_MARK
         if mark:
             self.times[mark].append(event.time_ns)
 
@@ -113,6 +119,14 @@ class MarkIndex(IncrementalIndex):
         return ""
 
 
+class _MarkInputs(NamedTuple):
+    """What the marks of the columns depend on. While these values stay the same, the marks can be reused."""
+
+    bar_width: int
+    end_ns: int
+    mark_count: int
+
+
 class Scrubber(CanvasWidget):
     """A time bar for the whole run, with marks for notable events.
 
@@ -123,9 +137,9 @@ class Scrubber(CanvasWidget):
         super().__init__()
         self.mark_index = MarkIndex()
         self._timeline: Timeline | None = None
-        self._width = 1
+        self._bar_width = 1
         self._end_ns = 1
-        self._cache_key: tuple[int, int, int] | None = None
+        self._cache_key: _MarkInputs | None = None
         self._column_marks: list[str] = []
 
     def draw(self, context: RenderContext, width: int, height: int) -> Canvas:
@@ -138,19 +152,22 @@ class Scrubber(CanvasWidget):
         self.mark_index.sync(timeline, len(timeline))
         known_ns = max(context.session.now_ns, context.now_ns)
         self._end_ns = max(1, round_up_time_scale(known_ns) if context.session.can_intervene else known_ns)
-        end = f" {format_duration(self._end_ns)} " if context.state.has_times and self._end_ns > 1 else " "
-        self._width = max(10, width - LEFT_MARGIN - len(end))
-        now = self._time_to_column(context.now_ns)
-        last_known = self._time_to_column(known_ns)
+        has_duration = context.state.has_times and self._end_ns > 1
+        end_label = f" {format_duration(self._end_ns)} " if has_duration else " "
+        self._bar_width = max(MIN_BAR_WIDTH, width - LEFT_MARGIN - len(end_label))
+        cursor_column = self._time_to_column(context.now_ns)
+        last_known_column = self._time_to_column(known_ns)
+        # The bar is thick up to the cursor, thin up to the end of the run so far, and dotted after that.
+        bar = ("━" * cursor_column).ljust(last_known_column + 1, "─").ljust(self._bar_width, "┈")
         canvas = Canvas(width, height)
         canvas.fill(Region(0, 0, width, height), Tone.BLOCK)  # It belongs to the footer, not to the view above.
-        canvas.put(LEFT_MARGIN, 0, ("━" * now).ljust(last_known + 1, "─").ljust(self._width, "┈"), Tone.FAINT)
+        canvas.put(LEFT_MARGIN, 0, bar, Tone.FAINT)
         if not context.hides_cause:
             for column, mark in enumerate(self._get_column_marks()):
                 if mark:
                     canvas.put_line(LEFT_MARGIN + column, 0, [(mark, MARK_TONES[mark])])
-        canvas.put_line(LEFT_MARGIN + now, 0, [("●", Tone.HEAD)])
-        canvas.put(LEFT_MARGIN + self._width, 0, end, Tone.DIM)
+        canvas.put_line(LEFT_MARGIN + cursor_column, 0, [("●", Tone.HEAD)])
+        canvas.put(LEFT_MARGIN + self._bar_width, 0, end_label, Tone.DIM)
         canvas.hotspots.append(Hotspot(Region(0, 0, width, 1), tooltip=LEGEND))
         return canvas
 
@@ -161,29 +178,33 @@ class Scrubber(CanvasWidget):
         """
         self.mark_index.sync(timeline, len(timeline))
         times = sorted(self.mark_index.times[FAILURE_MARK] + self.mark_index.times[MEMBERSHIP_MARK])
-        pairs = pairwise([-MIN_PROBLEM_GAP_NS, *times])
-        return [current for previous, current in pairs if current - previous >= MIN_PROBLEM_GAP_NS]
+        later_times = [
+            time_ns for previous_ns, time_ns in pairwise(times) if time_ns - previous_ns >= MIN_PROBLEM_GAP_NS
+        ]
+        return times[:1] + later_times
 
     def _get_column_marks(self) -> list[str]:
         """Return the mark of each column, cached until the index or the scale change."""
-        cache_key = self._width, self._end_ns, sum(map(len, self.mark_index.times.values()))
+        mark_count = sum(map(len, self.mark_index.times.values()))
+        cache_key = _MarkInputs(self._bar_width, self._end_ns, mark_count)
         if cache_key != self._cache_key:
             self._cache_key = cache_key
             self._column_marks = [
                 self.mark_index.find_mark(self._column_to_time(column), self._column_to_time(column + 1))
-                for column in range(self._width)
+                for column in range(self._bar_width)
             ]
         return self._column_marks
 
     def _column_to_time(self, column: int) -> int:
-        return column * self._end_ns // self._width
+        return column * self._end_ns // self._bar_width
 
     def _time_to_column(self, time_ns: int) -> int:
-        return max(0, min(self._width - 1, time_ns * self._width // self._end_ns))
+        return max(0, min(self._bar_width - 1, time_ns * self._bar_width // self._end_ns))
 
     def _seek_to_x(self, x: int) -> None:
-        column = max(0, min(self._width, x - LEFT_MARGIN))
-        self.post_message(SeekToTime(self._column_to_time(column + 1) - 1))
+        column = max(0, min(self._bar_width, x - LEFT_MARGIN))
+        column_end_ns = self._column_to_time(column + 1) - 1
+        self.post_message(SeekToTime(column_end_ns))
 
     def on_mouse_down(self, event: events.MouseDown) -> None:
         self.capture_mouse()

@@ -1,4 +1,8 @@
-"""The notices that say why the cursor has stopped, and which key to press next."""
+"""The notices that say why the cursor has stopped, and which key to press next.
+
+A notice is a one-line message above the view. A demo is a run with a planned end, such as a bundled scenario, an
+example recording, or an excerpt that another screen has opened.
+"""
 
 from __future__ import annotations
 
@@ -31,7 +35,8 @@ def describe_pause(workspace: WorkspaceApi) -> str:
     """Return a notice that explains why a lesson or a breakpoint paused the session, or "" if none is needed."""
     reason = workspace.session.pause_reason
     lesson = workspace.lesson
-    if reason is None or (lesson is not None and (lesson.is_paused or lesson.guide.awaited_intervention)):
+    is_explained_by_lesson = lesson is not None and (lesson.is_paused or lesson.guide.awaited_intervention)
+    if reason is None or is_explained_by_lesson:
         return ""
     if lesson is not None and lesson.guide.has_failed:
         return "The task can't be completed from here. Follow the advice marked ✗."
@@ -48,13 +53,14 @@ def describe_idle(workspace: WorkspaceApi) -> str:
 
 
 def describe_end(workspace: WorkspaceApi) -> str:
-    """Return the notice for the end of a demo, a dial's run, or a recording."""
+    """Return the notice for the end of a demo or a recording."""
     end = f"This is the end of the {_name_demo(workspace)}."
     if workspace.guiding_lesson is not None:
         return f"{end} {_LESSON_ADVICE}"
     describe = workspace.keymap.describe
     why = f"{describe('tab.why')} to see why it happened."
-    advice = f"Press {describe('start')} to rewind." if workspace.session.demo_end_ns < 0 else f"Press {why}"
+    is_demo = workspace.session.demo_end_ns >= 0
+    advice = f"Press {why}" if is_demo else f"Press {describe('start')} to rewind."
     return _offer_comparison(workspace, f"{end} ", f", or {why}") or f"{end} {advice}"
 
 
@@ -66,15 +72,16 @@ def describe_event_limit(workspace: WorkspaceApi, event_count: int) -> str:
 
 def describe_partial_capture(state: ClusterState) -> str:
     """If a capture shows token visits at only some nodes, return a notice that lists them. Otherwise, return ""."""
-    seen = [nodeid for nodeid, node in state.nodes.items() if node.last_token_ns >= 0]
-    has_made_lap = sum(state.multicasts.hops.values()) > len(seen)
-    if not (state.is_recorded and has_made_lap and len(seen) < len(state.nodes)):
-        return ""
-    return f"This capture shows the token's visits only at {format_nodes(state, seen)}."
+    visited = [nodeid for nodeid, node in state.nodes.items() if node.last_token_ns >= 0]
+    has_made_lap = sum(state.multicasts.hops.values()) > len(visited)
+    misses_nodes = has_made_lap and len(visited) < len(state.nodes)
+    if state.is_recorded and misses_nodes:
+        return f"This capture shows the token's visits only at {format_nodes(state, visited)}."
+    return ""
 
 
 def _offer_comparison(workspace: WorkspaceApi, beginning: str, ending: str = ".") -> str:
-    """Return a notice that offers `suggested_model`, or "" if there is none.
+    """Return a notice that offers to compare the run with the workspace's `suggested_model`, or "" if there is none.
 
     The offer comes between `beginning` and `ending`. It explains the model as fully as one line allows, and
     leaves out `ending` if that makes room for a short explanation.

@@ -32,6 +32,7 @@ NAME_COLUMN = TIME_WIDTH + 3
 """The number of cells in front of the node name in each row: a marker, the time, and a gap."""
 
 FULL_TEXT_ROWS = 2
+"""The rows below the list for the text of a highlighted event that is too long for its own row."""
 
 
 class FilteredEventIndex(IncrementalIndex):
@@ -51,6 +52,7 @@ class FilteredEventIndex(IncrementalIndex):
         self._ids: list[int] = []
 
     def sync(self, timeline: Timeline, budget: int = MAX_EVENTS_PER_SYNC) -> bool:
+        """Index up to `budget` new events, and return whether that was all. Without a predicate, there is no limit."""
         return super().sync(timeline, budget if self.predicate is not None else len(timeline))
 
     def _add_range(self, timeline: Timeline, first: int, end: int) -> None:
@@ -99,8 +101,8 @@ class EventListPage(ScrollingPage):
     def __init__(self, *, predicate: Callable[[Event], bool] | None = None) -> None:
         super().__init__()
         self.index = FilteredEventIndex(predicate)
-        self.browsed_row: int | None = None
-        self._position: int | None = None
+        self.browsed_row: int | None = None  # The row that the arrow keys have highlighted, if any.
+        self._drawn_position: int | None = None
 
     # Methods for subclasses
 
@@ -142,7 +144,8 @@ class EventListPage(ScrollingPage):
         The default is the wrapped text of an event that is too long for its row. Subclasses can override this.
         """
         text = self.format_event(event, context)
-        if context.playing or cell_len(text) <= width - NAME_COLUMN - measure_name_column(context):
+        fits_in_row = cell_len(text) <= width - NAME_COLUMN - measure_name_column(context)
+        if context.playing or fits_in_row:
             return []
         return [[(f" {part}", Tone.HEAD)] for part in wrap_text(text, width - 2, FULL_TEXT_ROWS)]
 
@@ -150,13 +153,15 @@ class EventListPage(ScrollingPage):
         canvas = Canvas(width, height)
         timeline = context.timeline
         index = self.index
-        if not (is_indexed := index.sync(timeline)):
+        is_indexed = index.sync(timeline)
+        if not is_indexed:
             call_after_delay(self, INDEXING_DELAY_S, self.request_redraw)
-        if context.position != self._position:
-            self._position = context.position
+        if context.position != self._drawn_position:
+            self._drawn_position = context.position
             self.browsed_row = self.choose_initial_row(context)
-        if not len(index) or not (is_indexed or index.has_scanned(context.position)):
-            self.place_window(0, height, None, 0)
+        has_reached_cursor = is_indexed or index.has_scanned(context.position)
+        if not len(index) or not has_reached_cursor:
+            self.clear_window(height)
             canvas.put(1, 0, self.format_empty_message() if is_indexed else LOADING_TEXT, Tone.DIM)
             return canvas
         highlighted = self._find_highlighted_row(context.position)
@@ -167,7 +172,8 @@ class EventListPage(ScrollingPage):
             for y, line in enumerate(footer, height):
                 canvas.put_line(0, y, line, width)
         subject = index, highlighted, is_indexed
-        visible_rows = self.place_window(len(index), height, subject, highlighted - height * 2 // 3)
+        rows_above = height * 2 // 3  # The past gets more room than the future.
+        visible_rows = self.place_window(len(index), height, subject, highlighted - rows_above)
         for y, row in enumerate(visible_rows):
             self._draw_row(canvas, y, timeline[index.get_event_id(row)], context, is_browsed=row == highlighted)
         return canvas
@@ -178,18 +184,21 @@ class EventListPage(ScrollingPage):
         marker = " "
         if event.id == context.position:
             marker = "▸"
-            tones = [Tone.HEAD] * 3
+            time_tone = name_tone = text_tone = Tone.HEAD
             canvas.shade(0, y, canvas.width, 1, CURSOR_BACKGROUND)
         elif is_browsed:
             marker = "›"
-            tones = [Tone.TEXT] * 3
+            time_tone = name_tone = text_tone = Tone.TEXT
             canvas.shade(0, y, canvas.width, 1, Tone.BLOCK)
         elif event.id > context.position:
-            tones = [Tone.DIM] * 3
+            time_tone = name_tone = text_tone = Tone.DIM
         else:
-            tones = [Tone.DIM, Tone.TOKEN if style.is_token else Tone.HEAD, Tone(style.tone)]
-        texts = f"{marker}{self.format_timestamp(event, context)}  ", name, self.format_event(event, context)
-        canvas.put_line(0, y, [*zip(texts, tones, strict=True)], canvas.width - SCROLLBAR_WIDTH)
+            time_tone = Tone.DIM
+            name_tone = Tone.TOKEN if style.is_token else Tone.HEAD
+            text_tone = Tone(style.tone)
+        time = f"{marker}{self.format_timestamp(event, context)}  "
+        line = [(time, time_tone), (name, name_tone), (self.format_event(event, context), text_tone)]
+        canvas.put_line(0, y, line, canvas.width - SCROLLBAR_WIDTH)
         canvas.hotspots.append(Hotspot(Region(0, y, canvas.width, 1), event_id=event.id))
 
     # Navigation
@@ -206,8 +215,9 @@ class EventListPage(ScrollingPage):
 
     def activate(self) -> None:
         """Move the cursor to the event in the highlighted row, or else to the last listed event up to the cursor."""
-        position = self.render_context.position if self.render_context is not None else -1
-        row = self._find_highlighted_row(position)
+        if self.render_context is None:
+            return
+        row = self._find_highlighted_row(self.render_context.position)
         if 0 <= row < len(self.index):
             self.post_message(SeekToEvent(self.index.get_event_id(row)))
 
@@ -235,9 +245,9 @@ def compile_event_filter(query: str, session: Session) -> Callable[[Event], bool
     if not query.strip():
         return None
     state = session.cursor.state
-    letters = {node.info.label: nodeid for nodeid, node in state.nodes.items()}
-    nodes = {letters[word] for word in query.split() if word in letters}
-    patterns = [_compile_search_term(word) for word in query.split() if word not in letters]
+    nodeid_by_label = {node.info.label: nodeid for nodeid, node in state.nodes.items()}
+    nodes = {nodeid_by_label[word] for word in query.split() if word in nodeid_by_label}
+    patterns = [_compile_search_term(word) for word in query.split() if word not in nodeid_by_label]
 
     def matches(event: Event) -> bool:
         if nodes and event.node not in nodes:

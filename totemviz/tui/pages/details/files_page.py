@@ -19,6 +19,8 @@ from totemviz.views.drawing.context import RenderContext, choose_displayed_node
 from totemviz.views.drawing.palette import CURSOR_BACKGROUND, Tone
 from totemviz.views.drawing.text import Line, wrap_text
 
+HEADING_HEIGHT = 1
+DIVIDER = "│ "
 MIN_TREE_WIDTH = 36
 MAX_TREE_WIDTH = 64
 SAME = " "
@@ -65,7 +67,7 @@ class FilesPage(ScrollingPage):
         super().__init__()
         self.selected_path = ""
         self._paths: list[str] = []
-        self._rows = range(0)
+        self._visible_rows = range(0)
 
     def draw(self, context: RenderContext, width: int, height: int) -> Canvas:
         canvas = Canvas(width, height)
@@ -73,7 +75,8 @@ class FilesPage(ScrollingPage):
         nodeid = choose_displayed_node(context.selected_node, state)
         tree = state.files.get_tree(nodeid)
         if tree is None:
-            self._rows = self.place_window(0, height, None, 0)
+            self.clear_window(height)
+            self._visible_rows = range(0)
             canvas.put_line(1, 0, [(_explain_unknown_files(context, nodeid), Tone.DIM)])
             return canvas
         peer_id = self._choose_peer(context, nodeid)
@@ -82,23 +85,24 @@ class FilesPage(ScrollingPage):
         marks = compare_trees(tree, compared_tree)
         self._paths = list(marks)
         if self.selected_path not in marks:
-            self.selected_path = min(marks, key=lambda path: marks[path] == SAME, default="")  # Prefer a changed file.
+            changed_paths = [path for path in marks if marks[path] != SAME]
+            self.selected_path = next(iter(changed_paths or marks), "")
         tree_width = max(MIN_TREE_WIDTH, min(MAX_TREE_WIDTH, width // 2))
-        rows = height - 1
+        rows = height - HEADING_HEIGHT
         selected_index = self._paths.index(self.selected_path) if self._paths else 0
-        self._rows = self.place_window(len(self._paths), rows, self.selected_path, selected_index - rows // 2)
+        self._visible_rows = self.place_window(len(self._paths), rows, self.selected_path, selected_index - rows // 2)
         canvas.put_line(0, 0, _draw_heading(context, nodeid, peer_id, tree, peer_tree, marks))
         self._put_tree(canvas, tree, compared_tree, marks, tree_width)
         content = self._draw_content(tree, compared_tree, rows)
         if self.selected_path == "corosync.conf" and any(node.is_added for node in context.nodes):
-            note = wrap_text(ADDED_NODE_NOTE, width - tree_width - SCROLLBAR_WIDTH - 2, rows)
+            note = wrap_text(ADDED_NODE_NOTE, width - tree_width - SCROLLBAR_WIDTH - len(DIVIDER), rows)
             content = [[(line, Tone.DIM)] for line in (*note, "")] + content
-        for y, line in zip_longest(range(1, height), content[:rows]):
-            canvas.put_line(tree_width, y, [("│ ", Tone.FAINT), *(line or [])], width - SCROLLBAR_WIDTH)
+        for y, line in zip_longest(range(HEADING_HEIGHT, height), content[:rows]):
+            canvas.put_line(tree_width, y, [(DIVIDER, Tone.FAINT), *(line or [])], width - SCROLLBAR_WIDTH)
         return canvas
 
     def _put_tree(self, canvas: Canvas, tree: FileTree, peer_tree: FileTree, marks: dict[str, str], width: int) -> None:
-        for y, row in enumerate(self._rows, start=1):
+        for y, row in enumerate(self._visible_rows, start=HEADING_HEIGHT):
             path = self._paths[row]
             is_selected = path == self.selected_path
             entry = tree.get(path) or peer_tree[path]
@@ -115,22 +119,21 @@ class FilesPage(ScrollingPage):
         """Return the ID of the peer with the newest tree, or 0 if none is known. Prefer peers whose trees differ."""
         state = context.state
         own_tree = context.state.files.get_tree(nodeid)
-        peers = (peer for peer in sorted(state.files.replicas) if peer != nodeid)
-        return max(
-            peers, key=lambda peer: (state.files.get_tree(peer) != own_tree, state.nodes[peer].version), default=0
-        )
+        peers = [peer for peer in sorted(state.files.replicas) if peer != nodeid]
+        differing_peers = [peer for peer in peers if state.files.get_tree(peer) != own_tree]
+        return max(differing_peers or peers, key=lambda peer: state.nodes[peer].version, default=0)
 
     def _draw_content(self, tree: FileTree, peer_tree: FileTree, rows: int) -> list[Line]:
-        local = tree.get(self.selected_path)
-        remote = peer_tree.get(self.selected_path)
-        entry = local or remote
+        own_entry = tree.get(self.selected_path)
+        peer_entry = peer_tree.get(self.selected_path)
+        entry = own_entry or peer_entry
         if entry is not None and entry.is_directory:
-            paths = tree if local else peer_tree
+            paths = tree if own_entry else peer_tree
             children = [path for path in paths if dirname(path) == self.selected_path]
             return [[(f"a directory with {len(children)} {pluralize(children, 'entry', 'entries')}", Tone.DIM)]]
-        if local != remote:
-            return _draw_diff(local, remote)[:rows]
-        return [[(line, Tone.TEXT)] for line in _decode_lines(local)[:rows]]
+        if own_entry != peer_entry:
+            return _draw_diff(own_entry, peer_entry)[:rows]
+        return [[(line, Tone.TEXT)] for line in _decode_lines(own_entry)[:rows]]
 
     # Navigation
 
@@ -141,8 +144,9 @@ class FilesPage(ScrollingPage):
             self.request_redraw()
 
     def on_click(self, event: events.Click) -> None:
-        if 1 <= event.y <= len(self._rows):
-            self.selected_path = self._paths[self._rows[event.y - 1]]
+        index = event.y - HEADING_HEIGHT
+        if 0 <= index < len(self._visible_rows):
+            self.selected_path = self._paths[self._visible_rows[index]]
             self.request_redraw()
 
 
@@ -187,31 +191,31 @@ def _decode_lines(entry: TreeEntry | None) -> list[str]:
         return [entry.data[start : start + HEX_BYTES_PER_LINE].hex(" ") for start in starts]
 
 
-def _draw_diff(local: TreeEntry | None, remote: TreeEntry | None) -> list[Line]:
-    """Draw a line diff of two entries, with `+` for lines only in `local` and `−` for those in `remote`."""
+def _draw_diff(own_entry: TreeEntry | None, peer_entry: TreeEntry | None) -> list[Line]:
+    """Draw a line diff of two entries, with `+` for lines only in `own_entry` and `−` for those in `peer_entry`."""
     lines: list[Line] = []
-    if local is not None and remote is not None:
-        sides = f"{ONLY_ON_PEER} other node (v{remote.version}), {ONLY_LOCAL} this node (v{local.version})"
+    if own_entry is not None and peer_entry is not None:
+        sides = f"{ONLY_ON_PEER} other node (v{peer_entry.version}), {ONLY_LOCAL} this node (v{own_entry.version})"
         lines.append([(sides, Tone.DIM)])
-    old = _decode_lines(remote)
-    new = _decode_lines(local)
-    if max(len(old), len(new)) > MAX_COMPARED_LINES:
+    peer_lines = _decode_lines(peer_entry)
+    own_lines = _decode_lines(own_entry)
+    if max(len(peer_lines), len(own_lines)) > MAX_COMPARED_LINES:
         lines.append([(f"Only the first {MAX_COMPARED_LINES} lines are compared.", Tone.DIM)])
-        old = old[:MAX_COMPARED_LINES]
-        new = new[:MAX_COMPARED_LINES]
-    hunks = list(difflib.SequenceMatcher(None, old, new).get_grouped_opcodes(DIFF_CONTEXT_LINES))
+        peer_lines = peer_lines[:MAX_COMPARED_LINES]
+        own_lines = own_lines[:MAX_COMPARED_LINES]
+    hunks = list(difflib.SequenceMatcher(None, peer_lines, own_lines).get_grouped_opcodes(DIFF_CONTEXT_LINES))
     if not hunks:  # The compared lines are equal.
-        return lines + _draw_diff_lines(SAME, new)
+        return lines + _draw_diff_lines(SAME, own_lines)
     for hunk in hunks:
-        _, _, _, hunk_start, _ = hunk[0]
+        _, _, _, hunk_start, _ = hunk[0]  # This is its first line in `own_lines`.
         if hunk_start > 0:
             lines.append([(f"⋮ from line {hunk_start + 1}", Tone.FAINT)])
-        for tag, old_start, old_end, new_start, new_end in hunk:
+        for tag, peer_start, peer_end, own_start, own_end in hunk:
             if tag == "equal":
-                lines += _draw_diff_lines(SAME, new[new_start:new_end])
+                lines += _draw_diff_lines(SAME, own_lines[own_start:own_end])
             else:
-                lines += _draw_diff_lines(ONLY_ON_PEER, old[old_start:old_end])
-                lines += _draw_diff_lines(ONLY_LOCAL, new[new_start:new_end])
+                lines += _draw_diff_lines(ONLY_ON_PEER, peer_lines[peer_start:peer_end])
+                lines += _draw_diff_lines(ONLY_LOCAL, own_lines[own_start:own_end])
     return lines
 
 

@@ -30,10 +30,10 @@ class LogPage(EventListPage):
     )
 
     def __init__(self) -> None:
-        super().__init__(predicate=self._is_log)
-        self._node = 0
+        super().__init__(predicate=self._is_listed)
+        self._node = 0  # The ID of the node whose messages are listed, or 0 for all nodes.
         self._since_ns = 0  # During an outage, the messages from the cluster's startup are left out.
-        self._outage_timeline: Timeline | None = None
+        self._outage_timeline: Timeline | None = None  # The last run that the user was asked to diagnose.
         self._clock_changes = FilteredEventIndex(lambda event: isinstance(event.body, ev.ClockSet))
 
     def watch_render_context(self) -> None:
@@ -53,7 +53,7 @@ class LogPage(EventListPage):
         if (nodeid, since_ns) != (self._node, self._since_ns):
             self._node = nodeid
             self._since_ns = since_ns
-            self.set_filter(self._is_log)
+            self.set_filter(self._is_listed)
 
     @property
     def _shows_outage(self) -> bool:
@@ -73,9 +73,11 @@ class LogPage(EventListPage):
         """Return the row to highlight: 0 for an outage that the user diagnoses, or else None for the cursor's."""
         return 0 if self._shows_outage else None
 
-    def _is_log(self, event: Event) -> bool:
+    def _is_listed(self, event: Event) -> bool:
         body = event.body
-        if not isinstance(body, totem.Log) or self._node not in (0, event.node) or event.time_ns < self._since_ns:
+        if not isinstance(body, totem.Log) or event.time_ns < self._since_ns:
+            return False
+        if self._node and event.node != self._node:
             return False
         return body.level not in (LogLevel.DEBUG, LogLevel.TRACE)
 
@@ -83,7 +85,7 @@ class LogPage(EventListPage):
         context = self.render_context
         assert context is not None
         name = format_node(context.state, context.selected_node) if context.selected_node else ""
-        if context.hides_cause:
+        if context.hides_cause:  # The user is diagnosing an outage, in which silence is a clue.
             return f"{name} logged nothing." if name else "No node logged anything."
         if context.is_recording and name:
             return f"The recording has no log messages from {name}."

@@ -42,6 +42,8 @@ SLOW_FSYNC_NS = 100 * MS
 FSYNC_HISTORY_LENGTH = 40
 SPARKLINE_GLYPHS = "▁▂▃▄▅▆▇█"
 """Bars for fsync durations from 100 µs to 1 s, with two steps for each power of ten."""
+SPARKLINE_MIN_NS = 100 * US
+SPARKLINE_STEPS_PER_DECADE = 2
 LOOK_BACK_EVENTS = 3_000
 CRITICAL_TIMERS = (TotemTimer.TOKEN_LOSS, TotemTimer.CONSENSUS, TotemTimer.TOKEN_WARNING)
 """The timers whose expiry indicates a problem. The others expire routinely."""
@@ -76,7 +78,8 @@ class NodePage(TextPage):
             return [[(" No nodes have been detected yet.", Tone.DIM)]]
         if context.hides_cause:
             return draw_status_commands(context, nodeid)
-        if not self._fsyncs.sync(context.timeline):
+        is_indexed = self._fsyncs.sync(context.timeline)
+        if not is_indexed:
             call_after_delay(self, INDEXING_DELAY_S, self.request_redraw)
         lines = [_draw_title(node, context.state), *_draw_problems(context, nodeid)]
         if node.is_powered_off:
@@ -104,7 +107,7 @@ class NodePage(TextPage):
 
 
 def _choose_sparkline_glyph(duration_ns: int) -> str:
-    height = round(2 * math.log10(max(1, duration_ns) / (100 * US)))
+    height = round(SPARKLINE_STEPS_PER_DECADE * math.log10(max(1, duration_ns) / SPARKLINE_MIN_NS))
     return SPARKLINE_GLYPHS[max(0, min(len(SPARKLINE_GLYPHS) - 1, height))]
 
 
@@ -156,13 +159,14 @@ def _draw_timers(node: NodeSnapshot, context: RenderContext) -> list[Line]:
 
     lines: list[Line] = []
     for timer in list_running_timers(node, context.state, context.timeline):
-        if timer.deadline_ns < context.now_ns and not find_stall(context.state.spans, node.info.nodeid, Part.COROSYNC):
-            continue  # The timer has expired and wasn't restarted.
+        has_expired = timer.deadline_ns < context.now_ns
+        if has_expired and not find_stall(context.state.spans, node.info.nodeid, Part.COROSYNC):
+            continue  # The timer wasn't restarted. In a stalled corosync, it would still be due.
         left_ns = max(0, timer.deadline_ns - context.now_ns)
-        fraction = left_ns / timer.length_ns
+        fraction_left = left_ns / timer.length_ns
         text = f" {format_countdown(left_ns)} left of {format_duration(timer.length_ns)}" if left_ns else " due"
-        filled = round(max(0.0, 1 - fraction) * TIMER_BAR_WIDTH)
-        is_urgent = fraction < URGENT_FRACTION and timer.name in CRITICAL_TIMERS
+        filled = round(max(0.0, 1 - fraction_left) * TIMER_BAR_WIDTH)
+        is_urgent = fraction_left < URGENT_FRACTION and timer.name in CRITICAL_TIMERS
         line = _draw_field(timer.name, "█" * filled, Tone.PROBLEM if is_urgent else Tone.DIM)
         line.append(("░" * (TIMER_BAR_WIDTH - filled), Tone.FAINT))
         line.append((text, Tone.PROBLEM if is_urgent else Tone.TEXT))
@@ -171,13 +175,14 @@ def _draw_timers(node: NodeSnapshot, context: RenderContext) -> list[Line]:
 
 
 def _draw_messages(node: NodeSnapshot, context: RenderContext) -> list[Line]:
-    """Draw the node's aru and the highest sequence number in its membership."""
+    """Draw the node's aru (all received up to) and the highest sequence number in its membership."""
     nodeid = node.info.nodeid
     multicasts = context.state.multicasts
     if (received := multicasts.receive_states.get(nodeid)) is None:
         return []
     aru = multicasts.get_aru(nodeid, received.ring_id)
-    newest = max((aru, *(seq for ring_id, seq in multicasts.messages if ring_id == received.ring_id)))
+    seqs = [seq for ring_id, seq in multicasts.messages if ring_id == received.ring_id]
+    newest = max([aru, *seqs])
     return [_draw_field("messages", f"aru {format_if_known(aru)}, highest seq on the ring {format_if_known(newest)}")]
 
 
@@ -191,7 +196,8 @@ def _draw_membership(node: NodeSnapshot, state: ClusterState) -> Line:
         ring_id = node.members_ring_id
     if not nodeids:
         return _draw_field("membership", "none" if node.state in (DaemonState.DOWN, DaemonState.STARTING) else "?")
-    return _draw_field(name, f"{ring_id if ring_id and ring_id.seq else '?'} with {format_nodes(state, nodeids)}")
+    is_ring_id_known = bool(ring_id and ring_id.seq)
+    return _draw_field(name, f"{ring_id if is_ring_id_known else '?'} with {format_nodes(state, nodeids)}")
 
 
 def _draw_state(node: NodeSnapshot, context: RenderContext) -> Line:
@@ -249,14 +255,15 @@ def _format_vote_sum(node: NodeSnapshot, state: ClusterState) -> str:
 def _draw_pmxcfs(node: NodeSnapshot, state: ClusterState) -> list[Line]:
     lines = []
     mode = format_pmxcfs_mode(node)
-    if node.dcdb_mode == "SYNCED" and node.quorate is False:
+    is_synced_without_quorum = node.dcdb_mode == "SYNCED" and node.quorate is False
+    if is_synced_without_quorum:
         mode += " within its partition"
     if mode and not find_stall(state.spans, node.info.nodeid, Part.PMXCFS):  # A stalled pmxcfs has an outdated mode.
         lines.append(_draw_field("pmxcfs mode", mode))
     versions = []
-    if node.pmxcfs_alive and node.version >= 0:
+    if node.pmxcfs_alive and node.version != ev.UNKNOWN:
         versions.append(f"version {node.version}")
-    if node.durable_version >= 0:
+    if node.durable_version != ev.UNKNOWN:
         versions.append(f"durable up to version {node.durable_version}")
     if versions:
         lines.append(_draw_field("/etc/pve", ", ".join(versions)))
@@ -264,7 +271,7 @@ def _draw_pmxcfs(node: NodeSnapshot, state: ClusterState) -> list[Line]:
 
 
 def _draw_ha(node: NodeSnapshot, context: RenderContext) -> list[Line]:
-    """Draw the state of the node's LRM, and the offset of the clock by which HA measures time."""
+    """Draw the state of the node's LRM (HA's local resource manager), and the offset of the clock that HA uses."""
     lines = []
     if text := node.lrm_state.replace("_", " "):
         if context.state.spans.get_state(node.info.nodeid, Part.LOCK) is State.OK:
@@ -284,7 +291,7 @@ def _draw_disk(node: NodeSnapshot, now_ns: int) -> list[Line]:
         waits_ns = now_ns - node.fsync_since_ns
         tone = Tone.PROBLEM if waits_ns > SLOW_FSYNC_NS else Tone.TEXT
         lines.append(_draw_field("fsync", f"waiting for {format_countdown(waits_ns)}", tone))
-    elif node.last_fsync_ns >= 0:
+    elif node.last_fsync_ns != ev.UNKNOWN:
         lines.append(_draw_field("fsync", f"the last call took {format_duration(node.last_fsync_ns)}"))
     return lines
 
@@ -301,8 +308,8 @@ def draw_status_commands(context: RenderContext, nodeid: int) -> list[Line]:
     if reason := status_commands.describe_missing_response(node, context.state.spans):
         return [[(f" {reason}", Tone.TEXT)]]
     tree = context.state.files.get_tree(nodeid)
-    last = find_last_event(context.timeline, "quorum_changed", nodeid, context.position)
-    quorum = context.timeline[last].body if last is not None else None
+    quorum_event_id = find_last_event(context.timeline, "quorum_changed", nodeid, context.position)
+    quorum = context.timeline[quorum_event_id].body if quorum_event_id is not None else None
     began_ns = context.timeline.start.effective_epoch_ns
     now_s = (began_ns + context.now_ns + node.clock_ahead_ns) // SECOND
     assert isinstance(quorum, QuorumChanged | None)
