@@ -140,6 +140,13 @@ def test_state_transfer_would_hide_the_damage(name: str) -> None:
     assert attack.moments[-1].kind is MomentKind.TRANSFERRED
 
 
+@pytest.mark.parametrize(("has_rule", "kind"), [(False, MomentKind.DISCARDED), (True, MomentKind.KEPT)])
+def test_passing_the_token_is_not_a_reading_of_aru(has_rule: bool, kind: MomentKind) -> None:
+    attack = PuzzleAttack.play(LEVELS["break-two-laps"], SOLUTIONS["break-two-laps"], has_rule=has_rule)
+    readings = [moment for moment in attack.moments if moment.kind in (MomentKind.KEPT, MomentKind.DISCARDED)]
+    assert [(moment.kind, moment.nodes) for moment in readings] == [(kind, ("B",))]
+
+
 def test_reconnecting_without_quorum_discards_one_acknowledged_write() -> None:
     attack = PuzzleAttack.play(LEVELS["break-quorum"], SOLUTIONS["break-quorum"])
     assert len(run_longer(attack, 15, do.RestoreLinks())) == 1

@@ -307,15 +307,6 @@ class MomentRecorder:
                     kind = MomentKind.WARNED
             if kind is not None:
                 yield from self._report_once(NotableMoment(kind, event.id, (node,), value, aru))
-            elif lacking and node not in lacking and (machine := machines[node]):
-                has_copy = message.seq in machine.regular.slots
-                if aru >= message.seq:
-                    kind = MomentKind.KEPT if has_copy else MomentKind.DISCARDED
-                elif has_copy:
-                    kind = MomentKind.WARNED
-                else:
-                    continue
-                yield from self._report_once(NotableMoment(kind, event.id, (node,), value, aru))
 
     def _list_messages(self, node: Node) -> list[tuple[int, Mcast]]:
         """Return (value, message) for each write that was sent in the node's current ring."""
