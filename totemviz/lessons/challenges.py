@@ -24,7 +24,7 @@ HA_MASTER = 1
 """The node ID of the HA master. No outage is aimed at it, because replacing the master takes two more minutes."""
 
 _WRITTEN_VICTIM = 2
-"""The ID of the node that every outage hits in the variants file, before the nodes are shuffled."""
+"""The ID of the node that most outages hit in the variants file, before the nodes are shuffled."""
 
 
 class Challenge(NamedTuple):
