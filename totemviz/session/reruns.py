@@ -25,7 +25,7 @@ MAX_RERUN_EVENTS = 600_000
 def find_action_effects_job(session: Simulation, topic: Topic) -> Job[dict[ev.EventId, ActionEffect]]:
     """Return a job that reruns the current branch without each action that might have affected `topic`.
 
-    The topic is what the user has asked the cause of, such as a change of state or a packet.
+    The topic is what the user wants explained, such as a change of state or a packet.
 
     The job returns the effects by event ID, and omits the actions whose rerun allows no conclusion. Nothing is rerun
     for a packet, for a run with only one fault, or for a run that is too long to repeat. The session isn't changed.

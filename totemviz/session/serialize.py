@@ -226,9 +226,8 @@ def extract_current_branch(scenario: Scenario) -> Scenario:
     """
     base_scenario = msgspec.structs.replace(scenario, session=None)
     saved_session = scenario.saved_session
-    if (
-        saved_session.current != MAIN_BRANCH_NAME
-    ):  # The interventions of the main branch are those of the scenario itself.
+    # The interventions of the main branch are those of the scenario itself.
+    if saved_session.current != MAIN_BRANCH_NAME:
         for branch in saved_session.branches:
             if branch.name == saved_session.current:
                 return _make_branch_scenario(base_scenario, branch)

@@ -73,7 +73,7 @@ def _explain_gather(state: ClusterState, node: NodeSnapshot) -> str:
         return f"the consensus timeout expired, so {name} excludes {format_nodes(state, excluded)}"
     if excluded:
         return f"{name} now excludes {format_nodes(state, excluded)} from the next membership"
-    # If only one node was added to the proc set, that node must have sent the message.
+    # If only one node was added to the proc set, that node is assumed to have sent the message.
     sender = format_nodes(state, node.added_to_sets) if len(node.added_to_sets) == 1 else "a node"
     clause = _GATHER_CLAUSES.get(node.gather_reason, "{node} starts to form a new membership")
     return clause.format(node=name, sender=sender)

@@ -38,7 +38,7 @@ def _is_gather_step(state: ClusterState, node: NodeSnapshot) -> bool:
     """Return whether a node in the gather state begins a membership change, or is the first to report a failure."""
     if has_new_failures(node):
         return is_first_to_gather(state, node)
-    # Outside the gather state, a node's proc set contains only its members.
+    # Until a membership change begins, a node's proc set contains only its members.
     previous_proc = set(node.proc) - node.added_to_sets
     was_gathering = bool(node.members) and previous_proc > set(node.members)
     # Only the gather state counts, because a node that hangs in a later phase doesn't take part in this change.

@@ -129,7 +129,7 @@ def _describe_versions(state: ClusterState, sync: FileSync) -> list[str]:
 
 
 def _describe_tie(state: ClusterState, sync: FileSync) -> list[str]:
-    leader_tree = sync.versions.get(sync.leader)
+    leader_tree = sync.leader_tree
     other_trees = [tree for nodeid, tree in sync.versions.items() if nodeid != sync.leader]
     if leader_tree in other_trees:
         return ["If the versions are equal, the lowest node ID wins."]

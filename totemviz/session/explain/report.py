@@ -224,7 +224,7 @@ def _build_json_outcome(incidents: RecordedIncidents) -> dict[str, Any]:
     """Return the outcome for JSON output. Simulation-only fields and unknown quorum fields are None."""
     outcome = build_outcome(incidents.state, incidents.end_ns)
     fields = Outcome.__struct_fields__
-    unobserved = fields[fields.index("has_ha") :]  # `Outcome` lists the fields that only a simulation has last.
+    unobserved = fields[fields.index("has_ha") :]  # `Outcome` ends with the simulation-only fields.
     if not (outcome.quorate or outcome.inquorate):
         unobserved += ("quorate", "inquorate")
     return {**msgspec.to_builtins(outcome), **dict.fromkeys(unobserved)}

@@ -22,9 +22,8 @@ def describe_stall(spans: Sequence[Span], phraser: Phraser) -> str:
     if not longest_outages:
         return ""
     nodes = phraser.name_nodes({outage.node for outage in longest_outages})
-    wait = format_duration(
-        longest_outages[-1].duration_ns
-    )  # The list is sorted, so every node waited at least this long.
+    # The list is sorted, so every node waited at least this long.
+    wait = format_duration(longest_outages[-1].duration_ns)
     since_ns = longest_outages[0].start_ns
     stops = [span for span in select_spans(spans, State.COROSYNC_DOWN) if abs(span.start_ns - since_ns) < SECOND]
     change = "A membership change"
