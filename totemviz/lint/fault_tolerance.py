@@ -2,6 +2,8 @@
 
 `two_node`, `auto_tie_breaker`, `wait_for_all`, and a QDevice interact in ways that rules of thumb don't capture. This
 module therefore simulates the configured cluster, isolates nodes, and checks which side has quorum.
+
+A trial is one such experiment. It isolates a group of nodes, waits for the new memberships, and reconnects the nodes.
 """
 
 from __future__ import annotations
@@ -35,7 +37,8 @@ With the default settings, it needs about 600 times the cube. Unusual settings c
 """
 
 _MAX_VOTES = 1 << 31  # Votes are sent as 32-bit numbers.
-_TIME_SLICE_NS = 50 * MS
+_TIME_SLICE_NS = 50 * MS  # The event budget is checked after each slice.
+_FAST_QDEVICE_TIMEOUT_MS = 1000  # This speeds up the simulation and doesn't affect which side wins.
 _NEVER = Duration(10**6 * SECOND)
 
 
@@ -63,6 +66,14 @@ class TrialResult(msgspec.Struct, frozen=True):
     def is_single_failure(self) -> bool:
         """Whether one node was isolated, and nothing else failed."""
         return len(self.isolated) == 1 and not self.is_qdevice_offline
+
+    @property
+    def is_split_brain(self) -> bool:
+        return self.isolated_quorate and self.others_quorate
+
+    @property
+    def loses_quorum_without_qdevice(self) -> bool:
+        return self.is_qdevice_offline and not self.others_quorate
 
 
 def describe_fault_tolerance(conf: CorosyncConf) -> Iterator[str]:
@@ -103,7 +114,7 @@ def _describe_from_trials(names: dict[int, str], trials: Sequence[TrialResult]) 
     if not baseline.others_quorate:
         yield "The cluster is never quorate, because the nodes don't have enough votes even if all are online."
         return
-    split_brains = [trial for trial in trials if trial.isolated_quorate and trial.others_quorate]
+    split_brains = [trial for trial in trials if trial.is_split_brain]
     if split_brains and len(names) > 2:
         yield _describe_split_brain(names, split_brains)
     elif len(names) > 1:
@@ -114,20 +125,20 @@ def _describe_from_trials(names: dict[int, str], trials: Sequence[TrialResult]) 
 
 
 def _describe_split_brain(names: dict[int, str], trials: Sequence[TrialResult]) -> str:
-    single_nodes = [names[trial.isolated[0]] for trial in trials if trial.is_single_failure]
+    single_nodes = [_name_first_isolated(names, trial) for trial in trials if trial.is_single_failure]
     isolated = format_alternatives(single_nodes) or "half of the cluster"
     return f"If {isolated} is isolated, both partitions are quorate and continue independently (split brain)."
 
 
 def _describe_qdevice_failure(trials: Sequence[TrialResult]) -> Iterator[str]:
-    if any(trial.is_qdevice_offline and not trial.isolated and not trial.others_quorate for trial in trials):
+    if any(trial.loses_quorum_without_qdevice and not trial.isolated for trial in trials):
         yield "If the QDevice is offline, the cluster loses quorum even though all nodes are online."
 
 
 def _describe_tolerated_failures(names: dict[int, str], trials: Sequence[TrialResult]) -> Iterator[str]:
-    single = [trial for trial in trials if trial.is_single_failure]
-    fatal = [names[trial.isolated[0]] for trial in single if not trial.others_quorate]
-    harmless = [names[trial.isolated[0]] for trial in single if trial.others_quorate]
+    single_failures = [trial for trial in trials if trial.is_single_failure]
+    fatal = [_name_first_isolated(names, trial) for trial in single_failures if not trial.others_quorate]
+    harmless = [_name_first_isolated(names, trial) for trial in single_failures if trial.others_quorate]
     if not harmless:
         yield "The cluster loses quorum if any node fails."
         return
@@ -144,7 +155,7 @@ def _describe_tolerated_failures(names: dict[int, str], trials: Sequence[TrialRe
 def _describe_max_failures(node_count: int, trials: Sequence[TrialResult]) -> str:
     survived = [trial for trial in trials if trial.others_quorate and not trial.is_qdevice_offline]
     max_failures = max(len(trial.isolated) for trial in survived)
-    needs_qdevice = any(trial.is_qdevice_offline and trial.isolated and not trial.others_quorate for trial in trials)
+    needs_qdevice = any(trial.loses_quorum_without_qdevice and trial.isolated for trial in trials)
     condition = ", as long as the QDevice is online" if needs_qdevice else ""
     return f"The cluster stays quorate if {_describe_failure(max_failures, node_count)}{condition}."
 
@@ -152,12 +163,18 @@ def _describe_max_failures(node_count: int, trials: Sequence[TrialResult]) -> st
 def _describe_even_split(names: dict[int, str], trials: Sequence[TrialResult]) -> Iterator[str]:
     if len(names) <= 2:
         return
-    half = next((trial for trial in trials if 2 * len(trial.isolated) == len(names)), None)
-    if half and not half.others_quorate:
-        if half.isolated_quorate:
-            yield f"If the cluster splits in half, the partition with {names[half.isolated[0]]} stays quorate."
-        else:
-            yield "If the cluster splits in half, neither partition is quorate."
+    even_split = next((trial for trial in trials if 2 * len(trial.isolated) == len(names)), None)
+    if even_split is None or even_split.others_quorate:
+        return
+    if even_split.isolated_quorate:
+        winner = _name_first_isolated(names, even_split)
+        yield f"If the cluster splits in half, the partition with {winner} stays quorate."
+    else:
+        yield "If the cluster splits in half, neither partition is quorate."
+
+
+def _name_first_isolated(names: dict[int, str], trial: TrialResult) -> str:
+    return names[trial.isolated[0]]
 
 
 def simulate_failures(conf: CorosyncConf) -> tuple[TrialResult, ...]:
@@ -166,13 +183,12 @@ def simulate_failures(conf: CorosyncConf) -> tuple[TrialResult, ...]:
     Each trial says which side had quorum. The first trial is a baseline with all nodes online. The result is
     empty if the file has no quorum provider or the simulation would take too long.
     """
-    # This speeds up the simulation and doesn't affect which side wins.
-    fast_quorum = msgspec.structs.replace(conf.quorum, device_timeout_ms=1000)
+    fast_quorum = msgspec.structs.replace(conf.quorum, device_timeout_ms=_FAST_QDEVICE_TIMEOUT_MS)
     conf = msgspec.structs.replace(conf, quorum=fast_quorum)
     cost = len(conf.nodes) ** 3 * _estimate_settle_time_ns(conf) / SECOND
     if not conf.has_quorum or cost > MAX_SIMULATION_COST or calculate_votes(conf).total >= _MAX_VOTES:
         return ()
-    scenario = Scenario(start=StartSpec(pmxcfs_delay=_NEVER))
+    scenario = Scenario(start=StartSpec(pmxcfs_delay=_NEVER))  # Quorum doesn't depend on pmxcfs.
     try:
         return tuple(_FailureSimulator(World(scenario, conf)).run_trials())
     except _BudgetExceededError:
@@ -200,28 +216,33 @@ class _FailureSimulator:
         """Yield the result of each trial. All trials run one after another in the same simulation."""
         all_nodes = tuple(self.world.hosts)
         self._wait()
-        yield TrialResult((), False, self._has_quorum(all_nodes))
-        order = self._sort_by_importance()
+        yield self._check_whole_cluster()
+        ranked_nodes = self._sort_by_importance()
         has_qdevice = bool(self.conf.quorum.device)
         # Only a cluster with a QDevice can survive the loss of more than half of its nodes.
-        max_group_size = len(order) - 1 if has_qdevice else len(order) // 2
+        max_group_size = len(ranked_nodes) - 1 if has_qdevice else len(ranked_nodes) // 2
         groups: list[tuple[int, ...]] = [(node,) for node in all_nodes] if len(all_nodes) > 1 else []
-        groups += [order[:size] for size in range(2, max_group_size + 1)]
+        groups += [ranked_nodes[:size] for size in range(2, max_group_size + 1)]
         trials = [self._isolate(group) for group in groups]
         yield from trials
         if has_qdevice:
-            self.world.intervene(SetQdevicePower())
+            self.world.intervene(SetQdevicePower())  # This turns the QDevice off.
             self._wait()
-            yield TrialResult((), False, self._has_quorum(all_nodes), is_qdevice_offline=True)
+            yield msgspec.structs.replace(self._check_whole_cluster(), is_qdevice_offline=True)
             max_failures = max((len(trial.isolated) for trial in trials if trial.others_quorate), default=1)
-            yield msgspec.structs.replace(self._isolate(order[:max_failures]), is_qdevice_offline=True)
+            yield msgspec.structs.replace(self._isolate(ranked_nodes[:max_failures]), is_qdevice_offline=True)
+
+    def _check_whole_cluster(self) -> TrialResult:
+        return TrialResult(isolated=(), isolated_quorate=False, others_quorate=self._has_quorum(self.world.hosts))
 
     def _sort_by_importance(self) -> tuple[int, ...]:
         """Return the node IDs, starting with the most votes, and then in the order in which they break a tie."""
-        tie_breaker = self.conf.quorum.auto_tie_breaker_node
+        tie_breaker = self.conf.quorum.auto_tie_breaker_node  # This is `lowest`, `highest`, or a list of node IDs.
         ranks = {int(nodeid): rank for rank, nodeid in enumerate(tie_breaker.split()) if nodeid.isdecimal()}
+        # Sorting is stable, so the last criterion has the highest priority.
         nodes = sorted(self.conf.nodes, key=lambda node: node.nodeid, reverse=tie_breaker == "highest")
-        nodes.sort(key=lambda node: (-node.votes, ranks.get(node.nodeid, len(ranks))))
+        nodes.sort(key=lambda node: ranks.get(node.nodeid, len(ranks)))
+        nodes.sort(key=lambda node: node.votes, reverse=True)
         return tuple(node.nodeid for node in nodes)
 
     def _isolate(self, isolated: tuple[int, ...]) -> TrialResult:
@@ -235,11 +256,13 @@ class _FailureSimulator:
         return trial
 
     def _wait(self) -> None:
+        """Run the simulation until the cluster has settled, or raise `_BudgetExceededError`."""
         world = self.world
         until_ns = self.world.now_ns + self.settle_ns
         budget = BASE_EVENT_BUDGET + EVENT_BUDGET_FACTOR * len(self.conf.nodes) ** 3
         while (next_ns := world.next_ns) is not None and next_ns <= until_ns:
-            if world.run_until(min(until_ns, next_ns + _TIME_SLICE_NS)) or world.event_count > budget:
+            has_stopped_early = world.run_until(min(until_ns, next_ns + _TIME_SLICE_NS))
+            if has_stopped_early or world.event_count > budget:
                 raise _BudgetExceededError
         world.run_until(until_ns)
 

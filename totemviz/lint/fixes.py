@@ -33,7 +33,12 @@ class ConfEdit(msgspec.Struct, frozen=True):
     @property
     def name(self) -> str:
         """The last part of the key's path, such as `token`."""
-        return self.key.rpartition(".")[2]
+        _, _, name = self.key.rpartition(".")
+        return name
+
+    @property
+    def is_removal(self) -> bool:
+        return not self.value
 
 
 def suggest_node_id_edits(conf: CorosyncConf) -> list[ConfEdit]:
@@ -71,38 +76,40 @@ def apply_edits(conf: CorosyncConf, edits: Iterable[ConfEdit], errors: list[Conf
 
 def can_apply_edits(conf: CorosyncConf, *edits: ConfEdit) -> bool:
     """Return whether the edits can be applied without adding errors that corosync would reject."""
-    before: list[ConfError] = []
-    after: list[ConfError] = []
+    errors_before: list[ConfError] = []
+    errors_after: list[ConfError] = []
     try:
-        apply_edits(conf, (), before)
-        apply_edits(conf, edits, after)
+        apply_edits(conf, (), errors_before)
+        apply_edits(conf, edits, errors_after)
     except ConfError:
         return False
-    return len(after) <= len(before)
+    return len(errors_after) <= len(errors_before)
 
 
 def describe_edits(conf: CorosyncConf, edits: Sequence[ConfEdit]) -> str:
     """Describe edits as instructions, such as "Remove `two_node`. Set `quorum_votes: 1` for pve4"."""
-    removed = dict.fromkeys(_describe_key(edit) for edit in edits if not edit.value)
+    removed = dict.fromkeys(_describe_removed_key(edit) for edit in edits if edit.is_removal)
     sentences = [f"Remove {join_with_and(removed)}."] if removed else []
     targets_by_action: defaultdict[str, list[str]] = defaultdict(list)
     for edit in edits:
         if edit.replaces:
             targets_by_action.setdefault(f"Replace `{edit.replaces}` with `{edit.name}`", [])
-        elif edit.value:
+        elif not edit.is_removal:
             targets_by_action[f"Set `{edit.name}: {edit.value}`"] += _describe_target(conf, edit.key)
     for action, targets in targets_by_action.items():
+        is_for_every_node = len(targets) > 1 and len(targets) == len(conf.nodes)
         if not targets:
             sentences.append(f"{action}.")
-        elif len(targets) > 1 and len(targets) == len(conf.nodes):
+        elif is_for_every_node:
             sentences.append(f"{action} for every node.")
         else:
             sentences.append(f"{action} for {join_with_and(targets)}.")
     return " ".join(sentences)
 
 
-def _describe_key(edit: ConfEdit) -> str:
-    if edit.name.isdecimal():
+def _describe_removed_key(edit: ConfEdit) -> str:
+    is_interface_section = edit.name.isdecimal()  # The path of such a section ends with its index.
+    if is_interface_section:
         return "the interface section for the link that isn't in the nodelist"
     return "the QDevice" if edit.key == QDEVICE_SECTION else f"`{edit.name}`"
 

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import re
 from collections import Counter
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 from difflib import get_close_matches
 
 from totemviz.lint.conf_queries import is_proxmox, list_sections
@@ -17,7 +17,7 @@ from totemviz.lint.fixes import ConfEdit, apply_edits, can_apply_edits, describe
 from totemviz.lint.timeouts import WATCHDOG_MS
 from totemviz.lint.warning import LintWarning, make_warning
 from totemviz.protocols.corosync.conf import CONF_SCHEMA, CorosyncConf
-from totemviz.protocols.corosync.conf_parser import ConfSection
+from totemviz.protocols.corosync.conf_parser import ConfEntry, ConfSection
 from totemviz.protocols.totem.config import DEFAULT_TOKEN_COEFFICIENTS_MS, Transport, get_default_consensus_ms
 
 _MIN_SAFE_TOKEN_MS = 3000
@@ -43,8 +43,8 @@ def _check_watchdog_margin(conf: CorosyncConf) -> LintWarning | None:
         conf,
         "watchdog" if removal_ms >= WATCHDOG_MS else "watchdog.second_try",
         _find_totem_line(conf, "token", "token_coefficient", "consensus"),
-        *_shorten_timeouts(conf),
-        out=_format_seconds(removal_ms),
+        *_suggest_shorter_timeouts(conf),
+        removal_time=_format_seconds(removal_ms),
         token=_format_seconds(token_ms),
     )
 
@@ -58,25 +58,35 @@ def _list_timeout_removals(conf: CorosyncConf) -> list[ConfEdit]:
     return [ConfEdit(f"totem.{key}") for key in ("token", "consensus") if conf.tree.get_effective_entry("totem", key)]
 
 
-def _shorten_timeouts(conf: CorosyncConf) -> list[ConfEdit]:
+def _suggest_shorter_timeouts(conf: CorosyncConf) -> list[ConfEdit]:
     """Return the fewest edits that restore default timeouts so that a second attempt beats the watchdog."""
     _, proxmox_coefficient_ms = DEFAULT_TOKEN_COEFFICIENTS_MS
     removals = _list_timeout_removals(conf)
     all_edits = [ConfEdit("totem.token_coefficient", str(proxmox_coefficient_ms)), *removals]
     single_edits = [[edit] for edit in all_edits]
     for edits in (*single_edits, removals):
-        if can_apply_edits(conf, *edits) and _allows_second_attempt(apply_edits(conf, edits, errors=[])):
+        if not can_apply_edits(conf, *edits):
+            continue
+        edited = apply_edits(conf, edits, errors=[])  # The list makes it tolerate the errors that the file already has.
+        if _allows_second_attempt(edited):
             return edits
     return all_edits
 
 
+def _find_custom_timeout(conf: CorosyncConf, key: str) -> ConfEntry | None:
+    """Return the entry that sets a timeout, or None if it is missing or 0. Either selects the default."""
+    entry = conf.tree.get_effective_entry("totem", key)
+    return None if entry is None or int(entry.value) == 0 else entry
+
+
 def _check_effective_token_timeout(conf: CorosyncConf) -> LintWarning | None:
+    """Check whether the token coefficient makes the effective timeout differ from the value in the file."""
     totem = conf.totem
     if totem.has_token_overflow:
         line = _find_totem_line(conf, "token", "token_coefficient")
         return make_warning(conf, "token.overflow", line, token_ms=totem.token_ms)
-    entry = conf.tree.get_effective_entry("totem", "token")
-    if entry is None or int(entry.value) == 0 or totem.token_ms == totem.token_base_ms:
+    entry = _find_custom_timeout(conf, "token")
+    if entry is None or totem.token_ms == totem.token_base_ms:
         return None
     return make_warning(conf, "token", entry.line, given=entry.value, token_ms=totem.token_ms)
 
@@ -94,8 +104,8 @@ def _check_short_token(conf: CorosyncConf) -> LintWarning | None:
 def _check_fixed_consensus(conf: CorosyncConf) -> LintWarning | None:
     totem = conf.totem
     usual_ms = get_default_consensus_ms(totem.token_ms)
-    entry = conf.tree.get_effective_entry("totem", "consensus")
-    if entry is None or int(entry.value) == 0 or totem.consensus_ms == usual_ms:
+    entry = _find_custom_timeout(conf, "consensus")
+    if entry is None or totem.consensus_ms == usual_ms:
         return None
     times = {"consensus_ms": totem.consensus_ms, "token_ms": totem.token_ms, "usual_ms": usual_ms}
     if totem.consensus_ms < totem.token_ms:
@@ -109,12 +119,13 @@ def _check_fixed_consensus(conf: CorosyncConf) -> LintWarning | None:
 def _check_redundant_link(conf: CorosyncConf) -> LintWarning | None:
     if len(conf.nodes) < 2 or len(conf.links) > 1:
         return None
-    spare = 1 if conf.links[0] == 0 else 0
+    new_link = 1 if conf.links[0] == 0 else 0
     edits: tuple[ConfEdit, ...] = ()
     fix = "Only the knet transport supports more than one link."
     if conf.transport is Transport.KNET:
-        addresses = (ConfEdit(f"nodelist.node.{index}.ring{spare}_addr", "ADDRESS") for index in range(len(conf.nodes)))
-        edits = (*_add_interface_sections(conf, spare), *_add_node_names(conf), *addresses)
+        keys = (f"nodelist.node.{index}.ring{new_link}_addr" for index in range(len(conf.nodes)))
+        addresses = (ConfEdit(key, "ADDRESS") for key in keys)
+        edits = (*_suggest_interface_sections(conf, new_link), *_suggest_node_names(conf), *addresses)
         direct_cable = "such as a direct cable between the two nodes with its own subnet"
         cabling = direct_cable if len(conf.nodes) == 2 else "on a separate NIC and switch"
         fix = f"Add a redundant link, {cabling}. {describe_edits(conf, edits)}"
@@ -122,13 +133,13 @@ def _check_redundant_link(conf: CorosyncConf) -> LintWarning | None:
     return make_warning(conf, name, conf.nodes[0].line, *edits, fix=fix)
 
 
-def _add_node_names(conf: CorosyncConf) -> tuple[ConfEdit, ...]:
+def _suggest_node_names(conf: CorosyncConf) -> tuple[ConfEdit, ...]:
     """Return edits that name all nodes. With several links, corosync finds its own entry by name."""
     nodes = enumerate(list_sections(conf, "nodelist", "node"))
     return tuple(ConfEdit(f"nodelist.node.{index}.name", "NAME") for index, node in nodes if not node.get("name"))
 
 
-def _add_interface_sections(conf: CorosyncConf, *new_links: int) -> tuple[ConfEdit, ...]:
+def _suggest_interface_sections(conf: CorosyncConf, *new_links: int) -> tuple[ConfEdit, ...]:
     """Return edits that add the interface sections that `pvecm` requires.
 
     If the file has any interface section, `pvecm` requires one for each link (`PVE/Corosync.pm`).
@@ -138,34 +149,41 @@ def _add_interface_sections(conf: CorosyncConf, *new_links: int) -> tuple[ConfEd
         return ()
     existing = {section.get_int("linknumber", section.get_int("ringnumber")) for section in interfaces}
     missing = {*conf.links, *new_links} - existing
-    numbered = enumerate(sorted(missing), len(interfaces))
+    numbered = enumerate(sorted(missing), start=len(interfaces))
     return tuple(ConfEdit(f"totem.interface.{index}.linknumber", str(link)) for index, link in numbered)
 
 
 def _check_interface_sections(conf: CorosyncConf) -> LintWarning | None:
-    missing = _add_interface_sections(conf)
+    missing = _suggest_interface_sections(conf)
     return make_warning(conf, "interface_missing", _find_totem_line(conf, "version"), *missing) if missing else None
 
 
 def _check_encryption(conf: CorosyncConf) -> LintWarning | None:
     if conf.encrypted:
         return None
-    keys = "secauth", "crypto_cipher", "crypto_hash", "transport"
-    configured = {key: entry.value for key in keys if (entry := conf.tree.get_effective_entry("totem", key))}
+    configured = {}
+    for key in ("secauth", "crypto_cipher", "crypto_hash", "transport"):
+        if entry := conf.tree.get_effective_entry("totem", key):
+            configured[key] = entry.value
     line = _find_totem_line(conf, "crypto_cipher", "secauth", "transport")
     is_knet = conf.transport is Transport.KNET
     digest = configured.get("crypto_hash", "none")
-    if is_knet and digest != "none":
+    is_signed = is_knet and digest != "none"
+    if is_signed:
         return make_warning(conf, "encryption.signed", line, ConfEdit("totem.crypto_cipher", "aes256"), digest=digest)
     reason = _explain_missing_encryption(conf.transport, configured.get("secauth", "off"))
-    edits = [ConfEdit(f"totem.{key}") for key in ("crypto_cipher", "crypto_hash") if key in configured]
-    if not is_knet and "transport" in configured:
-        edits.append(ConfEdit("totem.transport"))
-    edits.append(ConfEdit("totem.secauth", "on"))
-    edits += suggest_node_id_edits(conf)
+    edits = _suggest_encryption(conf, configured)
     name = "encryption.without_knet" if is_proxmox(conf) and not is_knet else "encryption"
     key_advice = "" if is_proxmox(conf) else "Encryption needs the same /etc/corosync/authkey on every node."
     return make_warning(conf, name, line, *edits, reason=reason, key=key_advice)
+
+
+def _suggest_encryption(conf: CorosyncConf, configured_keys: Collection[str]) -> list[ConfEdit]:
+    """Return the edits that enable encryption with the default algorithms. This needs knet, and knet needs node IDs."""
+    edits = [ConfEdit(f"totem.{key}") for key in ("crypto_cipher", "crypto_hash") if key in configured_keys]
+    if conf.transport is not Transport.KNET and "transport" in configured_keys:
+        edits.append(ConfEdit("totem.transport"))
+    return [*edits, ConfEdit("totem.secauth", "on"), *suggest_node_id_edits(conf)]
 
 
 def _explain_missing_encryption(transport: Transport, secauth: str) -> str:
@@ -183,23 +201,28 @@ def _explain_missing_encryption(transport: Transport, secauth: str) -> str:
 
 
 def _check_misspelled_keys(conf: CorosyncConf) -> Iterator[LintWarning]:
-    """Check for unknown keys that resemble a known key. `ringX_addr` keys are checked elsewhere.
-
-    In a Proxmox VE file, a misspelled quorum option is removed rather than corrected, because it isn't needed.
-    """
+    """Check for unknown keys that resemble a known key. `ringX_addr` keys are checked elsewhere."""
     for path, section in _iter_key_sections(conf):
-        known = CONF_SCHEMA.get(re.sub(r"\.\d+", "", path), {})
+        path_without_indexes = re.sub(r"\.\d+", "", path)
+        valid_keys = CONF_SCHEMA.get(path_without_indexes, {})
         for entry in section.entries:
-            if entry.key in known or entry.key.startswith("ring"):
+            if entry.key in valid_keys or entry.key.startswith("ring"):
                 continue
-            if matches := get_close_matches(entry.key, known, n=1, cutoff=_MIN_TYPO_SIMILARITY):
-                [intended] = matches
-                correction = ConfEdit(f"{path}.{intended}", entry.value, replaces=entry.key)
-                removal = ConfEdit(f"{path}.{entry.key}")
-                is_needed = path != "quorum" or intended == "provider" or not is_proxmox(conf)
-                edit = correction if is_needed and can_apply_edits(conf, correction) else removal
+            if matches := get_close_matches(entry.key, valid_keys, n=1, cutoff=_MIN_TYPO_SIMILARITY):
+                [intended_key] = matches
+                edit = _suggest_spelling_fix(conf, path, entry, intended_key)
                 name = "misspelt.two_node" if edit.key == "quorum.two_node" else "misspelt"
                 yield make_warning(conf, name, entry.line, edit, key=entry.key)
+
+
+def _suggest_spelling_fix(conf: CorosyncConf, path: str, entry: ConfEntry, intended_key: str) -> ConfEdit:
+    """Return an edit that corrects a misspelled key, or removes it if Proxmox VE doesn't need the intended option."""
+    correction = ConfEdit(f"{path}.{intended_key}", entry.value, replaces=entry.key)
+    is_quorum_option = path == "quorum" and intended_key != "provider"
+    is_unneeded = is_quorum_option and is_proxmox(conf)
+    if is_unneeded or not can_apply_edits(conf, correction):
+        return ConfEdit(f"{path}.{entry.key}")
+    return correction
 
 
 def _iter_key_sections(conf: CorosyncConf) -> Iterator[tuple[str, ConfSection]]:
@@ -210,7 +233,7 @@ def _iter_key_sections(conf: CorosyncConf) -> Iterator[tuple[str, ConfSection]]:
             yield name, section
             for inner in section.sections:
                 path = f"{name}.{inner.name}"
-                if inner.name in ("node", "interface"):
+                if inner.name in ("node", "interface"):  # These sections repeat, so their paths have an index.
                     yield f"{path}.{counts[path]}", inner
                     counts[path] += 1
                 else:
@@ -230,7 +253,10 @@ GENERAL_RULES = (
 
 def _find_totem_line(conf: CorosyncConf, *keys: str) -> int:
     """Return the line number of the first of these totem keys that the file sets, or 0."""
-    return next((entry.line for key in keys if (entry := conf.tree.get_effective_entry("totem", key))), 0)
+    for key in keys:
+        if entry := conf.tree.get_effective_entry("totem", key):
+            return entry.line
+    return 0
 
 
 def _format_seconds(milliseconds: int) -> str:

@@ -1,64 +1,26 @@
-"""Lint rules for the links, addresses, ports, and node names in a corosync.conf."""
+"""Lint rules for the links, addresses, ports, and node names in a corosync.conf.
+
+Each rule yields warnings whose texts are in `rules.toml`. The keyword arguments of `make_warning` are the variables of
+those texts.
+"""
 
 from __future__ import annotations
 
 from collections.abc import Iterator
 from ipaddress import IPv4Address, IPv6Address, ip_address, ip_network
 
-import msgspec
-
 from totemviz.grouping import group_by
-from totemviz.lint.conf_queries import is_proxmox, list_sections
+from totemviz.lint.conf_queries import LinkSettings, is_proxmox, list_link_settings, list_sections
 from totemviz.lint.fixes import ConfEdit, suggest_node_id_edits
 from totemviz.lint.warning import LintWarning, make_warning
 from totemviz.protocols.corosync.conf import CorosyncConf, count_address_only_nodes
-from totemviz.protocols.corosync.log_messages import PORT
+from totemviz.protocols.corosync.conf_parser import ConfEntry
 from totemviz.protocols.totem.config import Transport
 
 _ASSUMED_PREFIX_LENGTH = {4: 24, 6: 64}
 """The assumed network prefix length by IP version. The file has no netmasks, so the advice mentions this."""
 
 _COROSYNC_3_KEYS = {"rrp_mode": "link_mode", "ringnumber": "linknumber"}
-
-
-class LinkSettings(msgspec.Struct, frozen=True):
-    """The effective settings of one corosync link.
-
-    Attributes:
-        link: The link number.
-        port: The port that the link uses.
-        priority: Its `knet_link_priority`. The link with the highest priority is preferred.
-        is_active: Whether the link carries the cluster traffic while it is up.
-        addresses: The address of each node on this link, in the order of the nodelist.
-        protocol: `UDP` or `SCTP`.
-    """
-
-    link: int
-    port: int
-    priority: int
-    is_active: bool
-    addresses: tuple[str, ...]
-    protocol: str = "UDP"
-
-
-def list_link_settings(conf: CorosyncConf) -> tuple[LinkSettings, ...]:
-    """Return the effective settings of each link.
-
-    With `link_mode: passive`, only one link is active: the one with the highest priority, and then the lowest number.
-    """
-    preferred = conf.select_best_link(conf.links)
-    mode = conf.tree.merged("totem").get_text("link_mode", "passive")
-    settings = []
-    for index, link in enumerate(conf.links):
-        interface = conf.get_interface_section(link)
-        addresses = tuple(node.addresses[index] for node in conf.nodes)
-        is_sctp = conf.transport is Transport.KNET and interface.get_text("knet_transport") == "sctp"
-        port = interface.get_int("mcastport", PORT + link)
-        is_active = link == preferred or mode != "passive"
-        priority = conf.get_link_priority(link)
-        protocol = "SCTP" if is_sctp else "UDP"
-        settings.append(LinkSettings(link, port, priority, is_active, addresses, protocol))
-    return tuple(settings)
 
 
 def check_links(conf: CorosyncConf) -> Iterator[LintWarning]:
@@ -72,34 +34,44 @@ def check_links(conf: CorosyncConf) -> Iterator[LintWarning]:
     yield from _check_duplicate_names(conf)
     yield from _check_missing_ids(conf)
     yield from _check_corosync_2_keys(conf)
-    yield from _check_ineffective_keys(conf)
+    yield from _check_totem_nodeid(conf)
+    yield from _check_bind_address(conf)
+    yield from _check_multicast(conf, links)
 
 
 def _check_link_priority(conf: CorosyncConf, links: tuple[LinkSettings, ...]) -> Iterator[LintWarning]:
-    priorities = {settings.priority for settings in links}
+    """Point out which link carries the traffic if the priorities decide that."""
     active = next(settings for settings in links if settings.is_active)
-    if len(priorities) > 1 and not all(settings.is_active for settings in links):
+    has_standby_link = not all(settings.is_active for settings in links)
+    if has_standby_link and _has_different_priorities(links):
         entry = conf.get_interface_section(active.link).get("knet_link_priority")
         line = entry.line if entry else 0
         yield make_warning(conf, "link_priority", line, link=active.link, priority=active.priority)
 
 
+def _has_different_priorities(links: tuple[LinkSettings, ...]) -> bool:
+    return len({settings.priority for settings in links}) > 1
+
+
 def _check_link_numbers(conf: CorosyncConf, links: tuple[LinkSettings, ...]) -> Iterator[LintWarning]:
-    """Check for interface sections without `linknumber`. Files for corosync 2 use `ringnumber` instead."""
+    """Check for interface sections without `linknumber`, which all apply to link 0.
+
+    Files for corosync 2 use `ringnumber` instead.
+    """
     unnumbered = [section for section in list_sections(conf, "totem", "interface") if not section.get("linknumber")]
-    old = [section for section in unnumbered if section.get("ringnumber")]
-    if old:
-        misread = [section for section in old if section.get_text("ringnumber") != "0"]
+    with_ringnumber = [section for section in unnumbered if section.get("ringnumber")]
+    if with_ringnumber:
+        meant_for_other_links = [section for section in with_ringnumber if section.get_text("ringnumber") != "0"]
         reason = "Corosync ignores ringnumber"
     else:
-        misread = unnumbered[1:]
+        meant_for_other_links = unnumbered[1:]
         reason = "linknumber is missing"
-    if not misread:
+    if not meant_for_other_links:
         return
-    every = "both interface sections apply" if len(unnumbered) == 2 else "all unnumbered interface sections apply"
-    edits = _number_interfaces(conf, replaced_key="ringnumber" if old else "")
-    ports = _describe_ports(links)
-    yield make_warning(conf, "ringnumber", misread[0].line, *edits, reason=reason, every=every, ports=ports)
+    sections = "both interface sections" if len(unnumbered) == 2 else "all unnumbered interface sections"
+    edits = _number_interfaces(conf, replaced_key="ringnumber" if with_ringnumber else "")
+    values = {"reason": reason, "sections_apply": f"{sections} apply", "ports": _describe_ports(links)}
+    yield make_warning(conf, "ringnumber", meant_for_other_links[0].line, *edits, **values)
 
 
 def _number_interfaces(conf: CorosyncConf, replaced_key: str) -> list[ConfEdit]:
@@ -119,10 +91,9 @@ def _number_interfaces(conf: CorosyncConf, replaced_key: str) -> list[ConfEdit]:
 
 
 def _describe_ports(links: tuple[LinkSettings, ...]) -> str:
-    has_priorities = len({settings.priority for settings in links}) > 1
     clauses = []
     for settings in links:
-        priority = f" with priority {settings.priority}" if has_priorities else ""
+        priority = f" with priority {settings.priority}" if _has_different_priorities(links) else ""
         clauses.append(f"link {settings.link} uses port {settings.port}{priority}")
     return " and ".join(clauses)
 
@@ -131,9 +102,10 @@ def _check_addresses(conf: CorosyncConf, links: tuple[LinkSettings, ...]) -> Ite
     yield from _check_shared_addresses(conf)
     yield from _check_loopback(conf)
     for node in conf.nodes:
-        if len(set(node.addresses)) < len(node.addresses):
+        has_repeated_address = len(set(node.addresses)) < len(node.addresses)
+        if has_repeated_address:
             yield make_warning(conf, "same_address", node.line, node=node.name)
-            return
+            return  # The warning about a shared network would only repeat this one.
     yield from _check_networks(conf, links)
 
 
@@ -159,19 +131,28 @@ def _check_loopback(conf: CorosyncConf) -> Iterator[LintWarning]:
 def _check_networks(conf: CorosyncConf, links: tuple[LinkSettings, ...]) -> Iterator[LintWarning]:
     """Check for routed links, and for links that share a network."""
     line = conf.nodes[0].line
-    seen: dict[str, int] = {}
+    links_by_network: dict[str, int] = {}
     for settings in links:
+        uses_host_names = any(_parse_ip_address(address) is None for address in settings.addresses)
+        if uses_host_names:
+            continue
         networks = {_guess_network(address) for address in settings.addresses}
-        if len(networks) > 1 and "" not in networks:
-            outlier = _find_network_outlier(conf, settings.link)
-            node_name, address = outlier or ("", "")
-            values = {"link": settings.link, "count": len(networks), "network": min(networks)}
-            name = "routed_link.odd" if outlier else "routed_link"
-            yield make_warning(conf, name, line, node=node_name, address=address, **values)
-        network = networks.pop() if len(networks) == 1 else ""
-        if network and network in seen:
-            yield make_warning(conf, "same_network", line, other=seen[network], link=settings.link, network=network)
-        seen.setdefault(network, settings.link)
+        if len(networks) > 1:
+            yield _warn_about_routed_link(conf, settings.link, networks)
+            continue
+        [network] = networks
+        first_link = links_by_network.setdefault(network, settings.link)
+        if first_link != settings.link:
+            yield make_warning(conf, "same_network", line, other=first_link, link=settings.link, network=network)
+
+
+def _warn_about_routed_link(conf: CorosyncConf, link: int, networks: set[str]) -> LintWarning:
+    line = conf.nodes[0].line
+    values = {"link": link, "count": len(networks), "network": min(networks)}
+    if outlier := _find_network_outlier(conf, link):
+        node_name, address = outlier
+        return make_warning(conf, "routed_link.odd", line, node=node_name, address=address, **values)
+    return make_warning(conf, "routed_link", line, **values)
 
 
 def _find_network_outlier(conf: CorosyncConf, link: int) -> tuple[str, str] | None:
@@ -207,12 +188,14 @@ def _check_missing_ids(conf: CorosyncConf) -> Iterator[LintWarning]:
     without_id = [node for node in conf.nodes if node.nodeid_generated]
     if not without_id:
         return
-    addresses = [(node.name, _parse_ip_address(node.addresses[0])) for node in without_id]
-    generated = [f"{name} gets {int(address)}" for name, address in addresses if address]
+    # corosync uses a node's first address as its ID.
+    first_addresses = [(node.name, _parse_ip_address(node.addresses[0])) for node in without_id]
+    generated = [f"{name} gets {int(address)}" for name, address in first_addresses if address]
     ids = f" ({', '.join(generated)})" if generated else ""
-    counted_twice = count_address_only_nodes(conf.tree)
-    values = {"token_ms": conf.totem.token_ms, "count": len(conf.nodes) + counted_twice}
-    name = "nodeid_missing.counted_twice" if counted_twice else "nodeid_missing"
+    # When corosync scales the token timeout, it counts a node twice if the node has nothing but an address.
+    extra_node_count = count_address_only_nodes(conf.tree)
+    values = {"token_ms": conf.totem.token_ms, "count": len(conf.nodes) + extra_node_count}
+    name = "nodeid_missing.counted_twice" if extra_node_count else "nodeid_missing"
     yield make_warning(conf, name, without_id[0].line, *suggest_node_id_edits(conf), ids=ids, **values)
 
 
@@ -231,30 +214,39 @@ def _check_corosync_2_keys(conf: CorosyncConf) -> Iterator[LintWarning]:
         *(section.get("ringnumber") for section in list_sections(conf, "totem", "interface")),
     ]
     if entry := next(filter(None, entries), None):
-        older = "corosync 2 (Proxmox VE 4 and 5)" if is_proxmox(conf) else "corosync 2"
-        yield make_warning(conf, "corosync_2", entry.line, key=entry.key, new=_COROSYNC_3_KEYS[entry.key], older=older)
+        old_version = "corosync 2 (Proxmox VE 4 and 5)" if is_proxmox(conf) else "corosync 2"
+        new_key = _COROSYNC_3_KEYS[entry.key]
+        yield make_warning(conf, "corosync_2", entry.line, key=entry.key, new_key=new_key, old_version=old_version)
 
 
-def _check_ineffective_keys(conf: CorosyncConf) -> Iterator[LintWarning]:
-    """Check for keys that corosync accepts but that have no effect in this configuration."""
+def _check_totem_nodeid(conf: CorosyncConf) -> Iterator[LintWarning]:
     if entry := conf.tree.get_effective_entry("totem", "nodeid"):
         yield make_warning(conf, "nodeid", entry.line, ConfEdit("totem.nodeid"))
-    keys = {entry.key: entry for link in conf.links for entry in conf.get_interface_section(link).entries}
-    if bind := keys.get("bindnetaddr"):
-        yield make_warning(
-            conf, "bindnetaddr", bind.line, *_remove_from_interfaces(conf, "bindnetaddr"), given=bind.value
-        )
-    group = keys.get("mcastaddr")
+
+
+def _check_bind_address(conf: CorosyncConf) -> Iterator[LintWarning]:
+    if entry := _find_interface_entry(conf, "bindnetaddr"):
+        edits = _remove_from_interfaces(conf, "bindnetaddr")
+        yield make_warning(conf, "bindnetaddr", entry.line, *edits, given=entry.value)
+
+
+def _check_multicast(conf: CorosyncConf, links: tuple[LinkSettings, ...]) -> Iterator[LintWarning]:
+    """Check for the multicast transport, and for a multicast address that another transport ignores."""
+    entry = _find_interface_entry(conf, "mcastaddr")
     if conf.transport is Transport.UDP:
-        port = list_link_settings(conf)[0].port
-        group_address = group.value if group else "an address that is derived from cluster_name"
-        yield make_warning(
-            conf, "multicast", group.line if group else 0, group=group_address, port=port, below=port - 1
-        )
-    elif group:
-        yield make_warning(
-            conf, "mcastaddr", group.line, *_remove_from_interfaces(conf, "mcastaddr"), transport=conf.transport
-        )
+        line = entry.line if entry else 0
+        group = entry.value if entry else "an address that is derived from cluster_name"
+        port = links[0].port
+        yield make_warning(conf, "multicast", line, group=group, port=port, send_port=port - 1)
+    elif entry:
+        edits = _remove_from_interfaces(conf, "mcastaddr")
+        yield make_warning(conf, "mcastaddr", entry.line, *edits, transport=conf.transport)
+
+
+def _find_interface_entry(conf: CorosyncConf, key: str) -> ConfEntry | None:
+    """Return the last entry for a key in the interface sections of all links, or None."""
+    entries = {entry.key: entry for link in conf.links for entry in conf.get_interface_section(link).entries}
+    return entries.get(key)
 
 
 def _remove_from_interfaces(conf: CorosyncConf, key: str) -> Iterator[ConfEdit]:
@@ -271,6 +263,6 @@ def _parse_ip_address(address: str) -> IPv4Address | IPv6Address | None:
 
 
 def _guess_network(address: str) -> str:
-    """Return the network that an address is probably in, or "" if it is a host name."""
-    literal = _parse_ip_address(address)
-    return str(ip_network((literal, _ASSUMED_PREFIX_LENGTH[literal.version]), strict=False)) if literal else ""
+    """Return the network that an IP address is probably in."""
+    literal = ip_address(address)
+    return str(ip_network((literal, _ASSUMED_PREFIX_LENGTH[literal.version]), strict=False))

@@ -1,4 +1,8 @@
-"""Vote arithmetic, and lint rules for the quorum section of a corosync.conf."""
+"""Vote arithmetic, and lint rules for the quorum section of a corosync.conf.
+
+A rule returns None, or a warning whose text is in `rules.toml`. The keyword arguments of `make_warning` are the
+variables of that text. `conf.quorum.device` is the number of votes of the QDevice, or None if there is no QDevice.
+"""
 
 from __future__ import annotations
 
@@ -13,8 +17,11 @@ from totemviz.protocols.corosync.conf import CorosyncConf
 from totemviz.protocols.corosync.conf_parser import ConfSection
 from totemviz.protocols.corosync.vote_table import compute_majority
 
+_NO_LINE = 0  # The line number of a warning about the whole file.
 _REMOVE_TWO_NODE = ConfEdit("quorum.two_node")
 _REMOVE_EXPECTED_VOTES = ConfEdit("quorum.expected_votes")
+_REMOVE_QDEVICE = ConfEdit(QDEVICE_SECTION)
+_GIVE_QDEVICE_ONE_VOTE = ConfEdit(f"{QDEVICE_SECTION}.votes", "1")
 _KEYS_INCOMPATIBLE_WITH_QDEVICE = (
     "two_node",
     "last_man_standing",
@@ -52,16 +59,17 @@ def calculate_votes(conf: CorosyncConf) -> VoteSummary:
     # A QDevice whose settings need a fix adds to the expected votes, but doesn't vote.
     votes = node_votes if conf.qdevice_fixes else [*node_votes, device_votes]
     total = sum(votes)
-    quorum = 1 if conf.quorum.two_node and len(conf.nodes) <= 2 else compute_majority(expected)
+    needs_only_one_vote = conf.quorum.two_node and len(conf.nodes) <= 2
+    quorum = 1 if needs_only_one_vote else compute_majority(expected)
 
     may_fail = 0
-    for failed in range(1, len(node_votes)):
+    for failed_count in range(1, len(node_votes)):
         # With `two_node`, the last two nodes need only one vote, so the votes of the failed nodes don't matter.
-        needs_one_vote = conf.quorum.two_node and len(node_votes) - failed <= 2
-        lost_votes = 0 if needs_one_vote else sum(node_votes[:failed])
+        does_two_node_apply = conf.quorum.two_node and len(node_votes) - failed_count <= 2
+        lost_votes = 0 if does_two_node_apply else sum(node_votes[:failed_count])  # The largest nodes fail first.
         if total - lost_votes < quorum:
             break
-        may_fail = failed
+        may_fail = failed_count
     return VoteSummary(total, expected, quorum, may_fail, splits_in_half=_can_split_in_half(votes))
 
 
@@ -88,66 +96,71 @@ def _check_two_node_cluster(conf: CorosyncConf) -> LintWarning | None:
     if len(conf.nodes) != 2 or has_tie_breaker:
         return None
     votes = calculate_votes(conf)
-    critical = [node.name for node in conf.nodes if votes.total >= votes.quorum > votes.total - node.votes]
-    if not critical:
+    is_ever_quorate = votes.total >= votes.quorum
+    essential_names = [node.name for node in conf.nodes if votes.total - node.votes < votes.quorum]
+    if not is_ever_quorate or not essential_names:
         return None
-    node_text = "either node" if len(critical) == 2 else critical[0]
+    critical = "either node" if len(essential_names) == 2 else essential_names[0]
     consequence = "/etc/pve becomes read-only on the other node" if is_proxmox(conf) else "the other node loses quorum"
-    uneven = _reset_node_votes(conf) if len({node.votes for node in conf.nodes}) > 1 else ()
-    edits = (*uneven, *_add_qdevice(conf))
-    return make_warning(
-        conf,
-        "two_nodes",
-        0,
-        *edits,
-        critical=node_text,
-        consequence=consequence,
-        uneven=describe_edits(conf, uneven),
-    )
+    has_uneven_votes = len({node.votes for node in conf.nodes}) > 1
+    vote_resets = _reset_node_votes(conf) if has_uneven_votes else ()
+    edits = (*vote_resets, *_add_qdevice(conf))
+    values = {"critical": critical, "consequence": consequence, "vote_reset_advice": describe_edits(conf, vote_resets)}
+    return make_warning(conf, "two_nodes", _NO_LINE, *edits, **values)
 
 
 def _check_two_node_option(conf: CorosyncConf) -> LintWarning | None:
     options = conf.quorum
     entry = conf.tree.get_effective_entry("quorum", "two_node")
-    if entry is not None and int(entry.value) and options.auto_tie_breaker:
+    if entry is None:
+        return None
+    is_overridden = int(entry.value) != 0 and options.auto_tie_breaker
+    if is_overridden:
         return make_warning(conf, "two_node.off", entry.line, _REMOVE_TWO_NODE)
-    if not options.two_node or entry is None or len(conf.nodes) < 2:
+    if not options.two_node or len(conf.nodes) < 2:
         return None
     if len(conf.nodes) > 2:
-        waits = ""
+        wait_note = ""
         if options.wait_for_all_implied:
-            waits = "two_node also enables wait_for_all, so a node that boots waits until all nodes are online."
+            wait_note = "two_node also enables wait_for_all, so a node that boots waits until all nodes are online."
         return make_warning(
-            conf, "two_node.many", entry.line, _REMOVE_TWO_NODE, count=len(conf.nodes), wait_for_all=waits
+            conf, "two_node.many", entry.line, _REMOVE_TWO_NODE, count=len(conf.nodes), wait_for_all=wait_note
         )
-    return _check_pair(conf, entry.line)
+    return _warn_about_two_node_pair(conf, entry.line)
 
 
-def _check_pair(conf: CorosyncConf, line: int) -> LintWarning:
+def _warn_about_two_node_pair(conf: CorosyncConf, line: int) -> LintWarning:
     """Return the warning for a cluster of two nodes whose file sets `two_node` on the given line."""
     options = conf.quorum
     votes = [node.votes for node in conf.nodes]
     for node in conf.nodes:
-        if 2 * node.votes > sum(votes):
+        has_majority_alone = 2 * node.votes > sum(votes)
+        if has_majority_alone:
             return make_warning(conf, "two_node.heavy", line, _REMOVE_TWO_NODE, node=node.name)
-    better = "It is safer to add a third vote with a QDevice." if is_proxmox(conf) else ""
+    qdevice_advice = "It is safer to add a third vote with a QDevice." if is_proxmox(conf) else ""
     if not options.wait_for_all:
-        return make_warning(conf, "two_node.at_once", line, ConfEdit("quorum.wait_for_all", "1"), better=better)
+        return make_warning(
+            conf, "two_node.at_once", line, ConfEdit("quorum.wait_for_all", "1"), qdevice_advice=qdevice_advice
+        )
     expected = options.expected_votes
-    if (expected or 2) <= min(votes):
-        return make_warning(conf, "two_node.undone", line, _REMOVE_EXPECTED_VOTES, expected=expected, better=better)
-    return make_warning(conf, "two_node", line, better=better)
+    # A node that has all expected votes by itself doesn't wait for the other one. `two_node` expects 2 by default.
+    defeats_wait_for_all = (expected or 2) <= min(votes)
+    if defeats_wait_for_all:
+        return make_warning(
+            conf, "two_node.undone", line, _REMOVE_EXPECTED_VOTES, expected=expected, qdevice_advice=qdevice_advice
+        )
+    return make_warning(conf, "two_node", line, qdevice_advice=qdevice_advice)
 
 
 def _add_qdevice(conf: CorosyncConf) -> tuple[ConfEdit, ...]:
     """Return the edits that add a QDevice as `pvecm qdevice setup` does for an even number of nodes."""
-    written = {"model": "net", "votes": "1", "net.host": "ADDRESS", "net.algorithm": "ffsplit"}
+    settings = {"model": "net", "votes": "1", "net.host": "ADDRESS", "net.algorithm": "ffsplit"}
     removals = [
         ConfEdit(f"quorum.{key}")
         for key in _KEYS_INCOMPATIBLE_WITH_QDEVICE
         if conf.tree.get_effective_entry("quorum", key)
     ]
-    return *removals, *(ConfEdit(f"{QDEVICE_SECTION}.{key}", value) for key, value in written.items())
+    return *removals, *(ConfEdit(f"{QDEVICE_SECTION}.{key}", value) for key, value in settings.items())
 
 
 def _reset_node_votes(conf: CorosyncConf) -> tuple[ConfEdit, ...]:
@@ -158,27 +171,36 @@ def _reset_node_votes(conf: CorosyncConf) -> tuple[ConfEdit, ...]:
 def _check_even_votes(conf: CorosyncConf) -> LintWarning | None:
     votes = calculate_votes(conf)
     options = conf.quorum
-    nodes = len(conf.nodes)
-    if nodes < 3 or not votes.splits_in_half:
+    node_count = len(conf.nodes)
+    if node_count < 3 or not votes.splits_in_half:
         return None
     if options.auto_tie_breaker or conf.qdevice_fixes:
         return None
     vote_resets = _reset_node_votes(conf)
-    total_after_reset = nodes + (options.device or 0)
-    if vote_resets and total_after_reset % 2:
+    is_odd_after_reset = _is_odd(node_count + (options.device or 0))
+    if vote_resets and is_odd_after_reset:
         edits = vote_resets
         fix = describe_edits(conf, edits)
         if not (options.device or options.expected_votes):
-            fix += f" Any {nodes // 2} of the {nodes} nodes can then fail."
+            fix += f" Any {node_count // 2} of the {node_count} nodes can then fail."
     elif options.device is None:
         edits = _add_qdevice(conf)
         fix = "To get an odd number of votes, add a node or a QDevice."
     else:
-        edits = (ConfEdit(QDEVICE_SECTION) if nodes % 2 else ConfEdit(f"{QDEVICE_SECTION}.votes", "1"),)
+        edits = (_suggest_qdevice_fix(conf),)
         fix = describe_edits(conf, edits)
     return make_warning(
-        conf, "even_votes", 0, *edits, votes=votes.total, half=votes.total // 2, quorum=votes.quorum, fix=fix
+        conf, "even_votes", _NO_LINE, *edits, votes=votes.total, half=votes.total // 2, quorum=votes.quorum, fix=fix
     )
+
+
+def _is_odd(count: int) -> bool:
+    return count % 2 == 1
+
+
+def _suggest_qdevice_fix(conf: CorosyncConf) -> ConfEdit:
+    """Return an edit to an existing QDevice that makes the total odd if each node has one vote."""
+    return _REMOVE_QDEVICE if _is_odd(len(conf.nodes)) else _GIVE_QDEVICE_ONE_VOTE
 
 
 def _check_expected_votes(conf: CorosyncConf) -> LintWarning | None:
@@ -216,36 +238,36 @@ def _check_last_man_standing(conf: CorosyncConf) -> LintWarning | None:
 
 def _check_qdevice(conf: CorosyncConf) -> LintWarning | None:
     device_votes = conf.quorum.device
-    nodes = len(conf.nodes)
+    node_count = len(conf.nodes)
     line = _find_qdevice_section(conf).line
     if device_votes is None:
-        has_section = line > 0
+        has_section = line != _NO_LINE
         return make_warning(conf, "device.without_model", line, *_add_qdevice(conf)) if has_section else None
-    if nodes == 2 and device_votes == 1:  # This is the setup that a QDevice is designed for.
+    if node_count == 2 and device_votes == 1:  # This is the setup that a QDevice is designed for.
         return None
-    removal = ConfEdit(QDEVICE_SECTION)
-    one_vote = ConfEdit(f"{QDEVICE_SECTION}.votes", "1")
     if device_votes == 0:
-        return make_warning(conf, "device.no_vote", line, removal if nodes % 2 else one_vote)
+        return make_warning(conf, "device.no_vote", line, _suggest_qdevice_fix(conf))
     votes = calculate_votes(conf)
-    if nodes == 1:
-        return make_warning(conf, "device.one_node", line, removal, votes=votes.total, quorum=votes.quorum)
-    if votes.total - device_votes >= votes.quorum:
+    if node_count == 1:
+        return make_warning(conf, "device.one_node", line, _REMOVE_QDEVICE, votes=votes.total, quorum=votes.quorum)
+    is_quorate_without_qdevice = votes.total - device_votes >= votes.quorum
+    if is_quorate_without_qdevice:
         return _check_optional_qdevice(conf, device_votes, line)
     # With one vote, the real problem is that `expected_votes` is too high.
-    return None if device_votes == 1 else make_warning(conf, "device.decides", line, one_vote)
+    return None if device_votes == 1 else make_warning(conf, "device.decides", line, _GIVE_QDEVICE_ONE_VOTE)
 
 
 def _check_optional_qdevice(conf: CorosyncConf, device_votes: int, line: int) -> LintWarning | None:
     """Check a QDevice whose votes aren't needed while all nodes are online."""
     votes = calculate_votes(conf)
     spare_votes = votes.total - device_votes - votes.quorum
-    is_essential = [node.votes > spare_votes for node in conf.nodes]
-    odd = "A QDevice isn't recommended for an odd number of nodes." if len(conf.nodes) % 2 else ""
+    is_essential = [node.votes > spare_votes for node in conf.nodes]  # Without the QDevice, each such node is needed.
+    has_odd_node_count = _is_odd(len(conf.nodes))
+    advice = "A QDevice isn't recommended for an odd number of nodes." if has_odd_node_count else ""
     if any(is_essential):
         name = "device.spare" if device_votes == 1 else "device.many_votes"
-        return make_warning(conf, name, line, any_node=all(is_essential), odd=odd)
-    return make_warning(conf, "device", line, odd=odd) if odd else None
+        return make_warning(conf, name, line, are_all_nodes_essential=all(is_essential), odd_count_advice=advice)
+    return make_warning(conf, "device", line, odd_count_advice=advice) if has_odd_node_count else None
 
 
 def _check_qdevice_algorithm(conf: CorosyncConf) -> LintWarning | None:
@@ -254,15 +276,17 @@ def _check_qdevice_algorithm(conf: CorosyncConf) -> LintWarning | None:
     line = (section.get_effective_entry("net", "algorithm") or section).line
     if edits := [ConfEdit(key, value) for key, value in conf.qdevice_fixes.items()]:
         return make_warning(conf, "device_votes", line, *edits)
-    if conf.quorum.device_algorithm == "lms" and conf.quorum.device not in (None, len(conf.nodes) - 1):
+    lms_votes = len(conf.nodes) - 1  # These are enough to keep the last node quorate.
+    has_other_votes = conf.quorum.device is not None and conf.quorum.device != lms_votes
+    if conf.quorum.device_algorithm == "lms" and has_other_votes:
         return make_warning(conf, "device_votes.lms", line, ConfEdit(f"{QDEVICE_SECTION}.votes"))
     return None
 
 
 def _find_qdevice_section(conf: CorosyncConf) -> ConfSection:
-    """Return the first `device` section, or an empty one at line 0 if there is none."""
+    """Return the first `device` section, or an empty one without a line if there is none."""
     sections = list_sections(conf, "quorum", "device")
-    return sections[0] if sections else ConfSection("device", 0)
+    return sections[0] if sections else ConfSection("device", _NO_LINE)
 
 
 QUORUM_RULES = (

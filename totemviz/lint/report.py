@@ -15,11 +15,11 @@ from totemviz.fileio.filetypes import detect_encoding
 from totemviz.fileio.input_streams import InputSource
 from totemviz.formatting import format_count
 from totemviz.grouping import group_by
-from totemviz.lint.conf_queries import is_proxmox
+from totemviz.lint.conf_queries import is_proxmox, list_link_settings
 from totemviz.lint.fault_tolerance import describe_fault_tolerance
 from totemviz.lint.fixes import flatten_edits
 from totemviz.lint.general_rules import check_general_rules
-from totemviz.lint.link_rules import check_links, list_link_settings
+from totemviz.lint.link_rules import check_links
 from totemviz.lint.quorum_rules import VoteSummary, calculate_votes, check_quorum
 from totemviz.lint.timeouts import WATCHDOG_MS, Timeout, calculate_recovery_times_ms, list_timeouts
 from totemviz.lint.warning import LintSeverity, LintWarning
@@ -30,9 +30,12 @@ from totemviz.report.document import Report, ReportItem, ReportSection, make_bul
 from totemviz.report.pve_manual import cite_manual
 
 MAX_FORUM_WARNINGS = 4
-"""Maximum number of warnings in the abridged report."""
+"""Maximum number of warnings in the abridged report, which is meant for a forum post."""
 TABLE_CLUSTER_SIZES = (3, 5, 8, 12, 16, 20, 24, 32)
 
+_LABEL_WIDTH = 22  # The width of the first column in the tables of timeouts.
+_KEY_SEPARATOR = re.compile(r": (?=[^']*\Z)")
+"""A colon that separates the key from the reason in an error message. A colon in a quoted line doesn't count."""
 _SECTION_START = re.compile(r"^[ \t\ufeff]*\w+[ \t]*\{", re.MULTILINE)
 _UNCOMMENTED_TEXT = re.compile(r"^[ \t]*[^#\s]", re.MULTILINE)
 _FRAGMENT_NOTE = (
@@ -77,7 +80,8 @@ def lint_post(source: InputSource) -> Report:
     start = first_section.start() if first_section else 0
     end = text.rfind("}") + 1
     is_complete = end > text.rfind("{")
-    if not is_complete or not _UNCOMMENTED_TEXT.search(f"{text[:start]}\n{text[end:]}"):
+    has_surrounding_text = _UNCOMMENTED_TEXT.search(f"{text[:start]}\n{text[end:]}")
+    if not is_complete or not has_surrounding_text:
         return lint_file(source)
     if "nodelist" not in text[start:end]:
         return Report(headline=_FRAGMENT_NOTE, sections=(), json_fields={"headline": _FRAGMENT_NOTE, "findings": []})
@@ -103,16 +107,16 @@ def build_lint_report(conf: CorosyncConf, errors: Sequence[ConfError] = ()) -> R
         headline = " ".join(verdicts)
 
     error_section = make_bullet_section("Errors", _group_errors(errors))
+    recommendations = tuple(map(_make_recommendation, warnings))
+    if not warnings and not errors:
+        recommendations = (ReportItem("No risky settings were found."),)
+
     sections = []
     if errors:
         sections += [error_section, make_bullet_section("After you fix the errors", verdicts)]
+    sections.append(ReportSection("Recommendations", recommendations))
     if warnings or errors:
-        recommendations = tuple(map(_make_recommendation, warnings))
-        sections.append(ReportSection("Recommendations", recommendations))
         sections.append(_make_edit_section(conf, has_errors=bool(errors)))
-    else:
-        recommendations = (ReportItem("No risky settings were found."),)
-        sections.append(ReportSection("Recommendations", recommendations))
     if not errors:
         sections.append(make_bullet_section("Try it", [_SIMULATION_HINT]))
 
@@ -205,10 +209,14 @@ def _make_edit_section(conf: CorosyncConf, *, has_errors: bool) -> ReportSection
     return ReportSection("Before you edit the file", (ReportItem(f"{risk} {reference}"),))
 
 
+def _extract_reason(error: ConfError) -> str:
+    *_, reason = _KEY_SEPARATOR.split(error.message)
+    return reason
+
+
 def _group_errors(errors: Sequence[ConfError]) -> Iterator[str]:
     """Yield one message for each distinct error, listing all lines on which it occurs."""
-    # Strip the key before the message. The suggested fix can quote a line that contains a colon.
-    by_reason = group_by(errors, lambda error: re.split(r": (?=[^']*\Z)", error.message)[-1])
+    by_reason = group_by(errors, _extract_reason)
     for reason, group in by_reason.items():
         if len(group) == 1:
             yield f"line {group[0].line}: {group[0].message}"
@@ -226,18 +234,21 @@ def _iter_detail_sections(
     yield ReportSection("Links", table=tuple(_format_link_table(conf)))
     if conf.has_quorum:
         yield ReportSection("Votes", table=tuple(_format_vote_table(conf, votes)))
-    timeout_table = tuple(f"{name:<22}{value_ms:>7} ms  {calculation}" for name, value_ms, calculation in timeouts)
+    timeout_table = tuple(
+        f"{name:<{_LABEL_WIDTH}}{value_ms:>7} ms  {calculation}" for name, value_ms, calculation in timeouts
+    )
     yield ReportSection("Effective timeouts", table=timeout_table)
     recovery_table = tuple(_format_recovery_table(recovery_times_ms))
     yield ReportSection("Time to remove a failed node, in seconds, by cluster size", table=recovery_table)
 
 
 def _format_recovery_table(recovery_times_ms: dict[int, dict[int, int]]) -> Iterator[str]:
-    yield f"{'nodes':<22}" + "".join(f"{nodes:>6}" for nodes in TABLE_CLUSTER_SIZES)
+    yield f"{'nodes':<{_LABEL_WIDTH}}" + "".join(f"{nodes:>6}" for nodes in TABLE_CLUSTER_SIZES)
     for coefficient, times_ms in recovery_times_ms.items():
         times = (f"{times_ms[nodes] / 1000:.1f}" if nodes in times_ms else "-" for nodes in TABLE_CLUSTER_SIZES)
-        yield f"token_coefficient {coefficient:<4}" + "".join(f" {time:>5}" for time in times)
-    if any(ms >= WATCHDOG_MS for times_ms in recovery_times_ms.values() for ms in times_ms.values()):
+        yield f"token_coefficient {coefficient}".ljust(_LABEL_WIDTH) + "".join(f" {time:>5}" for time in times)
+    all_times_ms = [time_ms for times_ms in recovery_times_ms.values() for time_ms in times_ms.values()]
+    if max(all_times_ms, default=0) >= WATCHDOG_MS:
         yield f"At {WATCHDOG_MS // 1000} s or more, nodes with active HA are fenced before the cluster recovers."
 
 
@@ -262,7 +273,7 @@ def _format_link_table(conf: CorosyncConf) -> Iterator[str]:
 
 
 def _format_vote_table(conf: CorosyncConf, votes: VoteSummary) -> Iterator[str]:
-    voters = []
+    voters = []  # Each row is (label, name, votes).
     for node in conf.nodes:
         nodeid = "?" if node.nodeid_generated else node.nodeid
         voters.append((f"node {nodeid}", node.name, node.votes))
@@ -271,7 +282,8 @@ def _format_vote_table(conf: CorosyncConf, votes: VoteSummary) -> Iterator[str]:
     width = max(len(name) for _, name, _ in voters)
     for label, name, count in voters:
         yield f"{label:<11} {name:<{width}}{count:>5}"
-    explanation = "two_node" if votes.quorum == 1 and votes.expected > 1 else f"{votes.expected} / 2 + 1"
+    is_lowered_by_two_node = votes.quorum == 1 and votes.expected > 1
+    explanation = "two_node" if is_lowered_by_two_node else f"{votes.expected} / 2 + 1"
     yield f"Total: {votes.total}, expected: {votes.expected}, needed for quorum: {votes.quorum} ({explanation})"
     if conf.quorum.two_node and votes.quorum > 1:
         yield "With two_node, a partition of one or two nodes needs only 1 vote."

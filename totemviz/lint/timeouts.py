@@ -8,6 +8,7 @@ from typing import NamedTuple
 
 from totemviz.lint.conf_queries import is_proxmox
 from totemviz.protocols.corosync.conf import CorosyncConf, count_address_only_nodes
+from totemviz.protocols.corosync.conf_parser import ConfEntry
 from totemviz.protocols.ha.watchdog_mux import CLIENT_TIMEOUT_S
 from totemviz.protocols.totem.config import TOTEM_KEYS, TotemConfig, Transport
 
@@ -15,7 +16,9 @@ WATCHDOG_MS = 1000 * CLIENT_TIMEOUT_S
 """How long a node with active HA resources can fail to renew its lock before it is fenced."""
 
 DEFAULT_PONG_COUNT = 2
+_RECOVERY_NODE_COUNTS = range(3, 33)
 _OVERFLOW_NOTE = ", which overflows"
+"""The note for a timeout that is shorter than its formula says, because it doesn't fit into corosync's integer."""
 _FORMULA_INPUT_KEYS = ("token", "token_warning")
 """Keys whose configured value is an input to a formula rather than the effective value."""
 
@@ -32,7 +35,7 @@ def list_timeouts(conf: CorosyncConf) -> Iterator[Timeout]:
     """Yield each timeout that results from a corosync.conf, in the order in which corosync calculates them."""
     for timeout in _iter_totem_timeouts(conf):
         entry = conf.tree.get_effective_entry("totem", timeout.name)
-        if entry is None or (int(entry.value) == 0 and TOTEM_KEYS[timeout.name].zero_is_default):
+        if entry is None or _selects_default(entry):
             yield timeout
         else:
             calculation = timeout.calculation if timeout.name in _FORMULA_INPUT_KEYS else "as set"
@@ -43,6 +46,10 @@ def list_timeouts(conf: CorosyncConf) -> Iterator[Timeout]:
     watchdog = f"; the watchdog expires at {WATCHDOG_MS}" if is_proxmox(conf) else ""
     calculation = f"{totem.token_ms} + {totem.consensus_ms}{watchdog}"
     yield Timeout("failed node removed", totem.failure_detection_ms, calculation)
+
+
+def _selects_default(entry: ConfEntry) -> bool:
+    return int(entry.value) == 0 and TOTEM_KEYS[entry.key].zero_is_default
 
 
 def _iter_totem_timeouts(conf: CorosyncConf) -> Iterator[Timeout]:
@@ -68,7 +75,7 @@ def _explain_token(conf: CorosyncConf) -> str:
     totem = conf.totem
     if 0 not in conf.links:
         return "no coefficient without ring0_addr"
-    nodes = len(conf.nodes) + count_address_only_nodes(conf.tree)
+    nodes = len(conf.nodes) + count_address_only_nodes(conf.tree)  # corosync counts those nodes twice.
     overflow = _OVERFLOW_NOTE if totem.has_token_overflow else ""
     if nodes <= 2:
         return f"no coefficient with 1 or 2 nodes{overflow}"
@@ -79,7 +86,7 @@ def _iter_link_timeouts(conf: CorosyncConf) -> Iterator[Timeout]:
     token_ms = conf.totem.token_ms
     for link in conf.links:
         name = f"link {link} is down after"
-        # A value of 0 selects the default.
+        # A value of 0, which can also be written as 00 or +0, selects the default.
         entries = {entry.key: entry for entry in conf.get_interface_section(link).entries if entry.value.strip("+0")}
         pongs = int(entries["knet_pong_count"].value) if "knet_pong_count" in entries else DEFAULT_PONG_COUNT
         if entry := entries.get("knet_ping_timeout"):
@@ -93,10 +100,13 @@ def calculate_recovery_times_ms(conf: CorosyncConf, coefficient_ms: int) -> dict
 
     All other settings come from the file. Sizes that corosync would reject are left out.
     """
-    settings = {key: int(entry.value) for key in TOTEM_KEYS if (entry := conf.tree.get_effective_entry("totem", key))}
+    settings = {}
+    for key in TOTEM_KEYS:
+        if entry := conf.tree.get_effective_entry("totem", key):
+            settings[key] = int(entry.value)
     settings["token_coefficient"] = coefficient_ms
     times_ms = {}
-    for nodes in range(3, 33):
+    for nodes in _RECOVERY_NODE_COUNTS:
         with suppress(ValueError):
             times_ms[nodes] = TotemConfig.derive(nodes, settings).failure_detection_ms
     return times_ms

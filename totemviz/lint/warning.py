@@ -57,4 +57,5 @@ def make_warning(conf: CorosyncConf, name: str, line: int = 0, *edits: ConfEdit,
     table = _WARNING_TEXTS[topic][case] if case else _WARNING_TEXTS[topic]
     values["changes"] = describe_edits(conf, edits)
     text = ENGINE.render(table["template"], values)
-    return LintWarning(topic, LintSeverity(table["severity"]), " ".join(text.split()), line, edits)
+    single_line = " ".join(text.split())
+    return LintWarning(topic, LintSeverity(table["severity"]), single_line, line, edits)
