@@ -1,7 +1,7 @@
 """Loading of packet captures from a real cluster into a timeline.
 
-`TrafficCollector` first reads and stores the datagrams of all files. The observers then scan them, and `EventBuilder`
-converts them into events.
+`TrafficCollector` first reads and stores the datagrams of all files. The observers, each of which looks for one kind of
+event or fault, then scan them. Finally, `EventBuilder` converts the datagrams and the findings into events.
 
 Only datagrams are observed. All events that a state machine would have emitted are marked as inferred. A number that
 the capture doesn't show is `UNKNOWN`, and a reason that it doesn't show is reported as unknown. The clocks of several
@@ -18,7 +18,7 @@ from pathlib import Path
 import msgspec
 from msgspec.structs import replace
 
-from totemviz.events.events import UNKNOWN, WORLD, Event, NodeAdded, NodeInfo, RunStarted
+from totemviz.events.events import WORLD, Event, NodeAdded, NodeInfo, RunStarted
 from totemviz.events.summary import InstalledMembership, collect_memberships
 from totemviz.events.timeline import Timeline
 from totemviz.fileio.input_streams import STDIN, InputSource, InputWarning, ignore_progress
@@ -197,7 +197,7 @@ class CaptureLoader:
     @property
     def has_messages(self) -> bool:
         """Whether any totemsrp message has been read."""
-        return any(port.messages for port in self._traffic.ports.values())
+        return any(port.message_count for port in self._traffic.ports.values())
 
     def finish(self) -> Recording:
         """Read the remaining datagrams, convert all of them, and return the finished recording.
@@ -207,7 +207,8 @@ class CaptureLoader:
         """
         while self.read_batch():
             pass
-        return self._build(self._traffic, lambda share: self.on_progress(_CLOCK_SYNC_SHARE + _READING_SHARE + share))
+        completed_share = _CLOCK_SYNC_SHARE + _READING_SHARE
+        return self._build(self._traffic, lambda share: self.on_progress(completed_share + share))
 
     def _build(self, collected: TrafficCollector, on_progress: Callable[[float], object]) -> Recording:
         if not self.has_messages:
@@ -215,16 +216,17 @@ class CaptureLoader:
         collected.finish()
         collected.rings.is_truncated = any(capture.truncated for capture in self._captures)
         identities = NodeIdentities(collected, self._captures, self._conf)
-        started, additions = self._describe_cluster(collected, identities)
+        started, node_additions = self._describe_cluster(collected, identities)
         traffic = Traffic(collected, identities, started.timeouts_ms)
         started = replace(started, has_pmxcfs=any(traffic.iter_multicasts(PMXCFS_GROUPS)))
         coverage = Coverage(traffic)
         quorum = QuorumObserver(traffic, self._conf)
 
         pending = PendingEventBuffer(started.epoch_ns)
-        pending.add(started.epoch_ns, WORLD, started, rule=Rule.RING if self._conf is None else None)
+        are_timeouts_estimated = self._conf is None
+        pending.add(started.epoch_ns, WORLD, started, rule=Rule.RING if are_timeouts_estimated else None)
         builder = EventBuilder(traffic, coverage, quorum, pending)
-        scans = [additions, quorum.iter_qdevice_votes(), *_list_scans(traffic, coverage)]
+        scans = [node_additions, quorum.iter_qdevice_votes(), *_list_scans(traffic, coverage)]
         for number, scan in enumerate(scans):
             on_progress(_SCANNING_SHARE * number / len(scans))
             builder.schedule(scan)
@@ -241,7 +243,7 @@ class CaptureLoader:
         """Return the first event of the timeline, and a `NodeAdded` event for each node that appears later."""
         ports = collected.cluster_ports.values()
         epoch_ns = min(port.first_ns for port in ports)
-        transport = Transport.KNET if any(port.link != UNKNOWN for port in ports) else Transport.UDPU
+        transport = Transport.KNET if any(port.has_pings for port in ports) else Transport.UDPU
         if self._conf is None:
             config = _estimate_config(collected, identities, transport)
             names = {}
@@ -251,11 +253,11 @@ class CaptureLoader:
             names = {node.nodeid: node.name for node in self._conf.nodes}
             late_nodes = {}
         nodes = []
-        additions = []
+        node_additions = []
         for node in identities.nodes:
             info = NodeInfo(node, names.get(node, f"node {node}"))
             if node in late_nodes:
-                additions.append(Inference(late_nodes[node], node, NodeAdded(info), Rule.PACKET_HEADERS))
+                node_additions.append(Inference(late_nodes[node], node, NodeAdded(info), Rule.PACKET_HEADERS))
             else:
                 nodes.append(info)
         started = RunStarted(
@@ -266,26 +268,28 @@ class CaptureLoader:
             transport=str(transport),
             epoch_ns=epoch_ns,
         )
-        return started, additions
+        return started, node_additions
 
     def _summarize(
         self, collected: TrafficCollector, notable_events: list[Event], warnings: list[InputWarning]
     ) -> CaptureSummary:
         ports = collected.cluster_ports
-        failed = sum(port.failed for port in ports.values())
-        frames = sum(port.frames for port in ports.values())
+        failed = sum(port.failed_count for port in ports.values())
+        frames = sum(port.datagram_count for port in ports.values())
         begin_ns = min(port.first_ns for port in ports.values())
         end_ns = max(port.last_ns for port in ports.values())
         type_counts = Counter(collected.messages.types)
         memberships: dict[object, InstalledMembership] = {}
-        for entry in collect_memberships(notable_events):  # After a gap, the timeline repeats the current membership.
-            memberships.setdefault((entry.node, entry.ring_id, entry.members), entry)
+        for membership in collect_memberships(
+            notable_events
+        ):  # After a gap, the timeline repeats the current membership.
+            memberships.setdefault((membership.node, membership.ring_id, membership.members), membership)
         return CaptureSummary(
             frames=frames,
             decoded=frames - failed,
             messages={name: type_counts[number] for number, name in enumerate(wire.TYPE_NAMES)},
             memberships=tuple(memberships.values()),
-            undecoded=[str(problem) for port in ports.values() for problem in port.undecoded],
+            undecoded=[str(problem) for port in ports.values() for problem in port.first_failures],
             cut=sum(capture.truncated[port] for capture in self._captures for port in ports),
             duration_seconds=(end_ns - begin_ns) / SECOND,
             warnings=list(map(str, warnings)),
@@ -296,12 +300,14 @@ def _estimate_config(collected: TrafficCollector, identities: NodeIdentities, tr
     """Return the most likely settings of a cluster whose corosync.conf wasn't given."""
     seen_count = max(len(identities.get_nodes_at(time_ns)) for time_ns in identities.change_times_ns)
     default = TotemConfig.derive(max(seen_count, identities.count_knet_hosts()), transport=transport)
+    # The estimate is the effective timeout, so nothing must be added for the cluster size.
     settings = {"token": estimate_token_ms(collected.messages, default), "token_coefficient": 0}
     return TotemConfig.derive(default.node_count, settings, transport=transport)
 
 
 def _list_scans(traffic: Traffic, coverage: Coverage) -> list[Iterable[Inference | Drop]]:
     """Return the results of the observers. Most of them read the packets only when they are iterated."""
+    # After each of these events, the state of a node's links is unknown.
     resets = [*coverage.iter_interruptions(), *find_knet_starts(traffic)]
     reload = find_reload(traffic)
     reload_ns = FOREVER_NS if reload is None else reload.time_ns  # A reload can change the timeouts.
@@ -324,8 +330,8 @@ def _find_losses(traffic: Traffic, coverage: Coverage, reload_ns: int) -> Iterat
     losses = [*find_lost_messages(traffic, coverage), *find_token_stalls(traffic, coverage, reload_ns)]
     reports = [loss for loss in losses if isinstance(loss, Inference)]
     cuts = find_cuts(traffic, coverage)
-    unexplained = [report for report in reports if not any(cut.includes(report.time_ns) for cut in cuts)]
+    not_during_cuts = [report for report in reports if not any(cut.includes(report.time_ns) for cut in cuts)]
     yield from (loss for loss in losses if isinstance(loss, Drop))
     yield from report_cuts(cuts, traffic)  # A cause must be reported before its effects.
-    yield from find_lossy_periods(unexplained)
+    yield from find_lossy_periods(not_during_cuts)
     yield from reports

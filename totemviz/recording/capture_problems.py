@@ -1,13 +1,13 @@
-"""The messages about captures that are unusable or incomplete."""
+"""The error messages and warnings about packet captures that are unusable or incomplete."""
 
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
-from totemviz.events.events import UNKNOWN
 from totemviz.fileio.input_streams import InputWarning
 from totemviz.formatting import format_count, format_time_of_day
 from totemviz.recording.observers.coverage import Period
+from totemviz.recording.observers.flows import PortStats
 from totemviz.recording.observers.traffic_collector import TrafficCollector
 from totemviz.recording.packets.pcap import Capture
 from totemviz.units import SECOND
@@ -37,57 +37,63 @@ def explain_missing_messages(captures: Sequence[Capture], traffic: TrafficCollec
     damage = [warning for capture in captures for warning in capture.warnings if warning.is_damage]
     if damage and not traffic.ports:
         return str(damage[0])
-    return f"{_name_files(captures)}: {_find_reason(captures, traffic, has_keys=has_keys)}"
+    return f"{_join_file_names(captures)}: {_find_reason(captures, traffic, has_keys=has_keys)}"
 
 
 def _find_reason(captures: Sequence[Capture], traffic: TrafficCollector, *, has_keys: bool) -> str:
     ports = [traffic.ports[number] for number in LINK_PORTS if number in traffic.ports]
-    if any(2 * port.legacy > max(port.frames, 2) for port in ports):
+    if any(map(_is_mostly_legacy, ports)):
         return _LEGACY_ERROR
     for capture in captures:
         if capture.truncated:
             return f"The packets are truncated at {capture.snapshot_length} bytes. Capture again with tcpdump -s 0."
     if not ports:
         return _NO_CLUSTER_ERROR
-    if ports[0].link != UNKNOWN:
+    if ports[0].has_pings:  # The pings were decoded, so encryption isn't the problem.
         return _ONLY_PINGS_ERROR
     return _WRONG_KEY_ERROR if has_keys else _ENCRYPTED_ERROR
+
+
+def _is_mostly_legacy(port: PortStats) -> bool:
+    """Return whether most datagrams resemble those of corosync 1 or 2. A single one might do so by chance."""
+    return port.legacy_count > 1 and port.legacy_count > port.datagram_count / 2
 
 
 def iter_warnings(
     captures: Sequence[Capture], traffic: TrafficCollector, gaps: Sequence[Period]
 ) -> Iterator[InputWarning]:
     """Yield a warning for each kind of packet that couldn't be used, and one for all gaps."""
-    numbers = {*traffic.cluster_ports, *LINK_PORTS}
+    port_numbers = {*traffic.cluster_ports, *LINK_PORTS}
     for capture in captures:
-        yield from _iter_file_warnings(capture, numbers)
-    ports = [port for number, port in traffic.ports.items() if number in numbers]
-    if failed := sum(port.failed for port in ports):
-        first = next(problem for port in ports for problem in port.undecoded)
-        message = f"{format_count(failed, 'packet')} couldn't be decoded, starting with {first.message}."
+        yield from _iter_file_warnings(capture, port_numbers)
+    ports = [port for number, port in traffic.ports.items() if number in port_numbers]
+    if failed := sum(port.failed_count for port in ports):
+        first_failure = next(problem for port in ports for problem in port.first_failures)
+        message = f"{format_count(failed, 'packet')} couldn't be decoded, starting with {first_failure.message}."
         fix = "Copy the file again. If the cluster used several keys, pass each one with --authkey."
-        yield InputWarning(first.file, f"{message} {fix}")
-    if unverified := sum(port.unverified for port in ports if port.verified):
+        yield InputWarning(first_failure.file, f"{message} {fix}")
+    # A missing HMAC is a sign of damage only on a port on which other packets have a valid one.
+    if unverified := sum(port.unverified_count for port in ports if port.verified_count):
         message = f"The HMAC is missing or invalid in {format_count(unverified, 'packet')}. Copy the file again."
-        yield InputWarning(_name_files(captures), message)
+        yield InputWarning(_join_file_names(captures), message)
     if gaps:
         start = format_time_of_day(gaps[0].since_ns)
         total_s = sum(gap.until_ns - gap.since_ns for gap in gaps) / SECOND
         message = f"The capture has {format_count(len(gaps), 'gap')}, starting at {start}."
-        yield InputWarning(_name_files(captures), f"{message} Nothing was captured for {total_s:.1f} s in total.")
+        yield InputWarning(_join_file_names(captures), f"{message} Nothing was captured for {total_s:.1f} s in total.")
 
 
-def _iter_file_warnings(capture: Capture, ports: set[int]) -> Iterator[InputWarning]:
+def _iter_file_warnings(capture: Capture, port_numbers: set[int]) -> Iterator[InputWarning]:
     yield from capture.warnings
     if not capture.frames and not capture.warnings:
         yield InputWarning(capture.file, "The capture contains no packets.")
-    if truncated := sum(capture.truncated[port] for port in ports):
+    if truncated := sum(capture.truncated[number] for number in port_numbers):
         message = f"{truncated} of {capture.frames} frames were truncated at {capture.snapshot_length} bytes"
         yield InputWarning(capture.file, f"{message}, so they were skipped. Capture again with tcpdump -s 0.")
-    if unfinished := sum(capture.unfinished[port] for port in ports):
+    if unfinished := sum(capture.unfinished[number] for number in port_numbers):
         message = f"IP fragments are missing from {format_count(unfinished, 'packet')}."
         yield InputWarning(capture.file, f"{message} Capture again, and filter by host instead of by port.")
 
 
-def _name_files(captures: Sequence[Capture]) -> str:
+def _join_file_names(captures: Sequence[Capture]) -> str:
     return ", ".join(capture.file for capture in captures)

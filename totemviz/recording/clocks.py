@@ -1,4 +1,8 @@
-"""Rule L3: the nodes install a membership together, so its times in two sources show how far their clocks differ."""
+"""Alignment of the clocks of logs and captures (`Rule.CLOCKS`).
+
+All nodes install a membership at the same moment, so its times in two sources show how far their clocks differ. A shift
+is the amount to add to the times of one source.
+"""
 
 from __future__ import annotations
 
@@ -23,12 +27,13 @@ _TIME_ZONE_STEP_NS = 900 * SECOND
 
 def align_logs(logs: Logs) -> Iterator[InputWarning]:
     """Move the lines of each host to the clock that most hosts agree on, and yield a note for each host that moved."""
-    installed_ns: dict[RingId, int] = {}
+    reference_ns: dict[RingId, int] = {}  # The time of each membership by the first host's clock.
     shifts_ns = {}
     for host, lines in logs.by_host.items():
         own_ns = _date_memberships(lines)
-        shifts_ns[host] = _measure_shift_ns(own_ns, installed_ns) or 0
-        installed_ns = {ring: time_ns + shifts_ns[host] for ring, time_ns in own_ns.items()} | installed_ns
+        shifts_ns[host] = _measure_shift_ns(own_ns, reference_ns) or 0
+        for ring, time_ns in own_ns.items():
+            reference_ns.setdefault(ring, time_ns + shifts_ns[host])
     for host, lines in logs.by_host.items():
         majority_ns = _find_majority(list(shifts_ns.values()))
         shift_ns = _round_to_time_zone(shifts_ns[host] - majority_ns)
@@ -42,17 +47,19 @@ def align_logs(logs: Logs) -> Iterator[InputWarning]:
 def find_capture_shift_ns(capture: Recording, logs: Logs) -> int:
     """Return what to add to the Unix times of a capture to get the times of the logs, which must be aligned."""
     epoch_ns: int = capture.timeline.start.epoch_ns
-    captured_ns = {
-        event.body.ring_id: epoch_ns + event.time_ns
-        for event in capture.notable_events
-        if isinstance(event.body, MembershipInstalled) and (event.body.joined or event.body.left)
-    }
+    captured_ns = {}
+    for event in capture.notable_events:
+        # If no node joined or left, the membership might have formed before the capture began.
+        if isinstance(event.body, MembershipInstalled) and (event.body.joined or event.body.left):
+            captured_ns[event.body.ring_id] = epoch_ns + event.time_ns
     lines = list(chain(*logs.by_host.values()))
     shift_ns = _measure_shift_ns(captured_ns, _date_memberships(lines))
     if shift_ns is not None:
         return shift_ns
     if lines and not has_date(lines[0].time_ns):
-        return epoch_ns % DAY_NS - epoch_ns  # This moves the capture to day 0, where the lines are.
+        # Lines without a date are placed on January 1, 1970, so move the capture to that day.
+        time_of_day_ns = epoch_ns % DAY_NS
+        return time_of_day_ns - epoch_ns
     return logs.utc_offset_ns or 0
 
 
@@ -71,7 +78,11 @@ def _measure_shift_ns(own_ns: Mapping[RingId, int], reference_ns: Mapping[RingId
 
 def _find_majority(shifts_ns: list[int]) -> int:
     """Return the shift that the most hosts share. In a tie, the first host's clock counts."""
-    return max(shifts_ns, key=lambda own_ns: sum(abs(other_ns - own_ns) <= _TOLERANCE_NS for other_ns in shifts_ns))
+
+    def count_agreeing(shift_ns: int) -> int:
+        return sum(abs(other_ns - shift_ns) <= _TOLERANCE_NS for other_ns in shifts_ns)
+
+    return max(shifts_ns, key=count_agreeing)
 
 
 def _round_to_time_zone(shift_ns: int) -> int:

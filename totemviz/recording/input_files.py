@@ -30,6 +30,7 @@ MAX_EXTRACTED_BYTES = 4 << 30
 """Maximum total size of the files in an archive, to guard against decompression bombs."""
 
 _CHUNK_BYTES = 1 << 20
+_TEXT_LABEL_WIDTH = 40
 _ZIP_MAGIC = b"PK"
 _UNREADABLE_RECORDING_TYPES = (FileType.JOURNAL, FileType.SNOOP, FileType.COMPRESSED)
 """Unsupported types that might hold logs or packets, so that skipping them makes the input incomplete."""
@@ -89,9 +90,10 @@ class InputOpener(ExitStack):
 
     def _open(self, name: str) -> list[_File]:
         if is_literal_text_argument(name):
-            label = f'"{shorten(name, 40, placeholder="…")}" (text)'
+            label = f'"{shorten(name, _TEXT_LABEL_WIDTH, placeholder="…")}" (text)'
             text = re.sub(r"\r\n?", "\n", name)  # Terminals paste line breaks as carriage returns.
-            return self._classify(InputSource("", label, time.time(), text.encode("utf-8", "surrogateescape")))
+            content = text.encode("utf-8", "surrogateescape")
+            return self._classify(InputSource("", label, time.time(), content))
         if Path(name).is_dir():
             paths = sorted(path for path in Path(name).rglob("*") if path.is_file())
             return self._classify_members(map(InputSource, paths), name)
@@ -103,7 +105,8 @@ class InputOpener(ExitStack):
             if file_type is FileType.ARCHIVE:
                 return self._classify_members(self._extract(source), source.name)
         except Exception as error:  # Each decompression library raises its own exception types.
-            if isinstance(error, UserError) or getattr(error, "filename", None) is not None:
+            is_file_system_error = getattr(error, "filename", None) is not None
+            if isinstance(error, UserError) or is_file_system_error:
                 raise
             message = f"{source.name}: The file can't be extracted ({error}). Copy it again, or extract it manually."
             raise _UnreadableInputError(message) from None
@@ -128,12 +131,12 @@ class InputOpener(ExitStack):
                 last_error = error
                 message = "The file can't be read, so it was skipped. To see why, pass it to totemviz by itself."
                 warnings.append(InputWarning(source.name, message))
-            except UserError:
+            except UserError:  # The file is unrelated to the cluster.
                 continue
         files = _drop_notes(files)
         if not files:
             raise last_error
-        files[0].source.warnings += warnings
+        files[0].source.warnings += warnings  # The skipped files aren't returned, so another file has to carry these.
         return files
 
     def _extract(self, archive: InputSource) -> Iterator[InputSource]:
@@ -149,7 +152,7 @@ class InputOpener(ExitStack):
                 fix = "Pass only the logs that cover the incident."
                 raise _UnreadableInputError(f"{archive.name}: The archive is too large. {fix}")
             yield InputSource(copy, f"{archive.name}/{name}", archive.mtime_s)
-        # Compressed data has its checksum at the end.
+        # Read the rest of the archive, because the checksum of compressed data is at the end.
         while remaining_bytes > 0 and (chunk := archive.file.read(_CHUNK_BYTES)):
             remaining_bytes -= len(chunk)
 
@@ -157,11 +160,17 @@ class InputOpener(ExitStack):
 def _iter_members(archive: InputSource) -> Iterator[tuple[str, IO[bytes]]]:
     """Iterate over the (name, content) of the regular files in an archive. A tar file is read in a single pass."""
     if archive.first_block.startswith(_ZIP_MAGIC):
-        seekable = archive.file if archive.size else BytesIO(archive.file.read(MAX_SMALL_FILE_BYTES))
+        is_pipe = not archive.size
+        seekable = BytesIO(archive.file.read(MAX_SMALL_FILE_BYTES)) if is_pipe else archive.file
         zip_file = zipfile.ZipFile(seekable)
-        return ((member.filename, zip_file.open(member)) for member in zip_file.infolist() if not member.is_dir())
+        for zip_member in zip_file.infolist():
+            if not zip_member.is_dir():
+                yield zip_member.filename, zip_file.open(zip_member)
+        return
     tar = tarfile.open(fileobj=archive.file, mode="r|", tarinfo=_StrictTarInfo)  # noqa: SIM115
-    return ((member.name, file) for member in tar if member.isreg() and (file := tar.extractfile(member)))
+    for member in tar:
+        if member.isreg() and (file := tar.extractfile(member)):
+            yield member.name, file
 
 
 def _drop_notes(files: list[_File]) -> list[_File]:
@@ -172,6 +181,7 @@ def _drop_notes(files: list[_File]) -> list[_File]:
 
 
 def _is_mostly_prose(source: InputSource) -> bool:
+    """Return whether fewer than half of the unindented lines at the start of a file are log lines."""
     lines = source.first_block.decode(errors="replace").splitlines()
     if find_structured_reader(lines[0]) is not None:
         return False

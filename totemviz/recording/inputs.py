@@ -62,7 +62,7 @@ class Inputs:
     def warnings(self) -> list[InputWarning]:
         """The problems that were found in the files that have been read so far."""
         warnings = [warning for sources in self.sources.values() for source in sources for warning in source.warnings]
-        is_merged = "merged" in vars(self)  # Accessing the property would read the files.
+        is_merged = "merged" in vars(self)  # A cached property is stored there. Accessing it would read the files.
         if is_merged:
             warnings += self.merged.warnings
         return list(dict.fromkeys(warnings))
@@ -107,7 +107,8 @@ class Inputs:
         """The captures and the logs in one timeline."""
         if self.primary_type not in (FileType.CAPTURE, FileType.LOG):
             self._raise_unsupported()
-        if any(self.logs.iter_lines()):
+        has_log_lines = any(self.logs.iter_lines())
+        if has_log_lines:
             title = ", ".join(Path(source.name).name for source in self.sources[FileType.LOG])
             return merge_sources(self.logs, self.capture, self.conf, title)
         if self.capture is None:
@@ -126,7 +127,9 @@ class Inputs:
         raise UserError(self.primary_type.format_mismatch(self.sources[self.primary_type][0].name))
 
     def _raise_unusable_logs(self) -> NoReturn:
-        worst = max(self.warnings, key=lambda warning: warning.is_damage)
-        if worst.is_damage:
-            raise LogError(str(worst))
-        raise LogError(f"{worst} To collect the logs, run this on each node: {JOURNALCTL_COMMAND} > NODE.log")
+        for warning in self.warnings:
+            if warning.is_damage:
+                raise LogError(str(warning))
+        raise LogError(
+            f"{self.warnings[0]} To collect the logs, run this on each node: {JOURNALCTL_COMMAND} > NODE.log"
+        )

@@ -1,6 +1,9 @@
 """Merging of the logs of several nodes, and of their packet captures, into one timeline.
 
 The timeline uses the clock and the time zone of the logs, so that its times match the lines that the user reads.
+
+An event that both a log and a capture show is paired, so that it appears only once. The notable events of a timeline
+are its status reports and the events that lead to them.
 """
 
 from __future__ import annotations
@@ -42,6 +45,7 @@ _SAME_EVENT_NS = 5 * SECOND
 """The time by which a log and a capture can disagree about the same event."""
 _UNRELATED_NS = 600 * SECOND
 """The gap between the logs and a capture above which they are considered unrelated."""
+_PROXMOX_PROGRAM_PREFIXES = ("pmxcfs", "pve", "watchdog-mux")
 
 
 class MergedRecording(msgspec.Struct, frozen=True):
@@ -78,21 +82,21 @@ def merge_sources(logs: Logs, capture: Recording | None, conf: CorosyncConf | No
     timeouts_ms = dict(conf.totem.timeouts_ms) if conf else _find_logged_timeouts_ms(logs)
     shift_ns = 0
     if capture is None:
-        has_pmxcfs = any(line.program.startswith(("pmxcfs", "pve", "watchdog-mux")) for line in logs.iter_lines())
+        has_pmxcfs = any(line.program.startswith(_PROXMOX_PROGRAM_PREFIXES) for line in logs.iter_lines())
         started = ev.RunStarted("recorded", title, label_nodes(nodes), timeouts_ms, has_pmxcfs=has_pmxcfs)
         merger = _Merger(started, events, events[0].time_ns, are_timeouts_known=bool(timeouts_ms))
     else:
         shift_ns = find_capture_shift_ns(capture, logs)
         started = _describe_cluster(capture.timeline.start, nodes, timeouts_ms)
-        begin_ns = started.epoch_ns + shift_ns
-        if not logs.by_host:
+        capture_start_ns = started.epoch_ns + shift_ns
+        if not logs.has_times:
             events = []  # Lines without a time can't be placed between the packets.
-        events = [_date_pause(event, capture.timeline, begin_ns) for event in events]
+        events = [_correct_pause_start(event, capture.timeline, capture_start_ns) for event in events]
         events.sort(key=lambda event: event.time_ns)
-        warnings += [*capture.warnings, *_check_overlap(events, begin_ns, capture, title)]
-        epoch_ns = min(begin_ns, events[0].time_ns) if events else begin_ns
+        warnings += [*capture.warnings, *_check_overlap(events, capture_start_ns, capture, title)]
+        epoch_ns = min(capture_start_ns, events[0].time_ns) if events else capture_start_ns
         merger = _Merger(started, events, epoch_ns, are_timeouts_known=bool(timeouts_ms))
-        merger.add_capture(capture, begin_ns)
+        merger.add_capture(capture, capture_start_ns)
     merger.add_remaining_logs()
     notable_events = merger.writer.notable_events
     return MergedRecording(merger.timeline, notable_events, warnings, merger.lines, logs.utc_offset_ns, shift_ns)
@@ -105,11 +109,14 @@ def _list_captured_nodes(capture: Recording) -> set[int]:
 def _read_events(logs: Logs, nodes: list[ev.NodeInfo]) -> list[LoggedEvent]:
     """Return the events of all logs, in time order. If no line has a time, these are only the lines themselves."""
     ids = {node.name: node.nodeid for node in nodes}
-    if not logs.by_host:
+    if not logs.has_times:
         return [LoggedEvent(0, ids[line.host], to_log_event(line)) for line in logs.untimed]
     events = [event for lines in logs.by_host.values() for event in read_host_events(lines, ids)]
     events += find_stalled_syncs(logs, ids)
-    events.sort(key=_order_event)
+    # If the timestamps are equal, a stop of corosync comes before the other nodes' reactions.
+    stops = [event for event in events if event.state is State.COROSYNC_DOWN]
+    others = [event for event in events if event.state is not State.COROSYNC_DOWN]
+    events = sorted(stops + others, key=lambda event: event.time_ns)
     date_restarts(events)
     add_silences(events)
     events += [*find_guest_outages(events, ids), *find_guest_restarts(events)]
@@ -117,20 +124,17 @@ def _read_events(logs: Logs, nodes: list[ev.NodeInfo]) -> list[LoggedEvent]:
     return events
 
 
-def _order_event(event: LoggedEvent) -> tuple[int, bool]:
-    """Return a sort key. If the timestamps are equal, a stop of corosync comes before the other nodes' reactions."""
-    return event.time_ns, event.state is not State.COROSYNC_DOWN
-
-
-def _date_pause(event: LoggedEvent, captured: Timeline, begin_ns: int) -> LoggedEvent:
-    """Correct the start of a pause if it precedes the node's last packet (rule L4). Other events are unchanged."""
+def _correct_pause_start(event: LoggedEvent, captured: Timeline, capture_start_ns: int) -> LoggedEvent:
+    """Correct the start of a pause if it precedes the node's last packet (`Rule.PAUSE`). Other events are unchanged."""
     if event.state is not State.COROSYNC_PAUSED or event.line is None:
         return event
-    first = captured.position_at(event.time_ns - begin_ns) + 1
-    middle = captured.position_at((event.time_ns + event.line.time_ns) // 2 - begin_ns) + 1
-    for packet in captured.iter_range(first, middle):
+    # The logged duration can overstate the pause, so look for the node's last packet in the first half of it.
+    midpoint_ns = (event.time_ns + event.line.time_ns) // 2
+    first_position = captured.position_at(event.time_ns - capture_start_ns) + 1
+    end_position = captured.position_at(midpoint_ns - capture_start_ns) + 1
+    for packet in captured.iter_range(first_position, end_position):
         if packet.node == event.node and isinstance(packet.body, ev.DatagramSent):
-            event = event._replace(time_ns=begin_ns + packet.time_ns)
+            event = event._replace(time_ns=capture_start_ns + packet.time_ns)
     return event
 
 
@@ -149,9 +153,14 @@ def _describe_cluster(captured: ev.RunStarted, nodes: list[ev.NodeInfo], timeout
     return replace(captured, title=title, nodes=label_nodes(nodes), timeouts_ms=timeouts_ms or captured.timeouts_ms)
 
 
-def _check_overlap(events: list[LoggedEvent], begin_ns: int, capture: Recording, title: str) -> list[InputWarning]:
-    end_ns = begin_ns + capture.timeline[-1].time_ns
-    if events and max(events[0].time_ns - end_ns, begin_ns - events[-1].time_ns) > _UNRELATED_NS:
+def _check_overlap(
+    events: list[LoggedEvent], capture_start_ns: int, capture: Recording, title: str
+) -> list[InputWarning]:
+    if not events:
+        return []
+    capture_end_ns = capture_start_ns + capture.timeline[-1].time_ns
+    distance_ns = max(events[0].time_ns - capture_end_ns, capture_start_ns - events[-1].time_ns)
+    if distance_ns > _UNRELATED_NS:
         fix = "Export the logs for the same period, with `-o short-iso-precise`."
         return [InputWarning(title, f"The logs are from another time or time zone than the capture. {fix}")]
     return []
@@ -191,7 +200,7 @@ class _Merger:
         self.writer = StatusWriter(self.timeline)
         self.lines: dict[ev.EventId, LogLine] = {}
         self._epoch_ns = epoch_ns
-        self._pending = deque(logged)
+        self._pending_logged = deque(logged)
         self._logged_versions: dict[ev.EventId, LoggedEvent] = {}
         """The log's version of each captured event that a log shows too."""
         self._new_ids = array("q")
@@ -204,61 +213,64 @@ class _Merger:
         started = replace(started, epoch_ns=epoch_ns)
         self.writer.append(0, ev.WORLD, ev.NO_CAUSE, started, inferred=not are_timeouts_known)
 
-    def add_capture(self, capture: Recording, begin_ns: int) -> None:
-        """Append all events up to the end of a capture that begins at the local time `begin_ns`."""
-        self._pair_events(capture.notable_events, begin_ns)
-        lead_ns = begin_ns - self._epoch_ns
+    def add_capture(self, capture: Recording, capture_start_ns: int) -> None:
+        """Append all events up to the end of a capture that begins at the local time `capture_start_ns`."""
+        self._pair_events(capture.notable_events, capture_start_ns)
+        offset_ns = capture_start_ns - self._epoch_ns
         for item in capture.timeline.iter_stored():
-            self._add_logs_before(begin_ns + item.time_ns)
+            self._add_logs_before(capture_start_ns + item.time_ns)
             if isinstance(item, ev.Event):
-                self._add_captured(item, lead_ns)
-            elif self._has_logs_before(begin_ns + item.times_ns[-1]):
+                self._add_captured(item, offset_ns)
+            elif self._has_logs_before(capture_start_ns + item.times_ns[-1]):
                 for event in item.expand():
-                    self._add_logs_before(begin_ns + event.time_ns)
-                    self._add_captured(event, lead_ns)
-            else:
-                self._add_token_run(item, lead_ns)
-        if any(isinstance(event.body, Log) for event in self._pending):
+                    self._add_logs_before(capture_start_ns + event.time_ns)
+                    self._add_captured(event, offset_ns)
+            else:  # No log line interrupts this series of token visits, so it stays in its compact form.
+                self._add_token_run(item, offset_ns)
+        do_logs_continue = any(isinstance(event.body, Log) for event in self._pending_logged)
+        if do_logs_continue:
             end_ns = self.timeline[-1].time_ns
             self.writer.append(end_ns, ev.WORLD, ev.NO_CAUSE, ev.CaptureGap(ev.UNKNOWN), inferred=True)
 
     def add_remaining_logs(self) -> None:
-        while self._pending:
-            self._add_logged(self._pending.popleft())
+        while self._pending_logged:
+            self._add_logged(self._pending_logged.popleft())
 
-    def _pair_events(self, captured: Iterable[ev.Event], begin_ns: int) -> None:
+    def _pair_events(self, captured: Iterable[ev.Event], capture_start_ns: int) -> None:
         """Find the events that both sources show, so that each of them is appended only once."""
         by_key = group_by(captured, lambda event: _make_pairing_key(event.node, event.body))
-        by_key.pop(None)
-        unpaired: deque[LoggedEvent] = deque()
-        for logged in self._pending:
-            time_ns = logged.time_ns - begin_ns
+        by_key.pop(None)  # These events can't be paired.
+        remaining: deque[LoggedEvent] = deque()
+        for logged in self._pending_logged:
+            time_ns = logged.time_ns - capture_start_ns
             candidates = by_key.get(_make_pairing_key(logged.node, logged.body), [])
             nearest = min(candidates, key=lambda event: abs(event.time_ns - time_ns), default=None)
             if nearest is not None and abs(nearest.time_ns - time_ns) <= _SAME_EVENT_NS:
                 self._logged_versions.setdefault(nearest.id, logged)
                 if not _is_better_logged(nearest.body):
                     continue
-            unpaired.append(logged)
-        self._pending = unpaired
+            remaining.append(logged)
+        self._pending_logged = remaining
 
     def _has_logs_before(self, time_ns: int) -> bool:
-        return bool(self._pending) and self._pending[0].time_ns < time_ns
+        return bool(self._pending_logged) and self._pending_logged[0].time_ns < time_ns
 
     def _add_logs_before(self, time_ns: int) -> None:
         while self._has_logs_before(time_ns):
-            self._add_logged(self._pending.popleft())
+            self._add_logged(self._pending_logged.popleft())
 
     def _add_logged(self, event: LoggedEvent, cause: int = ev.NO_CAUSE) -> ev.EventId:
         """Append a logged event, and return its ID. If it doesn't apply to the current state, return `cause`."""
-        body = self._adapt(event.body, -self._epoch_ns)
+        body = self._convert_body(event.body, -self._epoch_ns)
         if isinstance(body, Status):
-            current = self.writer.get_state(event.node, body.part, body.name)
-            if event.ends and current not in event.ends:
+            current_state = self.writer.get_state(event.node, body.part, body.name)
+            has_nothing_to_end = event.ends and current_state not in event.ends
+            if has_nothing_to_end:
                 return cause
         notable_count = len(self.writer.notable_events)
         time_ns = event.time_ns - self._epoch_ns
-        event_id = self.writer.append(time_ns, event.node, cause, body, event.rule is not None, event.rule)
+        is_inferred = event.rule is not None
+        event_id = self.writer.append(time_ns, event.node, cause, body, is_inferred, event.rule)
         if event.line is not None:
             self._note_line(event.line, self.writer.notable_events[notable_count:])
         return event_id
@@ -275,20 +287,20 @@ class _Merger:
                 case Status(part=Part.MEMBERSHIP, state=State.OK):
                     self._departures.pop(event.node, None)
 
-    def _add_token_run(self, run: CompactTokenRun, lead_ns: int) -> None:
+    def _add_token_run(self, run: CompactTokenRun, offset_ns: int) -> None:
         first_id = len(self.timeline)
-        self.timeline.append_token_run(replace(run, times_ns=tuple(time_ns + lead_ns for time_ns in run.times_ns)))
+        self.timeline.append_token_run(replace(run, times_ns=tuple(time_ns + offset_ns for time_ns in run.times_ns)))
         self._new_ids.extend(range(first_id, len(self.timeline)))
 
-    def _add_captured(self, event: ev.Event, lead_ns: int) -> None:
-        """Append a captured event. The capture begins `lead_ns` after the start of the merged timeline."""
+    def _add_captured(self, event: ev.Event, offset_ns: int) -> None:
+        """Append a captured event. The capture begins `offset_ns` after the start of the merged timeline."""
         cause = ev.NO_CAUSE if event.cause == ev.NO_CAUSE else self._new_ids[event.cause]
-        time_ns = event.time_ns + lead_ns
-        body = self._adapt(event.body, lead_ns)
+        time_ns = event.time_ns + offset_ns
+        body = self._convert_body(event.body, offset_ns)
         logged = self._logged_versions.get(event.id)
         is_replaced = logged is not None and _is_better_logged(body)
         if isinstance(body, ev.RunStarted) or is_derived(event) or is_replaced:
-            new_id = cause
+            new_id = cause  # The event is dropped, so its effects inherit its cause.
         elif logged is None:
             new_id = self.writer.append(time_ns, event.node, cause, body, event.inferred)
         else:
@@ -296,13 +308,13 @@ class _Merger:
             self.writer.confirm(time_ns, event.node, new_id, body)
         self._new_ids.append(new_id)
 
-    def _adapt(self, body: ev.Body, lead_ns: int) -> ev.Body:
-        """Return an event body with its event IDs and times converted to the merged timeline."""
+    def _convert_body(self, body: ev.Body, offset_ns: int) -> ev.Body:
+        """Return a body with its event IDs converted to the merged timeline, and `offset_ns` added to its times."""
         if isinstance(body, ev.DatagramReceived | ev.DatagramDropped) and body.sent != ev.UNKNOWN:
             return replace(body, sent=self._new_ids[body.sent])
         if isinstance(body, Status) and body.since_ns is not None:
-            deadline_ns = None if body.deadline_ns is None else body.deadline_ns + lead_ns
-            return replace(body, since_ns=body.since_ns + lead_ns, deadline_ns=deadline_ns)
+            deadline_ns = None if body.deadline_ns is None else body.deadline_ns + offset_ns
+            return replace(body, since_ns=body.since_ns + offset_ns, deadline_ns=deadline_ns)
         return body
 
 

@@ -1,4 +1,8 @@
-"""The current status of each part of each recorded node, and the sources that show it."""
+"""The current status of each part of each recorded node, and the sources that show it.
+
+A part is a component of a node, such as its corosync or its quorum. A source, which is a log or a capture, covers a
+part as long as it would show the part's next change.
+"""
 
 from __future__ import annotations
 
@@ -17,7 +21,7 @@ from totemviz.recording.rules import Rule, is_capture_rule
 
 
 class Source(Enum):
-    """A kind of input. A source covers a part while it would show the part's next change."""
+    """A kind of input."""
 
     LOG = auto()
     CAPTURE = auto()
@@ -45,20 +49,21 @@ class StatusBoard:
         self._timeline = timeline
         self._notable_events = notable_events
         self._reports: defaultdict[int, dict[tuple[Part, str], _Report]] = defaultdict(dict)
-        self.begin(0, ev.NO_CAUSE, "")
+        """The reports of each node, by (part, name). The name distinguishes parts of one kind, such as guests."""
+        self.begin(0, ev.NO_CAUSE, rule="")
 
     def begin(self, time_ns: int, cause: int, rule: str) -> None:
         """Set the time, the causing event, and the label of the rule (or "") for the following reports."""
         self.cause = cause
         self.source = Source.CAPTURE if is_capture_rule(rule) else Source.LOG
         self.time_ns = time_ns
-        self._rule = rule
+        self._rule_label = rule
 
     def write(self, node: int, body: ev.Body) -> int:
         """Append an event, and return its ID."""
-        fields = (self.time_ns, node, self.cause, body, bool(self._rule))
-        event_id = self._timeline.append(*fields)
-        self._notable_events.append(ev.Event(event_id, *fields))
+        is_inferred = bool(self._rule_label)
+        event_id = self._timeline.append(self.time_ns, node, self.cause, body, is_inferred)
+        self._notable_events.append(ev.Event(event_id, self.time_ns, node, self.cause, body, is_inferred))
         return event_id
 
     def get_state(self, node: int, part: Part, name: str = "") -> State:
@@ -70,23 +75,23 @@ class StatusBoard:
 
     def report(self, node: int, status: Status) -> int:
         """Append a status and return its ID. If it changes nothing, return the ID of the causing event instead."""
-        status = replace(status, rule="")
+        status = replace(status, rule="")  # The same status by another rule isn't a change.
         is_moment = status.state not in NEUTRAL_STATES and get_row(status.state).is_moment
-        if not is_moment:
+        if not is_moment:  # A momentary state, such as a lost message, doesn't replace the current one.
             key = (status.part, status.name)
-            old = self._reports[node].get(key)
-            if old is not None and old.status == status:
-                old.sources.add(self.source)
+            previous = self._reports[node].get(key)
+            if previous is not None and previous.status == status:
+                previous.sources.add(self.source)
                 return self.cause
             self._reports[node][key] = _Report(status, {self.source})
-        return self.write(node, replace(status, rule=self._rule))
+        return self.write(node, replace(status, rule=self._rule_label))
 
     def infer(self, node: int, status: Status, rule: Rule) -> None:
         """Report a status that is inferred by `rule` rather than by the rule of the current event."""
-        current_rule = self._rule
-        self._rule = rule.label
+        event_rule_label = self._rule_label
+        self._rule_label = rule.label
         self.report(node, status)
-        self._rule = current_rule
+        self._rule_label = event_rule_label
 
     def mark_covered_by_both(self, node: int, status: Status) -> None:
         """Record that both the logs and the captures cover the part that `status` describes."""

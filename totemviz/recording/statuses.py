@@ -3,6 +3,10 @@
 A recording reports states, but never causes or deadlines. A state doesn't expire with age, because a healthy node logs
 nothing for days. It becomes unknown when its node boots, when its source ends or has a gap, or when the only nodes that
 show it lose contact with its node.
+
+A status is the state of one part of a node, such as its corosync or its quorum. A source is a log or a capture, and it
+covers a part as long as it would show the part's next change. To withdraw a part is to end that coverage. A witness is
+a node whose own memberships a source shows. Everything about the other nodes is inferred from what the witnesses see.
 """
 
 from __future__ import annotations
@@ -62,8 +66,7 @@ def is_derived(event: ev.Event) -> bool:
 class StatusWriter:
     """A writer that appends recorded events to `timeline`, each followed by the status reports that it implies.
 
-    It keeps only the current state of each part, and never reads the timeline. A witness is a node whose own
-    memberships a source shows. Everything about the other nodes is inferred from what the witnesses see.
+    It keeps only the current state of each part, and never reads the timeline.
 
     Attributes:
         notable_events: The status reports so far, and the events that can change a status, starting with `RunStarted`.
@@ -76,6 +79,7 @@ class StatusWriter:
         self._memberships = MembershipStatuses()
         self._nodes: list[int] = []
         self._members: dict[int, tuple[int, ...]] = {}
+        """The members of each node's latest membership. The tuple is empty if the source doesn't list them."""
         self._latest_rings: dict[int, _RingSighting] = {}
         """The ring of each node's latest membership."""
         self._witnesses: defaultdict[Source, set[int]] = defaultdict(set)
@@ -134,7 +138,8 @@ class StatusWriter:
         if inferred and rule is None:
             rule = _CAPTURE_RULES.get(type(body), Rule.RING)
         self._board.begin(time_ns, cause, "" if rule is None else rule.label)
-        event_id = self._board.cause = self._board.write(node, body)
+        event_id = self._board.write(node, body)
+        self._board.cause = event_id
         handler(node, body)
         return event_id
 
@@ -142,7 +147,7 @@ class StatusWriter:
         if rule is Rule.STALL and status.part is Part.TOKEN:
             self._stalls[node] = _TOKEN_OK if status.state in NEUTRAL_STATES else status
         if rule is Rule.RING and self._is_late_token_while_forming(node, status):
-            return self._board.cause
+            return self._board.cause  # The membership change is the more important status.
         if rule is Rule.LOGGED_SYNC and status.state is State.UNKNOWN:
             return self._apply_missing_data(node, status)  # A capture might show that the stall continues.
         return self._apply(node, status)
@@ -192,6 +197,9 @@ class StatusWriter:
             if board.get_state(node, Part.MEMBERSHIP) is State.OK:
                 self._forget_membership(node)
         return board.cause
+
+    def _is_corosync_stopped(self, node: int) -> bool:
+        return self._board.get_state(node, Part.COROSYNC) in _COROSYNC_STOPPED
 
     def _note_running(self, node: int) -> None:
         """Handle a sign of life from a node, whose boot or start might not have been recorded."""
@@ -254,44 +262,44 @@ class StatusWriter:
         elif has_timed_out:
             return  # This state lasts until the next membership.
         elif body.state == GATHER and body.reason in TOKEN_LOSS_REASONS:
-            ring = body.proc or self._members.get(node) or self._nodes
+            ring = body.proc or self._members.get(node) or self._nodes  # Use the best member list that is known.
             board.report(node, Status(Part.TOKEN, State.TOKEN_TIMEOUT, peers=tuple(ring)))
         else:
             board.report(node, Status(Part.TOKEN, State.FORMING))
 
     def _on_membership(self, node: int, body: MembershipInstalled) -> None:
         board = self._board
-        is_first = node in self._starting and node not in self._members
+        is_first_since_start = node in self._starting and node not in self._members
         self._witnesses[board.source].add(node)
         self._members[node] = body.members
-        gone = sorted(set(body.left) - set(body.joined))
+        departed = sorted(set(body.left) - set(body.joined))
         if self._is_superseded(body):
             return
         self._latest_rings |= dict.fromkeys(body.members, _RingSighting(body.ring_id.seq, board.time_ns))
         self._note_members(node, body)
-        self._note_departures(node, gone)
+        self._note_departures(node, departed)
+        is_alone_after_start = is_first_since_start and not departed and len(body.joined) <= 1
         if body.members:
             self._report_member_list(body)
-        elif gone or len(body.joined) > 1 or not is_first:  # Skip a first membership in which only this node joined.
-            self._report_member_changes(node, body.joined, gone)
-        for peer in gone:
+        elif not is_alone_after_start:
+            self._report_member_changes(node, body.joined, departed)
+        for peer in departed:
             if peer not in self._witnesses[board.source]:
                 self._withdraw_inferred_states(peer)
 
     def _report_member_list(self, body: MembershipInstalled) -> None:
-        board = self._board
-        stopped = [peer for peer in self._nodes if board.get_state(peer, Part.COROSYNC) in _COROSYNC_STOPPED]
+        stopped = [peer for peer in self._nodes if self._is_corosync_stopped(peer)]
         for peer, status in self._memberships.install(body.members, body.left, stopped).items():
             # A node that has just started doesn't see when the others left.
             has_left_unseen = status.state is State.REMOVED and not self._missed_by[peer]
-            board.report(peer, replace(status, has_unknown_start=has_left_unseen))
+            self._board.report(peer, replace(status, has_unknown_start=has_left_unseen))
 
-    def _report_member_changes(self, node: int, joined: tuple[int, ...], gone: list[int]) -> None:
+    def _report_member_changes(self, node: int, joined: tuple[int, ...], departed: list[int]) -> None:
         """Report a membership of which only the nodes that joined and left are known."""
         lacks_peers = any((node, self._board.source) in witnesses for witnesses in self._missed_by.values())
         if lacks_peers and joined:
             self._forget_membership(node)  # Without a member list, the size of the node's partition is unknown.
-        self._report_all(self._memberships.change(node, joined, gone))
+        self._report_all(self._memberships.change(node, joined, departed))
 
     def _note_members(self, node: int, body: MembershipInstalled) -> None:
         """Report that the members of a node's new membership are running and reachable."""
@@ -302,17 +310,19 @@ class StatusWriter:
                 self._note_return(member)
             if member in body.joined or board.get_state(member, Part.COROSYNC) is State.UNKNOWN:
                 self._apply(member, Status(Part.COROSYNC, State.OK))
+            # Another witness reports its own token status.
             if member == node or member not in self._witnesses[board.source]:
                 board.report(member, self._stalls.get(member, _TOKEN_OK))
-        lost = self._unreachable[node] or self._list_impaired(node)
-        if lost and lost <= set(body.joined):
+        affected_hosts = self._unreachable[node] or self._list_hosts_with_down_link(node)
+        have_all_returned = affected_hosts and affected_hosts <= set(body.joined)
+        if have_all_returned:  # The links work again, even if no source has reported that.
             self._forget_links(node)
             board.withdraw(node, {Part.KNET})
 
-    def _note_departures(self, node: int, gone: list[int]) -> None:
+    def _note_departures(self, node: int, departed: list[int]) -> None:
         """Record the peers that have left. A peer that leaves twice must have rejoined at an unknown time."""
         witness = node, self._board.source
-        for peer in gone:
+        for peer in departed:
             if witness in self._missed_by[peer]:
                 self._missed_by[peer].clear()
                 self._forget_membership(peer)
@@ -328,10 +338,11 @@ class StatusWriter:
         if not body.ring_id.seq:
             return False  # The log doesn't show the ring ID.
         rings = [self._latest_rings[member] for member in body.members if member in self._latest_rings]
-        return any(ring.seq > body.ring_id.seq and self._board.time_ns - ring.time_ns <= SECOND for ring in rings)
+        recent_rings = [ring for ring in rings if self._board.time_ns - ring.time_ns <= SECOND]
+        return any(ring.seq > body.ring_id.seq for ring in recent_rings)
 
     def _on_quorum(self, node: int, body: QuorumChanged) -> None:
-        if not body.quorate and self._board.get_state(node, Part.COROSYNC) in _COROSYNC_STOPPED:
+        if not body.quorate and self._is_corosync_stopped(node):
             return  # pmxcfs also logs a loss of quorum when corosync stops.
         if body.quorate:
             self._starting.discard(node)
@@ -346,7 +357,7 @@ class StatusWriter:
     def _on_link(self, node: int, body: ev.HostLinkChanged) -> None:
         is_captured = self._board.source is Source.CAPTURE
         # A stopped corosync has no links to lose. However, if a log reports a loss, corosync must be running again.
-        if is_captured and body.change == "down" and self._board.get_state(node, Part.COROSYNC) in _COROSYNC_STOPPED:
+        if is_captured and body.change == "down" and self._is_corosync_stopped(node):
             return
         links = self._links[node]
         if body.change in ("up", "down"):
@@ -362,13 +373,14 @@ class StatusWriter:
             self._note_return(body.host)
         self._report_links(node)
 
-    def _list_impaired(self, node: int) -> set[int]:
+    def _list_hosts_with_down_link(self, node: int) -> set[int]:
         """Return the hosts to which a node has a link that is down."""
         return {host for (host, _), is_up in self._links[node].items() if not is_up}
 
     def _report_links(self, node: int) -> int:
+        """Report the overall state of a node's links, and return the ID of that report or of its cause."""
         links = self._links[node]
-        impaired = self._list_impaired(node)
+        impaired = self._list_hosts_with_down_link(node)
         was_reported = self._board.get_state(node, Part.KNET) not in NEUTRAL_STATES
         known_hosts = {node, *(host for host, _ in links)}
         if unreachable := self._unreachable[node]:

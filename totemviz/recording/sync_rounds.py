@@ -1,7 +1,7 @@
-"""Shared code for rules L11 and C8, which detect a stall in the round in which each pmxcfs sends its state (`dfsm.c`).
+"""The statuses for a pmxcfs synchronization that has stalled (`Rule.LOGGED_SYNC` and `Rule.CAPTURED_SYNC`).
 
-Whenever a pmxcfs joins or leaves the group, the member with the lowest ID requests the states. Writes wait until every
-member has answered.
+Whenever a pmxcfs joins or leaves the group, the member with the lowest ID requests the state of every member
+(`dfsm.c`). This exchange is called a round. Writes wait until every member has answered.
 """
 
 from __future__ import annotations
@@ -28,10 +28,12 @@ def infer_statuses(suspects: set[int], waiting: set[int], *, is_hang: bool = Tru
         node is known to be waiting. It is also empty if there is no suspect, which means that the end of the round is
         just missing from the input.
     """
-    if not suspects or waiting <= suspects:
+    delayed_nodes = waiting - suspects
+    if not suspects or not delayed_nodes:
         return {}
-    blocked = tuple(suspects) if is_hang and len(suspects) == 1 else ()
+    is_cause_certain = is_hang and len(suspects) == 1
+    blocked = tuple(suspects) if is_cause_certain else ()
     statuses = dict.fromkeys(blocked, _BLOCKED)
-    for node in sorted(waiting - suspects):
+    for node in sorted(delayed_nodes):
         statuses[node] = Status(Part.REPLICATION, State.PMXCFS_SYNCING, peers=blocked)
     return statuses

@@ -1,4 +1,7 @@
-"""Selection of the lines that look like errors, among those that the catalog doesn't know."""
+"""Selection of the lines that look like errors, among those that the catalog doesn't know.
+
+The catalog (`totemviz.events.logcatalog`) is the list of the log messages that totemviz can explain.
+"""
 
 from __future__ import annotations
 
@@ -13,7 +16,7 @@ _ERROR_WORDS = re.compile(
     r"|uncorrect\w+|offline|timed out|not responding|dropping|denied|reject\w*|assert\w*|segfault|overflow|mismatch"
     r"|too many|no space|out of memory|is full|no such|unreachable|illegal|malformed|wrong)\b"
 )
-_COMMON_ERRORS = re.compile(
+_HARMLESS_ERRORS = re.compile(
     r"\baudit\b|apparmor=|\bACPI\b|firmware|\b(?:usb|Bluetooth|loop|sr|fd)\d*\b|rdmsr|wrmsr|error count since"
     r"|\b[Cc]orrect(?:ed|able)\b|error status/mask=|\[drm|\b(?:i915|amdgpu|radeon|nouveau|snd_\w+|iwlwifi|ee1004)\b"
 )
@@ -32,4 +35,4 @@ def is_notable_error(line: SplitLogLine) -> bool:
     has_header = bool(line.stamp or line.tag)
     if not has_header and not _PROGRAM_OUTPUT.fullmatch(line.text):
         return False
-    return not (_LOGIN_OR_MAIL_PROGRAM.match(line.tag) or _COMMON_ERRORS.search(line.text))
+    return not (_LOGIN_OR_MAIL_PROGRAM.match(line.tag) or _HARMLESS_ERRORS.search(line.text))

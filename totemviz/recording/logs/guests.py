@@ -23,7 +23,7 @@ def find_guest_outages(events: list[LoggedEvent], ids: Mapping[str, int]) -> Ite
         events: The events of all logs, in time order.
         ids: The node IDs, by host name.
     """
-    resets: dict[int, LoggedEvent] = {}
+    resets: dict[int, LoggedEvent] = {}  # The latest watchdog reset of each node.
     missed: dict[int, LoggedEvent] = {}  # HA's latest report that each node is missing.
     recoveries: dict[str, LoggedEvent] = {}  # The recovery of each guest that hasn't started since.
     for event in events:
@@ -51,9 +51,9 @@ def find_guest_outages(events: list[LoggedEvent], ids: Mapping[str, int]) -> Ite
 
 
 def find_guest_restarts(events: list[LoggedEvent]) -> Iterator[LoggedEvent]:
-    """Yield an outage start for each guest that ran on the same node before and after a reboot (rule L9)."""
-    failures: dict[int, LoggedEvent] = {}
-    starts: dict[str, LoggedEvent] = {}
+    """Yield an outage start for each guest that ran on the same node before and after a reboot (`Rule.RESTART`)."""
+    failures: dict[int, LoggedEvent] = {}  # The latest reset or restart of each node.
+    starts: dict[str, LoggedEvent] = {}  # The start of each guest that is assumed to be running.
     for event in events:
         # `date_restarts` has moved such a restart from the node's last line to the time when it was missed.
         is_dated_restart = event.state is State.RESTARTED and event.line and event.time_ns > event.line.time_ns
@@ -63,13 +63,16 @@ def find_guest_restarts(events: list[LoggedEvent]) -> Iterator[LoggedEvent]:
             continue
         guest = event.line.values.get("guest", "")
         # Any other line about the guest might mean that the guest has stopped or moved.
-        earlier = starts.pop(guest, event)
+        previous_start = starts.pop(guest, None)
         if event.line.event is not LogEvent.GUEST_STARTED:
             continue
         starts[guest] = event
         failure = failures.get(event.node)
-        if failure is not None and earlier.node == event.node and earlier.time_ns < failure.time_ns:
-            down = Status(Part.GUEST, State.GUEST_DOWN, guest, (event.node,))
+        if failure is None or previous_start is None:
+            continue
+        was_running_there = previous_start.node == event.node and previous_start.time_ns < failure.time_ns
+        if was_running_there:
+            down = Status(Part.GUEST, State.GUEST_DOWN, guest, peers=(event.node,))
             yield LoggedEvent(failure.time_ns, WORLD, down, rule=Rule.RESTART)
 
 
@@ -89,5 +92,6 @@ def _begin_outage(
 
 def _mark_unknown(guest: str, recovery: LoggedEvent) -> Iterator[LoggedEvent]:
     """Yield the events that mark a guest as unknown after its recovery, because no log shows when it started."""
+    # The recovery ends the time in which the guest was stranded.
     yield LoggedEvent(recovery.time_ns, WORLD, Status(Part.GUEST, State.INACTIVE, guest), ends=(State.GUEST_STRANDED,))
     yield LoggedEvent(recovery.time_ns, WORLD, Status(Part.GUEST, State.UNKNOWN, guest))

@@ -1,10 +1,14 @@
-"""Conversion of the lines of one host to events and status reports, as the rows of the catalog specify."""
+"""Conversion of the log lines of one host to events and status reports.
+
+The catalog (`totemviz.events.logcatalog`) has a row for each known message. A row can name a `LogEvent`, which has a
+handler here, and can state statuses directly. A status is the state of one part of a node, such as its corosync.
+"""
 
 from __future__ import annotations
 
 from bisect import bisect_left, bisect_right
 from collections import Counter, deque
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Hashable, Mapping
 from operator import attrgetter
 
 from msgspec.structs import replace
@@ -21,7 +25,7 @@ from totemviz.protocols.pmxcfs.dfsm_modes import DfsmMode
 from totemviz.protocols.pmxcfs.effects import DfsmModeChanged
 from totemviz.protocols.totem.effects import Log, LogLevel, MembershipInstalled, StateEntered
 from totemviz.protocols.totem.states import GATHER, OPERATIONAL, GatherReason
-from totemviz.recording.logs.logged_event import LoggedEvent
+from totemviz.recording.logs.logged_event import UNEXPLAINED_STATES, LoggedEvent
 from totemviz.recording.logs.memberships import UNKNOWN_RING, parse_process_nodes, read_memberships
 from totemviz.recording.logs.parser import LogLine, select_lines
 from totemviz.recording.logs.resets import find_unlogged_resets
@@ -39,7 +43,7 @@ _DISK_ERROR_VALIDITY_NS = 120 * SECOND
 """How long a disk error counts as a possible cause. Logs don't show when a disk recovers."""
 _DAEMON_STARTS_NS = 30 * SECOND
 """The maximum time between daemon starts that belong to the same boot."""
-_MAX_NEIGHBORS = 400
+_MAX_NEARBY_LINES = 400
 _NO_LINKS_LINES_AT_STARTUP = 3
 """The number of times that knet logs "no active links" while it sets up a peer."""
 
@@ -83,16 +87,18 @@ class _HostReader:
         """The process ID of each program that has logged a line since the boot, and hasn't logged a stop."""
         self._stops: dict[str, LogLine] = {}
         """The log line that reported the stop, for each daemon that is down."""
-        self._losses_ns: dict[tuple[str, ...], int] = {}
-        """The start time of each ongoing loss, keyed by (peer, link) for a link and by (program,) for quorum."""
-        self._disk_until_ns: int | None = None
+        self._link_losses_ns: dict[Hashable, int] = {}
+        """When each link that is down was last reported as down, by (peer, link)."""
+        self._quorum_losses_ns: dict[Hashable, int] = {}
+        """When each program last reported the current loss of quorum, by program name."""
+        self._disk_error_until_ns: int | None = None
         self._host_state = State.OK
         self._booted_ns = lines[0].time_ns
         self._problems_until_ns: dict[str, int] = {}
         """Until when each host problem counts as already reported, by its description."""
         # The node IDs in pmxcfs's current and previous member lists, and in its line about the leader.
-        self._replicas: set[int] = set()
-        self._earlier_replicas: set[int] = set()
+        self._pmxcfs_members: set[int] = set()
+        self._previous_pmxcfs_members: set[int] = set()
         self._leader: set[int] = set()
         self._handlers: dict[LogEvent | None, Callable[[], None]] = {
             LogEvent.BOOTED: self._on_boot,
@@ -142,29 +148,31 @@ class _HostReader:
         if membership := self._memberships.get(self._index):
             self._add_membership(membership)
         for stated in line.statuses:
-            self._add_stated(stated)
+            self._add_stated_status(stated)
         if line.program not in self._stops:
             self._pids[line.program] = line.header.pid
 
-    def _list_neighbors(self, since_ns: int, until_ns: int) -> list[LogLine]:
+    def _list_nearby_lines(self, since_ns: int, until_ns: int) -> list[LogLine]:
         """Return the nearby lines between two times, which are relative to the current line."""
         first = bisect_left(self._lines, self._line.time_ns + since_ns, key=_get_time_ns)
         end = bisect_right(self._lines, self._line.time_ns + until_ns, key=_get_time_ns)
-        return self._lines[max(first, self._index - _MAX_NEIGHBORS) : min(end, self._index + _MAX_NEIGHBORS)]
+        return self._lines[max(first, self._index - _MAX_NEARBY_LINES) : min(end, self._index + _MAX_NEARBY_LINES)]
 
     def _add(self, body: ev.Body, rule: Rule | None = None) -> None:
         self._events.append(LoggedEvent(self._line.time_ns, self._node, body, self._line, rule))
 
-    def _add_stated(self, stated: StatedStatus) -> None:
+    def _add_stated_status(self, stated: StatedStatus) -> None:
         """Add a status that the catalog's row for the current line states."""
-        if stated.state is State.HOST_PROBLEM and not self._note_problem(stated.detail):
-            return
+        if stated.state is State.HOST_PROBLEM:
+            if not self._is_new_problem(stated.detail):
+                return
+            self._problems_until_ns[stated.detail] = self._line.time_ns + _SAME_PROBLEM_NS
         node, status = self._fill_in_status(stated)
         if stated.state is State.WATCHDOG_OVERDUE:
             since_ns = self._line.time_ns - CLIENT_WARNING_S * SECOND
             status = replace(status, since_ns=since_ns, deadline_ns=since_ns + CLIENT_TIMEOUT_S * SECOND)
         if stated.part is Part.DISK:
-            self._disk_until_ns = self._line.time_ns + _DISK_ERROR_VALIDITY_NS
+            self._disk_error_until_ns = self._line.time_ns + _DISK_ERROR_VALIDITY_NS
         if stated.state is State.SHUTTING_DOWN:
             self._host_state = stated.state
         self._events.append(LoggedEvent(self._line.time_ns, node, status, self._line, ends=stated.ends))
@@ -174,11 +182,12 @@ class _HostReader:
         values = self._line.values
         status = Status(stated.part, stated.state, stated.name, detail=stated.detail)
         if "guest" in values:
+            # The status of a guest belongs to the whole cluster, and names the guest's host in `peers`.
             peers = () if stated.state is State.UNKNOWN else (self._node,)
             return ev.WORLD, Status(stated.part, stated.state, values["guest"], peers)
         if "host" in values:
             return self._ids[values["host"]], status
-        if "{peer}" in stated.detail:
+        if "{peer}" in stated.detail:  # The status is about this node, and only mentions the peer.
             detail = stated.detail.format(peer=self._names[values["peer"]])
             return self._node, Status(stated.part, stated.state, detail=detail)
         if "peer" in values:
@@ -187,38 +196,35 @@ class _HostReader:
 
     # The host
 
-    def _note_problem(self, detail: str) -> bool:
+    def _is_new_problem(self, detail: str) -> bool:
         """Return whether the current line shows a new problem. The kernel often logs many lines about one."""
-        line = self._line
-        if line.is_routine or line.time_ns < self._problems_until_ns.get(detail, 0):
-            return False
-        self._problems_until_ns[detail] = line.time_ns + _SAME_PROBLEM_NS
-        return True
+        return not self._line.is_routine and self._line.time_ns >= self._problems_until_ns.get(detail, 0)
 
     def _expire_disk_error(self) -> None:
-        if self._disk_until_ns is not None and self._disk_until_ns < self._line.time_ns:
-            self._events.append(LoggedEvent(self._disk_until_ns, self._node, Status(Part.DISK, State.UNKNOWN)))
-            self._disk_until_ns = None
+        if self._disk_error_until_ns is not None and self._disk_error_until_ns < self._line.time_ns:
+            self._events.append(LoggedEvent(self._disk_error_until_ns, self._node, Status(Part.DISK, State.UNKNOWN)))
+            self._disk_error_until_ns = None
 
     def _on_boot(self, rule: Rule | None = None) -> None:
+        """Report a boot, and the end of the previous boot if no line has shown it."""
         if self._host_state is State.OK:
             is_same_boot = self._line.time_ns - self._booted_ns <= _SAME_BOOT_NS
             if is_same_boot:
                 return
-            last = self._lines[self._index - 1]
+            last_line = self._lines[self._index - 1]
             # In the log of a single service, the service's stop is the only sign of a shutdown.
-            has_stopped = any(last.time_ns - stop.time_ns <= _SAME_BOOT_NS for stop in self._stops.values())
+            has_stopped = any(last_line.time_ns - stop.time_ns <= _SAME_BOOT_NS for stop in self._stops.values())
             if has_stopped:
                 self._add(Status(Part.HOST, State.OFF))
             else:
                 for body in (ev.SourceEnded(), Status(Part.HOST, State.RESTARTED)):
-                    self._events.append(LoggedEvent(last.time_ns, self._node, body, last, rule))
+                    self._events.append(LoggedEvent(last_line.time_ns, self._node, body, last_line, rule))
         self._add_boot(rule)
 
     def _add_boot(self, rule: Rule | None = None) -> None:
         self._host_state = State.OK
         self._booted_ns = self._line.time_ns
-        self._replicas = set()
+        self._pmxcfs_members = set()
         self._pids.clear()
         self._stops.clear()
         self._add(ev.NodeBooted(), rule)
@@ -238,23 +244,23 @@ class _HostReader:
     # Daemons
 
     def _on_daemon_started(self) -> None:
-        """Report the start of a daemon, and before it any boot or stop that the start implies (rule L9)."""
-        if LogEvent.ALREADY_RUNNING in {line.event for line in self._list_neighbors(0, _SAME_BOOT_NS)}:
-            return
-        starting: dict[str, int] = {}
-        for line in select_lines(self._list_neighbors(0, _DAEMON_STARTS_NS), LogEvent.DAEMON_STARTED):
-            starting.setdefault(line.program, line.header.pid)
-        running = {name: self._pids[name] for name in _DAEMON_DOWN if name in self._pids}
-        restarting = {name for name, pid in starting.items() if name in running and running[name] != pid}
+        """Report the start of a daemon, and before it any boot or stop that the start implies (`Rule.RESTART`)."""
+        if select_lines(self._list_nearby_lines(0, _SAME_BOOT_NS), LogEvent.ALREADY_RUNNING):
+            return  # This is a second instance, which exits immediately.
+        starting_pids: dict[str, int] = {}
+        for line in select_lines(self._list_nearby_lines(0, _DAEMON_STARTS_NS), LogEvent.DAEMON_STARTED):
+            starting_pids.setdefault(line.program, line.header.pid)
+        running_pids = {name: self._pids[name] for name in _DAEMON_DOWN if name in self._pids}
+        restarting = {name for name, pid in starting_pids.items() if name in running_pids and running_pids[name] != pid}
         if self._host_state is not State.OK:
             self._add_boot(Rule.RESET)
-        elif restarting and "watchdog-mux" in starting:
+        elif restarting and "watchdog-mux" in starting_pids:  # watchdog-mux normally starts only at boot.
             self._on_boot(Rule.RESTART)
         elif self._line.program in restarting:
             down = _DAEMON_DOWN[self._line.program]
-            ends = (State.OK, State.UNKNOWN)
-            self._events.append(LoggedEvent(self._line.time_ns, self._node, down, self._line, Rule.RESTART, ends))
-        self._replicas = set()
+            event = LoggedEvent(self._line.time_ns, self._node, down, self._line, Rule.RESTART, ends=UNEXPLAINED_STATES)
+            self._events.append(event)
+        self._pmxcfs_members = set()
         self._stops.pop(self._line.program, None)
         self._add(ev.ProcessStarted(self._line.program, self._line.header.pid))
 
@@ -268,9 +274,9 @@ class _HostReader:
         """Report a pause. The logged duration can overstate the pause by up to a third of the token timeout."""
         line = self._line
         duration_ns = round(float(line.values["ms"]) * MS)
-        early_lines = self._list_neighbors(-duration_ns, -duration_ns // 2)
-        active_ns = (early.time_ns for early in early_lines if early.program == COROSYNC)
-        start_ns = max(0, line.time_ns - duration_ns, *active_ns)
+        first_half = self._list_nearby_lines(-duration_ns, -duration_ns // 2)
+        active_ns = (earlier.time_ns for earlier in first_half if earlier.program == COROSYNC)
+        start_ns = max(0, line.time_ns - duration_ns, *active_ns)  # The pause began after corosync's last line.
         paused = Status(Part.COROSYNC, State.COROSYNC_PAUSED, detail="at most")
         self._events.append(LoggedEvent(start_ns, self._node, paused, line, Rule.PAUSE))
         self._add(Status(Part.COROSYNC, State.OK))
@@ -278,36 +284,38 @@ class _HostReader:
     def _on_link_down(self) -> None:
         """Report a failed link, and check knet's next lines to see whether it was the last link to the peer."""
         line = self._line
-        self._note_loss(Part.KNET, line.values["peer"], line.values["link"])
-        for later in self._list_neighbors(0, SECOND):
+        self._note_loss(Part.KNET, self._link_losses_ns, (line.values["peer"], line.values["link"]))
+        for later in self._list_nearby_lines(0, SECOND):
             if later.values.get("peer") != line.values["peer"]:
                 continue
             if later.event is LogEvent.NO_LINKS:
-                self._add_last_link(later)
+                self._add_peer_unreachable(later)
                 break
             if later.event is LogEvent.BEST_LINK and later.values["link"] != line.values["link"]:
                 self._add_link_change(later, "best")
         self._add_link_change(line, "down")
 
     def _on_link_up(self) -> None:
-        self._losses_ns.pop((self._line.values["peer"], self._line.values["link"]), None)
+        self._link_losses_ns.pop((self._line.values["peer"], self._line.values["link"]), None)
         self._add_link_change(self._line, "up")
 
-    def _note_loss(self, part: Part, *key: str) -> None:
+    def _note_loss(self, part: Part, losses_ns: dict[Hashable, int], key: Hashable) -> None:
         """Record the loss of a link or of quorum. A repeated loss implies a recovery at an unknown time."""
         now_ns = self._line.time_ns
-        if now_ns - self._losses_ns.get(key, now_ns) > SECOND:
+        is_repeated = key in losses_ns and now_ns - losses_ns[key] > SECOND
+        if is_repeated:
             self._add(Status(part, State.UNKNOWN))
-        self._losses_ns[key] = now_ns
+        losses_ns[key] = now_ns
 
     def _on_no_links(self) -> None:
         """Report a lost connection, unless corosync is still starting."""
-        neighbors = self._list_neighbors(-SECOND, SECOND)
-        repeats = Counter(line.text for line in neighbors if line.event is LogEvent.NO_LINKS)
-        if not any(map(_suggests_startup, neighbors)) and max(repeats.values()) < _NO_LINKS_LINES_AT_STARTUP:
-            self._add_last_link(self._line)
+        nearby_lines = self._list_nearby_lines(-SECOND, SECOND)
+        repeats = Counter(line.text for line in nearby_lines if line.event is LogEvent.NO_LINKS)
+        is_setting_up_peer = max(repeats.values()) >= _NO_LINKS_LINES_AT_STARTUP
+        if not is_setting_up_peer and not any(map(_suggests_startup, nearby_lines)):
+            self._add_peer_unreachable(self._line)
 
-    def _add_last_link(self, line: LogLine) -> None:
+    def _add_peer_unreachable(self, line: LogLine) -> None:
         status = Status(Part.KNET, State.KNET_DOWN, peers=(int(line.values["peer"]),))
         self._events.append(LoggedEvent(self._line.time_ns, self._node, status, line))
 
@@ -328,9 +336,9 @@ class _HostReader:
     def _add_quorum(self, *, quorate: bool) -> None:
         if quorate:
             for program in _DAEMON_DOWN:
-                self._losses_ns.pop((program,), None)
+                self._quorum_losses_ns.pop(program, None)
         else:
-            self._note_loss(Part.QUORUM, self._line.program)
+            self._note_loss(Part.QUORUM, self._quorum_losses_ns, self._line.program)
         self._add(QuorumChanged(quorate, UNKNOWN, UNKNOWN, UNKNOWN, UNKNOWN_RING, ()))
 
     # pmxcfs
@@ -339,9 +347,9 @@ class _HostReader:
         self._add(DfsmModeChanged(self._line.header.tag, _MODES[self._line.text]))
 
     def _on_pmxcfs_members(self) -> None:
-        if self._line.header.tag == "dcdb":
-            self._earlier_replicas = self._replicas
-            self._replicas = parse_process_nodes(self._line)
+        if self._line.header.tag == "dcdb":  # This process group replicates the files.
+            self._previous_pmxcfs_members = self._pmxcfs_members
+            self._pmxcfs_members = parse_process_nodes(self._line)
             self._leader = set()
 
     def _on_pmxcfs_leader(self) -> None:
@@ -352,8 +360,9 @@ class _HostReader:
 
         If the leader has just joined and the existing nodes form a majority, report that their files were replaced.
         """
-        was_majority = 2 * len(self._earlier_replicas) > len(self._replicas)
-        if was_majority and self._leader - self._earlier_replicas:
+        was_majority = 2 * len(self._previous_pmxcfs_members) > len(self._pmxcfs_members)
+        has_leader_just_joined = not self._leader <= self._previous_pmxcfs_members
+        if was_majority and has_leader_just_joined:
             self._add(Status(Part.REPLICATION, State.TREE_REPLACED, peers=tuple(self._leader)), Rule.MEMBERSHIP_LINES)
         elif self._leader:
             # One update is for the root directory, which holds the version.

@@ -29,6 +29,10 @@ _QUALIFIED_NAME = re.compile(r"[A-Za-z][\w-]*(?:\.[\w-]+)+")
 # Daylight saving time starts and ends early on a Sunday in one of these months.
 _SUNDAY = 7
 _CLOCK_CHANGE_MONTHS = (3, 4, 10, 11)
+_CLOCK_CHANGE_END_HOUR = 4
+
+_MIN_BACKWARD_RATIO = 4
+"""A file is in reverse order if its time steps backward more than this many times as often as forward."""
 
 
 class Logs(NamedTuple):
@@ -36,13 +40,18 @@ class Logs(NamedTuple):
 
     Attributes:
         by_host: The lines that have a time, in time order, by host name.
-        untimed: The other lines. They have a meaning, but state no events, because any duration would be made up.
+        untimed: The other lines. They can be explained, but they cause no events, because durations are unknown.
         utc_offset_ns: The UTC offset of all times, or None if no line states one.
     """
 
     by_host: dict[str, list[LogLine]]
     untimed: list[LogLine]
     utc_offset_ns: int | None
+
+    @property
+    def has_times(self) -> bool:
+        """Whether any line has a time."""
+        return bool(self.by_host)
 
     def iter_lines(self) -> Iterator[LogLine]:
         """Iterate over all lines, one host after the other."""
@@ -58,6 +67,7 @@ def read_logs(sources: Sequence[InputSource]) -> Logs:
     """
     files = []
     for source in sources:
+        # If the lines name no host, the file name distinguishes the nodes.
         default_host = Path(source.name).stem if len(sources) > 1 and source.path else UNNAMED_NODE
         files.append(_read_file(source, default_host))
     lines = list(chain(*files))
@@ -70,9 +80,9 @@ def read_logs(sources: Sequence[InputSource]) -> Logs:
         raise LogError(f"The logs are from {host_count} nodes. Pass the logs from only one cluster.")
     by_host = group_by(_select_timed(_remove_copies(files)), lambda line: line.host)
     untimed = [line for line in lines if line.time_ns == NO_TIME and line.is_informative]
-    for own_lines in by_host.values():
-        _sort_by_time(own_lines)
-        _mark_startups(own_lines)
+    for host_lines in by_host.values():
+        _sort_by_time(host_lines)
+        _mark_startups(host_lines)
     return Logs(dict(sorted(by_host.items())), untimed, utc_offset_ns)
 
 
@@ -96,9 +106,9 @@ def _read_file(source: InputSource, default_host: str) -> list[LogLine]:
         source.warnings.append(InputWarning(source.name, message, is_damage=False))
 
     hosts = {line.host for line in lines} - {""}
-    owner = hosts.pop() if len(hosts) == 1 else default_host
+    file_host = hosts.pop() if len(hosts) == 1 else default_host
     for line in lines:
-        line.host = line.host or owner
+        line.host = line.host or file_host
     return list(_date_boot_markers(lines))
 
 
@@ -107,21 +117,23 @@ def _is_newest_first(lines: list[LogLine]) -> bool:
     steps_ns = [second.time_ns - first.time_ns for first, second in pairwise(lines)]
     backward = sum(step_ns < 0 for step_ns in steps_ns)
     forward = sum(step_ns > 0 for step_ns in steps_ns)
-    return backward > 4 * forward
+    return backward > _MIN_BACKWARD_RATIO * forward
 
 
 def _might_be_clock_change(before: LogLine, after: LogLine) -> bool:
     """Return whether the time jump between two lines might be a daylight saving time change."""
     step_minutes = (after.time_ns - before.time_ns) / (60 * SECOND)
+    # Up to 5 minutes can pass between the lines around a step forward, and up to 55 around a step back.
     is_jump = 60 < step_minutes < 65 or -60 < step_minutes < -5
     if not is_jump or before.utc_offset_ns is not None:
         return False
     time = datetime.fromtimestamp(before.time_ns // SECOND, UTC)
-    return time.isoweekday() == _SUNDAY and time.month in _CLOCK_CHANGE_MONTHS and time.hour < 4
+    is_early_sunday = time.isoweekday() == _SUNDAY and time.hour < _CLOCK_CHANGE_END_HOUR
+    return is_early_sunday and time.month in _CLOCK_CHANGE_MONTHS
 
 
 def _date_boot_markers(lines: list[LogLine]) -> Iterator[LogLine]:
-    """Give each boot marker the time and host of the next line. A marker between two hosts' lines is dropped."""
+    """Give each `-- Boot` line of journalctl the time and host of the next line. Between two hosts, it is dropped."""
     marker = None
     previous_host = ""
     for line in lines:
@@ -152,7 +164,7 @@ def _convert_to_one_zone(lines: list[LogLine]) -> int | None:
 
 
 def _add_missing_dates(files: list[list[LogLine]]) -> None:
-    """Move the lines that have only a time of day to the day that is closest to the other lines (rule L3)."""
+    """Move the lines that have only a time of day to the day that is closest to the other lines (`Rule.CLOCKS`)."""
     dated_ns = [line.time_ns for line in chain(*files) if has_date(line.time_ns)]
     if not dated_ns:
         return
@@ -169,7 +181,8 @@ def _shorten_host_names(lines: list[LogLine]) -> None:
     """Remove the domain from host names, as HA does, unless only the domain distinguishes two hosts."""
     names = {line.host for line in lines}
     short_names = {name: name.partition(".")[0] for name in names if _QUALIFIED_NAME.fullmatch(name)}
-    if len(set(short_names.values())) == len(short_names):
+    are_unique = len(set(short_names.values())) == len(short_names)
+    if are_unique:
         for line in lines:
             line.host = short_names.get(line.host, line.host)
 
@@ -186,7 +199,8 @@ def _remove_copies(files: list[list[LogLine]]) -> list[LogLine]:
         origins: dict[tuple[str, str, str], tuple[int, str]] = {}
         for file_number, line in by_second[second]:
             origin = (file_number, line.header.channel)
-            if origins.setdefault((line.host, line.program, line.text), origin) == origin:
+            first_origin = origins.setdefault((line.host, line.program, line.text), origin)
+            if origin == first_origin:
                 originals.append(line)
     return originals
 
@@ -199,8 +213,9 @@ def _sort_by_time(lines: list[LogLine]) -> None:
     precise_seconds = {line.time_ns // SECOND for line in lines if line.time_ns % SECOND}
     for line in lines:
         is_rounded = line.time_ns % SECOND == 0 and ".0" not in line.header.stamp
-        if is_rounded and line.time_ns // SECOND in precise_seconds and line.program != "kernel":
-            line.time_ns += SECOND - US
+        shares_second_with_precise_line = line.time_ns // SECOND in precise_seconds
+        if is_rounded and shares_second_with_precise_line and line.program != "kernel":
+            line.time_ns += SECOND - US  # This is the last microsecond of its second.
     lines.sort(key=lambda line: line.time_ns)
 
 

@@ -29,7 +29,9 @@ _CONTROL_SEQUENCES = re.compile(
     r"\x1b(?:\[[0-9;?]*[ -/]*[@-~]|\][^\x07]*\x07|.)?"
     r"|[\x00-\x08\x0b-\x1f\x7f-\x9f\u200b-\u200f\u202a-\u202e\u2060\ufeff]"
 )
+"""Terminal escape sequences, control characters, and invisible Unicode characters."""
 _ENDLESS_NUMBER = re.compile(r"(?<!\d)\d{1000}")
+"""A number so long that its line must be damaged. Python refuses to convert very long numbers."""
 _QUOTE_MARKERS = " \t>|│*•`…"
 _HTML_ENTITY = re.compile(r"&(?:#\d{1,6}|#x[0-9a-fA-F]{1,5}|[a-zA-Z]{2,8});")
 _HTML_TAGS = re.compile(r"</?(?:br|pre|code|p|div|span)\b[^>]*>")
@@ -52,23 +54,23 @@ def read_numbered_lines(source: InputSource) -> Iterator[tuple[int, str]]:
         OSError: The file can't be read.
     """
     number = 0
-    garbled = []
+    garbled_line_numbers = []
     with source:
         try:
             encoding = detect_encoding(source.file.peek(len(codecs.BOM_UTF8)))
             text = io.TextIOWrapper(source.file, encoding=encoding, errors="replace")
             while line := text.readline(MAX_LINE_LENGTH):
                 number += 1
-                if not number % PROGRESS_INTERVAL_LINES:
+                if number % PROGRESS_INTERVAL_LINES == 0:
                     source.report_progress()
                 if len(line) > MAX_MESSAGE_LENGTH and _ENDLESS_NUMBER.search(line) is not None:
-                    garbled.append(number)
+                    garbled_line_numbers.append(number)
                     line = ""
                 yield number, line.rstrip("\n")
         except DecompressionError:
             source.record_decompression_error()
-    if garbled:
-        message = f"Line {garbled[0]} contains an impossibly long number. All such lines were skipped."
+    if garbled_line_numbers:
+        message = f"Line {garbled_line_numbers[0]} contains an impossibly long number. All such lines were skipped."
         source.warnings.append(InputWarning(source.name, message))
 
 
@@ -78,6 +80,7 @@ def clean_line(line: str) -> str:
         line = line.replace("\0", "").strip()  # After a crash, a log can have many zero bytes before a line.
         if len(line) > MAX_MESSAGE_LENGTH:
             line = f"{line[:MAX_MESSAGE_LENGTH]}…"
+    # Most lines need none of the substitutions, so check for a telltale character first.
     if "&" in line:
         line = _HTML_ENTITY.sub(lambda match: html.unescape(match.group()), line)
     if "<" in line:
@@ -85,5 +88,6 @@ def clean_line(line: str) -> str:
     if "[/" in line or line.lstrip("> |").startswith("["):
         line = _BBCODE_TAGS.sub("", line)
     if not line.isascii() or not line.isprintable():
-        line = _CONTROL_SEQUENCES.sub("", line.replace("\t", " ")).replace("\xa0", " ").replace("\u202f", " ")
+        line = _CONTROL_SEQUENCES.sub("", line.replace("\t", " "))
+        line = line.replace("\N{NO-BREAK SPACE}", " ").replace("\N{NARROW NO-BREAK SPACE}", " ")
     return line.lstrip(_QUOTE_MARKERS).rstrip(" `|")

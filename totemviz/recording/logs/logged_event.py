@@ -9,6 +9,9 @@ from totemviz.events.status import State, Status
 from totemviz.recording.logs.parser import LogLine
 from totemviz.recording.rules import Rule
 
+UNEXPLAINED_STATES = (State.OK, State.UNKNOWN)
+"""The value of `ends` for an inferred fault, which must not replace a fault that a log states."""
+
 
 class LoggedEvent(NamedTuple):
     """An event that a log states or implies.
@@ -19,7 +22,7 @@ class LoggedEvent(NamedTuple):
         body: What happened.
         line: The line that shows it, if any.
         rule: The rule by which the event was inferred, or None if the line states it.
-        ends: If this isn't empty, a status counts only while its part is in one of these states.
+        ends: The states that this status can end. It is ignored in any other state. If this is empty, it always counts.
     """
 
     time_ns: int

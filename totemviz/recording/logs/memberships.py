@@ -1,4 +1,4 @@
-"""Rule L2: the lines that corosync logs together about one membership change.
+"""Parsing of the lines that corosync logs together about one membership change (`Rule.MEMBERSHIP_LINES`).
 
 [QUORUM] Sync members[2]: 1 2
 [QUORUM] Sync left[1]: 3
@@ -32,6 +32,7 @@ _LINE_ORDER = (
     LogEvent.MEMBERS_FAILED,
     LogEvent.MEMBERS_LISTED,
 )
+"""The order in which corosync logs the lines of one change."""
 _NO_MEMBERSHIP = MembershipInstalled(UNKNOWN_RING, (), (), (), ())
 
 
@@ -53,7 +54,10 @@ def parse_node_ids(text: str) -> tuple[int, ...]:
 def parse_ring_id(line: LogLine) -> RingId:
     """Return the ring ID of a new membership, or `UNKNOWN_RING` if it has the form of corosync 2."""
     match = _RING_ID.fullmatch(line.values["ring"])
-    return RingId(int(match[1]), int(match[2], 16)) if match else UNKNOWN_RING
+    if match is None:
+        return UNKNOWN_RING
+    representative, hex_seq = match.groups()
+    return RingId(int(representative), int(hex_seq, 16))
 
 
 def parse_changes(line: LogLine) -> MemberChanges:
@@ -105,7 +109,8 @@ def _iter_changes(lines: list[LogLine]) -> Iterator[dict[LogEvent, int]]:
         if line.event not in _LINE_ORDER:
             continue
         position = _LINE_ORDER.index(line.event)
-        if position <= last_position or line.time_ns - last_ns > SECOND:
+        begins_new_change = position <= last_position or line.time_ns - last_ns > SECOND
+        if begins_new_change:
             yield indexes
             indexes = {}
         indexes[_LINE_ORDER[position]] = index
@@ -135,12 +140,16 @@ def _read_change(change: dict[LogEvent, LogLine], previous: MembershipInstalled)
         if members and previous.members:
             left |= set(previous.members).difference(members)
         joined |= {*left, *previous.left}.intersection(members)  # A member that had left must have rejoined.
-        if not (joined or left) and members in ((), previous.members):
+        has_new_member_list = bool(members) and members != previous.members
+        if not (joined or left or has_new_member_list):
             return None
     # The list must include all nodes that joined, and none that only left.
     is_consistent = joined.issubset(members) and (left - joined).isdisjoint(members)
-    return MembershipInstalled(ring, members if is_consistent else (), _sort(joined), _sort(left), _sort(failed))
+    known_members = members if is_consistent else ()
+    return MembershipInstalled(
+        ring, known_members, _to_sorted_tuple(joined), _to_sorted_tuple(left), _to_sorted_tuple(failed)
+    )
 
 
-def _sort(nodeids: set[int]) -> tuple[int, ...]:
+def _to_sorted_tuple(nodeids: set[int]) -> tuple[int, ...]:
     return tuple(sorted(nodeids))

@@ -1,4 +1,8 @@
-"""Rule L1: which host has which node ID. Corosync logs only IDs, and syslog and HA log only host names."""
+"""Inference of which host has which node ID (`Rule.HOST_ID`).
+
+Corosync logs only IDs, and syslog and HA log only host names. Each host therefore starts with a set of candidate IDs,
+which its own lines and those of other hosts narrow down.
+"""
 
 from __future__ import annotations
 
@@ -29,8 +33,8 @@ _SAME_FAILURE_NS = 2 * SECOND
 def identify_nodes(logs: Logs, conf: CorosyncConf | None, known_ids: set[int]) -> list[NodeInfo]:
     """Return all nodes that the inputs mention, in the order of their IDs.
 
-    A node whose name is unknown is called `node 3`. A host whose ID is unknown gets one that makes no difference, and
-    `is_id_assumed`. If it might be one of the unnamed nodes, their IDs are in `might_be`.
+    A node whose name is unknown is called `node 3`. A host whose ID is unknown gets a placeholder ID, and is marked
+    with `is_id_assumed`. If it might be one of the unnamed nodes, their IDs are in `might_be`.
 
     Args:
         logs: The logs of the cluster.
@@ -43,24 +47,24 @@ def identify_nodes(logs: Logs, conf: CorosyncConf | None, known_ids: set[int]) -
     ids = {node.name: node.nodeid for node in conf.nodes} if conf is not None else {}
     lines = list(chain(*logs.by_host.values()))
     # The nodes that the inputs show individually, as opposed to only in lists of members.
-    singled_out = known_ids.union(*map(_list_other_nodes, lines))
-    mentioned = singled_out.union(ids.values(), *map(_list_members, lines), *map(parse_process_nodes, lines))
-    mentioned.update(int(line.values["peer"]) for line in lines if "peer" in line.values)
+    individual_ids = known_ids.union(*map(_list_other_nodes, lines))
+    mentioned_ids = individual_ids.union(ids.values(), *map(_list_members, lines), *map(parse_process_nodes, lines))
+    mentioned_ids.update(int(line.values["peer"]) for line in lines if "peer" in line.values)
     candidates = _collect_candidates(logs)
-    if max(len(mentioned), len(candidates)) > MAX_NODES:
+    if max(len(mentioned_ids), len(candidates)) > MAX_NODES:
         raise LogError(f"The logs mention more than {MAX_NODES} nodes. Pass the logs from only one cluster.")
 
-    _eliminate(candidates, ids)
+    _assign_by_elimination(candidates, ids)
     nodes = {nodeid: NodeInfo(nodeid, name) for name, nodeid in ids.items()}
-    groups = [*({nodeid} for nodeid in known_ids), *_iter_groups(logs)]
+    groups = [*({nodeid} for nodeid in known_ids), *_iter_affected_groups(logs)]
     for host in sorted(candidates.keys() - ids.keys()):
-        possible = candidates[host] - nodes.keys()
-        if _are_interchangeable(possible, singled_out, groups):
-            info = _assume_id(host, possible)
+        possible_ids = candidates[host] - nodes.keys()
+        if _are_interchangeable(possible_ids, individual_ids, groups):
+            info = _assume_id(host, possible_ids)
         else:
-            info = _invent_id(host, possible, mentioned, set(nodes))
+            info = _invent_id(host, possible_ids, mentioned_ids, set(nodes))
         nodes[info.nodeid] = info
-    for nodeid in mentioned - nodes.keys():
+    for nodeid in mentioned_ids - nodes.keys():
         nodes[nodeid] = NodeInfo(nodeid, f"node {nodeid}")
     return [nodes[nodeid] for nodeid in sorted(nodes)]
 
@@ -78,45 +82,49 @@ def _list_other_nodes(line: LogLine) -> tuple[int, ...]:
 def _collect_candidates(logs: Logs) -> dict[str, set[int]]:
     """Return the IDs that each host might have. The set is empty if nothing is known, or if the lines conflict."""
     candidates: dict[str, set[int]] = {}
-    if not logs.by_host:
+    if not logs.has_times:
         candidates = {line.host: set() for line in logs.untimed}
-    replicas = _find_logged_replicas(logs)
+    pmxcfs_candidates = _find_pmxcfs_candidates(logs)
     for host, lines in logs.by_host.items():
         constraints = [ids for ids in map(_find_own_ids, lines) if ids]
         if constraints:
-            possible = set.intersection(*constraints)
+            possible_ids = set.intersection(*constraints)
         else:
-            possible = _find_stopped_ids(lines) or replicas.get(host, set())
+            possible_ids = _find_stopped_ids(lines) or pmxcfs_candidates.get(host, set())
         # A node lists itself as joined only in its first membership, in which it is alone.
         newcomers = (changes.joined for changes in map(parse_changes, lines) if len(changes.joined) > 1)
-        candidates[host] = possible.difference(*map(_list_other_nodes, lines), *newcomers)
+        candidates[host] = possible_ids.difference(*map(_list_other_nodes, lines), *newcomers)
     return candidates | _identify_missed_hosts(logs, candidates)
 
 
-def _identify_missed_hosts(logs: Logs, known: dict[str, set[int]]) -> dict[str, set[int]]:
-    """Return the possible node IDs of each host that HA mentions, unless `known` already has IDs for the host.
+def _identify_missed_hosts(logs: Logs, candidates: dict[str, set[int]]) -> dict[str, set[int]]:
+    """Return the possible node IDs of each host that HA mentions, unless `candidates` already has IDs for the host.
 
     A host that HA reports as missing might be any node that left just before the report. However, HA can also report
     a healthy host. So if it reports more hosts than have left, each of these hosts gets an empty set.
     """
-    missed: dict[str, set[int]] = {}
+    missed_hosts: dict[str, set[int]] = {}
     for host, departed in chain.from_iterable(map(_match_departures, logs.by_host.values())):
-        if not known.get(host):
-            missed[host] = missed.get(host) or departed
-    matches = list(missed.values())
-    return {host: ids if matches.count(ids) <= len(ids) else set() for host, ids in missed.items()}
+        if not candidates.get(host):
+            missed_hosts[host] = missed_hosts.get(host) or departed
+    id_sets = list(missed_hosts.values())
+    identified = {}
+    for host, ids in missed_hosts.items():
+        has_more_hosts_than_ids = id_sets.count(ids) > len(ids)
+        identified[host] = set() if has_more_hosts_than_ids else ids
+    return identified
 
 
-def _find_logged_replicas(logs: Logs) -> dict[str, set[int]]:
+def _find_pmxcfs_candidates(logs: Logs) -> dict[str, set[int]]:
     """Map each cluster host to the node IDs of all pmxcfs members, which are the candidates for its own ID.
 
     Return {} if the number of hosts differs from the number of IDs. This fallback is needed because a blocked pmxcfs
     logs nothing that shows its ID. Hosts that aren't nodes, such as a QNetd host, are ignored.
     """
     hosts = {line.host for line in logs.iter_lines() if line.program in (COROSYNC, *PMXCFS_AND_HA)}
-    replicas = set().union(*map(parse_process_nodes, logs.iter_lines()))
-    nodes = replicas.union(*map(_list_other_nodes, logs.iter_lines()))  # A log might be from a node that has left.
-    return dict.fromkeys(hosts, replicas) if len(hosts) == len(replicas) == len(nodes) else {}
+    pmxcfs_ids = set().union(*map(parse_process_nodes, logs.iter_lines()))
+    nodes = pmxcfs_ids.union(*map(_list_other_nodes, logs.iter_lines()))  # A log might be from a node that has left.
+    return dict.fromkeys(hosts, pmxcfs_ids) if len(hosts) == len(pmxcfs_ids) == len(nodes) else {}
 
 
 def _find_own_ids(line: LogLine) -> set[int]:
@@ -124,7 +132,8 @@ def _find_own_ids(line: LogLine) -> set[int]:
     if line.event in (LogEvent.MEMBERS_SYNCING, LogEvent.MEMBERS_LISTED):
         return set(parse_members(line))
     if line.event is LogEvent.PMXCFS_MEMBERS:
-        return set(map(int, re.findall(rf"\b([1-9][0-9]{{0,9}})/{line.header.pid}\b", line.values["processes"])))
+        own_process = rf"\b([1-9][0-9]{{0,9}})/{line.header.pid}\b"  # Each member is listed as `node ID/process ID`.
+        return set(map(int, re.findall(own_process, line.values["processes"])))
     return set()
 
 
@@ -145,12 +154,12 @@ def _match_departures(lines: list[LogLine]) -> Iterator[tuple[str, set[int]]]:
     If HA reports the host as missing, the candidates are the nodes that just left. Otherwise, the set is empty.
     """
     left_ns: dict[int, int] = {}
-    replicas: set[int] = set()
+    pmxcfs_ids: set[int] = set()
     for line in lines:
         left_ns |= dict.fromkeys(parse_changes(line).left, line.time_ns)
         if line.event is LogEvent.PMXCFS_MEMBERS:  # HA also reports a node as missing if only pmxcfs has stopped.
-            left_ns |= dict.fromkeys(replicas - parse_process_nodes(line), line.time_ns)
-            replicas = parse_process_nodes(line)
+            left_ns |= dict.fromkeys(pmxcfs_ids - parse_process_nodes(line), line.time_ns)
+            pmxcfs_ids = parse_process_nodes(line)
         elif line.event is LogEvent.HOST_MISSED:
             since_ns = line.time_ns - _HA_NOTICES_NS
             yield line.values["host"], {nodeid for nodeid, time_ns in left_ns.items() if time_ns >= since_ns}
@@ -158,22 +167,22 @@ def _match_departures(lines: list[LogLine]) -> Iterator[tuple[str, set[int]]]:
             yield line.values["host"], set()
 
 
-def _eliminate(candidates: dict[str, set[int]], ids: dict[str, int]) -> None:
+def _assign_by_elimination(candidates: dict[str, set[int]], ids: dict[str, int]) -> None:
     """Add each host that has only one possible ID left to `ids`, until there is no such host."""
     has_progressed = True
     while has_progressed:
         has_progressed = False
-        for host, possible in candidates.items():
-            remaining = possible.difference(ids.values())
+        for host, possible_ids in candidates.items():
+            remaining = possible_ids.difference(ids.values())
             if host not in ids and len(remaining) == 1:
                 ids[host] = remaining.pop()
                 has_progressed = True
 
 
-def _iter_groups(logs: Logs) -> Iterator[set[int]]:
+def _iter_affected_groups(logs: Logs) -> Iterator[set[int]]:
     """Yield each set of node IDs that were affected by the same event, such as a membership change or link failure."""
     for lines in logs.by_host.values():
-        link_failures: dict[int, set[int]] = {}
+        link_failures: dict[int, set[int]] = {}  # The affected peers, by the time of the failure's first line.
         since_ns = 0
         for line in lines:
             yield from (set(nodeids) for nodeids in parse_changes(line) if nodeids)
@@ -186,22 +195,22 @@ def _iter_groups(logs: Logs) -> Iterator[set[int]]:
         yield from link_failures.values()
 
 
-def _are_interchangeable(possible: set[int], singled_out: set[int], groups: list[set[int]]) -> bool:
-    """Return whether the nodes in `possible` are interchangeable because they fail together or not at all."""
-    if not possible:
+def _are_interchangeable(possible_ids: set[int], individual_ids: set[int], groups: list[set[int]]) -> bool:
+    """Return whether the nodes in `possible_ids` are interchangeable because they fail together or not at all."""
+    if not possible_ids:
         return False
-    stay_together = all(possible <= group or possible.isdisjoint(group) for group in groups)
-    return stay_together or possible.isdisjoint(singled_out)
+    stay_together = all(possible_ids <= group or possible_ids.isdisjoint(group) for group in groups)
+    return stay_together or possible_ids.isdisjoint(individual_ids)
 
 
-def _assume_id(host: str, possible: set[int]) -> NodeInfo:
+def _assume_id(host: str, possible_ids: set[int]) -> NodeInfo:
     """Give a host one of its possible IDs, preferably the number in its name."""
-    in_name = {nodeid for nodeid in possible if host.endswith(str(nodeid))}
-    return NodeInfo(min(in_name or possible), host, is_id_assumed=True)
+    in_name = {nodeid for nodeid in possible_ids if host.endswith(str(nodeid))}
+    return NodeInfo(min(in_name or possible_ids), host, is_id_assumed=True)
 
 
-def _invent_id(host: str, possible: set[int], mentioned: set[int], taken: set[int]) -> NodeInfo:
+def _invent_id(host: str, possible_ids: set[int], mentioned_ids: set[int], taken: set[int]) -> NodeInfo:
     """Assign an unused node ID to a host."""
-    unused = next(nodeid for nodeid in count(1) if nodeid not in mentioned and nodeid not in taken)
-    might_be = possible or (mentioned - taken)
+    unused = next(nodeid for nodeid in count(1) if nodeid not in mentioned_ids and nodeid not in taken)
+    might_be = possible_ids or (mentioned_ids - taken)
     return NodeInfo(unused, host, is_id_assumed=True, might_be=tuple(sorted(might_be)))

@@ -1,7 +1,8 @@
 """Parsing of a log file into the lines that matter.
 
 These are the lines that the catalog knows, the errors that it doesn't know, and the lines that show when the host was
-running. The meaning of an unknown line is never guessed.
+running. The catalog (`totemviz.events.logcatalog`) has a row for each message that totemviz can explain. The meaning of
+an unknown line is never guessed.
 """
 
 from __future__ import annotations
@@ -139,19 +140,19 @@ class _LogParser:
         self._lines: list[LogLine] = []
         self._skipped: deque[tuple[int, str | SplitLogLine]] = deque(maxlen=_FINAL_LINES)
         """The (line number, content) of the latest lines that weren't kept."""
-        self._needs_first_time = True
+        self._awaits_first_timestamp = True
         """Whether no line with a time has been kept since the start of the file or the last boot."""
         self._counts: Counter[tuple[str, Message | None]] = Counter()
         """The number of lines, by (host, catalog row)."""
-        self._latest: dict[tuple[str, Message | None], LogLine] = {}
+        self._latest_kept: dict[tuple[str, Message | None], LogLine] = {}
         """The latest kept line, by (host, catalog row)."""
-        self._latest_report: dict[str, LogLine] = {}
+        self._latest_event_lines: dict[str, LogLine] = {}
         """The latest line of each host that reports an event or a status."""
 
     def parse(self) -> list[LogLine]:
         for number, header in self._split_lines():
             line = self._recognize(number, header)
-            if line is None and self._needs_first_time and header.stamp:
+            if line is None and self._awaits_first_timestamp and header.stamp:
                 line = self._make_unknown_line(number, header)
             if line is None:
                 self._skipped.append((number, header))
@@ -162,7 +163,8 @@ class _LogParser:
 
     def _split_lines(self) -> Iterator[tuple[int, SplitLogLine]]:
         lines = read_numbered_lines(self._source)
-        first_number, first_text = next(((number, text) for number, text in lines if text.strip()), (0, ""))
+        nonblank_lines = ((number, text) for number, text in lines if text.strip())
+        first_number, first_text = next(nonblank_lines, (0, ""))
         all_lines = chain([(first_number, first_text)], lines)
         read_records = find_structured_reader(first_text)
         if read_records is None:
@@ -178,42 +180,44 @@ class _LogParser:
         unknown_shapes: set[bytes] = set()
         for number, text in lines:
             program = _peek_at_program(text)
-            can_skip = program in unrelated_programs and not self._needs_first_time
+            can_skip = program in unrelated_programs and not self._awaits_first_timestamp
             if can_skip and not matcher.might_be_library_message(text):
                 self._skipped.append((number, text))
                 continue
             shape = text.encode().translate(_DIGITS_TO_ZERO)
-            if shape in unknown_shapes and not self._needs_first_time:
+            if shape in unknown_shapes and not self._awaits_first_timestamp:
                 self._skipped.append((number, text))
                 continue
             header = _split(text)
             if program and header.process == UNRELATED_PROCESS and header.tag:
                 unrelated_programs.add(program)
             yield number, header
-            if self._was_skipped(number, header) and len(unknown_shapes) < _MAX_SHAPES:
+            # By now, the caller has kept or skipped the line.
+            if self._can_skip_same_shape(number, header) and len(unknown_shapes) < _MAX_SHAPES:
                 unknown_shapes.add(shape)
 
-    def _was_skipped(self, number: int, header: SplitLogLine) -> bool:
+    def _can_skip_same_shape(self, number: int, header: SplitLogLine) -> bool:
         """Return whether the latest line was skipped and lines that differ only in their digits can be skipped too."""
         if not self._skipped:
             return False
         skipped_number, _ = self._skipped[-1]
-        return skipped_number == number and header.process != COROSYNC and len(header.text) < _MAX_SHAPE_LENGTH
+        was_skipped = skipped_number == number
+        return was_skipped and header.process != COROSYNC and len(header.text) < _MAX_SHAPE_LENGTH
 
     def _recognize(self, number: int, header: SplitLogLine) -> LogLine | None:
         """Return the line if the catalog knows it, or if it is an error from the cluster stack or the kernel."""
         if _is_noise(header):
             return None
         header, count = _unwrap_repeats(header)
-        is_pasted = number <= _MAX_PASTED_LINES
+        might_be_pasted = number <= _MAX_PASTED_LINES
         line = None
-        if match := _look_up(header, is_pasted=is_pasted):
+        if match := _look_up(header, might_be_pasted=might_be_pasted):
             line = self._make_line(number, header)
             line.message = match.message
             line.values = match.values
             line.program = line.program or match.message.programs[0]
             line.count = count
-        elif is_pasted and _might_be_cut(header) and (message := matcher.find_message_by_start(header.text)):
+        elif might_be_pasted and _might_be_cut(header) and (message := matcher.find_message_by_start(header.text)):
             line = self._make_line(number, header)
             line.message = message
             line.is_cut = True
@@ -234,30 +238,34 @@ class _LogParser:
         """Add a line to the result, or only count it if it is part of a flood of similar lines."""
         if line.event is LogEvent.BOOTED:
             self._keep_final_lines()
-            self._needs_first_time = True
+            self._awaits_first_timestamp = True
         if line.time_ns != NO_TIME:
-            self._needs_first_time = False
+            self._awaits_first_timestamp = False
         key = line.host, line.message
         self._counts[key] += 1
-        if self._counts[key] > _FLOOD_LINES and self._only_repeats(line, self._latest[key]):
-            self._latest[key].count += line.count
-            self._latest[key].has_other_values |= line.values != self._latest[key].values
+        is_flood = self._counts[key] > _FLOOD_LINES
+        if is_flood and self._only_repeats(line, self._latest_kept[key]):
+            earlier = self._latest_kept[key]
+            earlier.count += line.count
+            if line.values != earlier.values:
+                earlier.has_other_values = True
             return
-        self._latest[key] = line
+        self._latest_kept[key] = line
         if _has_event_or_status(line):
-            self._latest_report[line.host] = line
+            self._latest_event_lines[line.host] = line
         self._lines.append(line)
 
     def _only_repeats(self, line: LogLine, earlier: LogLine) -> bool:
         """Return whether a line adds nothing to a recent line with the same message."""
         if not line.is_informative or abs(line.time_ns - earlier.time_ns) >= _FLOOD_INTERVAL_NS:
             return False
-        # One line per second is enough to show how long a message stays in the list.
+        # One line per second is enough to show how long a message stays in the retransmit list.
         if line.event is LogEvent.RETRANSMIT:
             return line.values != earlier.values or line.time_ns - earlier.time_ns < SECOND
         if not _has_event_or_status(line):
             return True
-        return self._latest_report[line.host] is earlier and line.values == earlier.values
+        has_nothing_happened_since = self._latest_event_lines[line.host] is earlier
+        return has_nothing_happened_since and line.values == earlier.values
 
     def _keep_final_lines(self) -> None:
         """Keep the errors among the latest skipped lines, and the last of these lines that has a time."""
@@ -305,14 +313,16 @@ def _unwrap_repeats(header: SplitLogLine) -> tuple[SplitLogLine, int]:
     repeated = _REPEATED.fullmatch(header.text)
     if repeated is None:
         return header, 1
-    inner = _split(repeated[2])
-    return header._replace(tag=inner.tag or header.tag, text=inner.text), int(repeated[1])
+    count, text = repeated.groups()
+    inner = _split(text)
+    return header._replace(tag=inner.tag or header.tag, text=inner.text), int(count)
 
 
-def _look_up(header: SplitLogLine, *, is_pasted: bool) -> LineMatch | None:
+def _look_up(header: SplitLogLine, *, might_be_pasted: bool) -> LineMatch | None:
     text = header.text.strip()
     if header.process == UNRELATED_PROCESS:
-        return matcher.match_bare_message(text) if is_pasted and not header.tag else None
+        is_pasted_without_header = might_be_pasted and not header.tag
+        return matcher.match_bare_message(text) if is_pasted_without_header else None
     match = matcher.match_line(header.process, text)
     if match is None and header.process == COROSYNC:
         return matcher.match_line(COROSYNC, strip_function_name(text))

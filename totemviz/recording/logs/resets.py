@@ -1,4 +1,8 @@
-"""Rule L5: the resets by the watchdog that a log can't record, because the host dies before it saves the line."""
+"""Inference of the watchdog resets that a log can't record, because the host dies before it saves the line.
+
+This is `Rule.RESET`. An alarm is a line of watchdog-mux after which a reset is due: either its warning, which an update
+of the watchdog cancels, or its final message that it no longer updates the watchdog.
+"""
 
 from __future__ import annotations
 
@@ -16,6 +20,7 @@ _RESET_DELAYS_NS: dict[LogEvent | None, int] = {
     LogEvent.WATCHDOG_ABANDONED: _AFTER_EXPIRY_S * SECOND,
     LogEvent.WATCHDOG_WARNED: (CLIENT_TIMEOUT_S - CLIENT_WARNING_S + _AFTER_EXPIRY_S) * SECOND,
 }
+"""The time from each kind of alarm to the reset."""
 _TOLERANCE_NS = 2 * SECOND
 _EARLY_BOOT_NS = 10 * SECOND
 """How long before the first sign of a boot other lines of that boot can appear."""
@@ -24,15 +29,20 @@ _MAX_EARLY_BOOT_LINES = 200
 
 def find_unlogged_resets(lines: list[LogLine]) -> Iterator[int]:
     """Yield the time of each reset that the lines of one host imply, but don't state."""
-    alarm: LogLine | None = None  # The line that warns of a pending reset.
+    alarm: LogLine | None = None
     for index, line in enumerate(lines):
         if alarm is not None and line.time_ns > _get_due_ns(alarm) + _TOLERANCE_NS:
             if _starts_with_boot(lines[index : index + _MAX_EARLY_BOOT_LINES], alarm):
                 yield _get_due_ns(alarm)
             alarm = None
         alarm = _update_alarm(alarm, line)
-    if alarm is not None and alarm.event is LogEvent.WATCHDOG_ABANDONED:
+    if alarm is not None and _is_final(alarm):  # The log ends here.
         yield _get_due_ns(alarm)
+
+
+def _is_final(alarm: LogLine) -> bool:
+    """Return whether nothing can postpone the reset anymore."""
+    return alarm.event is LogEvent.WATCHDOG_ABANDONED
 
 
 def _get_due_ns(alarm: LogLine) -> int:
@@ -43,8 +53,8 @@ def _update_alarm(alarm: LogLine | None, line: LogLine) -> LogLine | None:
     """Return the line that warns of a pending reset, or None, given the previous `alarm` and the next `line`."""
     if line.event in (LogEvent.RESET, LogEvent.POWERED_OFF, LogEvent.BOOTED):
         return None
-    if alarm is not None and alarm.event is LogEvent.WATCHDOG_ABANDONED:
-        return alarm  # Nothing can postpone the reset anymore.
+    if alarm is not None and _is_final(alarm):
+        return alarm
     if line.event is LogEvent.WATCHDOG_UPDATED:
         return None
     return line if line.event in _RESET_DELAYS_NS else alarm
@@ -59,5 +69,5 @@ def _starts_with_boot(lines: list[LogLine], alarm: LogLine) -> bool:
 def _shows_boot(line: LogLine, alarm: LogLine) -> bool:
     if line.event is LogEvent.DAEMON_STARTED:
         # watchdog-mux can't be restarted while it has a client. After an expiry, any starting daemon is enough.
-        return line.program == "watchdog-mux" or alarm.event is LogEvent.WATCHDOG_ABANDONED
+        return line.program == "watchdog-mux" or _is_final(alarm)
     return line.event is LogEvent.BOOTED

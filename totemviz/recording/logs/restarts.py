@@ -1,4 +1,8 @@
-"""Rule L9 infers when a restarted host or corosync went down, which can be long after the last line of its log."""
+"""Inference of when a restarted host or corosync went down, which can be long after the last line of its log.
+
+This is `Rule.RESTART`. A node misses a peer if it has lost its last link to the peer, or has formed a membership
+without it. The node that reports this is the witness.
+"""
 
 from __future__ import annotations
 
@@ -12,7 +16,7 @@ from totemviz.events.logcatalog.rows import LogEvent
 from totemviz.events.status import Part, State, Status
 from totemviz.protocols.totem.effects import Log, MembershipInstalled, StateEntered
 from totemviz.protocols.totem.states import GatherReason
-from totemviz.recording.logs.logged_event import LoggedEvent
+from totemviz.recording.logs.logged_event import UNEXPLAINED_STATES, LoggedEvent
 from totemviz.recording.logs.parser import LogLine
 from totemviz.recording.rules import Rule
 from totemviz.units import SECOND
@@ -27,12 +31,12 @@ def date_restarts(events: list[LoggedEvent]) -> None:
     `events` must be sorted by time. The list is modified in place and remains sorted.
     """
     for index, event in enumerate(events):
-        if event.state is State.RESTARTED and (noticed_ns := _find_notice_ns(events, index)):
-            events[index] = event._replace(time_ns=noticed_ns, rule=Rule.RESTART)
+        if event.state is State.RESTARTED and (missed_ns := _find_first_missed_ns(events, index)):
+            events[index] = event._replace(time_ns=missed_ns, rule=Rule.RESTART)
     events.sort(key=lambda event: event.time_ns)
 
 
-def _find_notice_ns(events: list[LoggedEvent], index: int) -> int | None:
+def _find_first_missed_ns(events: list[LoggedEvent], index: int) -> int | None:
     """Return when the node of `events[index]` was first reported missing.
 
     Return None if there is no such report before the node boots.
@@ -47,7 +51,8 @@ def _find_notice_ns(events: list[LoggedEvent], index: int) -> int | None:
                 timeouts_ns.append(event.time_ns)
             case Status(state=State.KNET_DOWN, peers=lost) | MembershipInstalled(left=lost) if node in lost:
                 since_ns = event.time_ns - _MAX_CONSENSUS_NS
-                return min(time_ns for time_ns in (*timeouts_ns, event.time_ns) if time_ns >= since_ns)
+                related_timeouts_ns = [time_ns for time_ns in timeouts_ns if time_ns >= since_ns]
+                return min(related_timeouts_ns, default=event.time_ns)
     return None
 
 
@@ -99,6 +104,7 @@ class _SilenceFinder:
             self._seen_ns[witness] = event.time_ns
 
     def _note_missing(self, nodes: Iterable[int], notice: LoggedEvent) -> None:
+        """Note that a witness misses nodes. If its token has just timed out, it has missed them since then."""
         since_ns = self._timeouts_ns.get(notice.node, notice.time_ns)
         if notice.time_ns - since_ns > _MAX_CONSENSUS_NS:
             since_ns = notice.time_ns
@@ -107,15 +113,15 @@ class _SilenceFinder:
 
     def _on_start(self, node: int) -> None:
         """Handle the start of a node's corosync. It was silent if it has been missed since its last sign of life."""
-        times_ns = [
-            since_ns
-            for witness, since_ns in self._missed_since_ns.pop(node, {}).items()
-            if since_ns > self._seen_ns.get(node, 0) and node not in self._missed_since_ns[witness]
-        ]
+        times_ns = []
+        for witness, since_ns in self._missed_since_ns.pop(node, {}).items():
+            was_seen_since = since_ns <= self._seen_ns.get(node, 0)
+            is_mutual = node in self._missed_since_ns[witness]  # The node was running, but isolated.
+            if not was_seen_since and not is_mutual:
+                times_ns.append(since_ns)
         if times_ns:
             silent = Status(Part.COROSYNC, State.SILENT)
-            unexplained = (State.OK, State.UNKNOWN)
-            self.silences.append(LoggedEvent(min(times_ns), node, silent, None, Rule.RESTART, unexplained))
+            self.silences.append(LoggedEvent(min(times_ns), node, silent, rule=Rule.RESTART, ends=UNEXPLAINED_STATES))
         for witnesses in self._missed_since_ns.values():
             witnesses.pop(node, None)
 

@@ -1,4 +1,4 @@
-"""Rule L11 detects in logs that a pmxcfs synchronization is waiting for a member.
+"""Detection of a pmxcfs synchronization that is waiting for a member, in logs (`Rule.LOGGED_SYNC`).
 
     [dcdb] notice: members: 1/3880, 2/6891, 3/4025
     [dcdb] notice: starting data syncronisation
@@ -7,6 +7,9 @@
 
 A missing "received all states" line indicates a stall only if the same host logs a related line later. This is because
 a log can end at any point, and a user might have concatenated several excerpts.
+
+A synchronization has one or more rounds, each of which begins with a member list. dcdb is the process group in which
+pmxcfs replicates its files.
 """
 
 from __future__ import annotations
@@ -27,16 +30,16 @@ from totemviz.recording.rules import Rule
 from totemviz.recording.sync_rounds import MIN_STALL_NS, infer_statuses
 from totemviz.units import SECOND
 
-_STARTS = (LogEvent.BOOTED, LogEvent.DAEMON_STARTED)
-_FINISHES = (LogEvent.PMXCFS_STATES_RECEIVED, LogEvent.PMXCFS_MODE)
+_DAEMON_STARTS = (LogEvent.BOOTED, LogEvent.DAEMON_STARTED)
+_SUCCESSES = (LogEvent.PMXCFS_STATES_RECEIVED, LogEvent.PMXCFS_MODE)
 """The events that finish a synchronization. If pmxcfs is the only member, it finishes without receiving any states."""
-_LATER_STEPS = (LogEvent.PMXCFS_LEADER, LogEvent.PMXCFS_PROGRESSED)
+_AFTER_SYNC = (LogEvent.PMXCFS_LEADER, LogEvent.PMXCFS_PROGRESSED)
 """These lines come only after a synchronization has finished."""
-_ENDS = (*_FINISHES, LogEvent.DAEMON_STOPPED, LogEvent.RESET)
+_SYNC_ENDS = (*_SUCCESSES, LogEvent.DAEMON_STOPPED, LogEvent.RESET)
 _RING_TROUBLE = (LogEvent.TOKEN_LATE, LogEvent.TOKEN_LOST, LogEvent.NEW_MEMBERSHIP, LogEvent.SYNC_AWAITED)
 """After one of these lines, a synchronization might be waiting for corosync instead of a member."""
-_RELATED_EVENTS = (*_STARTS, *_ENDS, *_RING_TROUBLE, LogEvent.TASK_BLOCKED)
-_STEPS = (LogEvent.PMXCFS_MEMBERS, LogEvent.PMXCFS_STATE_REQUESTED)
+_RELATED_EVENTS = (*_DAEMON_STARTS, *_SYNC_ENDS, *_RING_TROUBLE, LogEvent.TASK_BLOCKED)
+_SHARED_STEPS = (LogEvent.PMXCFS_MEMBERS, LogEvent.PMXCFS_STATE_REQUESTED)
 """The events whose log text is identical on every member."""
 _MIN_HANG_NS = 20 * SECOND
 """The minimum duration of a round that is attributed to a hung member.
@@ -45,7 +48,7 @@ A shorter round might be waiting for a slow ring, or for a token whose loss coro
 """
 _MAX_SILENCE_NS = 600 * SECOND
 """The maximum gap between related lines. After a longer gap, the next line might belong to another excerpt."""
-_PROMPT_NS = MIN_STALL_NS - SECOND
+_MAX_LOGGING_DELAY_NS = MIN_STALL_NS - SECOND
 """The time within which a healthy member logs the sync request. A blocked member logs it only when it resumes."""
 
 
@@ -89,25 +92,25 @@ def _iter_syncs(lines: Iterable[LogLine]) -> Iterator[list[LogLine]]:
 
     A synchronization is left out if a line shows that it ended at an unknown time.
     """
-    members: list[LogLine] = []
+    member_lists: list[LogLine] = []  # The latest member list, if there is one.
     sync: list[LogLine] = []
     previous_ns = 0
     for line in lines:
         if line.time_ns - previous_ns > _MAX_SILENCE_NS and not _completes(line, sync):
             yield sync
-            members = []
+            member_lists = []
             sync = []
         previous_ns = line.time_ns
         if line.event is LogEvent.PMXCFS_MEMBERS:
-            members = [line]
+            member_lists = [line]
         if line.text == DfsmMode.START_SYNC.text:
-            sync = [*members, line]
-        elif line.event in (*_STARTS, *_ENDS, *_LATER_STEPS):
-            if line.event in _STARTS:
+            sync = [*member_lists, line]
+        elif line.event in (*_DAEMON_STARTS, *_SYNC_ENDS, *_AFTER_SYNC):
+            if line.event in _DAEMON_STARTS:
                 yield sync
-            elif line.event in _ENDS:
+            elif line.event in _SYNC_ENDS:
                 yield [*sync, line]
-            members = []
+            member_lists = []
             sync = []
         elif sync:
             sync.append(line)
@@ -128,25 +131,27 @@ def _read_round(sync_round: _Round, logs: Logs, ids: Mapping[str, int]) -> dict[
     A member is suspected of blocking the round if it didn't log the last step that the waiting host logged.
     """
     member_list = sync_round.member_list
-    nearby = [line for line in logs.iter_lines() if abs(line.time_ns - member_list.time_ns) < _PROMPT_NS]
+    nearby = [line for line in logs.iter_lines() if abs(line.time_ns - member_list.time_ns) < _MAX_LOGGING_DELAY_NS]
     if select_lines(nearby, LogEvent.RETRANSMIT):
         return {}  # The states might be stuck in the network.
-    steps = select_lines(filter(_is_related, nearby), *_STEPS)
+    steps = select_lines(filter(_is_related, nearby), *_SHARED_STEPS)
     last_steps = {line.host: line for line in steps}
     last_step = last_steps[member_list.host]
     members = parse_process_nodes(member_list)
     suspects = members - {ids[line.host] for line in steps if line.text == last_step.text}
-    requester = {min(members)} if members else set()
+    requester = {min(members)} if members else set()  # The member with the lowest ID sends the request.
     if last_step.event is LogEvent.PMXCFS_STATE_REQUESTED:
         suspects -= requester
     elif not requester <= suspects:
         return {}  # The request is sent right after the member list, so its line is just missing from the input.
-    have_all_answered = _has_passed_promptly(member_list, nearby) or _has_finished_elsewhere(sync_round, logs, ids)
+    have_all_answered = _has_any_host_reached_leader(member_list, nearby) or _has_finished_elsewhere(
+        sync_round, logs, ids
+    )
     is_hang = sync_round.is_hang and not have_all_answered
     return infer_statuses(suspects, {ids[member_list.host]}, is_hang=is_hang)
 
 
-def _has_passed_promptly(member_list: LogLine, nearby: list[LogLine]) -> bool:
+def _has_any_host_reached_leader(member_list: LogLine, nearby: list[LogLine]) -> bool:
     """Return whether a host logged the same member list, and then the leader, which requires all states."""
     member_lists = {}
     for line in select_lines(filter(_is_related, nearby), LogEvent.PMXCFS_MEMBERS, LogEvent.PMXCFS_LEADER):
@@ -162,19 +167,20 @@ def _has_finished_elsewhere(sync_round: _Round, logs: Logs, ids: Mapping[str, in
     finishes = select_lines(filter(_is_related, logs.iter_lines()), LogEvent.PMXCFS_STATES_RECEIVED)
     members = parse_process_nodes(sync_round.member_list)
     times_ns = (line.time_ns for line in finishes if ids[line.host] in members)
-    return any(sync_round.member_list.time_ns < time_ns < sync_round.end.time_ns - MIN_STALL_NS for time_ns in times_ns)
+    latest_ns = sync_round.end.time_ns - MIN_STALL_NS
+    return any(sync_round.member_list.time_ns < time_ns < latest_ns for time_ns in times_ns)
 
 
 def _report(sync: list[LogLine], statuses: dict[int, Status]) -> Iterator[LoggedEvent]:
     """Yield each status at the start of a synchronization, and its end at the synchronization's last line."""
-    first = sync[1]  # This line follows the member list.
+    _member_list, first, *_ = sync
     last = sync[-1]
     for node, status in statuses.items():
         # A synchronization also finishes when the blocked member is removed.
-        has_recovered = last.event in _FINISHES and status.part is Part.REPLICATION
+        has_recovered = last.event in _SUCCESSES and status.part is Part.REPLICATION
         end = Status(status.part, State.OK if has_recovered else State.UNKNOWN)
         yield LoggedEvent(first.time_ns, node, status, first, Rule.LOGGED_SYNC)
-        yield LoggedEvent(last.time_ns, node, end, last, Rule.LOGGED_SYNC, (status.state,))
+        yield LoggedEvent(last.time_ns, node, end, last, Rule.LOGGED_SYNC, ends=(status.state,))
 
 
 def _iter_stalled_rounds(sync: list[LogLine]) -> Iterator[_Round]:

@@ -1,7 +1,8 @@
-"""Rules L7 and L8 detect a stalled ring from a series of log lines (`totemsrp.c`, `sync.c`).
+"""Detection of a stalled ring from a series of log lines (`Rule.STALL` and `Rule.LOST_COMMIT_TOKEN`).
 
-A stall lasts from the first line of the series to the last. Afterward, the state is unknown unless a line shows a
-recovery.
+A ring stalls if it keeps resending one message, keeps failing to form a membership (`totemsrp.c`), or doesn't finish
+the synchronization of corosync's services that follows a new membership (`sync.c`). A stall lasts from the first line
+of the series to the last. Afterward, the state is unknown unless a line shows a recovery.
 """
 
 from __future__ import annotations
@@ -15,7 +16,7 @@ from totemviz.events.status import Part, State, Status
 from totemviz.grouping import split_series
 from totemviz.protocols.totem.config import RING_SEQ_STEP
 from totemviz.protocols.totem.effects import MembershipInstalled
-from totemviz.recording.logs.logged_event import LoggedEvent
+from totemviz.recording.logs.logged_event import UNEXPLAINED_STATES, LoggedEvent
 from totemviz.recording.logs.memberships import parse_ring_id
 from totemviz.recording.logs.parser import LogLine, select_lines
 from totemviz.recording.rules import Rule
@@ -45,7 +46,10 @@ def find_stalls(lines: list[LogLine], node: int) -> list[LoggedEvent]:
 
     The end events come first, because the same line can end one stall and begin another.
     """
-    return sorted(_iter_stalls(lines, node), key=lambda event: event.state not in NEUTRAL_STATES)
+    events = list(_iter_stalls(lines, node))
+    ends = [event for event in events if event.state in NEUTRAL_STATES]
+    starts = [event for event in events if event.state not in NEUTRAL_STATES]
+    return ends + starts
 
 
 def _iter_stalls(lines: list[LogLine], node: int) -> Iterator[LoggedEvent]:
@@ -73,10 +77,15 @@ def list_retransmissions(lines: list[LogLine]) -> list[list[LogLine]]:
 
     def continues(series: list[LogLine], line: LogLine) -> bool:
         is_recent = line.time_ns - series[-1].time_ns <= MAX_ATTEMPT_NS
-        return is_recent and "seq" in line.values and series[0].values.get("seq") in line.text.split()
+        first_missing_seq = series[0].values.get("seq")
+        return is_recent and _is_retransmit_list(line) and first_missing_seq in line.text.split()
 
     all_series = split_series(select_lines(lines, LogEvent.RETRANSMIT, LogEvent.NEW_MEMBERSHIP), continues)
-    return [series for series in all_series if "seq" in series[0].values]
+    return [series for series in all_series if _is_retransmit_list(series[0])]
+
+
+def _is_retransmit_list(line: LogLine) -> bool:
+    return "seq" in line.values
 
 
 def _list_attempts(lines: list[LogLine]) -> list[list[LogLine]]:
@@ -98,7 +107,10 @@ def _iter_unfinished_syncs(lines: list[LogLine]) -> Iterator[list[LogLine]]:
 
     events = (LogEvent.NEW_MEMBERSHIP, LogEvent.MEMBERS_SYNCING, LogEvent.SYNC_AWAITED, *_SYNC_ENDS, *_STARTS)
     for series in split_series(select_lines(lines, *events), continues):
-        if _is_persistent(series) and (_keeps_restarting(series) or select_lines(series, LogEvent.SYNC_AWAITED)):
+        if not _is_persistent(series):
+            continue
+        blocks_client = any(line.event is LogEvent.SYNC_AWAITED for line in series)
+        if blocks_client or _keeps_restarting(series):
             yield series
 
 
@@ -114,7 +126,7 @@ def _keeps_restarting(series: list[LogLine]) -> bool:
 def find_unlogged_timeouts(
     lines: list[LogLine], memberships: Mapping[int, MembershipInstalled], node: int
 ) -> Iterator[LoggedEvent]:
-    """Yield the statuses for each token that was lost while a node was leaving (rule L8).
+    """Yield the statuses for each token that was lost while a node was leaving (`Rule.LOST_COMMIT_TOKEN`).
 
     Corosync logs a token timeout only in the OPERATIONAL state, but it also warns of a late commit token.
 
@@ -131,6 +143,7 @@ def find_unlogged_timeouts(
 
 
 def _infer_timeout(late: LogLine, membership: MembershipInstalled, formed_ns: int, node: int) -> Iterator[LoggedEvent]:
+    """Yield the statuses for a token timeout between the warning `late` and a membership that formed at `formed_ns`."""
     wait_ns = round(float(late.values["ms"]) * MS)
     since_ns = late.time_ns - wait_ns
     token_ns = round(wait_ns / LATE_FRACTION)
@@ -139,11 +152,10 @@ def _infer_timeout(late: LogLine, membership: MembershipInstalled, formed_ns: in
     fits_timeout = token_ns < formed_ns - since_ns < _MAX_TIMEOUTS_TO_REMOVAL * token_ns
     if not (has_leave_and_failure and fits_timeout):
         return
-    unexplained = (State.OK, State.UNKNOWN)
     silent = Status(Part.COROSYNC, State.SILENT, since_ns=since_ns)
     for peer in failed:
-        yield LoggedEvent(late.time_ns, peer, silent, late, Rule.LOST_COMMIT_TOKEN, unexplained)
+        yield LoggedEvent(late.time_ns, peer, silent, late, Rule.LOST_COMMIT_TOKEN, ends=UNEXPLAINED_STATES)
     forming = Status(Part.TOKEN, State.FORMING, since_ns=since_ns)
-    yield LoggedEvent(late.time_ns, node, forming, late, Rule.LOST_COMMIT_TOKEN, unexplained)
+    yield LoggedEvent(late.time_ns, node, forming, late, Rule.LOST_COMMIT_TOKEN, ends=UNEXPLAINED_STATES)
     timeout = Status(Part.TOKEN, State.TOKEN_TIMEOUT, peers=failed)
-    yield LoggedEvent(since_ns + token_ns, node, timeout, late, Rule.LOST_COMMIT_TOKEN, (State.FORMING,))
+    yield LoggedEvent(since_ns + token_ns, node, timeout, late, Rule.LOST_COMMIT_TOKEN, ends=(State.FORMING,))

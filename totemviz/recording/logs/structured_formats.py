@@ -18,6 +18,8 @@ from totemviz.recording.logs.line_reader import clean_line
 from totemviz.recording.logs.syslog_header import SplitLogLine, build_split_log_line, split_log_line
 from totemviz.recording.logs.timestamps import TIMESTAMP_PATTERN
 
+_JSON_START = re.compile(r"\x1e?(?:data: )?\s*(?:\{|\[\s*(?:\{|$))")
+"""The start of an object, or of an array of objects. `journalctl -o json-seq` and `-o json-sse` add the prefixes."""
 _EXPORT_PREFIXES = ("__CURSOR=", "__REALTIME_TIMESTAMP=")
 _VERBOSE_HEADER = re.compile(r"[^\[]{0,60}\[s=[0-9a-f]+;.{0,200};t=([0-9a-f]{1,16});")
 """The line before the fields of a verbose entry. Its `t` value is the time in microseconds."""
@@ -49,13 +51,15 @@ def is_journal_export(line: str) -> bool:
 
 def is_json(line: str) -> bool:
     """Return whether a file with this first line contains JSON objects."""
-    return re.match(r"\x1e?(?:data: )?\s*(?:\{|\[\s*(?:\{|$))", line) is not None
+    return _JSON_START.match(line) is not None
 
 
 def is_csv_header(line: str) -> bool:
     """Return whether the line is a CSV header with a time column and a message column, such as `timestamp,message`."""
     columns = _parse_column_names(line)
-    return not {*_TIME_FIELDS}.isdisjoint(columns) and not {*_MESSAGE_FIELDS}.isdisjoint(columns)
+    has_time = any(column in _TIME_FIELDS for column in columns)
+    has_message = any(column in _MESSAGE_FIELDS for column in columns)
+    return has_time and has_message
 
 
 def _split_csv_line(line: str) -> list[str]:
@@ -119,26 +123,27 @@ def read_json(lines: NumberedLines) -> Iterator[tuple[int, SplitLogLine | None]]
         A tuple of (number of the record's last line, parsed log line) for each record. The parsed line is None if the
         record is invalid or has no message.
     """
-    pending: list[str] = []
+    record_lines: list[str] = []
     for number, line in lines:
         text = line.lstrip("\x1e").removeprefix("data: ")
-        if text.startswith("{"):
-            pending = []
-        if not pending and text.strip() in ("", "[", "]"):
+        if text.startswith("{"):  # An unindented brace begins a new record, even if the previous one is incomplete.
+            record_lines = []
+        if not record_lines and text.strip() in ("", "[", "]"):
             continue
-        pending.append(text)
-        is_too_long = len(pending) > _MAX_OBJECT_LINES
+        record_lines.append(text)
+        is_too_long = len(record_lines) > _MAX_OBJECT_LINES
         might_be_complete = text.rstrip(", \t\r").endswith(("}", "]"))
         if not (might_be_complete or is_too_long):
             continue
-        records = _decode_records("".join(pending).strip().rstrip(","))
-        if records is None and text[:1].isspace() and not is_too_long:
+        records = _decode_records("".join(record_lines).strip().rstrip(","))
+        is_indented = text[:1].isspace()
+        if records is None and is_indented and not is_too_long:
             continue  # This line only closes a nested object.
         if records:
             yield from ((number, _convert_record(record)) for record in records)
         else:
             yield number, None
-        pending = []
+        record_lines = []
 
 
 def _decode_records(text: str) -> list[Mapping[str, Any]] | None:
@@ -161,13 +166,14 @@ def _find_records(value: object) -> Iterator[Mapping[str, Any]]:
 
 def _flatten(record: dict[str, Any]) -> dict[str, Any]:
     """Add the fields of nested objects, both by their own names and by dotted names like `host.name`."""
-    inner = {name: _flatten(value) for name, value in record.items() if isinstance(value, dict)}
-    if not inner:
+    nested = {name: _flatten(value) for name, value in record.items() if isinstance(value, dict)}
+    if not nested:
         return record
-    flattened = {f"{name}.{key}": value for name, fields in inner.items() for key, value in fields.items()}
-    for fields in inner.values():
-        flattened = fields | flattened
-    return flattened | {name: value for name, value in record.items() if name not in inner}
+    flattened = {f"{name}.{key}": value for name, fields in nested.items() for key, value in fields.items()}
+    for fields in nested.values():
+        flattened = fields | flattened  # If a name is ambiguous, the first object wins.
+    top_level = {name: value for name, value in record.items() if name not in nested}
+    return flattened | top_level
 
 
 def _convert_record(fields: Mapping[str, Any]) -> SplitLogLine | None:
@@ -199,7 +205,8 @@ def _pick_field(fields: Mapping[str, Any], names: tuple[str, ...]) -> str:
 def _format_field(value: object) -> str:
     """Convert a field to text. The journal stores binary data and repeated fields as lists."""
     if isinstance(value, list):
-        if all(isinstance(item, int) and 0 <= item < 256 for item in value):
+        is_binary = all(isinstance(item, int) and 0 <= item < 256 for item in value)
+        if is_binary:
             return bytes(value).decode(errors="replace")
         return str(value[0])
     return str(value)
@@ -214,8 +221,11 @@ def _normalize_timestamp(time: str) -> tuple[str, str]:
         digits = time.replace(".", "")
         micros = int(digits.ljust(_MICROSECOND_DIGITS, "0")[:_MICROSECOND_DIGITS])
         return "iso", (_EPOCH + timedelta(microseconds=micros)).isoformat()
-    match = re.match(TIMESTAMP_PATTERN, time.replace(",", "", 1).replace(" @", "", 1))
-    return (match.lastgroup or "", match.group()) if match is not None else ("", "")
+    without_kibana_separators = time.replace(",", "", 1).replace(" @", "", 1)
+    match = re.match(TIMESTAMP_PATTERN, without_kibana_separators)
+    if match is None:
+        return "", ""
+    return match.lastgroup or "", match.group()
 
 
 def find_structured_reader(first_line: str) -> RecordReader | None:

@@ -63,9 +63,9 @@ _STAMP_FIELD_COUNT: Final = 2
 
 # The headers, and the parts from which they are built
 _LEVELS = "emerg|alert|crit|critical|error|err|warning|warn|notice|info|debug|trace"
-_LEADING_TIMESTAMP = re.compile(
-    rf"(?:<\d{{1,3}}>(?:1 )?)?(?:\d{{1,7}}[:|]?[ \t]+(?=\D))?(?:{TIMESTAMP_PATTERN})\]?[ \t]+"
-)
+_SYSLOG_PRIORITY = r"<\d{1,3}>(?:1 )?"
+_LINE_NUMBER = r"\d{1,7}[:|]?[ \t]+(?=\D)"
+_LEADING_TIMESTAMP = re.compile(rf"(?:{_SYSLOG_PRIORITY})?(?:{_LINE_NUMBER})?(?:{TIMESTAMP_PATTERN})\]?[ \t]+")
 _FACILITY = rf"(?:(?i:kern|kernel|user|daemon|auth|authpriv|syslog|local\d)\.(?i:{_LEVELS}) )?"
 _SYSLOG = re.compile(
     rf"{_FACILITY}(?P<node>[\w.:-]+) {_FACILITY}"
@@ -97,6 +97,7 @@ _PACEMAKER_MESSAGE = re.compile(
 _NESTED_HEADER = re.compile(
     rf"\s*(?:std(?:out|err) [FP] )?(?:{TIMESTAMP_PATTERN})\s+(?:\[\d+\] \S+ corosync ?)?(?P<level>{_LEVELS}) *(?=\[)"
 )
+"""Corosync's own timestamp and level, which follow another header if a program collects corosync's stderr."""
 
 # The text that other programs and people add to a line
 _CONTAINER_PREFIX = re.compile(r"(?:(?P<service>[a-zA-Z][\w.-]*) +\||\[pod/(?P<pod>[\w.-]+)/[\w.-]+\]) (?=\S)")
@@ -136,12 +137,12 @@ def split_log_line(line: str) -> SplitLogLine | None:
 
     Returns None if the line has no known header.
     """
-    start = _LEADING_TIMESTAMP.match(line)
-    if start is None:
+    timestamp = _LEADING_TIMESTAMP.match(line)
+    if timestamp is None:
         return _split_without_timestamp(line)
-    stamp_format = start.lastgroup or ""
-    stamp = start[stamp_format]
-    rest = line[start.end() :]
+    stamp_format = timestamp.lastgroup or ""
+    stamp = timestamp[stamp_format]
+    rest = line[timestamp.end() :]
     parsed = SplitLogLine(stamp_format, stamp, *_split_after_timestamp(rest)[_STAMP_FIELD_COUNT:])
     is_from_dmesg = stamp_format in ("boot", "ctime") and not parsed.pid and parsed.process not in PROGRAMS
     if is_from_dmesg:
@@ -170,15 +171,16 @@ def _split_without_timestamp(line: str) -> SplitLogLine | None:
 @lru_cache(maxsize=4096)
 def _split_after_timestamp(line: str) -> SplitLogLine:
     """Split the part of a line after its timestamp. This is cached, because long logs are repetitive."""
-    if (match := _SYSLOG.match(line)) is not None and not match["node"].endswith(":"):
+    match = _SYSLOG.match(line)
+    if match is not None and not match["node"].endswith(":"):  # A word with a colon is a program, and not a host.
         return _split_program_line(match)
     if (file_header := _COROSYNC_FILE_HEADER.match(line)) is not None:
         return _split_corosync_file_line(file_header)
     for header in (_RFC5424, _PACEMAKER, _OLD_PACEMAKER, _KNOWN_DAEMON_HEADER, _REDACTED_NODE_HEADER):
         if match := header.match(line):
             return _split_program_line(match)
-    direct = _NESTED_HEADER.match(line) or _LEVEL_BEFORE_TAG.match(line)
-    if direct and (parsed := _split_corosync_message(direct, channel="stderr")):
+    stderr_header = _NESTED_HEADER.match(line) or _LEVEL_BEFORE_TAG.match(line)
+    if stderr_header and (parsed := _split_corosync_message(stderr_header, channel="stderr")):
         return parsed
     return _split_pmxcfs_message(line, channel="stderr") or SplitLogLine(text=line)
 

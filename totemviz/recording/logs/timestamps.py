@@ -20,16 +20,25 @@ NO_TIME = -1
 DAY_NS = 86400 * SECOND
 
 _ZONE = r"(?:Z|[+-]\d\d:?\d\d)"
+_LETTER = r"[^\W\d_]"  # This matches a letter of any language.
+_YEAR = r"(?:19|20)\d\d"
+_CLOCK = r"\d\d:\d\d:\d\d"
+_FRACTION = r"(?:[.,]\d+)?"
 TIMESTAMP_PATTERN = (
-    rf"(?P<iso>\d{{4}}-\d\d-\d\d[T ]\d\d:\d\d:\d\d(?:[.,]\d+)?(?: ?{_ZONE})?)"
-    r"|(?P<full>[^\W\d_]{2,4}\.? \d{4}-\d\d-\d\d \d\d:\d\d:\d\d(?:\.\d+)? [A-Z0-9+-]{2,6})"
-    r"|(?P<month>(?:[^\W\d_]+\.?|\d{1,2}[月월]|Thg \d{1,2})\s{1,2}\d{1,2}\.?(?: (?:19|20)\d\d)?"
-    r" \d\d:\d\d:\d\d(?:[.,]\d+)?)"
-    r"|(?P<day>\d{1,2}\.? [^\W\d_]+\.?(?: (?:19|20)\d\d)? \d\d:\d\d:\d\d(?:[.,]\d+)?)"
-    r"|(?P<ctime>[^\W\d_]{2,4}\.? [^\W\d_]+\.? {1,2}\d{1,2} \d\d:\d\d:\d\d (?:19|20)\d\d)"
-    r"|(?P<epoch>\d{9,10}\.\d{3,9})"
-    r"|(?P<boot>\[ *\d+\.\d+(?: *<[^>]*>)?\])"
-    r"|(?P<clock>\d\d:\d\d:\d\d(?:[.,]\d+)?Z?)"
+    # 2026-10-14T23:45:01-04:00
+    rf"(?P<iso>\d{{4}}-\d\d-\d\d[T ]{_CLOCK}{_FRACTION}(?: ?{_ZONE})?)"
+    # Wed 2026-09-09 03:24:15 CEST
+    rf"|(?P<full>{_LETTER}{{2,4}}\.? \d{{4}}-\d\d-\d\d {_CLOCK}(?:\.\d+)? [A-Z0-9+-]{{2,6}})"
+    # Oct 14 08:53:18, or with a Chinese, Korean, or Vietnamese month
+    rf"|(?P<month>(?:{_LETTER}+\.?|\d{{1,2}}[月월]|Thg \d{{1,2}})\s{{1,2}}\d{{1,2}}\.?(?: {_YEAR})?"
+    rf" {_CLOCK}{_FRACTION})"
+    # 14. Okt 08:53:18
+    rf"|(?P<day>\d{{1,2}}\.? {_LETTER}+\.?(?: {_YEAR})? {_CLOCK}{_FRACTION})"
+    # Mon Dec  8 06:14:52 2025
+    rf"|(?P<ctime>{_LETTER}{{2,4}}\.? {_LETTER}+\.? {{1,2}}\d{{1,2}} {_CLOCK} {_YEAR})"
+    r"|(?P<epoch>\d{9,10}\.\d{3,9})"  # 1795384369.645248
+    r"|(?P<boot>\[ *\d+\.\d+(?: *<[^>]*>)?\])"  # [  12.345678]
+    rf"|(?P<clock>{_CLOCK}{_FRACTION}Z?)"  # 08:53:18
 )
 """A regular expression that has one named group for each timestamp format."""
 
@@ -39,7 +48,9 @@ MONTH_NUMBERS = {name: number for number, names in enumerate(_MONTH_NAMES, 1) fo
 
 _TIME_OF_DAY = re.compile(r"(\d\d):(\d\d):(\d\d)(?:[.,](\d+))?")
 _NUMBERS = re.compile(r"\d+")
-_WORD = re.compile(r"[^\W\d_]+")
+_WORD = re.compile(f"{_LETTER}+")
+_MAX_DAY_OF_MONTH = 31
+_NANOSECOND_DIGITS = 9
 _MAX_TIME_NS = 1 << 62  # The year 2116.
 _EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 _MICROSECOND = timedelta(microseconds=1)
@@ -75,8 +86,8 @@ class TimestampParser:
     def __init__(self, latest_s: float = 0.0) -> None:
         # The extra day allows for any time zone.
         self._latest = datetime.fromtimestamp(latest_s, UTC) + timedelta(days=1) if latest_s > 0 else None
-        self._day_starts_ns: dict[str, int] = {}
-        self._last_clock_ns = 0
+        self._day_starts_ns: dict[str, int] = {}  # A cache, by the text of the date.
+        self._last_clock_ns = 0  # The result for the latest timestamp without a date.
 
     def parse(self, stamp_format: str, stamp: str) -> tuple[int, int | None]:
         """Return (local time in nanoseconds since 1970, stated UTC offset or None). An invalid time is `NO_TIME`.
@@ -120,14 +131,15 @@ class TimestampParser:
     def _parse_date(self, text: str) -> int:
         """Return the start of a day such as `Oct 14`, `14. Okt`, `5月 17`, or `Oct 14 2026`."""
         numbers = [int(number) for number in _NUMBERS.findall(text)]
-        years = [number for number in numbers if number > 31]
-        numbers = [number for number in numbers if number <= 31]
-        if len(numbers) == 2:
-            month, day = numbers
+        years = [number for number in numbers if number > _MAX_DAY_OF_MONTH]
+        small_numbers = [number for number in numbers if number <= _MAX_DAY_OF_MONTH]
+        has_numeric_month = len(small_numbers) == 2
+        if has_numeric_month:
+            month, day = small_numbers
         else:
             name = _WORD.search(text)
             month = MONTH_NUMBERS[name.group().lower() if name is not None else ""]
-            day = numbers[0]
+            day = small_numbers[0]
         year = years[0] if years else self._infer_year(month, day)
         return int(datetime(year, month, day, tzinfo=UTC).timestamp()) * SECOND
 
@@ -137,7 +149,8 @@ class TimestampParser:
         year = self._latest.year
         if (month, day) > (self._latest.month, self._latest.day):
             year -= 1
-        while (month, day) == (2, 29) and year % 4:
+        is_leap_day = (month, day) == (2, 29)
+        while is_leap_day and year % 4 != 0:
             year -= 1
         return year
 
@@ -155,7 +168,7 @@ class TimestampParser:
 
 def _parse_seconds_ns(text: str) -> int:
     seconds, _, fraction = text.partition(".")
-    return int(seconds) * SECOND + int(fraction[:9].ljust(9, "0"))
+    return int(seconds) * SECOND + int(fraction[:_NANOSECOND_DIGITS].ljust(_NANOSECOND_DIGITS, "0"))
 
 
 def _parse_iso(stamp: str) -> tuple[int, int | None]:
@@ -176,7 +189,7 @@ def _convert_full_to_iso(stamp: str) -> str:
 def _to_time_of_day_ns(match: re.Match[str]) -> int:
     hour, minute, second, fraction = match.groups(default="")
     seconds_ns = (int(hour) * 3600 + int(minute) * 60 + int(second)) * SECOND
-    return seconds_ns + int(fraction[:9].ljust(9, "0"))
+    return seconds_ns + int(fraction[:_NANOSECOND_DIGITS].ljust(_NANOSECOND_DIGITS, "0"))
 
 
 def has_date(time_ns: int) -> bool:

@@ -6,13 +6,13 @@ node. The observers in this table read them and report `findings`, which `event_
 
 | Rule | Modules |
 |---|---|
-| C1 | `packet_headers`, `node_identity`, `coverage`, `restarts` |
-| C2 | `ring_facts`, `token_visits`, `token_runs`, `node_state`, `isolation`, `token_timeout` |
-| C2 (losses) | `retransmits`, `token_stalls` |
-| C3 | `quorum` |
-| C4 | `links`, `silences`, `cuts` |
-| C5 | `blocked_pmxcfs` |
-| C6 | `writes` |
-| C7 | `blocked_corosync` |
-| C8 | `stalled_syncs` |
+| C1, `PACKET_HEADERS` | `packet_headers`, `node_identity`, `coverage`, `restarts` |
+| C2, `RING` | `ring_facts`, `token_visits`, `token_runs`, `node_state`, `isolation`, `token_timeout` |
+| C2, `RING` (losses) | `retransmits`, `token_stalls` |
+| C3, `VOTES` | `quorum` |
+| C4, `SILENCE` | `links`, `silences`, `cuts` |
+| C5, `BLOCKED_PMXCFS` | `blocked_pmxcfs` |
+| C6, `WRITES` | `writes` |
+| C7, `BLOCKED_COROSYNC` | `blocked_corosync` |
+| C8, `CAPTURED_SYNC` | `stalled_syncs` |
 """

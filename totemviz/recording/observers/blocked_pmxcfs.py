@@ -1,4 +1,4 @@
-"""Rule C5: a pmxcfs that is blocked while its corosync keeps running.
+"""Detection of a pmxcfs that is blocked while its corosync keeps running (`Rule.BLOCKED_PMXCFS`).
 
 On Proxmox VE, every node sends messages every few seconds, because pvestatd and the HA services publish their status
 through pmxcfs. If one node stops doing so while the other nodes of the same ring continue, the token is still passing
@@ -19,7 +19,7 @@ from totemviz.protocols.pmxcfs.wire import DCDB_GROUP, STATUS_GROUP
 from totemviz.protocols.totem import wire
 from totemviz.protocols.totem.effects import RingId
 from totemviz.protocols.totem.seq import seq_lte
-from totemviz.recording.observers.findings import Inference
+from totemviz.recording.observers.findings import JUST_AFTER_NS, Inference
 from totemviz.recording.observers.traffic import Traffic
 from totemviz.recording.rules import Rule
 from totemviz.units import SECOND
@@ -30,11 +30,14 @@ MAX_STATUS_INTERVAL_NS = 15 * SECOND
 MIN_BLOCK_NS = 25 * SECOND
 """The silence after which pmxcfs counts as blocked, because it has missed two rounds."""
 
-SYNC_NS = 5 * SECOND
+_INITIAL_SYNC_NS = 5 * SECOND
 """How long to ignore a node's messages after its first one in a ring.
 
 During this time, even a failed pmxcfs synchronizes its status group.
 """
+
+_MAX_ROUND_NS = SECOND // 2
+"""Status messages of a node that are at most this far apart belong to one round."""
 
 PMXCFS_GROUPS = re.compile(f"{DCDB_GROUP}|{STATUS_GROUP}".encode())
 """The names of the process groups of pmxcfs, one of which is in each of its messages."""
@@ -72,7 +75,8 @@ def find_blocked_pmxcfs(traffic: Traffic) -> Iterator[Inference]:
         stopped_ns = traffic.rings.by_id[ring_id].stopped_ns
         for node, sender in ring.senders.items():
             if sender.is_blocked:  # Without the token, the silence proves nothing.
-                yield _report(max(stopped_ns, sender.last_ns) + 2 * traffic.hold_ns, node, State.UNKNOWN)
+                token_overdue_ns = max(stopped_ns, sender.last_ns) + 2 * traffic.hold_ns
+                yield _report(token_overdue_ns, node, State.UNKNOWN)
 
 
 def _report(time_ns: int, node: int, state: State) -> Inference:
@@ -84,11 +88,11 @@ class _RingActivity:
 
     def __init__(self) -> None:
         self.senders: dict[int, _Sender] = {}
-        self._status_ns = 0
+        self._last_status_ns = 0
 
     def read(self, time_ns: int, message: wire.Mcast) -> Iterator[Inference]:
         node = message.system_from
-        sender = self.senders.setdefault(node, _Sender(time_ns, message.seq - 1))
+        sender = self.senders.setdefault(node, _Sender(first_ns=time_ns, last_seq=message.seq - 1))
         if seq_lte(message.seq, sender.last_seq):
             return  # This is a copy or a retransmission.
         sender.last_seq = message.seq
@@ -100,20 +104,20 @@ class _RingActivity:
         if has_left:
             sender.is_regular = False
         elif _STATUS_TRAFFIC.search(message.payload):
-            is_new_round = time_ns - sender.status_ns > SECOND // 2
-            if is_new_round and time_ns - sender.first_ns > SYNC_NS:
+            is_new_round = time_ns - sender.status_ns > _MAX_ROUND_NS
+            if is_new_round and time_ns - sender.first_ns > _INITIAL_SYNC_NS:
                 sender.is_regular = time_ns - sender.status_ns <= MAX_STATUS_INTERVAL_NS
             sender.status_ns = time_ns
             yield from self._check_senders(time_ns)
 
     def _check_senders(self, now_ns: int) -> Iterator[Inference]:
         """Report the regular senders that have fallen silent. Call this whenever any node sends its status."""
-        might_have_gap = now_ns - self._status_ns > MAX_STATUS_INTERVAL_NS
-        self._status_ns = now_ns
+        were_all_silent = now_ns - self._last_status_ns > MAX_STATUS_INTERVAL_NS
+        self._last_status_ns = now_ns
         for node, sender in self.senders.items():
-            if might_have_gap:
+            if were_all_silent:  # The capture itself might have been interrupted.
                 sender.is_regular = False
             elif sender.is_regular and now_ns - sender.last_ns >= MIN_BLOCK_NS:
                 sender.is_regular = False
                 sender.is_blocked = True
-                yield _report(sender.last_ns + 1, node, State.PMXCFS_BLOCKED)
+                yield _report(sender.last_ns + JUST_AFTER_NS, node, State.PMXCFS_BLOCKED)

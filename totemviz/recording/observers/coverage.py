@@ -1,4 +1,9 @@
-"""Rule C1: the periods in which the captures show each node, and the gaps between them."""
+"""The periods in which the captures show each node, and the gaps between them (`Rule.PACKET_HEADERS`).
+
+A time without packets can mean that tcpdump wasn't running (a gap), or that the node itself was down (an outage).
+Sequence numbers tell the two apart. A row is the index of a packet in the message table, and a capture point is the
+number of a capture.
+"""
 
 from __future__ import annotations
 
@@ -9,7 +14,7 @@ from typing import NamedTuple
 
 from totemviz.events.events import UNKNOWN, WORLD, CaptureGap, SourceEnded
 from totemviz.protocols.totem import wire
-from totemviz.recording.observers.findings import Inference
+from totemviz.recording.observers.findings import JUST_AFTER_NS, Inference
 from totemviz.recording.observers.traffic import Traffic
 from totemviz.recording.packets import knet
 from totemviz.recording.rules import Rule
@@ -22,6 +27,7 @@ MAX_UNSENT_PACKETS = 3
 """The maximum number of unsent token retransmissions that use up knet sequence numbers before a link goes down."""
 
 _MAX_SCANNED_PACKETS = 200
+"""How many packets on each side of a possible gap are searched for sequence numbers."""
 
 
 class Period(NamedTuple):
@@ -48,9 +54,9 @@ class Coverage:
         for capture_point, period in recorded:
             for node in sorted(traffic.identities.get_captured_nodes(capture_point)):
                 by_node[node].append(period)
-        self.periods = {node: _join(periods) for node, periods in by_node.items()}
-        joined = _join(period for _, period in recorded)
-        self.gaps = [Period(before.until_ns, after.since_ns) for before, after in pairwise(joined)]
+        self.periods = {node: _merge_periods(periods) for node, periods in by_node.items()}
+        merged = _merge_periods(period for _, period in recorded)
+        self.gaps = [Period(before.until_ns, after.since_ns) for before, after in pairwise(merged)]
 
     def covers(self, node: int, since_ns: int, until_ns: int) -> bool:
         """Return whether all packets of a node were captured between two Unix times."""
@@ -60,15 +66,18 @@ class Coverage:
     def iter_interruptions(self) -> Iterator[Inference]:
         """Yield an event for each gap, and for each node whose capture stops before the recording ends."""
         for gap in self.gaps:
-            yield Inference(gap.since_ns + 1, WORLD, CaptureGap(gap.until_ns - gap.since_ns), Rule.PACKET_HEADERS)
+            yield Inference(
+                gap.since_ns + JUST_AFTER_NS, WORLD, CaptureGap(gap.until_ns - gap.since_ns), Rule.PACKET_HEADERS
+            )
         for node, periods in self.periods.items():
             for period in periods:
                 if period.until_ns + MIN_GAP_NS < self._traffic.end_ns:
-                    yield Inference(period.until_ns + 1, node, SourceEnded(), Rule.PACKET_HEADERS)
+                    yield Inference(period.until_ns + JUST_AFTER_NS, node, SourceEnded(), Rule.PACKET_HEADERS)
 
     def _iter_recorded_periods(self) -> Iterator[tuple[int, Period]]:
         """Yield the (capture number, period) of each uninterrupted part of a capture."""
         times_ns = self._traffic.messages.times_ns
+        # The first and the latest row of the current period, by capture point.
         first_rows: dict[int, int] = {}
         last_rows: dict[int, int] = {}
         for row, route in enumerate(self._traffic.routes):
@@ -76,49 +85,60 @@ class Coverage:
             last_row = last_rows.get(point)
             if last_row is None:
                 first_rows[point] = row
-            elif times_ns[row] - times_ns[last_row] > MIN_GAP_NS and self._check_gap(last_row, row):
-                yield point, Period(times_ns[first_rows[point]], times_ns[last_row])
-                first_rows[point] = row
+            elif times_ns[row] - times_ns[last_row] > MIN_GAP_NS and self._might_be_gap(last_row, row):
+                silent_node = self._find_silent_node(last_row, row)
+                if silent_node is None:
+                    yield point, Period(times_ns[first_rows[point]], times_ns[last_row])
+                    first_rows[point] = row
+                else:
+                    self.outages.append((silent_node, Period(times_ns[last_row], times_ns[row])))
             last_rows[point] = row
         for point, first_row in first_rows.items():
             yield point, Period(times_ns[first_row], times_ns[last_rows[point]])
 
-    def _check_gap(self, last_row: int, next_row: int) -> bool:
-        """Return whether packets are missing between two consecutive rows of one capture, and note any outage."""
+    def _might_be_gap(self, last_row: int, next_row: int) -> bool:
+        """Return whether a running node would have sent packets between two consecutive rows of one capture."""
         traffic = self._traffic
-        point = traffic.routes[next_row].capture_point
-        empty = Period(traffic.messages.times_ns[last_row], traffic.messages.times_ns[next_row])
-        before = self._select_rows(point, range(last_row, -1, -1))
-        after = self._select_rows(point, range(next_row, len(traffic.routes)))
-        if self._has_skipped_tokens(before, after):
-            return True
         # A running node sends pings twice in half of the token timeout, and a join message after the whole timeout.
         has_pings = traffic.routes[next_row].link != UNKNOWN
         max_quiet_ns = traffic.token_ns // 2 if has_pings else traffic.token_ns + traffic.hold_ns
-        if empty.until_ns - empty.since_ns <= max_quiet_ns:
-            return False
-        for node in sorted(traffic.identities.capturing_nodes[point]):
-            # If the node's sequence number has hardly advanced, the node was silent, and the capture missed nothing.
-            old_seq = self._find_knet_seq(node, before)
-            if old_seq and 0 <= self._find_knet_seq(node, after) - old_seq <= MAX_UNSENT_PACKETS:
-                self.outages.append((node, empty))
-                return False
-        return True
+        quiet_ns = traffic.messages.times_ns[next_row] - traffic.messages.times_ns[last_row]
+        return quiet_ns > max_quiet_ns or self._has_skipped_tokens(last_row, next_row)
 
-    def _select_rows(self, capture_point: int, rows: range) -> list[int]:
-        """Return those of the first `_MAX_SCANNED_PACKETS` rows that belong to one capture."""
+    def _find_silent_node(self, last_row: int, next_row: int) -> int | None:
+        """Return the capturing node if it sent nothing between two rows, so that its capture missed nothing."""
+        if self._has_skipped_tokens(last_row, next_row):
+            return None
+        capture_point = self._traffic.routes[next_row].capture_point
+        for node in sorted(self._traffic.identities.capturing_nodes[capture_point]):
+            seq_before = self._find_knet_seq(node, self._list_rows_until(last_row))
+            seq_after = self._find_knet_seq(node, self._list_rows_from(next_row))
+            if seq_before and 0 <= seq_after - seq_before <= MAX_UNSENT_PACKETS:
+                return node
+        return None
+
+    def _list_rows_until(self, row: int) -> list[int]:
+        """Return a row and the nearby earlier rows of its capture, latest first."""
+        return self._select_rows(range(row, -1, -1))
+
+    def _list_rows_from(self, row: int) -> list[int]:
+        """Return a row and the nearby later rows of its capture."""
+        return self._select_rows(range(row, len(self._traffic.routes)))
+
+    def _select_rows(self, rows: range) -> list[int]:
         routes = self._traffic.routes
+        capture_point = routes[rows.start].capture_point
         return [row for row in rows[:_MAX_SCANNED_PACKETS] if routes[row].capture_point == capture_point]
 
-    def _has_skipped_tokens(self, before: list[int], after: list[int]) -> bool:
-        """Return whether the capture missed a full token rotation or a ring's formation between two lists of rows."""
-        old = self._find_token(before)
-        new = self._find_token(after)
-        if old is None or new is None:
+    def _has_skipped_tokens(self, last_row: int, next_row: int) -> bool:
+        """Return whether the capture missed a full token rotation or a ring's formation between two rows."""
+        before = self._find_token(self._list_rows_until(last_row))
+        after = self._find_token(self._list_rows_from(next_row))
+        if before is None or after is None:
             return False
-        if old.ring_id != new.ring_id:
-            return self._traffic.rings.predates_capture(new.ring_id)
-        return new.token_seq - old.token_seq > self._traffic.rings.by_id[new.ring_id].size
+        if before.ring_id != after.ring_id:
+            return self._traffic.rings.predates_capture(after.ring_id)
+        return after.token_seq - before.token_seq > self._traffic.rings.by_id[after.ring_id].size
 
     def _find_token(self, rows: list[int]) -> wire.Token | None:
         messages = self._traffic.messages
@@ -138,12 +158,12 @@ class Coverage:
         return 0
 
 
-def _join(periods: Iterable[Period]) -> list[Period]:
+def _merge_periods(periods: Iterable[Period]) -> list[Period]:
     """Sort periods, and combine those that overlap or almost touch."""
-    joined: list[Period] = []
+    merged: list[Period] = []
     for period in sorted(periods):
-        if joined and period.since_ns - joined[-1].until_ns <= MIN_GAP_NS:
-            joined[-1] = Period(joined[-1].since_ns, max(joined[-1].until_ns, period.until_ns))
+        if merged and period.since_ns - merged[-1].until_ns <= MIN_GAP_NS:
+            merged[-1] = Period(merged[-1].since_ns, max(merged[-1].until_ns, period.until_ns))
         else:
-            joined.append(period)
-    return joined
+            merged.append(period)
+    return merged

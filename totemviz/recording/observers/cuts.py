@@ -1,4 +1,8 @@
-"""Rule C4 detects cut links between captured nodes if the transport has no pings. For knet, see `links`."""
+"""Detection of cut links between captured nodes, for transports without pings (`Rule.SILENCE`).
+
+A link is cut if many consecutive packets appear in the sender's capture, but not in the receiver's. With knet, the
+module `links` uses the pings instead.
+"""
 
 from __future__ import annotations
 
@@ -21,6 +25,8 @@ MIN_LOST_PACKETS = 20
 """The number of consecutive packets that must be lost. Random loss could also explain a shorter series."""
 
 _MAX_TRANSIT_NS = 100 * MS
+"""A packet that was sent less than this time ago might still arrive, so it doesn't count as lost."""
+
 _MAX_SMALL_BYTES = 500
 """The size limit for packets that count as evidence of a cut. A wrong MTU could explain the loss of larger ones."""
 
@@ -52,11 +58,16 @@ def find_cuts(traffic: Traffic, coverage: Coverage) -> list[Cut]:
     A cut becomes visible only when a node next sends a packet, so cuts that might be simultaneous are given the same
     start and end times.
     """
-    if len(coverage.periods) < 2 or traffic.routes[0].link != UNKNOWN:
+    has_pings = traffic.routes[0].link != UNKNOWN
+    captured_node_count = len(coverage.periods)
+    if has_pings or captured_node_count < 2:
         return []
-    series = list(_iter_series(traffic, coverage))
-    receivers = {cut.target for cut in series if cut.arrived_ns}  # A capture might have only outgoing packets.
-    cuts = [cut for cut in series if cut.target in receivers and _is_proven(cut, coverage)]
+    candidates = list(_iter_candidates(traffic, coverage))
+    receivers = {cut.target for cut in candidates if cut.arrived_ns}  # A capture might have only outgoing packets.
+    for cut in candidates:
+        cut.lost_ns = _select_proven_losses(cut, coverage)
+    cuts = [cut for cut in candidates if cut.target in receivers and len(cut.lost_ns) >= MIN_LOST_PACKETS]
+
     starts_ns = [cut.lost_ns[0] for cut in cuts]
     ends_ns = [cut.until_ns for cut in cuts]
     for cut in cuts:
@@ -67,28 +78,30 @@ def find_cuts(traffic: Traffic, coverage: Coverage) -> list[Cut]:
 
 def report_cuts(cuts: list[Cut], traffic: Traffic) -> Iterator[Inference]:
     """Yield a status for each node whenever its cut links change."""
-    before: dict[int, Status] = {}
-    for time_ns in sorted({time_ns for cut in cuts for time_ns in (cut.since_ns, cut.until_ns)} - {FOREVER_NS}):
-        pairs = {(cut.source, cut.target) for cut in cuts if cut.since_ns <= time_ns < cut.until_ns}
-        statuses = classify_cuts(traffic.identities.nodes, pairs)
-        for node in sorted(before | statuses):
+    previous_statuses: dict[int, Status] = {}
+    change_times_ns = {cut.since_ns for cut in cuts} | {cut.until_ns for cut in cuts}
+    for time_ns in sorted(change_times_ns - {FOREVER_NS}):
+        cut_pairs = {(cut.source, cut.target) for cut in cuts if cut.since_ns <= time_ns < cut.until_ns}
+        statuses = classify_cuts(traffic.identities.nodes, cut_pairs)
+        for node in sorted(previous_statuses | statuses):
             yield Inference(time_ns, node, statuses.get(node, Status(Part.NETWORK, State.OK)), Rule.SILENCE)
-        before = statuses
+        previous_statuses = statuses
 
 
-def _iter_series(traffic: Traffic, coverage: Coverage) -> Iterator[Cut]:
+def _iter_candidates(traffic: Traffic, coverage: Coverage) -> Iterator[Cut]:
+    """Yield each long series of lost packets that an arrival ends, and then the last series of each pair of nodes."""
     nodes = sorted(coverage.periods)
     series = {(source, target): Cut(source, target) for source in nodes for target in nodes if source != target}
     for time_ns, route, _, data in traffic:
         if route.shows_departure and len(data) <= _MAX_SMALL_BYTES:
             for target in _list_targets(route, nodes):
                 if cut := series.get((route.source, target)):
-                    cut.lost_ns.append(time_ns)
+                    cut.lost_ns.append(time_ns)  # A packet counts as lost until an arrival clears the list.
         for target in route.reached:
             if cut := series.get((route.source, target)):
                 if len(cut.lost_ns) >= MIN_LOST_PACKETS:
-                    lost_ns = cut.lost_ns[: bisect_left(cut.lost_ns, time_ns - _MAX_TRANSIT_NS)]
-                    yield Cut(cut.source, target, cut.arrived_ns, lost_ns, until_ns=time_ns)
+                    overdue_count = bisect_left(cut.lost_ns, time_ns - _MAX_TRANSIT_NS)
+                    yield Cut(cut.source, target, cut.arrived_ns, cut.lost_ns[:overdue_count], until_ns=time_ns)
                 cut.arrived_ns = time_ns
                 cut.lost_ns.clear()
     yield from series.values()
@@ -98,16 +111,12 @@ def _list_targets(route: Route, nodes: list[int]) -> list[int]:
     return nodes if route.target == UNKNOWN and ip_address(route.target_ip).is_multicast else [route.target]
 
 
-def _is_proven(cut: Cut, coverage: Coverage) -> bool:
-    """Return whether enough packets were lost to prove a cut.
-
-    This first reduces `cut.lost_ns` to the packets that the target's capture would have recorded.
-    """
+def _select_proven_losses(cut: Cut, coverage: Coverage) -> list[int]:
+    """Return the send times of the lost packets that the target's capture would have recorded."""
     outages = [period for node, period in coverage.outages if node == cut.target]
-    cut.lost_ns = [
-        time_ns
-        for time_ns in cut.lost_ns
-        if coverage.covers(cut.target, cut.lost_ns[0], time_ns)
-        and not any(since_ns <= time_ns <= until_ns for since_ns, until_ns in outages)
-    ]
-    return len(cut.lost_ns) >= MIN_LOST_PACKETS
+    proven_ns = []
+    for time_ns in cut.lost_ns:
+        was_target_down = any(outage.since_ns <= time_ns <= outage.until_ns for outage in outages)
+        if coverage.covers(cut.target, cut.lost_ns[0], time_ns) and not was_target_down:
+            proven_ns.append(time_ns)
+    return proven_ns

@@ -3,6 +3,9 @@
 The unicast copies of one multicast, whether seen in one file or several, become a single `DatagramSent`. A datagram
 that was seen only at its receiver gets an inferred `DatagramSent` at its arrival time. Events are written as soon as no
 earlier event can appear, and each packet is freed when it has been converted.
+
+A row is the index of a packet in the message table. A transmission is one act of sending a message, with all of its
+copies. A token run is a series of uneventful token visits, which is stored as one event.
 """
 
 from __future__ import annotations
@@ -23,7 +26,7 @@ from totemviz.events.status import Part, State, Status
 from totemviz.protocols.totem import wire
 from totemviz.protocols.totem.effects import MembershipInstalled
 from totemviz.recording.observers.coverage import Coverage
-from totemviz.recording.observers.findings import Drop, Inference
+from totemviz.recording.observers.findings import JUST_AFTER_NS, Drop, Inference
 from totemviz.recording.observers.node_state import NodeObserver
 from totemviz.recording.observers.pending_events import PendingEvent, PendingEventBuffer
 from totemviz.recording.observers.quorum import QuorumObserver
@@ -40,6 +43,7 @@ MAX_TRANSIT_NS = 500 * MS
 """An arrival is matched to the latest identical datagram that was sent within this time."""
 
 _FLUSH_INTERVAL_MESSAGES = 4096
+_NO_SINGLE_TARGET = 0  # The target of a multicast in a `DatagramSent`.
 
 _decode_cached = lru_cache(maxsize=8)(wire.decode)  # The copies of a multicast are consecutive.
 
@@ -94,6 +98,7 @@ class EventBuilder:
         """A heap of the actions that aren't due yet. The initial entry is never due, so the heap is never empty."""
         self._agenda_order = count()
         self._only_captured_node = next(iter(coverage.periods)) if len(coverage.periods) == 1 else None
+        """The ID of the captured node, or None if there are several. Token runs need a single node."""
         for node, periods in coverage.periods.items():
             for period in periods:
                 # Another capture can show the node's first packet slightly earlier.
@@ -106,14 +111,14 @@ class EventBuilder:
             if isinstance(finding, Drop):
                 if finding.source in self._observers and finding.target in self._observers:
                     self._call_at(finding.time_ns, partial(self._expect_drop, finding))
-                    self._call_at(finding.time_ns + 1, partial(self._add_drop, finding))
+                    self._call_at(finding.time_ns + JUST_AFTER_NS, partial(self._add_drop, finding))
             elif finding.node in self._observers or finding.node == ev.WORLD:
                 self._call_at(finding.time_ns, partial(self._add_inference, finding))
 
     def _call_at(self, time_ns: int, action: Callable[[], None]) -> None:
         heapq.heappush(self._agenda, _ScheduledAction(time_ns, next(self._agenda_order), action))
 
-    def _advance(self, now_ns: int) -> None:
+    def _run_due_actions(self, now_ns: int) -> None:
         while self._agenda[0].time_ns <= now_ns:
             heapq.heappop(self._agenda).call()
 
@@ -132,7 +137,7 @@ class EventBuilder:
         flush_row = _FLUSH_INTERVAL_MESSAGES
         while row < total:
             time_ns = messages.times_ns[row]
-            self._advance(time_ns)
+            self._run_due_actions(time_ns)
             next_row = self._add_token_run(row)
             if next_row is None:
                 self._add_packet(row)
@@ -143,7 +148,7 @@ class EventBuilder:
                 flush_row = row + _FLUSH_INTERVAL_MESSAGES
                 self._flush(time_ns)
                 on_progress(row / total)
-        self._advance(self._traffic.end_ns)
+        self._run_due_actions(self._traffic.end_ns)
         self._pending.flush(FOREVER_NS)
         self._extend_to_last_ping()
 
@@ -151,7 +156,8 @@ class EventBuilder:
         """Extend the timeline to the end of a capture that ends with only pings, to show the failure's full length."""
         end_ns = self._traffic.end_ns
         last_event_ns = self._pending.epoch_ns + self._pending.timeline[-1].time_ns
-        if end_ns - last_event_ns <= self._traffic.token_ns // 2:
+        ends_with_only_pings = end_ns - last_event_ns > self._traffic.token_ns // 2
+        if not ends_with_only_pings:
             return
         for node, observer in self._observers.items():
             if observer.is_captured:
@@ -161,12 +167,16 @@ class EventBuilder:
     def _flush(self, now_ns: int) -> None:
         """Write the events that can no longer change."""
         oldest_ns = now_ns - MAX_TRANSIT_NS
-        transits = self._in_transit.items()
-        self._in_transit = {key: sends for key, sends in transits if sends[-1].event.time_ns >= oldest_ns}
+        self._in_transit = {
+            key: transmissions
+            for key, transmissions in self._in_transit.items()
+            if transmissions[-1].event.time_ns >= oldest_ns
+        }
         if self._only_captured_node is not None:  # There is no need to wait for a copy in another capture.
             oldest_ns = now_ns - MULTICAST_COPY_WINDOW_NS
         for observer in self._observers.values():
-            oldest_ns = min(oldest_ns, observer.visits.open_since_ns or oldest_ns)
+            if visit_start_ns := observer.visits.open_since_ns:  # An unfinished visit will still add events.
+                oldest_ns = min(oldest_ns, visit_start_ns)
         self._pending.flush(oldest_ns)
 
     def _add_inference(self, inference: Inference) -> None:
@@ -194,16 +204,19 @@ class EventBuilder:
         key = (drop.source, drop.knet_seq, drop.data)
         sent = next(self._iter_transmissions(drop.time_ns, key), None)
         if sent is None:
-            sent = self._add_transmission(drop.time_ns, key, receiver=0)
+            sent = self._add_transmission(drop.time_ns, key, receiver=_NO_SINGLE_TARGET)
         sent.reached.add(drop.target)  # A later arrival belongs to another transmission.
         kind = wire.peek_type_name(drop.data)
         body = ev.DatagramDropped(drop.source, drop.target, ev.UNKNOWN, kind, ev.UNKNOWN_LOSS_REASON)
-        self._pending.add(drop.time_ns + 1, drop.target, body, sent.event, Rule.RING)
+        self._pending.add(drop.time_ns + JUST_AFTER_NS, drop.target, body, sent.event, Rule.RING)
 
     # Uneventful token visits
 
     def _add_token_run(self, first_row: int) -> int | None:
-        """Store the visits that start at a row as one `CompactTokenRun`, and return the next row, or else None."""
+        """Store the visits that start at a row as one `CompactTokenRun`, and return the row after it.
+
+        Return None if no run starts at that row.
+        """
         node = self._only_captured_node
         if node is None:
             return None
@@ -230,8 +243,8 @@ class EventBuilder:
             route = self._traffic.routes[row]
             placeholder = PendingEvent(messages.times_ns[row], run.position, node, run.body)
             key = (route.source, messages.knet_seqs[row], messages.data[row])
-            sends = self._in_transit.setdefault(key, [_Transmission(placeholder, reached={node})])
-            sends[-1].sent_to.add(route.target_ip)
+            transmissions = self._in_transit.setdefault(key, [_Transmission(placeholder, reached={node})])
+            transmissions[-1].sent_to.add(route.target_ip)
             if route.source != node:  # This is the token whose arrival began the visit.
                 token = wire.decode_token(messages.data[row])
                 self._observers[node].visits.skip_run(run, token, messages.times_ns[row])
@@ -250,11 +263,12 @@ class EventBuilder:
         is_expected = visits.open_since_ns is None and not visits.is_duplicate(token)
         if not is_expected or not self._observers[node].is_operational_in(token.ring_id):
             return []
-        # A finding is timestamped 1 ns after its packet. Stop before that packet, because it needs its own event.
-        end_row = bisect_left(messages.times_ns, self._agenda[0].time_ns - 1, first_row)
+        # Stop before the packet that the next finding follows, because that packet needs its own event.
+        end_row = bisect_left(messages.times_ns, self._agenda[0].time_ns - JUST_AFTER_NS, first_row)
         rows = find_token_run(self._traffic, first_row, end_row, node)
         senders = {routes[row].source for row in rows if messages.types[row] == wire.MCAST}
-        return rows if all(self._observers[sender].is_operational_in(token.ring_id) for sender in senders) else []
+        are_senders_operational = all(self._observers[sender].is_operational_in(token.ring_id) for sender in senders)
+        return rows if are_senders_operational else []
 
     # Single packets
 
@@ -273,18 +287,19 @@ class EventBuilder:
 
     def _iter_transmissions(self, now_ns: int, key: _MessageKey) -> Iterator[_Transmission]:
         """Iterate over the recent transmissions of an identical message, latest first."""
-        sends = self._in_transit.get(key, [])
-        while sends and now_ns - sends[0].event.time_ns > MAX_TRANSIT_NS:
-            del sends[0]
-        return reversed(sends)
+        transmissions = self._in_transit.get(key, [])
+        while transmissions and now_ns - transmissions[0].event.time_ns > MAX_TRANSIT_NS:
+            del transmissions[0]
+        return reversed(transmissions)
 
     def _add_departure(self, time_ns: int, key: _MessageKey, route: Route) -> None:
         """Record that a copy of a message left its sender, as part of a recent transmission or of a new one."""
         _, knet_seq, _ = key
         for sent in self._iter_transmissions(time_ns, key):
+            # If only its arrival has been seen so far, the transmission can be older.
             window_ns = MULTICAST_COPY_WINDOW_NS if sent.sent_to else MAX_TRANSIT_NS
             is_next_copy = route.target_ip not in sent.sent_to and time_ns - sent.event.time_ns <= window_ns
-            if knet_seq or is_next_copy:
+            if knet_seq or is_next_copy:  # knet gives each transmission its own sequence number.
                 break
         else:
             sent = self._add_transmission(time_ns, key, route.target)
@@ -305,20 +320,20 @@ class EventBuilder:
             sent = self._add_transmission(time_ns, key, route.target)
         sent.reached.add(node)
         message = _decode_cached(data)
-        if route.is_on_wire and not self._is_arrival_evident(time_ns, message, node):
+        if route.seen_only_in_transit and not self._is_arrival_evident(time_ns, message, node):
             self._observers[node].note_possible_cause(message, sent.event)
             return
         body = ev.DatagramReceived(route.source, ev.UNKNOWN, wire.peek_type_name(data))
-        event = self._pending.add(time_ns, node, body, sent.event, Rule.RING if route.is_on_wire else None)
+        event = self._pending.add(time_ns, node, body, sent.event, Rule.RING if route.seen_only_in_transit else None)
         self._observers[node].handle_received(message, event)
 
     def _is_arrival_evident(self, time_ns: int, message: wire.TotemMessage, node: int) -> bool:
         """Return whether later traffic shows that `node` received a message that was seen only in transit."""
-        if isinstance(message, wire.Join | wire.HoldCancel):
+        if isinstance(message, wire.Join | wire.HoldCancel):  # The ring can continue without these messages.
             return False
         ring = self._traffic.rings.by_id[message.ring_id]
         if isinstance(message, wire.Mcast) and ring.requested_ns.get(message.seq, 0) > time_ns:
-            return False
+            return False  # Some node requested the message later.
         if isinstance(message, wire.Token) and self._observers[node].visits.is_duplicate(message):
             return False  # A duplicate has no effect, whether or not it arrives.
         return ring.forwarded_ns.get(node, 0) >= time_ns
@@ -327,12 +342,12 @@ class EventBuilder:
         """Add a `DatagramSent`, which counts as inferred until a capture shows the departure."""
         source, _, data = key
         message = _decode_cached(data)
-        target = receiver if isinstance(message, wire.Token | wire.CommitToken) else 0
+        target = receiver if isinstance(message, wire.Token | wire.CommitToken) else _NO_SINGLE_TARGET
         body = ev.DatagramSent(source, target, wire.peek_type_name(data), data)
         sent = _Transmission(self._pending.add(time_ns, source, body, rule=Rule.PACKET_HEADERS))
         self._in_transit.setdefault(key, []).append(sent)
         self._observers[source].handle_sent(message, sent.event, target)
-        if isinstance(message, wire.Join | wire.MergeDetect):
+        if isinstance(message, wire.Join | wire.MergeDetect):  # Nodes without a capture might react to these.
             for node, observer in self._observers.items():
                 if node != source and not observer.is_captured:
                     observer.note_possible_cause(message, sent.event)

@@ -1,4 +1,4 @@
-"""The results that the observers report to `event_builder`."""
+"""The results that the observers report after they have analyzed the packets of a capture."""
 
 from __future__ import annotations
 
@@ -7,12 +7,12 @@ from typing import NamedTuple
 from totemviz.events.events import Body
 from totemviz.recording.rules import Rule
 
+JUST_AFTER_NS = 1
+"""Add this to the time of a packet to place an event directly after that packet."""
+
 
 class Inference(NamedTuple):
-    """An event on `node` (or `WORLD`) at the Unix time `time_ns`, which follows from the packets by `rule`.
-
-    To place an event just after the packet that shows it, an observer adds 1 ns to the time of the packet.
-    """
+    """An event on `node` (or `WORLD`) at the Unix time `time_ns`, which follows from the packets by `rule`."""
 
     time_ns: int
     node: int

@@ -21,26 +21,31 @@ class PortStats(msgspec.Struct):
     Attributes:
         first_ns: The Unix time of the first datagram.
         last_ns: The Unix time of the last datagram.
-        messages: The number of totemsrp messages.
-        frames: The number of datagrams.
-        failed: The number of datagrams that couldn't be decoded.
-        verified: The number of datagrams with a valid HMAC.
-        unverified: The number of decoded datagrams without one that came before the first valid HMAC.
-        legacy: The number of failed datagrams that resemble those of corosync 1 or 2.
-        undecoded: The first decoding failures.
+        message_count: The number of totemsrp messages.
+        datagram_count: The number of datagrams.
+        failed_count: The number of datagrams that couldn't be decoded.
+        verified_count: The number of datagrams with a valid HMAC.
+        unverified_count: The number of decoded datagrams without one that came before the first valid HMAC.
+        legacy_count: The number of failed datagrams that resemble those of corosync 1 or 2.
+        first_failures: The first decoding failures.
         link: The number of the knet link that uses the port, or `UNKNOWN`.
     """
 
     first_ns: int
     last_ns: int = 0
-    messages: int = 0
-    frames: int = 0
-    failed: int = 0
-    verified: int = 0
-    unverified: int = 0
-    legacy: int = 0
-    undecoded: list[InputWarning] = []
+    message_count: int = 0
+    datagram_count: int = 0
+    failed_count: int = 0
+    verified_count: int = 0
+    unverified_count: int = 0
+    legacy_count: int = 0
+    first_failures: list[InputWarning] = []
     link: int = UNKNOWN
+
+    @property
+    def has_pings(self) -> bool:
+        """Whether knet pings or pongs were decoded. Only they reveal the link number."""
+        return self.link != UNKNOWN
 
 
 class _Original(msgspec.Struct, gc=False):
@@ -68,7 +73,7 @@ class DuplicateDetector:
         """Whether most datagrams appear more than once, because the capture saw them on two interfaces."""
         return 2 * self._duplicated_count > self._original_count
 
-    def check(self, payload: bytes, time_ns: int) -> bool:
+    def record(self, payload: bytes, time_ns: int) -> bool:
         """Record a UDP payload that was captured at a Unix time, and return whether it is a duplicate."""
         original = self._recent.get(payload) or self._older.get(payload)
         if original is not None and time_ns - original.time_ns <= DUPLICATE_WINDOW_NS:
@@ -93,6 +98,7 @@ class Flow(msgspec.Struct):
         port: The statistics of the target port, which all flows to that port share.
         first_ns: The Unix time of the first datagram.
         message_count: The number of messages, pings, and pongs.
+        reassembler: The collector of the fragments of large knet packets.
     """
 
     number: int

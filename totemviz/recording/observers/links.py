@@ -1,7 +1,9 @@
-"""Rule C4: the state and the latency of the knet links of the captured nodes (libknet: `threads_heartbeat.c`).
+"""The state and the latency of the knet links of the captured nodes (`Rule.SILENCE`; libknet: `threads_heartbeat.c`).
 
 A link comes up after three timely pongs. It goes down if no pong arrives within the ping timeout, which is longer for a
 new link. A failure is noticed at the node's next ping or pong, so its event is a few tenths of a second late.
+
+As in knet, a host is the node at the other end of a link.
 """
 
 from __future__ import annotations
@@ -39,6 +41,7 @@ LATENCY_CHANGE_FACTOR = 3
 """A new latency is reported only if it changed by more than this factor, and by more than a millisecond."""
 
 _MAX_PENDING_PINGS = 64
+_LONG_AGO_NS = -FOREVER_NS
 
 
 class _Link(msgspec.Struct):
@@ -46,8 +49,9 @@ class _Link(msgspec.Struct):
 
     Attributes:
         new_since_ns: When knet began to ping the link, or last took it down.
+        host: The ID of the node at the other end.
         pings: The (echoed bytes, time) of the latest pings.
-        pongs: The number of timely pongs since the link was last down.
+        pong_count: The number of timely pongs since the link was last down.
         pong_ns: The time of the last pong.
         down_ns: When the link last went down, or 0.
         reported_latency_ns: The latency in the last event.
@@ -55,10 +59,10 @@ class _Link(msgspec.Struct):
 
     host: int
     number: int
-    new_since_ns: int = -FOREVER_NS
+    new_since_ns: int = _LONG_AGO_NS
     is_up: bool = False
     pings: deque[tuple[bytes, int]] = msgspec.field(default_factory=lambda: deque(maxlen=_MAX_PENDING_PINGS))
-    pongs: int = 0
+    pong_count: int = 0
     pong_ns: int = 0
     down_ns: int = 0
     latency_ns: int = UNKNOWN
@@ -66,10 +70,11 @@ class _Link(msgspec.Struct):
 
     def compute_deadline_ns(self, timeout_ns: int) -> int:
         """Return the time at which the link goes down if it gets no more pongs."""
-        return min(
-            max(self.pong_ns + factor * timeout_ns, self.new_since_ns + (INITIAL_TIMEOUT_FACTOR - factor) * SECOND)
-            for factor in range(1, INITIAL_TIMEOUT_FACTOR + 1)
-        )
+        deadlines_ns = []
+        for factor in range(1, INITIAL_TIMEOUT_FACTOR + 1):
+            factor_applies_ns = self.new_since_ns + (INITIAL_TIMEOUT_FACTOR - factor) * SECOND
+            deadlines_ns.append(max(self.pong_ns + factor * timeout_ns, factor_applies_ns))
+        return min(deadlines_ns)
 
     @property
     def has_new_latency(self) -> bool:
@@ -85,20 +90,20 @@ def find_link_changes(traffic: Traffic, resets: list[Inference]) -> list[Inferen
     """
     changes: list[Inference] = []
     pongs_ns = _index_pongs(traffic)
-    nodes = {node: _NodeLinks(node, traffic, pongs_ns, changes) for node in traffic.identities.nodes}
-    upcoming = deque(sorted((reset for reset in resets if reset.node in nodes), key=attrgetter("time_ns")))
+    links = {node: _NodeLinks(node, traffic, pongs_ns, changes) for node in traffic.identities.nodes}
+    upcoming_resets = deque(sorted((reset for reset in resets if reset.node in links), key=attrgetter("time_ns")))
     for time_ns, route, packet_type, data in traffic:
-        while upcoming and upcoming[0].time_ns <= time_ns:
-            nodes[upcoming.popleft().node].reset()
+        while upcoming_resets and upcoming_resets[0].time_ns <= time_ns:
+            links[upcoming_resets.popleft().node].reset()
         if UNKNOWN in (route.link, route.source, route.target):
             continue
         if packet_type == knet.PONG:
             for node in route.reached:
-                nodes[node].handle_pong(time_ns, route.source, data)
+                links[node].handle_pong(time_ns, route.source, data)
         elif route.shows_departure and packet_type == knet.PING:
-            nodes[route.source].handle_ping(time_ns, route.target, data)
+            links[route.source].handle_ping(time_ns, route.target, data)
         elif route.shows_departure:
-            nodes[route.source].handle_message(time_ns, route.target, route.link)
+            links[route.source].handle_message(time_ns, route.target, route.link)
     return changes
 
 
@@ -119,7 +124,7 @@ class _NodeLinks:
 
     def __init__(self, node: int, traffic: Traffic, pongs_ns: _PongTimes, changes: list[Inference]) -> None:
         self._node = node
-        self._timeout_ns = traffic.token_ns // 2
+        self._ping_timeout_ns = traffic.token_ns // 2  # This is corosync's default.
         self._end_ns = traffic.end_ns
         self._pongs_ns = pongs_ns
         self._changes = changes
@@ -127,6 +132,7 @@ class _NodeLinks:
 
     def reset(self) -> None:
         self._links: dict[tuple[int, int], _Link] = {}
+        """The links, by (host, link number)."""
         self._active_links: dict[int, int] = {}
         """The number of the link that carries the traffic to each host."""
 
@@ -138,7 +144,8 @@ class _NodeLinks:
     def handle_ping(self, time_ns: int, host: int, ping: bytes) -> None:
         self._expire_links(time_ns)
         link = self._get_link(host, knet.read_link_id(ping))
-        if not link.pings and knet.read_ping_seq(ping) <= knet.MAX_STARTUP_SEQ:
+        is_first_ping_of_process = not link.pings and knet.read_ping_seq(ping) <= knet.MAX_STARTUP_SEQ
+        if is_first_ping_of_process:
             link.new_since_ns = time_ns
         link.pings.append((knet.read_echoed_bytes(ping), time_ns))
 
@@ -148,11 +155,13 @@ class _NodeLinks:
         ping_ns = dict(link.pings).get(knet.read_echoed_bytes(pong))
         link.latency_ns = UNKNOWN if ping_ns is None else time_ns - ping_ns
         link.pong_ns = time_ns
-        if time_ns - link.down_ns >= PONG_RACE_WINDOW_NS and link.latency_ns <= self._timeout_ns:
-            link.pongs += 1
+        has_lost_race = time_ns - link.down_ns < PONG_RACE_WINDOW_NS
+        is_late = link.latency_ns > self._ping_timeout_ns
+        if not has_lost_race and not is_late:
+            link.pong_count += 1
         if link.is_up and link.has_new_latency:
             self._report(time_ns, link, "latency")
-        elif not link.is_up and link.pongs >= PONGS_TO_LINK_UP:
+        elif not link.is_up and link.pong_count >= PONGS_TO_LINK_UP:
             self._report(time_ns, link, "up")
 
     def handle_message(self, time_ns: int, host: int, number: int) -> None:
@@ -162,10 +171,10 @@ class _NodeLinks:
         self._active_links[host] = number
         link = self._get_link(host, number)
         if not link.is_up:
-            link.new_since_ns = link.down_ns or -FOREVER_NS
+            link.new_since_ns = link.down_ns or _LONG_AGO_NS
             link.pong_ns = time_ns
             self._report(time_ns, link, "up")
-        self._report(time_ns, link, "best")
+        self._report(time_ns, link, "best")  # This is knet's word for the link that carries the traffic.
 
     def _expire_links(self, now_ns: int) -> None:
         for link in self._links.values():
@@ -174,7 +183,7 @@ class _NodeLinks:
             link.new_since_ns = now_ns  # If the link did go down, its next timeout is longer.
             if self._count_missing_pongs(link) < MIN_MISSING_PONGS:
                 continue
-            link.pongs = 0
+            link.pong_count = 0
             link.down_ns = now_ns
             link.latency_ns = UNKNOWN
             if self._active_links.get(link.host) == link.number:
@@ -183,19 +192,21 @@ class _NodeLinks:
                 self._report(now_ns, link, "down")
 
     def _has_expired(self, link: _Link, now_ns: int) -> bool:
-        is_counting = link.is_up or link.pongs > 0
-        is_overdue = link.pong_ns + self._timeout_ns < now_ns
-        return is_counting and is_overdue and link.compute_deadline_ns(self._timeout_ns) < now_ns
+        has_been_answered = link.is_up or link.pong_count > 0
+        is_overdue = link.pong_ns + self._ping_timeout_ns < now_ns
+        return has_been_answered and is_overdue and link.compute_deadline_ns(self._ping_timeout_ns) < now_ns
 
     def _count_missing_pongs(self, link: _Link) -> int:
         """Return how many pongs are missing between the link's last pong and its next one."""
         pongs_ns = self._pongs_ns[self._node, link.host, link.number]
         index = bisect_right(pongs_ns, link.pong_ns)
         next_pong_ns = pongs_ns[index] if index < len(pongs_ns) else self._end_ns
-        ping_interval_ns = self._timeout_ns / 2
-        return round((next_pong_ns - link.pong_ns) / ping_interval_ns) - 1
+        ping_interval_ns = self._ping_timeout_ns / 2
+        interval_count = round((next_pong_ns - link.pong_ns) / ping_interval_ns)
+        return interval_count - 1
 
     def _report(self, time_ns: int, link: _Link, change: str) -> None:
+        """Apply a change to a link, and add its event."""
         link.is_up = change != "down"
         link.reported_latency_ns = link.latency_ns
         body = HostLinkChanged(link.host, link.number, change, link.latency_ns)

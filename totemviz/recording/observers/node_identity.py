@@ -1,4 +1,8 @@
-"""Rule C1: the node that owns each address, and the node on which each capture was made."""
+"""The node that owns each address, and the node on which each capture was made (`Rule.PACKET_HEADERS`).
+
+An address can have several owners in succession, for example if a node is reinstalled with another ID. A flow is the
+traffic from one address to another, and a capture point is the number of a capture.
+"""
 
 from __future__ import annotations
 
@@ -28,7 +32,10 @@ MIN_IDENTIFYING_MESSAGES = 3
 
 
 class _AddressOwner(msgspec.Struct):
-    """A node that used an address during a period, and the number of messages that show it."""
+    """A node that used an address during a period, and the number of messages that show it.
+
+    The times are Unix times. For the first owner of an address, `since_ns` is 0.
+    """
 
     node: int
     since_ns: int
@@ -64,13 +71,14 @@ class NodeIdentities:
 
         all_owners = [owner for owners in self._owners.values() for owner in owners]
         self.change_times_ns = sorted({owner.since_ns for owner in all_owners})
-        mentioned_nodes = traffic.headers.mentioned_nodes - {0}
+        mentioned_nodes = traffic.headers.mentioned_nodes - {0}  # 0 isn't a valid node ID.
         self.nodes = sorted({owner.node for owner in all_owners} | mentioned_nodes)
         if len(self.nodes) > PROCESSOR_COUNT_MAX:
             self._keep_busiest_nodes()
 
         are_all_hosts_known = len(self.nodes) == self.count_knet_hosts()
-        self._rings.resolve(self.node_at, frozenset(self.nodes if are_all_hosts_known else ()))
+        knet_hosts = frozenset(self.nodes) if are_all_hosts_known else frozenset()
+        self._rings.resolve(self.node_at, knet_hosts)
         self.capturing_nodes = {
             capture_point: self._find_capturing_nodes(capture_point)
             for capture_point in sorted({flow.capture_point for flow in self._flows})
@@ -85,7 +93,7 @@ class NodeIdentities:
         for entry in conf.nodes:
             if not entry.nodeid_generated:
                 for address in sorted(targets.intersection(entry.addresses)):
-                    self._owners.setdefault(address, [_AddressOwner(entry.nodeid, 0)])
+                    self._owners.setdefault(address, [_AddressOwner(entry.nodeid, since_ns=0)])
 
     def _keep_busiest_nodes(self) -> None:
         """Limit the node list to the largest possible ring, keeping the nodes that sent the most.
@@ -133,11 +141,11 @@ class NodeIdentities:
 
     def count_knet_hosts(self) -> int:
         """Return the number of hosts that knet pings, including offline hosts whose IDs are unknown."""
-        hosts: dict[int, set[str]] = {}
+        addresses_by_port: defaultdict[int, set[str]] = defaultdict(set)  # Each link has its own port and addresses.
         for flow in self._flows:
             if flow.has_pings:
-                hosts.setdefault(id(flow.port), set()).update((flow.source_ip, flow.target_ip))
-        return max(map(len, hosts.values()), default=0)
+                addresses_by_port[id(flow.port)].update((flow.source_ip, flow.target_ip))
+        return max(map(len, addresses_by_port.values()), default=0)
 
     def _find_capturing_nodes(self, capture_point: int) -> set[int]:
         """Return the node that made a capture and the later owners of its address, or an empty set.
@@ -178,22 +186,24 @@ def _find_owners(headers: list[PacketHeader]) -> dict[str, list[_AddressOwner]]:
 
     Any node can retransmit a multicast, so its originator identifies only an address that no other header identifies.
     """
-    claimed: defaultdict[str, dict[int, _AddressOwner]] = defaultdict(dict)
-    originated: defaultdict[str, Counter[int]] = defaultdict(Counter)
+    owners_by_address: defaultdict[str, dict[int, _AddressOwner]] = defaultdict(dict)
+    originator_counts: defaultdict[str, Counter[int]] = defaultdict(Counter)
     for header in headers:
         if header.originator:
-            originated[header.source_ip][header.originator] += header.count
+            originator_counts[header.source_ip][header.originator] += header.count
         for address, node in ((header.source_ip, header.sender), (header.target_ip, header.target)):
             if node:
-                owner = claimed[address].setdefault(node, _AddressOwner(node, header.since_ns))
+                owner = owners_by_address[address].setdefault(node, _AddressOwner(node, header.since_ns))
                 owner.message_count += header.count
                 owner.until_ns = max(owner.until_ns, header.until_ns)
-    likely = {}
-    for address, counts in originated.items():
+    likely_owners = {}
+    for address, counts in originator_counts.items():
         [(most_frequent_originator, _)] = counts.most_common(1)
-        likely[address] = [_AddressOwner(most_frequent_originator, since_ns=0)]
-    certain = {address: _filter_plausible_owners(list(owners.values())) for address, owners in claimed.items()}
-    return likely | certain
+        likely_owners[address] = [_AddressOwner(most_frequent_originator, since_ns=0)]
+    certain_owners = {
+        address: _filter_plausible_owners(list(owners.values())) for address, owners in owners_by_address.items()
+    }
+    return likely_owners | certain_owners
 
 
 def _filter_plausible_owners(owners: list[_AddressOwner]) -> list[_AddressOwner]:
@@ -204,6 +214,8 @@ def _filter_plausible_owners(owners: list[_AddressOwner]) -> list[_AddressOwner]
     busiest = max(owners, key=lambda owner: owner.message_count)
     min_count = min(MIN_IDENTIFYING_MESSAGES, busiest.message_count)
     confirmed = [owner for owner in owners if owner.message_count >= min_count]
-    if any(before.until_ns > owner.since_ns for before, owner in pairwise(confirmed)):
-        return [_AddressOwner(busiest.node, 0)]
-    return [_AddressOwner(confirmed[0].node, 0), *confirmed[1:]]
+    has_overlap = any(earlier.until_ns > later.since_ns for earlier, later in pairwise(confirmed))
+    if has_overlap:
+        return [_AddressOwner(busiest.node, since_ns=0)]
+    first_owner, *later_owners = confirmed
+    return [_AddressOwner(first_owner.node, since_ns=0), *later_owners]

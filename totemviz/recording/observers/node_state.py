@@ -1,8 +1,11 @@
-"""Rule C2: one node's Totem state and memberships, as its packets show them (`totemsrp.c`).
+"""Inference of one node's Totem state and memberships from its packets (`Rule.RING`; `totemsrp.c`).
 
 A join message means that the node is in GATHER. Its first and second commit tokens mean that it is in COMMIT and
 RECOVERY. It is OPERATIONAL when its tokens show that the recovery is complete, or when it sends an ordinary message.
 For a node without its own capture, only these states are inferred, and no token visits or memberships.
+
+A visit is the time in which the node has the token. A hop is one pass of the token to the next node, and a lap is one
+rotation around the ring.
 """
 
 from __future__ import annotations
@@ -21,6 +24,7 @@ from totemviz.recording.observers.token_visits import TIMER_TOLERANCE_NS, Recove
 from totemviz.recording.observers.traffic import Traffic
 from totemviz.units import MS
 
+# These phrases follow "because" in the explanation of a state change.
 UNKNOWN_REASON = "of something that the capture doesn't show"
 COMMIT_REASON = "it forwards the commit token for the first time"
 RECOVERY_REASON = "it forwards the commit token for the second time"
@@ -84,19 +88,20 @@ class NodeObserver:
         self._pending = pending
         self._on_membership = on_membership
         self._reported_ring: RingId | None = None
+        """The ring of the last reported membership. `forget` keeps this, so that a gap doesn't look like a change."""
         self.forget()
 
     def forget(self) -> None:
         """Forget everything, because the capture lacks what the node does next."""
-        self._state: MembershipState | None = None
-        self._installed: MembershipInstalled | None = None
+        self._state: MembershipState | None = None  # None means that the state is unknown.
+        self._membership: MembershipInstalled | None = None
         self._is_new_process = False
         self._last_join: wire.Join | None = None
         self._leaving_nodes: set[int] = set()
         # The latest events of these kinds, which can become the causes of later events.
-        self._gathered: PendingEvent | None = None
-        self._committed: PendingEvent | None = None
-        self._commit_received: PendingEvent | None = None
+        self._gather_event: PendingEvent | None = None
+        self._commit_event: PendingEvent | None = None
+        self._commit_arrival: PendingEvent | None = None
         self._trigger: _Trigger | None = None
         self._switch_ring(None)
 
@@ -140,7 +145,7 @@ class NodeObserver:
         """Remember a message that might have reached the node. It counts as a cause only if the node reacts."""
         match message:
             case wire.CommitToken():
-                self._commit_received = event
+                self._commit_arrival = event
             case wire.Join():
                 self._note_join(message, event)
             case wire.MergeDetect() if self._state is OPERATIONAL and message.ring_id != self._ring:
@@ -165,7 +170,9 @@ class NodeObserver:
             return  # The node is never heard again, so it might not have read the token.
         if self._state in (GATHER, COMMIT):
             self._pending.add_after(event, TokenIgnored(token.ring_id, token.token_seq, "gathering"), event)
-        elif self._adopt_ring(token.ring_id):
+            return
+        self._adopt_ring(token.ring_id)
+        if self._ring == token.ring_id:
             self._note_running_ring(token, event)
             self.visits.handle_arrival(token, event)
         else:
@@ -173,23 +180,21 @@ class NodeObserver:
 
     def _note_running_ring(self, token: wire.Token, event: PendingEvent) -> None:
         """Report a membership at the first captured token, if its ring has clearly been operational for a while."""
-        is_first = self._state is None and self.visits.passed is None and self._rings.predates_capture(token.ring_id)
-        if not is_first or token.retrans_flg or token.aru != token.seq:
+        is_first_token = self._state is None and self.visits.passed is None
+        is_in_sync = not token.retrans_flg and token.aru == token.seq
+        if not (is_first_token and is_in_sync and self._rings.predates_capture(token.ring_id)):
             return
         ring = self._rings.by_id[token.ring_id]
         later_hops = max(ring.last_token_seqs.values()) - token.token_seq
         makes_another_lap = 0 < ring.size <= later_hops
-        if makes_another_lap and token.token_seq > _MAX_RECOVERY_LAPS * ring.size:
+        is_past_recovery = token.token_seq > _MAX_RECOVERY_LAPS * ring.size
+        if makes_another_lap and is_past_recovery:
             self._enter_operational(token.ring_id, RUNNING_RING_REASON, event)
 
-    def _adopt_ring(self, ring: RingId) -> bool:
-        """Adopt `ring` if the node's ring is unknown, and return whether the node is in `ring`.
-
-        A newly started process doesn't adopt a ring.
-        """
+    def _adopt_ring(self, ring: RingId) -> None:
+        """Assume that the node is in `ring` if its ring is unknown, unless its process has just started."""
         if self._ring is None and not self._is_new_process:
             self._switch_ring(ring)
-        return self._ring == ring
 
     # Sent messages
 
@@ -199,7 +204,7 @@ class NodeObserver:
         Call this once for all copies of a multicast. For a token, `target` is the ID of its receiver.
         """
         match message:
-            case wire.Token() if self.is_captured and self._adopt_ring(message.ring_id):
+            case wire.Token() if self.is_captured:
                 self._handle_token_sent(message, event, target)
             case wire.Mcast():
                 if message.encapsulated == wire.ORDINARY:
@@ -218,14 +223,19 @@ class NodeObserver:
                 self._handle_commit_sent(message, event)
 
     def _handle_token_sent(self, token: wire.Token, event: PendingEvent, target: int) -> None:
+        self._adopt_ring(token.ring_id)
+        if self._ring != token.ring_id:
+            return
         self._note_running_ring(token, event)
         is_recovering = self._state is RECOVERY
         can_hold = token.ring_id.rep == self._node and not is_recovering
         ends_visit = self.visits.handle_departure(token, event, target, can_hold=can_hold)
         if event.cause is None:
-            event.set_cause(self._commit_received)
-        if ends_visit and is_recovering and self._recovery.count_visit(token):
-            self._enter_operational(token.ring_id, RECOVERED_REASON, event, self.visits.passed)
+            event.set_cause(self._commit_arrival)
+        if ends_visit and is_recovering:
+            self._recovery.count_visit(token)
+            if self._recovery.is_complete:
+                self._enter_operational(token.ring_id, RECOVERED_REASON, event, self.visits.passed)
 
     def _handle_join_sent(self, join: wire.Join, event: PendingEvent) -> None:
         if self._state is GATHER and _is_repetition(join, self._last_join):
@@ -238,16 +248,16 @@ class NodeObserver:
         reason, cause = self._infer_gather_reason(join, event.time_ns)
         ring = self._ring
         if ring is None or ring.seq != join.ring_seq:
-            representative = self._node if knows_no_peer else 0
+            representative = self._node if knows_no_peer else 0  # 0 means that it is unknown.
             ring = self._rings.find_ring(self._node, join.ring_seq) or RingId(representative, join.ring_seq)
-        number = UNKNOWN if reason is None else reason.value
-        text = UNKNOWN_REASON if reason is None else reason.text
+        reason_number = UNKNOWN if reason is None else reason.value
+        reason_text = UNKNOWN_REASON if reason is None else reason.text
         self._state = GATHER
         self._last_join = join
         self.visits.abandon()
-        entered = StateEntered(GATHER, number, text, ring, join.proc, join.failed)
-        self._gathered = self._pending.add_before(event, entered, cause)
-        event.set_cause(self._gathered)
+        entered = StateEntered(GATHER, reason_number, reason_text, ring, join.proc, join.failed)
+        self._gather_event = self._pending.add_before(event, entered, cause)
+        event.set_cause(self._gather_event)
 
     def _might_have_restarted(self, join: wire.Join) -> bool:
         """Return whether a join message without peers might come from a new corosync process.
@@ -266,15 +276,17 @@ class NodeObserver:
         if self._node in newly_failed:  # A node has no other reason to list itself as failed.
             return GatherReason.FAILED_TO_RECEIVE, None
         if self._trigger is not None and now_ns - self._trigger.event.time_ns <= MAX_REACTION_NS:
-            return self._trigger
+            return self._trigger.reason, self._trigger.event
         if self._state is GATHER and newly_failed:
-            return GatherReason.CONSENSUS_TIMEOUT, self._gathered
-        if self._state in (OPERATIONAL, None) and not join.failed and self._has_token_timed_out(join, now_ns):
+            return GatherReason.CONSENSUS_TIMEOUT, self._gather_event
+        might_be_operational = self._state in (OPERATIONAL, None)
+        if might_be_operational and not join.failed and self._has_token_timed_out(join, now_ns):
             return GatherReason.TOKEN_LOST_OPERATIONAL, self.visits.passed
-        if self._state in _COMMIT_LOSS_REASONS and self._committed is not None:
-            last_token_ns = max(self._committed.time_ns, self.visits.received_ns)
-            if abs(now_ns - last_token_ns - self._traffic.token_ns) <= TIMER_TOLERANCE_NS:
-                return _COMMIT_LOSS_REASONS[self._state], self._committed
+        if self._state in _COMMIT_LOSS_REASONS and self._commit_event is not None:
+            last_token_ns = max(self._commit_event.time_ns, self.visits.received_ns)
+            timeout_ns = last_token_ns + self._traffic.token_ns
+            if abs(now_ns - timeout_ns) <= TIMER_TOLERANCE_NS:
+                return _COMMIT_LOSS_REASONS[self._state], self._commit_event
         return None, None
 
     def _has_token_timed_out(self, join: wire.Join, now_ns: int) -> bool:
@@ -282,36 +294,39 @@ class NodeObserver:
         ring = self._rings.find_ring(self._node, join.ring_seq)
         if ring is None:
             return False
-        due_ns = now_ns - self._traffic.token_ns
+        timer_start_ns = now_ns - self._traffic.token_ns
         if self.is_captured:
-            return abs(self.visits.received_ns - due_ns) <= TIMER_TOLERANCE_NS
+            return abs(self.visits.received_ns - timer_start_ns) <= TIMER_TOLERANCE_NS
         # The last visit at a node without a capture was within one lap of the last captured hop.
-        return abs(self._rings.by_id[ring].stopped_ns - due_ns) <= self._traffic.hold_ns + TIMER_TOLERANCE_NS
+        return abs(self._rings.by_id[ring].stopped_ns - timer_start_ns) <= self._traffic.hold_ns + TIMER_TOLERANCE_NS
 
     def _handle_commit_sent(self, commit: wire.CommitToken, event: PendingEvent) -> None:
         is_first_round = commit.token_seq <= len(commit.addr)
         state = COMMIT if is_first_round else RECOVERY
-        if self._ring == commit.ring_id and self._state in (state, RECOVERY, OPERATIONAL):
-            return  # This is a retransmission.
-        cause = self._commit_received
+        is_retransmission = self._ring == commit.ring_id and self._state in (state, RECOVERY, OPERATIONAL)
+        if is_retransmission:
+            return
+        cause = self._commit_arrival
         if is_first_round and self._node in commit.addr:
-            self._add_missed_ring(commit.entries[commit.addr.index(self._node)].ring_id, event)
+            own_entry = commit.entries[commit.addr.index(self._node)]
+            self._add_missed_ring(own_entry.ring_id, event)
         if is_first_round and commit.ring_id.rep == self._node:
-            cause = self._gathered  # The direct cause is consensus, which a capture doesn't show.
+            cause = self._gather_event  # The direct cause is consensus, which a capture doesn't show.
         self._switch_ring(commit.ring_id)
         self._state = state
         reason = COMMIT_REASON if is_first_round else RECOVERY_REASON
         entered = StateEntered(state, UNKNOWN, reason, commit.ring_id, commit.addr, ())
-        self._committed = self._pending.add_before(event, entered, cause)
-        event.set_cause(self._committed)
+        self._commit_event = self._pending.add_before(event, entered, cause)
+        event.set_cause(self._commit_event)
 
     # Memberships
 
     def _add_missed_ring(self, ring: RingId, event: PendingEvent) -> None:
         """Add the events, belatedly, for a single-node ring that sent no packets while the node was being captured."""
         was_captured = self.is_captured and (self._is_new_process or self._ring is not None)
-        is_known = self._installed is not None and self._installed.ring_id == ring
-        if was_captured and not is_known and ring.rep == self._node and self._rings.was_operational_alone(ring):
+        is_known = self._membership is not None and self._membership.ring_id == ring
+        was_alone = ring.rep == self._node and self._rings.was_operational_alone(ring)
+        if was_captured and was_alone and not is_known:
             self._enter_operational(ring, ALONE_REASON, event)
 
     def handle_isolation(self, membership: MembershipInstalled, event: PendingEvent) -> None:
@@ -335,15 +350,16 @@ class NodeObserver:
             members = (self._node,)
         body = StateEntered(OPERATIONAL, UNKNOWN, reason, ring, members, ())
         entered = self._pending.add_before(event, body, cause)
-        if not (members and self.is_captured):
-            self._installed = None
-        elif self._installed is None or self._installed.ring_id != ring:
+        is_membership_known = bool(members) and self.is_captured
+        if not is_membership_known:
+            self._membership = None
+        elif self._membership is None or self._membership.ring_id != ring:
             membership = self._build_membership(ring, members)
             self._pending.add_before(event, membership, entered)
             self._install(membership, event.time_ns)
 
     def _install(self, membership: MembershipInstalled, time_ns: int) -> None:
-        self._installed = membership
+        self._membership = membership
         self._reported_ring = membership.ring_id
         self._is_new_process = False
         self._leaving_nodes.clear()
@@ -353,9 +369,9 @@ class NodeObserver:
         """Work out who joined and who left, as corosync does (`memb_state_operational_enter`)."""
         has_outlasted_gap = ring == self._reported_ring and not self._is_new_process
         if has_outlasted_gap or self._rings.predates_capture(ring):
-            return MembershipInstalled(ring, members, (), (), (), is_preexisting=True)
+            return MembershipInstalled(ring, members, joined=(), left=(), unannounced=(), is_preexisting=True)
         if self._is_new_process:
-            return MembershipInstalled(ring, members, members, (), ())
+            return MembershipInstalled(ring, members, joined=members, left=(), unannounced=())
         old_members, stayed = self._find_origin(ring)
         joined = tuple(node for node in members if node not in stayed)
         left = tuple(node for node in old_members if node not in stayed)
@@ -365,11 +381,11 @@ class NodeObserver:
     def _find_origin(self, ring_id: RingId) -> tuple[tuple[int, ...], list[int]]:
         """Return the known members of the node's previous ring, and the members that moved from it to `ring_id`."""
         ring = self._rings.by_id.get(ring_id)
-        installed = () if self._installed is None else self._installed.members
+        known_members = () if self._membership is None else self._membership.members
         if ring is None or self._node not in ring.entries:
-            return installed, [self._node]
-        previous = ring.entries[self._node].ring_id
-        return installed or self._rings.get_members(previous), ring.origins[previous]
+            return known_members, [self._node]
+        previous_ring = ring.entries[self._node].ring_id
+        return known_members or self._rings.get_members(previous_ring), ring.origins[previous_ring]
 
 
 def _is_repetition(join: wire.Join, last: wire.Join | None) -> bool:

@@ -1,7 +1,7 @@
-"""Rule C1: the node IDs and ring IDs in packet headers, from which `node_identity` learns who uses each address.
+"""The node IDs and ring IDs in packet headers, from which `node_identity` learns who uses each address.
 
-Almost every packet repeats the IDs of an earlier packet in its flow. Such a packet is only counted, because decoding
-every packet would be too slow.
+A flow is the traffic from one address to another. Almost every packet repeats the IDs of an earlier packet in its
+flow. Such a packet is only counted, because decoding every packet would be too slow.
 """
 
 from __future__ import annotations
@@ -13,22 +13,28 @@ from totemviz.recording.observers.flows import Flow
 from totemviz.recording.observers.ring_facts import ObservedRing, RingFacts
 
 _MAX_MENTIONED_NODES = 10_000  # Corrupt member lists can name any number of nodes.
-_EMPTY_RTR_LIST = bytes(4)
+_EMPTY_RTR_LIST = bytes(4)  # A token without retransmit requests ends with their count, 0.
+_NODE_ID_SIZE = 4
+_RING_ID_SIZE = 12
 
 
 class _IdFields(msgspec.Struct, frozen=True):
     """The bytes of a message that contain its type and node IDs, and those that contain its ring ID."""
 
     node_ids: slice
-    ring_id: slice = slice(0)
+    ring_id: slice = slice(0)  # By default, no bytes are selected.
+
+
+def _ring_id_at(offset: int) -> slice:
+    return slice(offset, offset + _RING_ID_SIZE)
 
 
 _COMMON_HEADER = slice(wire.HEADER_SIZE)
-_HEADER_AND_SYSTEM_FROM = slice(wire.HEADER_SIZE + 4)
-_ID_FIELDS = {
-    wire.ORF_TOKEN: _IdFields(_COMMON_HEADER, ring_id=slice(29, 41)),
-    wire.MCAST: _IdFields(_HEADER_AND_SYSTEM_FROM, ring_id=slice(25, 37)),
-    wire.MERGE_DETECT: _IdFields(_HEADER_AND_SYSTEM_FROM, ring_id=slice(17, 29)),
+_HEADER_AND_SYSTEM_FROM = slice(wire.HEADER_SIZE + _NODE_ID_SIZE)
+_ID_FIELDS = {  # The offsets are those of the structs in `totemsrp.c`.
+    wire.ORF_TOKEN: _IdFields(_COMMON_HEADER, _ring_id_at(29)),
+    wire.MCAST: _IdFields(_HEADER_AND_SYSTEM_FROM, _ring_id_at(25)),
+    wire.MERGE_DETECT: _IdFields(_HEADER_AND_SYSTEM_FROM, _ring_id_at(17)),
     wire.JOIN: _IdFields(_HEADER_AND_SYSTEM_FROM),
 }
 _DEFAULT_ID_FIELDS = _IdFields(_COMMON_HEADER)
@@ -96,7 +102,8 @@ class HeaderCollector:
         header = self._headers.get(key)
         if header is None or _needs_decoding(message_type, data):
             message = wire.decode(data, flow.source_ip)
-            header = self._headers.setdefault(key, self._read_message(time_ns, flow, message, knet_host))
+            new_header = self._read_message(time_ns, flow, message, knet_host)
+            header = self._headers.setdefault(key, new_header)
         header.until_ns = time_ns
         header.count += 1
         if message_type == wire.ORF_TOKEN and header.ring:
@@ -134,7 +141,8 @@ class HeaderCollector:
 def _needs_decoding(message_type: int, data: bytes) -> bool:
     """Return whether a message with a known header might be invalid, or might add to the ring facts."""
     if message_type == wire.ORF_TOKEN:
-        return len(data) != wire.TOKEN_SIZE or not data.endswith(_EMPTY_RTR_LIST)
+        is_plain_token = len(data) == wire.TOKEN_SIZE and data.endswith(_EMPTY_RTR_LIST)
+        return not is_plain_token
     if message_type == wire.MCAST:
         return len(data) < wire.MCAST_SIZE
-    return message_type != wire.MERGE_DETECT
+    return message_type != wire.MERGE_DETECT  # Its header contains all of its fields.

@@ -2,7 +2,7 @@
 
 What a node did often follows from a packet that it sent later, but belongs before that packet in the timeline. Events
 are therefore created in any order, each positioned next to its packet, and get their IDs once all earlier events are
-known.
+known. An anchor is the event of the packet next to which another event is placed.
 """
 
 from __future__ import annotations
@@ -18,7 +18,8 @@ from totemviz.events.timeline import CompressedTimeline
 from totemviz.recording.rules import Rule
 from totemviz.recording.statuses import StatusWriter
 
-_POSITIONS_PER_PACKET = 32  # Half come before the packet, and half after it.
+_POSITIONS_PER_SIDE = 16  # This many positions are reserved before each anchor, and after it.
+_POSITIONS_PER_PACKET = 2 * _POSITIONS_PER_SIDE
 
 
 class PendingEvent(msgspec.Struct, gc=False):
@@ -69,7 +70,7 @@ class PendingEventBuffer:
         self.timeline = CompressedTimeline()
         self.writer = StatusWriter(self.timeline)
         self._events: list[PendingEvent] = []
-        self._position = 0
+        self._last_position = 0
 
     def add(
         self,
@@ -80,8 +81,8 @@ class PendingEventBuffer:
         rule: Rule | None = None,
     ) -> PendingEvent:
         """Buffer an event with these attributes and return it, so that it can be a cause or an anchor."""
-        self._position += _POSITIONS_PER_PACKET
-        return self._store(PendingEvent(time_ns, self._position, node, body, rule), cause)
+        self._last_position += _POSITIONS_PER_PACKET
+        return self._store(PendingEvent(time_ns, self._last_position, node, body, rule), cause)
 
     def add_before(self, anchor: PendingEvent, body: Body, cause: PendingEvent | None = None) -> PendingEvent:
         """Buffer and return a step of the Totem protocol that comes directly before `anchor`, on the same node.
@@ -89,7 +90,7 @@ class PendingEventBuffer:
         Several events before the same anchor keep the order in which they were added.
         """
         anchor.count_before += 1
-        position = anchor.position - _POSITIONS_PER_PACKET // 2 + anchor.count_before
+        position = anchor.position - _POSITIONS_PER_SIDE + anchor.count_before
         return self._store(PendingEvent(anchor.time_ns, position, anchor.node, body, Rule.RING), cause)
 
     def add_after(self, anchor: PendingEvent, body: Body, cause: PendingEvent | None = None) -> PendingEvent:
@@ -109,19 +110,20 @@ class PendingEventBuffer:
     def flush(self, until_ns: int) -> None:
         """Move the events before a Unix time to the timeline, in order. Afterward, don't add any earlier events."""
         self._events.sort(key=attrgetter("time_ns", "position"))
-        end = bisect_left(self._events, until_ns, key=attrgetter("time_ns"))
-        for event in self._events[:end]:
+        due_count = bisect_left(self._events, until_ns, key=attrgetter("time_ns"))
+        for event in self._events[:due_count]:
             body = event.body
             if isinstance(body, CompactTokenRun):
                 event.event_id = self.timeline.append_token_run(body)
                 continue
-            cause = NO_CAUSE if event.cause is None else event.cause.event_id
+            cause_id = NO_CAUSE if event.cause is None else event.cause.event_id
             # Only now is the ID of the `DatagramSent` event known.
             if isinstance(body, DatagramReceived):
-                body = DatagramReceived(body.source, cause, body.kind)
+                body = DatagramReceived(body.source, cause_id, body.kind)
             elif isinstance(body, DatagramDropped):
-                body = msgspec.structs.replace(body, sent=cause)
+                body = msgspec.structs.replace(body, sent=cause_id)
             time_ns = event.time_ns - self.epoch_ns
-            event.event_id = self.writer.append(time_ns, event.node, cause, body, event.rule is not None, event.rule)
+            is_inferred = event.rule is not None
+            event.event_id = self.writer.append(time_ns, event.node, cause_id, body, is_inferred, event.rule)
             event.cause = None  # Otherwise, each event would keep its entire chain of causes in memory.
-        del self._events[:end]
+        del self._events[:due_count]

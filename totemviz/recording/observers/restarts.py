@@ -1,4 +1,4 @@
-"""Rule C1: the start of a corosync process, at which knet's sequence numbers begin again (`threads_tx.c`)."""
+"""Detection of the start of a corosync process, at which knet's sequence numbers begin again (`threads_tx.c`)."""
 
 from __future__ import annotations
 
@@ -16,13 +16,13 @@ def find_knet_starts(traffic: Traffic) -> Iterator[Inference]:
 
     That packet is usually a ping, because a new process can't send messages until its links are up.
     """
-    last_seqs: dict[int, int] = {}
+    last_seqs: dict[int, int] = {}  # The latest knet sequence number, by node ID.
     for (time_ns, route, packet_type, data), knet_seq in zip(traffic, traffic.messages.knet_seqs, strict=True):
         if packet_type == knet.PING:
             seq = knet.read_ping_seq(data)
         elif knet_seq:
             seq = knet_seq
-        else:
+        else:  # The packet has no sequence number.
             continue
         if seq <= knet.MAX_STARTUP_SEQ and _is_start(last_seqs.get(route.source), seq):
             yield Inference(time_ns, route.source, ProcessStarted("corosync", UNKNOWN), Rule.PACKET_HEADERS)

@@ -1,8 +1,11 @@
-"""Rule C2 detects lost messages in a ring that keeps working (`totemsrp.c: orf_token_rtr`).
+"""Detection of lost messages in a ring that keeps working (`Rule.RING`; `totemsrp.c: orf_token_rtr`).
 
 A retransmit request is usually on the token for only one hop, so most captures miss it. However, a node that lacks a
 message also keeps its ID in the token's `aru_addr`, and every node receives the retransmission. A loss is recorded at
 the end of the token visit in which the message was sent, although it becomes evident only several laps later.
+
+The aru ("all received up to") is the highest sequence number up to which a node has all messages. A hop is one pass of
+the token to the next node, and a lap is one rotation. A row is the index of a packet in the message table.
 """
 
 from __future__ import annotations
@@ -14,13 +17,14 @@ from operator import attrgetter
 
 import msgspec
 
+from totemviz.events.events import WORLD
 from totemviz.events.status import Part, State, Status
 from totemviz.grouping import split_series
 from totemviz.protocols.totem import wire
 from totemviz.protocols.totem.effects import RingId
 from totemviz.protocols.totem.seq import U32_MASK, seq_lt
 from totemviz.recording.observers.coverage import Coverage
-from totemviz.recording.observers.findings import Drop, Inference
+from totemviz.recording.observers.findings import JUST_AFTER_NS, Drop, Inference
 from totemviz.recording.observers.message_table import MessageTable
 from totemviz.recording.observers.traffic import Route, Traffic
 from totemviz.recording.rules import Rule
@@ -40,7 +44,7 @@ MAX_LOSS_INTERVAL_NS = 10 * SECOND
 """The longest time between two losses of a series."""
 
 _MAX_FOLLOWED_MESSAGES = 2048
-_READ_TYPES = frozenset({wire.ORF_TOKEN, wire.MCAST, wire.HOLD_CANCEL})
+_RELEVANT_TYPES = frozenset({wire.ORF_TOKEN, wire.MCAST, wire.HOLD_CANCEL})
 _TOKEN_FIELDS = struct.Struct("<13xII4xI12s")
 """The token fields seq, token_seq, aru_addr, and ring ID."""
 
@@ -99,7 +103,7 @@ def find_lost_messages(traffic: Traffic, coverage: Coverage) -> Iterator[Inferen
             observer.read_token(time_ns, message, follows_skipped_tokens)
         elif isinstance(message, wire.Mcast):
             observer.read_multicast(row, message)
-        else:
+        else:  # A node asks for the held token.
             observer.active_ns = time_ns
     for observer in observers.values():
         observer.read_end()
@@ -113,20 +117,22 @@ def _iter_informative_rows(messages: MessageTable) -> Iterator[tuple[int, bool]]
     Most tokens are quiet: they show only that all nodes have all messages. In a series of quiet tokens with the same
     seq and ring ID, all but the first and the last are skipped.
     """
-    series_fields = None
+    series_fields = None  # The (seq, ring ID) of the current series of quiet tokens.
     last_token_seq = 0
     last_quiet_row = None
     for row, packet_type in enumerate(messages.types):
-        if packet_type not in _READ_TYPES:
+        if packet_type not in _RELEVANT_TYPES:
             continue
         data = messages.data[row]
         quiet_fields = None
-        if packet_type == wire.ORF_TOKEN and len(data) == wire.TOKEN_SIZE:
+        is_token_without_requests = packet_type == wire.ORF_TOKEN and len(data) == wire.TOKEN_SIZE
+        if is_token_without_requests:
             seq, token_seq, aru_addr, ring = _TOKEN_FIELDS.unpack_from(data)
             if not aru_addr:
                 quiet_fields = (seq, ring)
-            if quiet_fields and quiet_fields == series_fields:
-                if token_seq > last_token_seq:
+            continues_series = quiet_fields is not None and quiet_fields == series_fields
+            if continues_series:
+                if token_seq > last_token_seq:  # Otherwise, this is a copy.
                     last_token_seq = token_seq
                     last_quiet_row = row
                 continue
@@ -154,13 +160,13 @@ def find_lossy_periods(reports: Iterable[Inference]) -> Iterator[Inference]:
     losses_ns: defaultdict[int, list[int]] = defaultdict(list)
     for report in reports:
         match report.body:
-            case Status(state=State.MESSAGE_LOST | State.TOKEN_LOST) if report.node:
+            case Status(state=State.MESSAGE_LOST | State.TOKEN_LOST) if report.node != WORLD:
                 losses_ns[report.node].append(report.time_ns)
     for node, times_ns in losses_ns.items():
         for series_ns in split_series(sorted(times_ns), _continues_losses):
             if len(series_ns) >= MIN_LOSSES:
                 yield Inference(series_ns[0], node, Status(Part.NETWORK, State.LOSSY, detail="some"), Rule.RING)
-                yield Inference(series_ns[-1] + 1, node, Status(Part.NETWORK, State.UNKNOWN), Rule.RING)
+                yield Inference(series_ns[-1] + JUST_AFTER_NS, node, Status(Part.NETWORK, State.UNKNOWN), Rule.RING)
 
 
 def _continues_losses(series_ns: list[int], time_ns: int) -> bool:
@@ -192,26 +198,27 @@ class _RingObserver:
         """The latest transmission of each recent message, by sequence number."""
         self._last_resend = (0, 0)
         """The (sender, token_seq) of the last visit that resent messages."""
-        self._burst = _Burst(0, 0)
+        self._burst = _Burst(source=0, token_seq=0)
 
     def read_token(self, time_ns: int, token: wire.Token, follows_skipped_tokens: bool) -> None:
+        """Read a token, unless it is a copy of an earlier one."""
         previous = self._token
         if previous is not None and not seq_lt(previous.token_seq, token.token_seq):
             return
         hop_count = 0 if previous is None else (token.token_seq - previous.token_seq) & U32_MASK
         has_previous_visit = follows_skipped_tokens or 0 < hop_count <= self._ring_size
-        if not has_previous_visit:
+        if not has_previous_visit:  # The capture has missed a lap, so the known transmissions are outdated.
             self._transmissions.clear()
             self._highest_seq = token.seq
         self._token = token
         self._note_unseen_messages(token.seq)
         self.active_ns = time_ns
         if token.aru_addr:
-            self._read_aru(token)
+            self._note_lagging_node(token)
         for entry in token.rtr:
             _, seq = entry
-            is_new = hop_count == 1 and previous is not None and entry not in previous.rtr
-            self._read_request(time_ns, token, seq, token.nodeid if is_new else 0)
+            is_added_by_sender = hop_count == 1 and previous is not None and entry not in previous.rtr
+            self._read_request(time_ns, token, seq, requester=token.nodeid if is_added_by_sender else 0)
 
     def _note_unseen_messages(self, seq: int) -> None:
         """Note that all messages up to `seq` have been sent, although the capture might lack the last ones."""
@@ -220,7 +227,8 @@ class _RingObserver:
         assert self._token is not None
         count = (seq - self._highest_seq) & U32_MASK
         for offset in range(1, min(count, _MAX_FOLLOWED_MESSAGES) + 1):
-            unseen = _Transmission(self.active_ns + offset, self._token.token_seq)
+            earliest_ns = self.active_ns + offset  # The offset keeps the messages in order.
+            unseen = _Transmission(earliest_ns, self._token.token_seq)
             self._store((self._highest_seq + offset) & U32_MASK, unseen)
         self._highest_seq = seq
 
@@ -230,14 +238,15 @@ class _RingObserver:
             _, oldest = self._transmissions.popitem(last=False)
             self._report_losses(oldest)
 
-    def _has_made_lap(self, transmission: _Transmission) -> bool:
+    def _has_token_made_lap(self, transmission: _Transmission) -> bool:
         """Return whether the token has visited every node since a transmission."""
         assert self._token is not None
         return (self._token.token_seq - transmission.token_seq) & U32_MASK >= self._ring_size
 
-    def _read_aru(self, token: wire.Token) -> None:
+    def _note_lagging_node(self, token: wire.Token) -> None:
+        """Note which node lacks the first message after the token's aru, if it has had time to receive it."""
         transmission = self._transmissions.get((token.aru + 1) & U32_MASK)
-        if transmission is not None and self._has_made_lap(transmission):
+        if transmission is not None and self._has_token_made_lap(transmission):
             transmission.lagging_node = token.aru_addr
 
     def _read_request(self, time_ns: int, token: wire.Token, seq: int, requester: int) -> None:
@@ -250,21 +259,22 @@ class _RingObserver:
             transmission.requesters += (requester,)
 
     def read_multicast(self, row: int, message: wire.Mcast) -> None:
+        """Read one captured copy of a multicast, which begins a transmission or belongs to the latest one."""
         if self._token is None:
             return
         packets = self._traffic.messages
         route = self._traffic.routes[row]
         time_ns = packets.times_ns[row]
+        knet_seq = packets.knet_seqs[row]
         if seq_lt(self._highest_seq, message.seq):
             self._note_unseen_messages((message.seq - 1) & U32_MASK)
             self._highest_seq = message.seq
             self.active_ns = time_ns
         latest = self._transmissions.get(message.seq)
-        is_resend = latest is not None and self._is_resend(latest, route, packets.knet_seqs[row], message)
-        if latest is None or is_resend or not latest.source:
-            sent = _Transmission(
-                time_ns, self._token.token_seq, route.source, packets.knet_seqs[row], packets.data[row]
-            )
+        is_resend = latest is not None and self._is_resend(latest, route, knet_seq, message)
+        was_captured = latest is not None and latest.source != 0
+        if latest is None or is_resend or not was_captured:
+            sent = _Transmission(time_ns, self._token.token_seq, route.source, knet_seq, packets.data[row])
             sent.holders = (message.system_from, route.source)
             sent.burst = self._extend_burst(sent)
             if latest is not None and is_resend:
@@ -272,7 +282,7 @@ class _RingObserver:
             self._store(message.seq, sent)
             latest = sent
         latest.routes.append(route)
-        if not route.is_on_wire:
+        if not route.seen_only_in_transit:
             latest.holders += route.reached
 
     def _extend_burst(self, sent: _Transmission) -> _Burst:
@@ -283,13 +293,15 @@ class _RingObserver:
 
     def _is_resend(self, latest: _Transmission, route: Route, knet_seq: int, message: wire.Mcast) -> bool:
         """Return whether a packet begins another transmission, as opposed to being a late or parallel copy."""
-        if not latest.source:
+        if not latest.source:  # No earlier copy was captured.
             return latest.is_requested or route.source != message.system_from
         if (route.source, knet_seq) != (latest.source, latest.knet_seq):
-            return self._has_made_lap(latest) or latest.is_requested
-        return not knet_seq and route in latest.routes and self._has_made_lap(latest)
+            return self._has_token_made_lap(latest) or latest.is_requested
+        # Without knet's numbers, a resend looks like the original, so only a repeated route reveals it.
+        return not knet_seq and route in latest.routes and self._has_token_made_lap(latest)
 
     def _read_resend(self, lost: _Transmission, resend: _Transmission, origin: int) -> None:
+        """Report the losses that a resend proves. `origin` is the ID of the node that first sent the message."""
         if not lost.source:  # A resent message has the same bytes as the original.
             lost.source = origin
             lost.data = resend.data
@@ -300,11 +312,12 @@ class _RingObserver:
         if self._last_resend != (resend.source, resend.token_seq):
             self._last_resend = (resend.source, resend.token_seq)
             status = Status(Part.TOKEN, State.MESSAGE_RESENT)
-            self.reports.append(Inference(resend.time_ns + 1, resend.source, status, Rule.RING))
+            self.reports.append(Inference(resend.time_ns + JUST_AFTER_NS, resend.source, status, Rule.RING))
 
     def _list_unreached_nodes(self, lost: _Transmission, resend: _Transmission) -> list[int]:
         """Return the nodes whose own captures lack a message. The token's `aru_addr` identifies only the first one."""
-        unreached = sorted(self._captured_members - {lost.source, *resend.holders, *self._list_unaffected(lost)})
+        reached = {lost.source, *resend.holders, *self._list_unaffected(lost)}
+        unreached = sorted(self._captured_members - reached)
         return [node for node in unreached if self._coverage.covers(node, lost.time_ns, resend.time_ns)]
 
     def _list_unaffected(self, lost: _Transmission) -> tuple[int, ...]:
@@ -324,10 +337,11 @@ class _RingObserver:
             return
         status = Status(Part.TOKEN, State.MESSAGE_LOST, peers=(lost.source,) if lost.source else ())
         sent_ns = lost.burst.end_ns if lost.burst else lost.time_ns
-        for node in sorted({*lost.requesters, lost.lagging_node} - {0, lost.source}):
+        lacking_nodes = {*lost.requesters, lost.lagging_node} - {0, lost.source}  # 0 means that no node is lagging.
+        for node in sorted(lacking_nodes):
             if lost.data:
                 self.drops.append(Drop(lost.time_ns, lost.source, node, lost.knet_seq, lost.data))
-            self.reports.append(Inference(sent_ns + 1, node, status, Rule.RING))
+            self.reports.append(Inference(sent_ns + JUST_AFTER_NS, node, status, Rule.RING))
 
     def read_end(self) -> None:
         """Report the messages that were requested, but never resent."""

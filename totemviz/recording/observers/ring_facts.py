@@ -1,10 +1,13 @@
-"""Rule C2: facts about each ring that hold for its entire lifetime, collected from the whole capture."""
+"""Facts about each ring that hold for its entire lifetime, collected from the whole capture (`Rule.RING`).
+
+A ring is one membership of Totem. Its ID consists of a sequence number and the ID of its representative, which is the
+member with the lowest ID. A hop is one pass of the token to the next member.
+"""
 
 from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Callable
-from operator import itemgetter
 
 import msgspec
 
@@ -53,7 +56,8 @@ class ObservedRing(msgspec.Struct):
             if seq_lte(token_seq, last_seq):
                 return
             hops = (token_seq - last_seq) & U32_MASK
-            self.size = min(self.size or hops, hops)
+            if not self.size or hops < self.size:  # A larger distance means that the capture has missed a rotation.
+                self.size = hops
         self.last_token_seqs[target_ip] = token_seq
         self.last_token_ns[source_ip] = time_ns
 
@@ -157,9 +161,10 @@ class RingFacts:
             ring.entries[node] = entry
             # An entry can also name the ring ID that the process started with, which was never operational.
             has_left_startup = entry.ring_id.seq > self._startup_seqs.get(node, entry.ring_id.seq)
+            was_operational = entry.high_delivered > 0 or has_left_startup
             if entry.ring_id.rep != node:
                 self._multi_node_rings.add(entry.ring_id)
-            elif entry.high_delivered > 0 or has_left_startup:
+            elif was_operational:
                 self.proven_ns.setdefault(entry.ring_id, time_ns)
 
     def resolve(self, node_at: Callable[[str, int], int], knet_hosts: frozenset[int]) -> None:
@@ -171,12 +176,15 @@ class RingFacts:
         """
         for ring_id, ring in self.by_id.items():
             ring.forwarded_ns = {}
-            for address, time_ns in sorted(ring.last_token_ns.items(), key=itemgetter(1)):
+            # A node has an address on each link, and the latest time must win.
+            for address in sorted(ring.last_token_ns, key=ring.last_token_ns.__getitem__):
+                time_ns = ring.last_token_ns[address]
                 ring.forwarded_ns[node_at(address, time_ns)] = time_ns
-            if ring.is_reused:
+            if ring.is_reused:  # Its members are ambiguous.
                 continue
             seen = frozenset(node_at(address, ring.first_ns) for address in ring.addresses) - {UNKNOWN}
-            ring.members = ring.committed or _choose_members(ring, seen, {knet_hosts, *self._join_sets[ring_id.seq]})
+            candidates = {knet_hosts, *self._join_sets[ring_id.seq]}
+            ring.members = ring.committed or _choose_members(ring, seen, candidates)
             for node in ring.members:
                 self._by_member[node, ring_id.seq] = ring_id
 

@@ -1,4 +1,4 @@
-"""Rule C4: nodes that don't answer.
+"""Detection of nodes that don't answer (`Rule.SILENCE`).
 
 A running corosync answers each ping with a pong, and a join message with a join message. A node is silent if no capture
 has any packet from it, although it was asked repeatedly. Packets don't show whether it is off, paused, or isolated.
@@ -16,7 +16,7 @@ from totemviz.events.events import UNKNOWN
 from totemviz.events.status import Part, State, Status
 from totemviz.protocols.totem import wire
 from totemviz.recording.observers.coverage import Coverage
-from totemviz.recording.observers.findings import Inference
+from totemviz.recording.observers.findings import JUST_AFTER_NS, Inference
 from totemviz.recording.observers.traffic import Route, Traffic
 from totemviz.recording.packets import knet
 from totemviz.recording.rules import Rule
@@ -29,6 +29,7 @@ If the network also loses other pings, the token timeout applies instead.
 """
 
 _MAX_TRANSIT_NS = 500 * MS
+"""A packet that arrives within this time after a silence began might have been sent before it."""
 
 
 class _Requests(msgspec.Struct):
@@ -53,12 +54,12 @@ def find_silences(traffic: Traffic, coverage: Coverage) -> Iterator[Inference]:
     If the capturing node hears none of its peers, the fault might be its own, so their state only becomes unknown.
     """
     yield from _SilenceObserver(traffic).scan([gap.until_ns for gap in coverage.gaps])
-    for node, period in coverage.outages:
-        yield _report(period.since_ns + 1, node, State.SILENT)
+    for node, period in coverage.outages:  # The capturing node itself sent and received nothing.
+        yield _report(period.since_ns + JUST_AFTER_NS, node, State.SILENT)
         yield _report(period.until_ns, node, State.OK)
         for peer in traffic.identities.nodes:
             if not coverage.covers(peer, *period):
-                yield _report(period.since_ns + 1, peer, State.UNKNOWN)
+                yield _report(period.since_ns + JUST_AFTER_NS, peer, State.UNKNOWN)
 
 
 def _report(time_ns: int, node: int, state: State) -> Inference:
@@ -71,38 +72,38 @@ class _SilenceObserver:
     def __init__(self, traffic: Traffic) -> None:
         self._traffic = traffic
         self._requests: dict[int, _Requests] = {}
-        self._last_arrival_ns = 0
+        self._last_arrival_ns = 0  # When a captured node last received any packet.
         # The remaining attributes are needed only if the transport has no pings.
-        self._heard_ns: dict[int, int] = {}
+        self._last_sent_ns: dict[int, int] = {}  # By node ID.
         self._token_moved_ns = 0
-        self._last_tokens: dict[int, bytes] = {}
+        self._last_tokens: dict[int, bytes] = {}  # By the ID of the sender.
 
     def scan(self, gap_ends_ns: list[int]) -> Iterator[Inference]:
         """Yield the statuses of all silences. `gap_ends_ns` has the Unix times at which the capture resumes."""
         for time_ns, route, packet_type, data in self._traffic:
             if gap_ends_ns and time_ns >= gap_ends_ns[0]:
                 del gap_ends_ns[0]
-                yield from self._close_all()
+                yield from self._stop_waiting_for_all()
                 self._token_moved_ns = time_ns
             if route.source in self._requests:
-                yield from self._close(route.source, time_ns)
+                yield from self._stop_waiting(route.source, time_ns)
             if route.reached:
                 self._last_arrival_ns = time_ns
             if packet_type == knet.PING:
-                self._note_request(route.target, time_ns, time_ns)
-            elif route.link == UNKNOWN:
+                self._note_request(route.target, time_ns, since_ns=time_ns)
+            elif route.link == UNKNOWN:  # Only knet has links.
                 self._read_without_pings(time_ns, route, packet_type, data)
-        yield from self._close_all()
+        yield from self._stop_waiting_for_all()
 
     def _read_without_pings(self, time_ns: int, route: Route, packet_type: int, data: bytes) -> None:
         """Treat join messages as the requests. They begin one token timeout after the token has stopped."""
-        self._heard_ns[route.source] = time_ns
+        self._last_sent_ns[route.source] = time_ns
         if packet_type == wire.ORF_TOKEN and data != self._last_tokens.get(route.source):
             self._last_tokens[route.source] = data
             self._token_moved_ns = time_ns
         elif packet_type == wire.JOIN and self._asks_for_answer(data, route.target):
-            since_ns = max(self._token_moved_ns, self._heard_ns.get(route.target, 0)) or time_ns
-            self._note_request(route.target, time_ns, since_ns)
+            last_activity_ns = max(self._token_moved_ns, self._last_sent_ns.get(route.target, 0))
+            self._note_request(route.target, time_ns, since_ns=last_activity_ns or time_ns)
 
     @staticmethod
     def _asks_for_answer(data: bytes, node: int) -> bool:
@@ -113,21 +114,23 @@ class _SilenceObserver:
         requests = self._requests.setdefault(node, _Requests(since_ns, time_ns))
         requests.last_ns = time_ns
         # Only the beginning counts, because the peers of an isolated node don't all return at the same moment.
-        if _MAX_TRANSIT_NS < self._last_arrival_ns - requests.first_ns < self._traffic.token_ns // 2:
+        arrival_delay_ns = self._last_arrival_ns - requests.first_ns
+        if _MAX_TRANSIT_NS < arrival_delay_ns < self._traffic.token_ns // 2:
             requests.has_witness = True
 
-    def _close(self, node: int, answered_ns: int | None) -> Iterator[Inference]:
-        """Stop waiting for a node, and report its silence if that was long enough. It might never have answered."""
+    def _stop_waiting(self, node: int, answered_ns: int | None) -> Iterator[Inference]:
+        """Stop waiting for a node, and report a long silence. `answered_ns` is None if the node never answered."""
         requests = self._requests.pop(node)
         if requests.last_ns - requests.first_ns < MIN_SILENCE_NS or self._might_be_random_loss(node, requests):
             return
         is_only_peer = len(self._traffic.identities.nodes) == 2
         state = State.SILENT if requests.has_witness or is_only_peer else State.UNKNOWN
-        yield _report(requests.since_ns + 1, node, state)
+        yield _report(requests.since_ns + JUST_AFTER_NS, node, state)
         if answered_ns is not None:
             yield _report(answered_ns, node, State.OK)
 
     def _might_be_random_loss(self, node: int, requests: _Requests) -> bool:
+        """Return whether a silence was shorter than the token timeout, and other nodes lost pings around that time."""
         token_ns = self._traffic.token_ns
         if requests.last_ns - requests.first_ns >= token_ns:
             return False
@@ -136,6 +139,6 @@ class _SilenceObserver:
         end = bisect_left(losses, requests.last_ns + 2 * token_ns, key=attrgetter("time_ns"))
         return any(not loss.involves(node) for loss in losses[first:end])
 
-    def _close_all(self) -> Iterator[Inference]:
+    def _stop_waiting_for_all(self) -> Iterator[Inference]:
         for node in list(self._requests):
-            yield from self._close(node, None)
+            yield from self._stop_waiting(node, answered_ns=None)

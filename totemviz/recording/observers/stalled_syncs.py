@@ -1,9 +1,9 @@
-"""Rule C8 detects in captures that a pmxcfs synchronization is waiting for a member.
+"""Detection of a pmxcfs synchronization that is waiting for a member, in captures (`Rule.CAPTURED_SYNC`).
 
-A round begins when a pmxcfs joins or leaves the dcdb group. The member with the lowest ID sends a request (SYNC_START),
-and every member answers with its STATE. These messages are multicast, so the capture of any member shows who has
-answered. The leader always ends a synchronization with UPDATE_COMPLETE, even if it has no updates
-(`dcdb.c: dcdb_create_and_send_updates`).
+The pmxcfs processes replicate their database in the dcdb process group. A round of synchronization begins when one of
+them joins or leaves that group. The member with the lowest ID sends a request (SYNC_START), and every member answers
+with its STATE. These messages are multicast, so the capture of any member shows who has answered. The leader always
+ends a synchronization with UPDATE_COMPLETE, even if it has no updates (`dcdb.c: dcdb_create_and_send_updates`).
 """
 
 from __future__ import annotations
@@ -30,7 +30,7 @@ from totemviz.recording.sync_rounds import MIN_STALL_NS, infer_statuses
 
 _ANY_BYTES = re.compile(b"")
 _DCDB_GROUP = DCDB_GROUP.encode()
-_DFSM_TYPE_FIELD = slice(0, 2)
+_DFSM_TYPE_FIELD = slice(0, 2)  # DFSM is the state machine of pmxcfs. Its messages begin with their type.
 
 
 class _Multicast(msgspec.Struct, gc=False):
@@ -116,17 +116,18 @@ def _read_rounds(ring: ObservedRing, multicasts: dict[int, _Multicast]) -> list[
     """Return the rounds in a ring, given its multicasts by sequence number."""
     rounds = []
     # This placeholder collects the senders until the first round begins.
-    current = _Round(start_ns=0, end_ns=0, members=set(ring.members), senders=set(), is_complete=True)
+    sync_round = _Round(start_ns=0, end_ns=0, members=set(ring.members), senders=set(), is_complete=True)
     for message in _iter_group_messages(multicasts):
         changes_group = message.dfsm_type is None
-        is_new_request = message.dfsm_type is DfsmMessageType.SYNC_START and current.is_complete
+        is_new_request = message.dfsm_type is DfsmMessageType.SYNC_START and sync_round.is_complete
         if changes_group or is_new_request:
             now_ns = message.time_ns
-            current.end_ns = min(current.end_ns, now_ns)
-            members = current.members | {message.node}
-            current = _Round(now_ns, ring.stopped_ns, members, set(current.senders), last_answer_ns=now_ns)
-            rounds.append(current)
-        current.add_message(message)
+            sync_round.end_ns = min(sync_round.end_ns, now_ns)
+            members = sync_round.members | {message.node}
+            senders = set(sync_round.senders)
+            sync_round = _Round(now_ns, ring.stopped_ns, members, senders, last_answer_ns=now_ns)
+            rounds.append(sync_round)
+        sync_round.add_message(message)
     return rounds
 
 
@@ -156,8 +157,8 @@ def _has_stalled(sync_round: _Round, ring: ObservedRing, multicasts: dict[int, _
     requests_ns = [time_ns for seq, time_ns in ring.requested_ns.items() if seq not in sent_later]
     since_ns = max([sync_round.start_ns, *requests_ns])
 
-    gaps_ns = [gap.since_ns for gap in coverage.gaps if gap.until_ns > sync_round.start_ns]
-    until_ns = min([sync_round.end_ns, *gaps_ns])
+    gap_starts_ns = [gap.since_ns for gap in coverage.gaps if gap.until_ns > sync_round.start_ns]
+    until_ns = min([sync_round.end_ns, *gap_starts_ns])
     return until_ns - since_ns >= MIN_STALL_NS
 
 

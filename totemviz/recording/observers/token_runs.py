@@ -1,4 +1,8 @@
-"""Detection of uneventful token visits, which make up most of a capture and are stored in compact form."""
+"""Detection of uneventful token visits, which make up most of a capture and are stored in compact form.
+
+A visit lasts from the arrival of the token at a node until the node forwards it. A run is a series of visits in which
+nothing was lost, resent, or held. A row is the index of a packet in the message table.
+"""
 
 from __future__ import annotations
 
@@ -19,13 +23,13 @@ _MCAST = struct.Struct("<3x2s12xI4x12s")
 _ORDINARY = bytes((wire.MCAST, wire.ORDINARY))
 
 
-def find_token_run(traffic: Traffic, start: int, end: int, node: int) -> list[int]:
-    """Find a series of token visits at a node in which nothing was lost, resent, or held.
+def find_token_run(traffic: Traffic, start_row: int, end_row: int, node: int) -> list[int]:
+    """Find the run at a node that begins with a given token.
 
     Args:
         traffic: The packets of a capture that was made on the node.
-        start: The row that begins the series, which must be a token without requests that arrives at the node.
-        end: The row at which to stop searching.
+        start_row: The row that begins the series, which must be a token without requests that arrives at the node.
+        end_row: The row at which to stop searching.
         node: The ID of the node.
 
     Returns:
@@ -33,19 +37,20 @@ def find_token_run(traffic: Traffic, start: int, end: int, node: int) -> list[in
         even the first visit doesn't qualify.
     """
     messages = traffic.messages
-    run = _Run(messages.data[start], traffic.hold_ns // 2)
-    for row in range(start, min(end, start + MAX_RUN_PACKETS)):
+    run = _Run(messages.data[start_row], max_visit_ns=traffic.hold_ns // 2)  # A longer visit counts as a hold.
+    for row in range(start_row, min(end_row, start_row + MAX_RUN_PACKETS)):
         route = traffic.routes[row]
         data = messages.data[row]
         is_outgoing = route.source == node
         is_incoming = route.target == node and route.source != UNKNOWN
-        if is_outgoing == is_incoming or messages.is_duplicate[row]:
+        is_unrelated = is_outgoing == is_incoming  # The packet doesn't travel between this node and a peer.
+        if is_unrelated or messages.is_duplicate[row]:
             break
         if messages.types[row] == wire.ORF_TOKEN and len(data) == _TOKEN.size:
-            fits = run.add_token(row, data, messages.times_ns[row], is_outgoing)
+            continues_run = run.add_token(row, data, messages.times_ns[row], is_outgoing)
         else:
-            fits = run.add_multicast(row, data, is_outgoing)
-        if not fits:
+            continues_run = run.add_multicast(row, data, is_outgoing)
+        if not continues_run:
             break
     return run.rows[: run.complete_count]
 
@@ -61,8 +66,8 @@ class _Run:
     def __init__(self, first_token: bytes, max_visit_ns: int) -> None:
         self.rows: list[int] = []
         self.complete_count = 0
-        self._seq, token_seq, self._ring, _ = _TOKEN.unpack(first_token)
-        self._token_seq = token_seq - 1
+        self._message_seq, token_seq, self._ring, _ = _TOKEN.unpack(first_token)
+        self._token_seq = token_seq - 1  # The first token is passed to `add_token` too, and must count as new.
         self._max_visit_ns = max_visit_ns
         self._has_token = False
         self._arrived_ns = 0
@@ -70,16 +75,18 @@ class _Run:
 
     def add_token(self, row: int, data: bytes, time_ns: int, is_outgoing: bool) -> bool:
         seq, token_seq, ring, retransmits = _TOKEN.unpack(data)
-        is_plain = seq == self._seq and ring == self._ring and retransmits == _NO_RETRANSMITS
-        is_next = is_outgoing == self._has_token and token_seq > self._token_seq
-        if not (is_plain and is_next):
+        is_plain = seq == self._message_seq and ring == self._ring and retransmits == _NO_RETRANSMITS
+        has_expected_direction = is_outgoing == self._has_token
+        if not (is_plain and has_expected_direction and token_seq > self._token_seq):
             return False
-        if not is_outgoing:
-            self._arrived_ns = time_ns
-        elif token_seq == self._token_seq + 1 and time_ns - self._arrived_ns < self._max_visit_ns:
+        if is_outgoing:
+            is_next_hop = token_seq == self._token_seq + 1
+            was_held = time_ns - self._arrived_ns >= self._max_visit_ns
+            if was_held or not is_next_hop:
+                return False
             self.complete_count = len(self.rows) + 1
         else:
-            return False
+            self._arrived_ns = time_ns
         self._has_token = not is_outgoing
         self._token_seq = token_seq
         self._last_multicast = b""
@@ -87,13 +94,15 @@ class _Run:
         return True
 
     def add_multicast(self, row: int, data: bytes, is_outgoing: bool) -> bool:
-        if len(data) < _MCAST.size or is_outgoing != self._has_token:
+        has_expected_direction = is_outgoing == self._has_token  # Only the token holder sends.
+        if len(data) < _MCAST.size or not has_expected_direction:
             return False
         if is_outgoing and data == self._last_multicast:
             return True  # This is the copy for another node.
-        if _MCAST.unpack_from(data) != (_ORDINARY, self._seq + 1, self._ring):
+        expected_fields = (_ORDINARY, self._message_seq + 1, self._ring)
+        if _MCAST.unpack_from(data) != expected_fields:
             return False
-        self._seq += 1
+        self._message_seq += 1
         self._last_multicast = data
         self.rows.append(row)
         return True

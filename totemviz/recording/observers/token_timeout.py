@@ -1,4 +1,4 @@
-"""Rule C2: the token timeout of a capture that comes without corosync.conf, and reloads that might change it.
+"""Estimation of the token timeout if a capture has no corosync.conf, and detection of reloads that might change it.
 
 corosync derives the time for which an idle ring holds the token from the token timeout
 (`totemconfig.c: totem_volatile_config_read`), so the holds in a capture reveal the timeout. Both can also be set
@@ -23,10 +23,14 @@ from totemviz.recording.packets import knet
 from totemviz.recording.rules import Rule
 from totemviz.units import MS, SECOND
 
+# A pause of an idle token counts as a hold if its length is between these limits.
 MIN_HOLD_NS = 100 * MS
 MAX_HOLD_NS = 30 * SECOND
+
+# The estimate is the median of this many holds.
 MIN_HOLDS = 3
 MAX_HOLDS = 9
+
 _MAX_SCANNED_MESSAGES = 50_000  # A busy ring might never hold the token.
 _ROUNDING_MS = 25  # A hold looks a little longer than it is, and real timeouts are round numbers.
 _RELOAD = re.compile(re.escape(PREFIX_SERVICES + ReloadConfig.message_id.to_bytes(4, "little")))
@@ -47,12 +51,12 @@ def estimate_token_ms(messages: MessageTable, default: TotemConfig) -> int:
 def _iter_holds_ns(messages: MessageTable, idle_hops: int) -> Iterator[int]:
     """Yield the length of each pause of a token that has made at least `idle_hops` hops without any message."""
     # These are kept by ring ID, because the captures can be from the rings of several partitions.
-    idle_from_seqs: dict[bytes, int] = {}
-    last_hops: dict[bytes, tuple[int, int]] = {}
+    idle_from_seqs: dict[bytes, int] = {}  # The token_seq from which the ring counts as idle.
+    last_hops: dict[bytes, tuple[int, int]] = {}  # The (Unix time, token_seq) of the latest token.
     has_been_busy = False
     packets = zip(messages.times_ns, messages.types, messages.data, strict=True)
     for time_ns, packet_type, data in islice(packets, _MAX_SCANNED_MESSAGES):
-        if packet_type in (knet.PING, knet.PONG, wire.MERGE_DETECT):
+        if packet_type in (knet.PING, knet.PONG, wire.MERGE_DETECT):  # An idle ring sends these too.
             continue
         if packet_type != wire.ORF_TOKEN:
             idle_from_seqs.clear()
@@ -60,6 +64,7 @@ def _iter_holds_ns(messages: MessageTable, idle_hops: int) -> Iterator[int]:
             continue
         token_seq, ring = wire.peek_token_identity(data)
         if ring not in idle_from_seqs:
+            # A ring that is idle at the start of the capture is assumed to have been idle for long enough.
             idle_from_seqs[ring] = token_seq + idle_hops if has_been_busy else 0
         last_ns, last_seq = last_hops.get(ring, (0, 0))
         is_idle_hop = idle_from_seqs[ring] <= last_seq < token_seq
@@ -70,6 +75,8 @@ def _iter_holds_ns(messages: MessageTable, idle_hops: int) -> Iterator[int]:
 
 def find_reload(traffic: Traffic) -> Inference | None:
     """Return an event that makes the timeouts unknown at the first reload of corosync.conf, or None."""
-    for time_ns, _ in traffic.iter_multicasts(_RELOAD):
-        return Inference(time_ns, WORLD, TimeoutsChanged({}, {}), Rule.RING)
-    return None
+    first_reload = next(traffic.iter_multicasts(_RELOAD), None)
+    if first_reload is None:
+        return None
+    time_ns, _ = first_reload
+    return Inference(time_ns, WORLD, TimeoutsChanged({}, {}), Rule.RING)

@@ -1,6 +1,8 @@
-"""Rule C2: the token visits at a captured node (`totemsrp.c: message_handler_orf_token`).
+"""Inference of the token visits at a captured node (`Rule.RING`; `totemsrp.c: message_handler_orf_token`).
 
-The difference between an incoming token and the next outgoing token is exactly what the node did during the visit.
+A visit lasts from the arrival of the token until the node forwards it. The difference between the incoming and the
+outgoing token is exactly what the node did in that time. In an idle ring, the representative (the member with the
+lowest ID) holds the token for a while, unless a node cancels the hold.
 """
 
 from __future__ import annotations
@@ -59,6 +61,7 @@ class TokenVisits:
         self._pending = pending
         self._hold_ns = hold_ns
         self._visit: _OpenVisit | None = None
+        # The token_seq of the latest token that the node received, and of the latest one that it sent.
         self._received_seq: int | None = None
         self._sent_seq: int | None = None
 
@@ -106,31 +109,35 @@ class TokenVisits:
 
         `can_hold` is true for the representative of an operational ring.
         """
-        if self._sent_seq is not None and seq_lte(token.token_seq, self._sent_seq):
-            self._pass(event, totem.TokenReleased(totem.RETRANSMIT_TIMEOUT, token.token_seq), self.passed)
+        is_resend = self._sent_seq is not None and seq_lte(token.token_seq, self._sent_seq)
+        if is_resend:
+            self._add_passing(event, totem.TokenReleased(totem.RETRANSMIT_TIMEOUT, token.token_seq), self.passed)
             return False
         self._sent_seq = token.token_seq
         visit = self._visit
         self._visit = None
         if visit is not None and token.token_seq == (visit.token.token_seq + 1) & U32_MASK:
-            self._finish(visit, token, event, target, can_hold=can_hold)
+            self._finish_visit(visit, token, event, target, can_hold=can_hold)
         elif token.token_seq == 0 and token.ring_id.rep == self._node:
             return False  # The representative creates the initial token instead of forwarding it.
-        else:
-            self._pass(event, totem.TokenPassed(*get_token_event_fields(token), UNKNOWN, target, held=False), None)
+        else:  # The capture lacks the token's arrival.
+            passing = totem.TokenPassed(*get_token_event_fields(token), UNKNOWN, target, held=False)
+            self._add_passing(event, passing, cause=None)
         return True
 
-    def _pass(self, sent: PendingEvent, body: totem.Observation, cause: PendingEvent | None) -> None:
+    def _add_passing(self, sent: PendingEvent, body: totem.Observation, cause: PendingEvent | None) -> None:
+        """Add the event that passes or resends the token, as the cause of the packet's `DatagramSent` event."""
         self.passed = self._pending.add_before(sent, body, cause)
         sent.set_cause(self.passed)
 
-    def _finish(
+    def _finish_visit(
         self, visit: _OpenVisit, outgoing: wire.Token, event: PendingEvent, target: int, *, can_hold: bool
     ) -> None:
         """Add the events for stages 2 to 4 of a visit: checking the requests, multicasting, and passing the token."""
         incoming = visit.token
         is_idle = not visit.sent and outgoing.seq == incoming.seq
-        has_waited = event.time_ns - visit.start.time_ns >= self._hold_ns // 2 or visit.canceled is not None
+        is_long_visit = event.time_ns - visit.start.time_ns >= self._hold_ns // 2
+        has_waited = is_long_visit or visit.canceled is not None
         held = can_hold and is_idle and has_waited
         resends = [sent for sent in visit.sent if seq_lte(sent.seq, incoming.seq)]
         resent_seqs = tuple(sent.seq for sent in resends)
@@ -145,8 +152,9 @@ class TokenVisits:
             sent.event.set_cause(visit.start if sent.seq in resent_seqs else checked)
 
         if not held:
-            self._pass(event, passing, multicast)
+            self._add_passing(event, passing, multicast)
             return
+        # For a held token, the visit ends right away, and a separate event releases the token.
         self.passed = self._pending.add_after(visit.start, passing, multicast)
         reason = totem.HOLD_TIME_OVER if visit.canceled is None else "hold canceled"
         released = totem.TokenReleased(reason, outgoing.token_seq)
@@ -168,15 +176,19 @@ class RecoveryCounters:
     """
 
     def __init__(self) -> None:
-        self._clean_visits = 0
-        self._rotations = 0
-        self._install_seq = 0
+        self._clean_visits = 0  # The number of consecutive visits in which no node had old messages to resend.
+        self._install_seq = 0  # The last message that the node needs before it can install the ring.
+        self._complete_visits = 0  # The number of consecutive visits in which all nodes had that message.
 
-    def count_visit(self, outgoing: wire.Token) -> bool:
-        """Count the visit in which the node sent the token `outgoing`, and return whether it completes the recovery."""
+    @property
+    def is_complete(self) -> bool:
+        """Whether the latest visit has completed the recovery."""
+        return self._complete_visits == 2
+
+    def count_visit(self, outgoing: wire.Token) -> None:
+        """Count the visit in which the node sent the token `outgoing`. The thresholds are those of `totemsrp.c`."""
         self._clean_visits = 0 if outgoing.retrans_flg else self._clean_visits + 1
         if self._clean_visits == 2:
             self._install_seq = outgoing.seq
         has_all_messages = self._clean_visits >= 3 and seq_lte(self._install_seq, outgoing.aru)
-        self._rotations = self._rotations + 1 if has_all_messages else 0
-        return self._rotations == 2
+        self._complete_visits = self._complete_visits + 1 if has_all_messages else 0

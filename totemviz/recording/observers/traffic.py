@@ -1,4 +1,7 @@
-"""The packets of all captures, addressed by node ID. This is what the observers read."""
+"""The packets of all captures, with node IDs in place of addresses. All inferences are drawn from this data.
+
+A row is the index of a packet in the message table. A flow is the traffic from one address to another in one capture.
+"""
 
 from __future__ import annotations
 
@@ -38,8 +41,8 @@ class Route(msgspec.Struct, frozen=True):
         capture_point: The number of the capture.
         shows_departure: Whether the capture shows the moment at which the source sent the packet.
         reached: The IDs of the nodes at which the capture shows the packet arriving.
-        is_on_wire: Whether the capturing node is unknown, as with a mirror port. The packet was then seen only in
-            transit, so the arrivals in `reached` aren't certain.
+        seen_only_in_transit: Whether the capturing node is unknown, as with a mirror port. The arrivals in `reached`
+            are then uncertain.
     """
 
     source: int
@@ -49,7 +52,7 @@ class Route(msgspec.Struct, frozen=True):
     capture_point: int
     shows_departure: bool
     reached: tuple[int, ...]
-    is_on_wire: bool
+    seen_only_in_transit: bool
 
 
 class PingLoss(NamedTuple):
@@ -120,7 +123,7 @@ class Traffic:
             capture_point=flow.capture_point,
             shows_departure=source in captured_nodes,
             reached=tuple(sorted(receivers & captured_nodes)),
-            is_on_wire=not self.identities.capturing_nodes[flow.capture_point],
+            seen_only_in_transit=not self.identities.capturing_nodes[flow.capture_point],
         )
 
     def __iter__(self) -> Iterator[tuple[int, Route, int, bytes]]:
@@ -143,6 +146,7 @@ class Traffic:
     def ping_losses(self) -> list[PingLoss]:
         """Each series of unanswered pings that ended with a pong, in time order."""
         losses = []
+        # The keys are (capture point, link, pinging node, pinged node).
         pings_since_pong: Counter[tuple[int, int, int, int]] = Counter()
         for time_ns, route, packet_type, _ in self:
             if packet_type == knet.PING:
@@ -166,7 +170,7 @@ class Traffic:
             if header in recent_headers:
                 continue
             if len(recent_headers) >= _RECENT_MULTICAST_COUNT:
-                recent_headers.clear()
+                recent_headers.clear()  # This limits the memory use.
             recent_headers.add(header)
             rows.append(row)
         return rows

@@ -2,6 +2,9 @@
 
 Datagrams are processed as they arrive. For each message, only its bytes and a few numbers are stored. Ports on which
 totemsrp messages appear belong to the cluster, and all other traffic is ignored.
+
+A flow is the traffic from one address to another in one capture. A bare message is a totemsrp message without a knet
+header, as the UDP and UDPU transports send it.
 """
 
 from __future__ import annotations
@@ -9,7 +12,6 @@ from __future__ import annotations
 from array import array
 from copy import deepcopy
 
-from totemviz.events.events import UNKNOWN
 from totemviz.fileio.input_streams import InputWarning
 from totemviz.protocols.totem import wire
 from totemviz.recording.observers.flows import Flow, PortStats
@@ -48,12 +50,14 @@ class TrafficCollector:
         self.headers = HeaderCollector(self.rings)
         self._keys = keys
         self._signature_size = 0
+        """The size in bytes of the HMAC at the end of unencrypted packets, or 0 if none has been detected."""
         self._flows_by_key: dict[tuple[int, str, str, int], Flow] = {}
+        """The flows, by (capture point, source address, target address, target port)."""
 
     @property
     def cluster_ports(self) -> dict[int, PortStats]:
         """The statistics of the UDP ports that carry totemsrp messages or knet pings, by port number."""
-        return {number: port for number, port in self.ports.items() if port.messages or port.link != UNKNOWN}
+        return {number: port for number, port in self.ports.items() if port.message_count or port.has_pings}
 
     def copy(self) -> TrafficCollector:
         """Return a deep copy of the collected traffic. Only the decryption keys are shared with the copy."""
@@ -75,11 +79,11 @@ class TrafficCollector:
             port.first_ns = time_ns
 
         is_bare = is_bare_totem_message(payload)
-        is_duplicate = flow.duplicates.check(payload, time_ns)
+        is_duplicate = flow.duplicates.record(payload, time_ns)
         # knet numbers its packets, so only a message without a knet header can be resent with the same bytes.
         if is_duplicate and not is_bare:
             return
-        port.frames += 1
+        port.datagram_count += 1
         try:
             if is_bare:
                 self._add_message(time_ns, flow, payload, is_duplicate=is_duplicate)
@@ -100,7 +104,7 @@ class TrafficCollector:
         kept_rows = array("I")
         for row, flow_number in enumerate(messages.flow_numbers):
             if messages.is_duplicate[row] and flow_number in doubled_flows:
-                self.flows[flow_number].port.frames -= 1
+                self.flows[flow_number].port.datagram_count -= 1
             else:
                 kept_rows.append(row)
         messages.keep(kept_rows)
@@ -121,13 +125,14 @@ class TrafficCollector:
                 return payload[: -self._signature_size]
             return payload
         packet = self._keys.decrypt(payload)
-        is_unsigned = packet is payload
-        if packet is None or (is_unsigned and port.verified):
+        is_unsigned = packet is payload  # `decrypt` returns a packet without an HMAC unchanged.
+        # After one valid HMAC, a packet without one can only be damaged.
+        if packet is None or (is_unsigned and port.verified_count):
             raise knet.KnetError("its HMAC is invalid, so it is damaged or was encrypted with another key")
         if is_unsigned:
-            port.unverified += 1
+            port.unverified_count += 1
         else:
-            port.verified += 1
+            port.verified_count += 1
         return packet
 
     def _add_packet(self, time_ns: int, flow: Flow, packet: bytes) -> None:
@@ -142,7 +147,9 @@ class TrafficCollector:
         decoded = knet.decode_knet_packet(packet)
         if decoded.control_type:
             self._add_control_packet(time_ns, flow, decoded, packet)
-        elif (message := flow.reassembler.add(decoded)) is not None:
+            return
+        message = flow.reassembler.add(decoded)
+        if message is not None:
             self._add_message(time_ns, flow, message, decoded.host, decoded.seq)
 
     def _add_message(
@@ -153,7 +160,7 @@ class TrafficCollector:
             raise wire.WireError("The message is too short.")
         message_type = wire.peek_type(data)
         self.headers.add_message(time_ns, flow, message_type, data, knet_host)
-        flow.port.messages += 1
+        flow.port.message_count += 1
         flow.message_count += 1
         self.messages.append(time_ns, flow.number, message_type, data, knet_seq, is_duplicate)
 
@@ -172,8 +179,8 @@ class TrafficCollector:
 
 def _count_failure(port: PortStats, datagram: CapturedDatagram, reason: str) -> None:
     """Record in the statistics of a port that a datagram couldn't be decoded."""
-    port.failed += 1
+    port.failed_count += 1
     if is_legacy_packet(datagram.payload):
-        port.legacy += 1
-    if len(port.undecoded) < MAX_REPORTED_DECODE_ERRORS:
-        port.undecoded.append(InputWarning(datagram.file, f"frame {datagram.frame}: {reason}"))
+        port.legacy_count += 1
+    if len(port.first_failures) < MAX_REPORTED_DECODE_ERRORS:
+        port.first_failures.append(InputWarning(datagram.file, f"frame {datagram.frame}: {reason}"))

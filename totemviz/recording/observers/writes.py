@@ -1,7 +1,9 @@
-"""Rule C6: the writes to /etc/pve in a capture, and what becomes of them when the membership changes.
+"""The writes to /etc/pve in a capture, and what becomes of them when the membership changes (`Rule.WRITES`).
 
 A commit token lists how far each member got in its old ring (`totemsrp.c: memb_state_commit_token_update`). When nodes
 rejoin, the pmxcfs with the highest version leads, and sends the entries that differ (`dcdb.c`).
+
+A node's tree is its copy of /etc/pve. dcdb is the process group in which pmxcfs replicates it.
 """
 
 from __future__ import annotations
@@ -21,7 +23,7 @@ from totemviz.protocols.pmxcfs.wire import DCDB_GROUP, DcdbMessageType, DfsmMess
 from totemviz.protocols.totem import wire
 from totemviz.protocols.totem.effects import RingId
 from totemviz.protocols.totem.seq import seq_lt
-from totemviz.recording.observers.findings import Inference
+from totemviz.recording.observers.findings import JUST_AFTER_NS, Inference
 from totemviz.recording.observers.ring_facts import ObservedRing
 from totemviz.recording.observers.traffic import Traffic
 from totemviz.recording.rules import Rule
@@ -54,39 +56,40 @@ class _Sync(msgspec.Struct):
 
     Attributes:
         versions: The version of each node's tree before the synchronization, by node ID.
-        updates: The number of entries that the leader is known to have sent.
+        update_count: The number of entries that the leader is known to have sent.
         leader: The ID of the node that sent them, or None until the synchronization is complete.
         end_ns: The Unix time at which the other nodes adopted the entries.
     """
 
     versions: dict[int, int] = {}
-    updates: int = 0
+    update_count: int = 0
     leader: int | None = None
     end_ns: int = 0
 
     def read_versions(self, message: wire.Mcast) -> None:
         for content in ContentReader().read(message):
-            if content.purpose is Purpose.SYNC_STATE and content.version >= 0:
+            is_version_known = content.version >= 0
+            if content.purpose is Purpose.SYNC_STATE and is_version_known:
                 self.versions[message.system_from] = content.version
 
     def read_updates(self, time_ns: int, message: wire.Mcast) -> None:
         for body in iter_dcdb_messages(message):
             match body:
                 case StateMessage(type=DfsmMessageType.UPDATE):
-                    self.updates += 1
-                case StateMessage(type=DfsmMessageType.UPDATE_COMPLETE) if self.updates:
+                    self.update_count += 1
+                case StateMessage(type=DfsmMessageType.UPDATE_COMPLETE) if self.update_count:
                     self.leader = message.system_from
-                    self.end_ns = time_ns + 1  # The other nodes can adopt the files only after this packet.
+                    self.end_ns = time_ns + JUST_AFTER_NS  # The other nodes can adopt the files only after this packet.
 
     def describe_updates(self) -> str:
         """Return a phrase such as "2 changed files". One update is for the root directory, which holds the version."""
-        return format_count(max(1, self.updates - 1), "changed file")
+        return format_count(max(1, self.update_count - 1), "changed file")
 
     def compare_versions(self, leader: int, node: int) -> str:
         """Return a phrase that compares the leader's version with the node's, or "" unless it is known to be higher."""
-        best = self.versions.get(leader, 0)
-        own = self.versions.get(node, best)
-        return f"version {best} instead of {own}" if best > own else ""
+        leader_version = self.versions.get(leader, 0)
+        node_version = self.versions.get(node, leader_version)
+        return f"version {leader_version} instead of {node_version}" if leader_version > node_version else ""
 
 
 def find_writes(traffic: Traffic) -> Iterator[Inference]:
@@ -145,7 +148,7 @@ class _WriteObserver:
 
     def _read_sync(self, time_ns: int, message: wire.Mcast) -> None:
         sync = self._syncs[message.ring_id]
-        if sync.leader is not None:
+        if sync.leader is not None:  # The synchronization is already complete.
             return
         if not self._rings.predates_capture(message.ring_id):
             sync.read_versions(message)
@@ -158,7 +161,7 @@ class _WriteObserver:
             return
         self._recovered.add((message.ring_id, message.seq))
         if write := _extract_write(time_ns, message):
-            yield write.report(time_ns + 1, State.WRITE_RECOVERED, (wrapper.system_from,))  # This follows the packet.
+            yield write.report(time_ns + JUST_AFTER_NS, State.WRITE_RECOVERED, peers=(wrapper.system_from,))
 
     def report_unreplicated_writes(self, ring: ObservedRing) -> Iterator[Inference]:
         """Yield a status for each write that a new ring lacks because its sender has left."""
@@ -185,18 +188,21 @@ class _WriteObserver:
         leader = sync.leader
         if leader is None:
             return
-        writes = [self._unreplicated.pop(node) for node in ring.members if node in self._unreplicated]
+        unreplicated_writes = [self._unreplicated.pop(node) for node in ring.members if node in self._unreplicated]
         partitions = list(ring.origins.values())
         # The updates don't name their receivers, so these are known only if two partitions merge.
         if len(partitions) != 2:
             return
-        followers, leader_partition = sorted(partitions, key=lambda partition: leader in partition)
+        followers, leader_partition = partitions
+        if leader in followers:
+            followers, leader_partition = leader_partition, followers
 
-        lost_writes = [write for write in writes if write.node in followers]
+        lost_writes = [write for write in unreplicated_writes if write.node in followers]
         if lost_writes:
             yield from self._report_missed_writes(ring, leader_partition, followers)
+        is_majority_overruled = len(followers) > len(leader_partition)
         for node in followers:
-            if lost_writes or len(followers) > len(leader_partition):
+            if lost_writes or is_majority_overruled:
                 state = State.TREE_REPLACED
                 detail = sync.compare_versions(leader, node)
             else:
@@ -204,7 +210,7 @@ class _WriteObserver:
                 detail = sync.describe_updates()
             status = Status(Part.REPLICATION, state, peers=(leader,), detail=detail)
             yield Inference(sync.end_ns, node, status, Rule.WRITES)
-        for write in writes:
+        for write in unreplicated_writes:
             yield write.report(sync.end_ns, State.WRITE_LOST if write in lost_writes else State.WRITE_RESTORED)
 
     def _report_missed_writes(self, ring: ObservedRing, writers: list[int], absent: list[int]) -> Iterator[Inference]:

@@ -37,6 +37,7 @@ SAMPLING_THRESHOLD_BYTES = 8 << 20
 """File size above which only a sample of the datagrams is compared."""
 
 _UNBOUNDED_NS = 1 << 62
+_NO_OFFSET = ClockOffset(frame=0, ahead_ns=0)
 
 
 class _SharedDatagram(msgspec.Struct, gc=False):
@@ -77,7 +78,7 @@ class _CaptureIndex:
     def __init__(
         self,
         capture: Capture,
-        offsets: Sequence[ClockOffset] = (ClockOffset(0, 0),),
+        offsets: Sequence[ClockOffset] = (_NO_OFFSET,),
         on_read: Callable[[int], object] = ignore_progress,
     ) -> None:
         self.capture = capture
@@ -94,18 +95,19 @@ class _CaptureIndex:
         self._read(reader, sample_interval=1 + source.size // SAMPLING_THRESHOLD_BYTES)
 
     def _read(self, reader: Capture, sample_interval: int) -> None:
-        repeated = set()
+        repeated_keys = set()
         for datagram in reader.iter_datagrams():
             # A frame without a datagram gets the time of the next datagram.
             new_frames = datagram.frame + 1 - len(self.times_ns)
             self.times_ns.extend([datagram.time_ns] * new_frames)
+            # The sample depends on the content, so that all captures select the same datagrams.
             if crc32(datagram.payload) % sample_interval == 0:
                 key = hash((datagram.payload, datagram.source_ip, datagram.target_ip))
                 sighting = _Sighting(datagram.frame, datagram.source_ip, datagram.target_ip)
                 first = self._sightings.setdefault(key, sighting)
                 if datagram.time_ns - self.times_ns[first.frame] > DUPLICATE_WINDOW_NS:
-                    repeated.add(key)
-        for key in repeated:
+                    repeated_keys.add(key)
+        for key in repeated_keys:
             del self._sightings[key]
 
     def measure_offsets(self, other: _CaptureIndex) -> list[ClockOffset]:
@@ -121,7 +123,7 @@ class _CaptureIndex:
         scores = _score_directions(matches)
         if scores:
             incoming_direction = max(scores, key=scores.__getitem__)
-            other.capture.local_address, self.capture.local_address = incoming_direction
+            other.capture.local_address, self.capture.local_address = incoming_direction  # (source, target)
 
         shared = []
         for sighting, offset_ns in matches:
@@ -146,10 +148,12 @@ class _CaptureIndex:
             yield ClockOffset(since_frame, ahead_ns)
             previous = segment
 
-    def _find_clock_step(self, last: int, first: int, by_ns: int) -> int:
-        """Return the frame after `last`, up to `first`, whose timestamp jumps most in the direction of `by_ns`."""
-        sign = 1 if by_ns > 0 else -1
-        return max(range(last + 1, first + 1), key=lambda frame: sign * self._get_frame_interval_ns(frame))
+    def _find_clock_step(self, after_frame: int, until_frame: int, step_ns: int) -> int:
+        """Return the frame in a range whose timestamp jumps the most in the direction of `step_ns`."""
+        frames = range(after_frame + 1, until_frame + 1)
+        if step_ns > 0:
+            return max(frames, key=self._get_frame_interval_ns)
+        return min(frames, key=self._get_frame_interval_ns)
 
     @property
     def was_set_back(self) -> bool:
@@ -160,7 +164,10 @@ class _CaptureIndex:
         return self.times_ns[frame] - self.times_ns[frame - 1]
 
     def count_disagreements(self, indexes: Sequence[_CaptureIndex]) -> tuple[int, int]:
-        """Return (steps of this clock that the other captures reveal, number of other clocks that differ from it)."""
+        """Return a sort key that is lowest for the most reliable clock.
+
+        It consists of the number of times that this clock was set, and the number of other clocks that differ from it.
+        """
         own_steps = 0
         differing_clocks = 0
         for other in indexes:
@@ -176,13 +183,13 @@ class _CaptureIndex:
                     own_steps += 1
         return own_steps, differing_clocks
 
-    def apply_offsets(self, steps: Sequence[ClockOffset]) -> None:
+    def apply_offsets(self, offsets: Sequence[ClockOffset]) -> None:
         """Correct the indexed timestamps, and those of the datagrams that the capture yields later."""
-        self.capture.clock_offsets = steps
-        ends = [*(step.frame for step in steps[1:]), len(self.times_ns)]
-        for step, end in zip(steps, ends, strict=True):
-            for frame in range(step.frame, end):
-                self.times_ns[frame] -= step.ahead_ns
+        self.capture.clock_offsets = offsets
+        ends = [*(offset.frame for offset in offsets[1:]), len(self.times_ns)]
+        for offset, end in zip(offsets, ends, strict=True):
+            for frame in range(offset.frame, end):
+                self.times_ns[frame] -= offset.ahead_ns
 
 
 def synchronize_clocks(
@@ -194,17 +201,20 @@ def synchronize_clocks(
     capture is a pipe, no clock is corrected, because a pipe can be read only once. `on_read` is called regularly with
     the number of bytes that were read since the previous call.
     """
-    are_all_files = all(InputSource.coerce(capture.source).size for capture in captures)
-    if len({capture.capture_point for capture in captures}) < 2 or not are_all_files:
+    are_all_files = all(InputSource.coerce(capture.source).size for capture in captures)  # A pipe has no size.
+    clock_count = len({capture.capture_point for capture in captures})
+    if clock_count < 2 or not are_all_files:
         return []
-    waiting = [_CaptureIndex(capture, on_read=on_read) for capture in sorted(captures, key=attrgetter("file"))]
-    reference = min(waiting, key=lambda index: index.count_disagreements(waiting))
-    waiting.remove(reference)
-    synchronized = [_CaptureIndex(reference.capture, offsets=()) if reference.was_set_back else reference]
+    unsynchronized = [_CaptureIndex(capture, on_read=on_read) for capture in sorted(captures, key=attrgetter("file"))]
+    reference = min(unsynchronized, key=lambda index: index.count_disagreements(unsynchronized))
+    unsynchronized.remove(reference)
+    # Reading a capture again without offsets makes `Capture` correct the backward jumps.
+    corrected_reference = _CaptureIndex(reference.capture, offsets=()) if reference.was_set_back else reference
+    synchronized = [corrected_reference]
     warnings: list[InputWarning] = []
-    while measurable := _find_measurable(waiting, synchronized):
+    while measurable := _find_measurable(unsynchronized, synchronized):
         index, offsets = measurable
-        waiting.remove(index)
+        unsynchronized.remove(index)
         synchronized.append(index)
         index.apply_offsets(offsets)
         warnings += _iter_clock_warnings(index, reference, offsets)
@@ -212,12 +222,12 @@ def synchronize_clocks(
 
 
 def _find_measurable(
-    waiting: list[_CaptureIndex], synchronized: list[_CaptureIndex]
+    unsynchronized: list[_CaptureIndex], synchronized: list[_CaptureIndex]
 ) -> tuple[_CaptureIndex, list[ClockOffset]] | None:
-    """Return a waiting capture that shares datagrams with a synchronized one, and its offsets, or else None."""
-    for candidate, other in product(waiting, synchronized):
-        if steps := candidate.measure_offsets(other):
-            return candidate, steps
+    """Return an unsynchronized capture that shares datagrams with a synchronized one, and its offsets, or else None."""
+    for candidate, other in product(unsynchronized, synchronized):
+        if offsets := candidate.measure_offsets(other):
+            return candidate, offsets
     return None
 
 

@@ -56,8 +56,8 @@ class _CipherSuite:
         block_size = self._hash().block_size
         secret = key if len(key) <= block_size else self._hash(key).digest()
         secret = secret.ljust(block_size, b"\0")
-        self._inner = bytes(byte ^ _HMAC_INNER_PAD for byte in secret)
-        self._outer = bytes(byte ^ _HMAC_OUTER_PAD for byte in secret)
+        self._inner_padded_key = bytes(byte ^ _HMAC_INNER_PAD for byte in secret)
+        self._outer_padded_key = bytes(byte ^ _HMAC_OUTER_PAD for byte in secret)
 
     def verify_and_decrypt(self, datagram: bytes) -> bytes | None:
         """Return the knet packet in a datagram, or None if the datagram doesn't match this suite.
@@ -65,19 +65,21 @@ class _CipherSuite:
         The HMAC is computed directly, because the `hmac` module would dominate the run time.
         """
         signed = datagram[: -self._signature_size]
-        signature = self._hash(self._outer + self._hash(self._inner + signed).digest()).digest()
+        inner_digest = self._hash(self._inner_padded_key + signed).digest()
+        signature = self._hash(self._outer_padded_key + inner_digest).digest()
         if signature != datagram[-self._signature_size :]:
             return None
         packet = self._decrypt(datagram) if self._encrypts else signed
         return packet if is_knet_packet(packet) else None
 
     def _decrypt(self, datagram: bytes) -> bytes:
-        """Decrypt a verified datagram, and strip the salt and the padding.
+        """Decrypt a verified datagram, and strip the salt and the padding. Return no bytes if it isn't valid.
 
         The salt is the first block, and the last byte gives the length of the padding. In CBC mode, each block depends
         only on the previous one and the salt is discarded, so one cipher context can serve all datagrams.
         """
-        if (len(datagram) - self._signature_size) % _AES_BLOCK_SIZE:
+        has_whole_blocks = (len(datagram) - self._signature_size) % _AES_BLOCK_SIZE == 0
+        if not has_whole_blocks:
             return b""
         plaintext = self._decryptor(datagram[: -self._signature_size])
         if not plaintext:
@@ -99,8 +101,8 @@ class Keyring:
 
     def __init__(self, keys: Sequence[bytes]) -> None:
         self._suites = [
-            _CipherSuite(key[:MAX_KEY_BYTES], *algorithms)
-            for algorithms in product(HASH_SIZES, CIPHER_KEY_SIZES)
+            _CipherSuite(key[:MAX_KEY_BYTES], digest, cipher)
+            for digest, cipher in product(HASH_SIZES, CIPHER_KEY_SIZES)
             for key in keys
         ]
 
@@ -116,7 +118,8 @@ class Keyring:
         for path in paths:
             with open(path, "rb") as file:
                 key = file.read(MAX_KEY_BYTES)
-            if key.startswith(b"-----BEGIN") or len(key) < MIN_KEY_BYTES:
+            is_pem_file = key.startswith(b"-----BEGIN")  # Proxmox VE also has a PEM file that is named authkey.
+            if is_pem_file or len(key) < MIN_KEY_BYTES:
                 raise UserError(f"{path}: This isn't a corosync key. Copy /etc/corosync/authkey from a cluster node.")
             keys.append(key)
         return cls(keys)

@@ -15,9 +15,11 @@ from totemviz.recording.packets.pcapng import describe_totem_message, encode_pac
 DISSECTOR_PATH = Path(__file__).with_name("corosync3.lua")
 """The Wireshark dissector that makes the fields of each message available for filters and plots."""
 
+_FAR_FUTURE_NS = 1 << 62
+
 
 def iter_decrypted_packets(
-    paths: Sequence[Path | str | InputSource], keys: Keyring | None, since_ns: int = 0, until_ns: int = 1 << 62
+    paths: Sequence[Path | str | InputSource], keys: Keyring | None, since_ns: int = 0, until_ns: int = _FAR_FUTURE_NS
 ) -> Iterator[bytes]:
     """Yield the decrypted datagrams of capture files, in time order, as pcapng blocks for `write_capture`.
 
@@ -45,6 +47,7 @@ def iter_decrypted_packets(
 
 
 def _describe_payload(data: bytes) -> str:
+    """Return the packet comment that Wireshark shows for a UDP payload."""
     if not knet.is_knet_packet(data):
         return describe_totem_message(data)
     try:

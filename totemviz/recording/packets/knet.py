@@ -1,4 +1,8 @@
-"""Decoding of knet packets: the header, fragmentation, and compression (libknet: `onwire.h`)."""
+"""Decoding of knet packets: the header, fragmentation, and compression (libknet: `onwire.h`).
+
+knet is the transport library below corosync 3. Its data packets carry Totem messages, and its control packets, such as
+pings, monitor the links. Its word for a compression algorithm is a model.
+"""
 
 from __future__ import annotations
 
@@ -111,6 +115,7 @@ def is_knet_packet(payload: bytes) -> bool:
     if packet_type in HEARTBEAT_TYPES:
         return len(payload) == _PING_SIZE
     if packet_type == DATA:
+        # The padding is always 0, and corosync uses only channel 0.
         return len(payload) > _DATA_HEADER.size and payload[_DATA_PADDING_OFFSET] == payload[_CHANNEL_OFFSET] == 0
     return packet_type in CONTROL_TYPES
 
@@ -138,7 +143,8 @@ def decode_knet_packet(payload: bytes) -> KnetPacket:
         return KnetPacket(host, CONTROL_TYPES[packet_type], read_link_id(payload))
     host, seq, model, count, number = _DATA_HEADER.unpack_from(payload)
     is_fragment = count > 1
-    if count == 0 or number > count or (is_fragment and number == 0):
+    lowest_number = 1 if is_fragment else 0
+    if count == 0 or not lowest_number <= number <= count:
         raise KnetError(f"invalid knet fragment number: {number} of {count}")
     data = payload[_DATA_HEADER.size :]
     if not is_fragment:
@@ -207,6 +213,7 @@ class KnetReassembler:
 
     def __init__(self) -> None:
         self._incomplete: dict[int, dict[int, bytes]] = {}
+        """The fragments of each incomplete message, by sequence number and then by fragment number."""
 
     def add(self, packet: KnetPacket) -> bytes | None:
         """Add a data packet, and return the decompressed message, or None if fragments are still missing.
@@ -222,7 +229,8 @@ class KnetReassembler:
         fragments[packet.fragment_number] = packet.data
         if len(fragments) < packet.fragment_count:
             if len(self._incomplete) > MAX_INCOMPLETE_MESSAGES:
-                del self._incomplete[next(iter(self._incomplete))]
+                oldest_seq = next(iter(self._incomplete))
+                del self._incomplete[oldest_seq]
             return None
         del self._incomplete[packet.seq]
         return decompress(b"".join(fragments[number] for number in sorted(fragments)), packet.compression_model)

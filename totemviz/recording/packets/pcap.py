@@ -74,6 +74,7 @@ class Capture:
         path: The pcap or pcapng file, which can be compressed.
 
     Attributes:
+        file: The name of the file.
         clock_offsets: The corrections to apply to the timestamps.
         local_address: The IP address of the capturing host, if another capture reveals it.
         frames: The number of frames read so far.
@@ -114,17 +115,19 @@ class Capture:
         last_ns = 0
         decoder = FrameDecoder()
         self.unfinished = decoder.fragments.unfinished
-        ahead_ns = 0
+        ahead_ns = 0  # The current clock error.
         upcoming_offsets = list(self.clock_offsets)
         for raw_time_ns, link_type, frame in self._read_records():
             self.frames += 1
-            if not self.frames % _PROGRESS_INTERVAL_FRAMES:
+            if self.frames % _PROGRESS_INTERVAL_FRAMES == 0:
                 self._open_source.report_progress()
 
             if upcoming_offsets and self.frames >= upcoming_offsets[0].frame:
                 ahead_ns = upcoming_offsets.pop(0).ahead_ns
             time_ns = raw_time_ns - ahead_ns
-            if last_ns - time_ns > SECOND and not self.clock_offsets:
+            has_jumped_back = last_ns - time_ns > SECOND
+            if has_jumped_back and not self.clock_offsets:  # Offsets from other captures would already correct this.
+                # A jump to before the first frame suggests concatenated files instead of a clock change.
                 ahead_ns -= self._handle_backward_jump(last_ns - time_ns, was_clock_set=time_ns > first_ns)
                 time_ns = raw_time_ns - ahead_ns
             first_ns = first_ns or time_ns
@@ -202,4 +205,8 @@ def merge_captures(captures: Sequence[Capture]) -> Iterator[tuple[int, CapturedD
         point_number = point_numbers.setdefault(capture.capture_point, len(point_numbers))
         return zip(repeat(point_number), capture.iter_datagrams())
 
-    return merge(*map(tag_with_capture_point, captures), key=lambda item: item[1].time_ns)
+    def get_time_ns(tagged: tuple[int, CapturedDatagram]) -> int:
+        _, datagram = tagged
+        return datagram.time_ns
+
+    return merge(*map(tag_with_capture_point, captures), key=get_time_ns)

@@ -1,4 +1,8 @@
-"""The two formats of capture files: classic pcap (microseconds or nanoseconds, in either byte order) and pcapng."""
+"""The two formats of capture files: classic pcap (microseconds or nanoseconds, in either byte order) and pcapng.
+
+A timestamp counts ticks, whose length the file states. A link type says which link layer a frame begins with, such as
+Ethernet.
+"""
 
 from __future__ import annotations
 
@@ -25,12 +29,13 @@ _INTERFACE_HEADER_SIZE = 8
 _DEFAULT_TICKS_PER_SECOND = 1_000_000
 _BINARY_RESOLUTION_FLAG = 0x80
 _SECTION_MAGIC = struct.pack("<I", SECTION_BLOCK)
-_BYTE_ORDERS = {struct.pack(f"{order}I", BYTE_ORDER_MAGIC): order for order in "<>"}
+_BYTE_ORDERS = {struct.pack(f"{byte_order}I", BYTE_ORDER_MAGIC): byte_order for byte_order in "<>"}
 
+_PCAP_TICKS_NS = {0xA1B2C3D4: US, 0xA1B23C4D: 1}  # The length of a tick, by magic number.
 _PCAP_FORMATS = {
-    struct.pack(f"{order}I", magic): (order, tick_ns)
-    for order in "<>"
-    for magic, tick_ns in ((0xA1B2C3D4, US), (0xA1B23C4D, 1))
+    struct.pack(f"{byte_order}I", magic): (byte_order, tick_ns)
+    for byte_order in "<>"
+    for magic, tick_ns in _PCAP_TICKS_NS.items()
 }
 """The (byte order, nanoseconds per tick) of a classic pcap file, by its first four bytes."""
 
@@ -54,11 +59,11 @@ def find_record_reader(start: bytes) -> Callable[[BinaryIO], Iterator[Record]] |
 
 
 def _read_pcap(file: BinaryIO) -> Iterator[Record]:
-    order, tick_ns = _PCAP_FORMATS[_read_exactly(file, _WORD_SIZE)]
-    file_header = struct.Struct(f"{order}16xI")
+    byte_order, tick_ns = _PCAP_FORMATS[_read_exactly(file, _WORD_SIZE)]
+    file_header = struct.Struct(f"{byte_order}16xI")
     (network,) = file_header.unpack(_read_exactly(file, file_header.size))
     link_type = network & 0xFFFF  # The upper bits give the length of the frame check sequence.
-    header = struct.Struct(f"{order}IIII")
+    header = struct.Struct(f"{byte_order}IIII")
     while len(header_bytes := file.read(header.size)) == header.size:
         seconds, ticks, size, original_size = header.unpack(header_bytes)
         # A wrong length could otherwise swallow whole frames unnoticed.
@@ -68,29 +73,29 @@ def _read_pcap(file: BinaryIO) -> Iterator[Record]:
         if len(frame) < size:
             break
         yield seconds * SECOND + ticks * tick_ns, link_type, frame
-    if header_bytes:
+    if header_bytes:  # The file ends inside a record.
         raise CorruptCaptureError("The file is truncated or damaged")
 
 
 def _read_pcapng(file: BinaryIO) -> Iterator[Record]:
     """Yield the packets of a pcapng file. Each section has its own byte order and interfaces."""
-    order = "<"
-    interfaces: list[tuple[int, int]] = []
+    byte_order = "<"
+    interfaces: list[tuple[int, int]] = []  # The (link type, ticks per second) of each interface.
     while header := _read_exactly(file, _BLOCK_HEADER_SIZE, allow_eof=True):
         if header.startswith(_SECTION_MAGIC):
-            order = _BYTE_ORDERS.get(_read_exactly(file, _WORD_SIZE), "<")
+            byte_order = _BYTE_ORDERS.get(_read_exactly(file, _WORD_SIZE), "<")
             interfaces = []
-            _, size = struct.unpack(f"{order}II", header)
+            _, size = struct.unpack(f"{byte_order}II", header)
             _read_exactly(file, size - _BLOCK_HEADER_SIZE - _WORD_SIZE)
             continue
-        block_type, size = struct.unpack(f"{order}II", header)
+        block_type, size = struct.unpack(f"{byte_order}II", header)
         body = _read_exactly(file, size - _BLOCK_HEADER_SIZE)
         if body[-_WORD_SIZE:] != header[-_WORD_SIZE:]:  # Each block repeats its length at its end.
             raise CorruptCaptureError(f"The file is damaged (invalid length {size})")
         if block_type == INTERFACE_BLOCK:
-            interfaces.append(_parse_interface_block(body, order))
+            interfaces.append(_parse_interface_block(body, byte_order))
         elif block_type == PACKET_BLOCK:
-            interface, ticks_high, ticks_low, length = struct.unpack_from(f"{order}IIII", body)
+            interface, ticks_high, ticks_low, length = struct.unpack_from(f"{byte_order}IIII", body)
             link_type, ticks_per_second = interfaces[interface]
             time_ns = (ticks_high << 32 | ticks_low) * SECOND // ticks_per_second
             frame_end = _PACKET_HEADER_SIZE + length
@@ -99,10 +104,10 @@ def _read_pcapng(file: BinaryIO) -> Iterator[Record]:
             yield time_ns, link_type, body[_PACKET_HEADER_SIZE:frame_end]
 
 
-def _parse_interface_block(body: bytes, order: str) -> tuple[int, int]:
+def _parse_interface_block(body: bytes, byte_order: str) -> tuple[int, int]:
     """Return the (link type, ticks per second) of an interface description block."""
-    (link_type,) = struct.unpack_from(f"{order}H", body)
-    option_header = struct.Struct(f"{order}HH")
+    (link_type,) = struct.unpack_from(f"{byte_order}H", body)
+    option_header = struct.Struct(f"{byte_order}HH")
     options_end = len(body) - _WORD_SIZE
     offset = _INTERFACE_HEADER_SIZE
     while offset + option_header.size <= options_end:
@@ -127,6 +132,7 @@ def _read_exactly(file: BinaryIO, size: int, *, allow_eof: bool = False) -> byte
     if not 0 <= size <= _MAX_RECORD_SIZE:
         raise CorruptCaptureError(f"The file is damaged (invalid length {size})")
     data = file.read(size)
-    if len(data) < size and (data or not allow_eof):
+    is_allowed_eof = allow_eof and not data
+    if len(data) < size and not is_allowed_eof:
         raise CorruptCaptureError("The file is truncated or damaged")
     return data

@@ -15,7 +15,7 @@ from itertools import chain
 from pathlib import Path
 
 from totemviz.errors import UserError
-from totemviz.events.events import DatagramReceived, DatagramSent, Event, NodeAdded, RunStarted
+from totemviz.events.events import NO_CAUSE, DatagramReceived, DatagramSent, Event, NodeAdded, RunStarted
 from totemviz.events.multicast_dissector import dissect_multicast, format_fields
 from totemviz.events.timeline import Timeline
 from totemviz.fileio.atomic import write_atomic
@@ -34,7 +34,8 @@ MAX_COMMENT_LENGTH = 8000
 """Maximum length of a packet comment, in characters. The file format allows 65,535 bytes."""
 
 _COMMENT_OPTION = 1
-_NANOSECOND_RESOLUTION = b"\x09"
+_END_OF_OPTIONS = bytes(4)
+_NANOSECOND_RESOLUTION = b"\x09"  # A tick is 10^-9 seconds.
 _UNKNOWN_SECTION_LENGTH = -1
 _RAW_IP_LINK_TYPE = 101
 
@@ -124,9 +125,9 @@ def iter_packet_blocks(timeline: Timeline, event_ids: Container[int]) -> Iterato
             case NodeAdded(info=info):
                 nodes.append(info.nodeid)
             case DatagramSent(target=target) if event.id in event_ids and not event.inferred:
-                targets = [target] if target else nodes
+                targets = [target] if target else nodes  # A multicast has no target.
                 yield from _encode_copies(event, targets, epoch_ns + event.time_ns)
-            case DatagramReceived() if event.id in event_ids and event.cause >= 0:
+            case DatagramReceived() if event.id in event_ids and event.cause != NO_CAUSE:
                 sent = timeline[event.cause]
                 if sent.inferred:
                     yield from _encode_copies(sent, [event.node], epoch_ns + event.time_ns)
@@ -177,7 +178,8 @@ def _compute_checksum(data: bytes) -> bytes:
 
     The sum of the 16-bit words modulo 65,535 equals the data, read as one integer, modulo 65,535.
     """
-    number = int.from_bytes(data + bytes(len(data) % 2), "big")
+    padded = data + bytes(len(data) % 2)
+    number = int.from_bytes(padded, "big")
     return (0xFFFF - number % 0xFFFF).to_bytes(2, "big")
 
 
@@ -187,7 +189,7 @@ def _pad_to_32_bits(data: bytes) -> bytes:
 
 def _encode_option(code: int, value: bytes) -> bytes:
     """Encode an option list that holds a single option."""
-    return struct.pack("<HH", code, len(value)) + _pad_to_32_bits(value) + bytes(4)
+    return struct.pack("<HH", code, len(value)) + _pad_to_32_bits(value) + _END_OF_OPTIONS
 
 
 def _encode_block(kind: int, body: bytes) -> bytes:

@@ -14,6 +14,7 @@ from typing import NamedTuple, TypeAlias
 UDP_PROTOCOL = 17
 UDP_HEADER_SIZE = 8
 
+# The link types of the pcap format. Linux's "cooked" headers appear with `tcpdump -i any`.
 _ETHERNET = 1
 _LINUX_COOKED = 113
 _LINUX_COOKED_V2 = 276
@@ -42,8 +43,10 @@ _PORTS = struct.Struct(">HH4x")
 _TARGET_PORT_FIELD = slice(2, 4)
 _MORE_FRAGMENTS = 0x2000
 _FRAGMENT_OFFSET_MASK = 0x1FFF
+_FRAGMENT_OFFSET_UNIT_BYTES = 8
 _MAX_CACHED_HEADERS = 4096
 _MAX_INCOMPLETE_DATAGRAMS = 64
+_MAX_FRAGMENTS = 64
 
 
 class _Fragment(NamedTuple):
@@ -77,12 +80,13 @@ class IpReassembler:
             The reassembled IP payload, starting with the UDP header, or None if fragments are still missing.
         """
         fragments = self._incomplete.setdefault(key, {})
-        offset = (fragment_field & _FRAGMENT_OFFSET_MASK) * 8
+        offset = (fragment_field & _FRAGMENT_OFFSET_MASK) * _FRAGMENT_OFFSET_UNIT_BYTES
         if offset not in fragments:  # Otherwise, this is a duplicate.
             fragments[offset] = _Fragment(data, is_last=not fragment_field & _MORE_FRAGMENTS)
             if offset == 0:
                 self.unfinished[_read_target_port(data)] += 1
 
+        # Join the fragments that follow each other from offset 0.
         assembled = b""
         while fragment := fragments.pop(len(assembled), None):
             assembled += fragment.data
@@ -90,10 +94,11 @@ class IpReassembler:
                 del self._incomplete[key]
                 self.unfinished[_read_target_port(assembled)] -= 1
                 return assembled
-        if assembled:
+        if assembled:  # Keep the joined part as one large first fragment.
             fragments[0] = _Fragment(assembled, is_last=False)
-        if len(self._incomplete) > _MAX_INCOMPLETE_DATAGRAMS or len(fragments) > _MAX_INCOMPLETE_DATAGRAMS:
-            del self._incomplete[next(iter(self._incomplete))]
+        if len(self._incomplete) > _MAX_INCOMPLETE_DATAGRAMS or len(fragments) > _MAX_FRAGMENTS:
+            oldest_key = next(iter(self._incomplete))
+            del self._incomplete[oldest_key]
         return None
 
 
@@ -110,6 +115,7 @@ class FrameDecoder:
     def __init__(self) -> None:
         self.fragments = IpReassembler()
         self._endpoint_cache: dict[bytes, Endpoints] = {}
+        """The endpoints of plain IPv4 packets, by their header bytes. Most frames then need no parsing."""
 
     def extract_udp(self, link_type: int, frame: bytes) -> tuple[Endpoints, bytes, int] | None:
         """Find the UDP datagram in a captured frame, reassembling IPv4 fragments.
@@ -131,7 +137,8 @@ class FrameDecoder:
         if (endpoints := self._endpoint_cache.get(cache_key)) is not None:
             return endpoints, frame, offset + _IPV4.size
 
-        packet = self._parse_ip_packet(frame[_skip_vlan_tags(link_type, frame, offset) :])
+        ip_offset = _skip_vlan_tags(link_type, frame, offset)
+        packet = self._parse_ip_packet(frame[ip_offset:])
         if packet is None:
             return None
         source, target, data = packet
@@ -149,7 +156,7 @@ class FrameDecoder:
         if len(packet) < _IPV4.size:
             return None
         first_byte, size, identification, fragment_field, protocol, source, target = _IPV4.unpack_from(packet)
-        version, header_words = divmod(first_byte, 16)
+        version, header_words = divmod(first_byte, 16)  # Each has four bits.
         if version == 6:
             return _parse_ipv6_packet(packet)
         header_size = 4 * header_words
