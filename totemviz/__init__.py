@@ -39,7 +39,8 @@ def __getattr__(name: str) -> object:
         from importlib import import_module  # noqa: PLC0415
 
         for module_name in ("api.run", "model.analysis.outcome", "api.recording", "api.picture", "api.repeated_runs"):
-            if hasattr(module := import_module(f"totemviz.{module_name}"), name):
+            module = import_module(f"totemviz.{module_name}")
+            if hasattr(module, name):
                 return getattr(module, name)
     raise AttributeError(f"module 'totemviz' has no attribute {name!r}")
 

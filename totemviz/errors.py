@@ -5,6 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterable
 from difflib import get_close_matches
 
+MAX_LISTED_NAMES = 16
+"""Maximum number of valid names that an error message lists in full."""
+
 
 class UserError(ValueError):
     """An error in the input that the user can fix.
@@ -14,7 +17,6 @@ class UserError(ValueError):
     """
 
 
-MAX_LISTED_NAMES = 16
 """Maximum number of valid names that an error message lists in full."""
 
 
@@ -32,5 +34,5 @@ def suggest_names(names: Iterable[str], unknown_name: str = "") -> str:
     """
     candidates = [*names]
     if len(candidates) > MAX_LISTED_NAMES:
-        candidates = get_close_matches(unknown_name, candidates, 3, 0.5) or candidates
+        candidates = get_close_matches(unknown_name, candidates, n=3, cutoff=0.5) or candidates
     return f"use {candidates[0]}" if len(candidates) == 1 else f"use one of {', '.join(candidates)}"

@@ -1,4 +1,4 @@
-"""Formatters for times, counts, and lists, which need no knowledge of a cluster."""
+"""Formatting of times, counts, lists, and wrapped text, which needs no knowledge of a cluster."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from collections.abc import Iterable, Sized
 from datetime import UTC, datetime
 from textwrap import TextWrapper
 
-from totemviz.units import MS, SECOND, US, Duration
+from totemviz.units import HOUR, MINUTE, MS, SECOND, US, Duration
 
 _NO_BREAK_SPACE = "\N{NO-BREAK SPACE}"
 
@@ -60,8 +60,8 @@ def format_countdown(duration_ns: int) -> str:
 
 def format_time_ago(time_ns: int) -> str:
     """Format an elapsed time as `62 ms ago`, `41 s ago`, or `50 min ago`, or as `just now` unless it is positive."""
-    if time_ns >= 600 * SECOND:
-        return f"{time_ns // (60 * SECOND)} min ago"
+    if time_ns >= 10 * MINUTE:
+        return f"{time_ns // MINUTE} min ago"
     if time_ns >= SECOND:
         return f"{format_elapsed(time_ns)} ago"
     return f"{format_duration(time_ns)} ago" if time_ns > 0 else "just now"
@@ -76,7 +76,8 @@ def format_virtual_time(time_ns: int) -> str:
 
 def format_time_of_day(at_ns: int) -> str:
     """Format nanoseconds since the Unix epoch as a UTC time of day, such as `03:04:05.678`."""
-    return f"{datetime.fromtimestamp(at_ns // SECOND, UTC):%H:%M:%S}.{at_ns // MS % 1000:03}"
+    seconds, fraction_ns = divmod(at_ns, SECOND)
+    return f"{datetime.fromtimestamp(seconds, UTC):%H:%M:%S}.{fraction_ns // MS:03}"
 
 
 def format_clock_skew(ahead_ns: int) -> str:
@@ -92,15 +93,18 @@ def format_round_duration(time_ns: int) -> str:
 
     A duration that isn't a whole number of seconds is formatted by `format_duration`.
     """
-    for unit, name in ((3600 * SECOND, "h"), (60 * SECOND, "min"), (SECOND, "s")):
-        if time_ns and time_ns % unit == 0:
-            return f"{time_ns // unit} {name}"
+    for unit_ns, name in ((HOUR, "h"), (MINUTE, "min"), (SECOND, "s")):
+        if time_ns and time_ns % unit_ns == 0:
+            return f"{time_ns // unit_ns} {name}"
     return format_duration(time_ns)
 
 
 def join_with_and(items: Iterable[str], *, if_empty: str = "nobody") -> str:
     """Join items as in `pve1, pve2 and pve3`. Return `if_empty` if there are no items."""
-    *leading, last = [*items] or [if_empty]
+    texts = list(items)
+    if not texts:
+        return if_empty
+    *leading, last = texts
     return f"{', '.join(leading)} and {last}" if leading else last
 
 
@@ -122,7 +126,8 @@ def format_count(count: int, noun: str) -> str:
 
 def wrap_around(phrase: re.Pattern[str], text: str, wrapper: TextWrapper) -> list[str]:
     """Wrap text into lines without breaking at a space inside a match of `phrase`."""
-    lines = wrapper.wrap(phrase.sub(lambda match: match[0].replace(" ", _NO_BREAK_SPACE), text))
+    protected = phrase.sub(lambda match: match[0].replace(" ", _NO_BREAK_SPACE), text)
+    lines = wrapper.wrap(protected)
     return [line.replace(_NO_BREAK_SPACE, " ") for line in lines]
 
 

@@ -32,7 +32,7 @@ _UNSAFE_IN_MULTILINE = re.compile(f"(?![\t\n])[{_CONTROL_CHARS}{_INVISIBLE_CHARS
 def _escape_match(match: re.Match[str]) -> str:
     import json  # noqa: PLC0415 - rarely needed
 
-    return json.dumps(match[0])[1:-1]
+    return json.dumps(match[0]).strip('"')
 
 
 def escape_controls(text: str) -> str:

@@ -4,7 +4,12 @@ from __future__ import annotations
 
 import re
 from collections.abc import Collection
-from itertools import takewhile
+
+_DOMAIN = re.compile(r"\.(?![\d.]*$).*")
+"""Matches a domain, such as `.example.com`, but not the end of an IP address."""
+
+_TRAILING_WORDS = re.compile(r"[-_]\D*$")
+"""Matches an ending without digits, such as `-prod`."""
 
 
 def shorten_names(names: Collection[str], width: int) -> dict[str, str]:
@@ -16,10 +21,12 @@ def shorten_names(names: Collection[str], width: int) -> dict[str, str]:
         return dict(zip(names, names, strict=True))
     stems = _remove_common_ending(names, width)
     # Try to keep the end of each name, then the start, and then some of both.
-    for head in (0, width - 1, (width - 1) // 2):
-        forms = {name: name if len(name) <= width else _cut(stems[name], width, head) for name in names}
-        if len(set(forms.values())) == len(forms):
-            return forms
+    kept_length = width - len("…")
+    for head_length in (0, kept_length, kept_length // 2):
+        short_names = {name: name if len(name) <= width else _cut(stems[name], width, head_length) for name in names}
+        are_unique = len(set(short_names.values())) == len(short_names)
+        if are_unique:
+            return short_names
     return {}
 
 
@@ -27,23 +34,26 @@ def _remove_common_ending(names: Collection[str], width: int) -> dict[str, str]:
     """Map each name to a form without the suffix that all long names share, such as their domain."""
     long_names = [name for name in names if len(name) > width]
     ending = _find_common_ending(long_names)
-    suffix = re.search(r"\.(?![\d.]*$).*", ending)  # Don't treat the end of an IP address as a domain.
+    suffix = _DOMAIN.search(ending)
     if suffix is None and len(long_names) > 1:
-        suffix = re.search(r"[-_]\D*$", ending)
+        suffix = _TRAILING_WORDS.search(ending)
     if suffix is None:
         return {name: name for name in names}
     return {name: name.removesuffix(suffix[0]) or name for name in names}
 
 
 def _find_common_ending(names: Collection[str]) -> str:
-    columns_from_end = zip(*map(reversed, names), strict=False)
-    shared_columns = takewhile(lambda column: len(set(column)) == 1, columns_from_end)
-    return "".join(column[0] for column in shared_columns)[::-1]
+    shared_characters = []
+    for characters in zip(*map(reversed, names), strict=False):
+        if len(set(characters)) > 1:
+            break
+        shared_characters.append(characters[0])
+    return "".join(reversed(shared_characters))
 
 
-def _cut(text: str, width: int, head: int) -> str:
-    """Shorten `text` to `width` characters if necessary, with an ellipsis after the first `head` characters."""
+def _cut(text: str, width: int, head_length: int) -> str:
+    """Shorten `text` to `width` characters if necessary, with an ellipsis after the first `head_length` characters."""
     if len(text) <= width:
         return text
-    tail = width - head - 1
-    return f"{text[:head]}…{text[len(text) - tail :]}"
+    tail_length = width - head_length - len("…")
+    return f"{text[:head_length]}…{text[len(text) - tail_length :]}"

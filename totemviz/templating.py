@@ -56,7 +56,7 @@ class TemplateEngine:
             jinja2.TemplateSyntaxError: The template is malformed.
         """
         if _is_plain_text(source):
-            return self._prepare(source)
+            return self._join_lines(source)
         return self.compile(source).template.render(variables or {})
 
     def describe(self, source: str, subject: object, /, **variables: object) -> str:
@@ -79,10 +79,13 @@ class TemplateEngine:
         from jinja2 import nodes  # noqa: PLC0415
 
         trees = self._parse_with_includes(source)
-        names = [name for tree in trees for name in tree.find_all(nodes.Name)]
-        assigned = {name.name for name in names if name.ctx != "load"}
-        variables = frozenset(name.name for name in names).difference(assigned, self.globals)
-        template = self._environment.from_string(trees[0])
+        name_nodes = [node for tree in trees for node in tree.find_all(nodes.Name)]
+        mentioned = frozenset(node.name for node in name_nodes)
+        assigned = {node.name for node in name_nodes if node.ctx != "load"}
+        variables = mentioned.difference(assigned, self.globals)
+
+        main_tree, *_ = trees
+        template = self._environment.from_string(main_tree)
         template.globals = dict(template.globals)  # Each rendering copies them, which is slow for Jinja's `ChainMap`.
         return CompiledTemplate(template, variables)
 
@@ -90,13 +93,14 @@ class TemplateEngine:
         """Return the syntax tree of the template `source`, followed by those of the templates that it includes."""
         from jinja2 import meta  # noqa: PLC0415
 
-        trees = [self._environment.parse(self._prepare(source))]
+        main_tree = self._environment.parse(self._join_lines(source))
+        trees = [main_tree]
         if self.load_include is not None:
-            for name in filter(None, meta.find_referenced_templates(trees[0])):
+            for name in filter(None, meta.find_referenced_templates(main_tree)):
                 trees += self._parse_with_includes(self.load_include(name))
         return trees
 
-    def _prepare(self, source: str) -> str:
+    def _join_lines(self, source: str) -> str:
         return _LINE_BREAK.sub(" ", source.strip())
 
     @cached_property

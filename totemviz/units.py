@@ -11,11 +11,13 @@ from typing import Self
 US = 1_000
 MS = 1_000_000
 SECOND = 1_000_000_000
+MINUTE = 60 * SECOND
+HOUR = 60 * MINUTE
 
-UNITS_NS = {"ns": 1, "us": US, "µs": US, "ms": MS, "s": SECOND, "min": 60 * SECOND, "h": 3600 * SECOND}
-UNITS_NS["m"] = UNITS_NS["min"]  # Also accept "5m".
+UNITS_NS = {"ns": 1, "us": US, "µs": US, "ms": MS, "s": SECOND, "min": MINUTE, "m": MINUTE, "h": HOUR}
 _DURATION_PATTERN = re.compile(
-    r"(\d+(?:\.\d+)?)\s*(ns|us|µs|ms|s|min|m|h)((?<=s)ec(ond)?s?|(?<=min)utes?|(?<=h)ours?)?"
+    r"(?P<number>\d+(?:\.\d+)?)\s*(?P<unit>ns|us|µs|ms|s|min|m|h)"
+    r"((?<=s)ec(ond)?s?|(?<=min)utes?|(?<=h)ours?)?"  # The rest of a unit that is spelled out, as in `seconds`.
 )
 
 
@@ -36,7 +38,7 @@ class Duration(int):
         if match is None:
             raise ValueError(f"{text[:60]!r} is not a duration. Use a number and a unit, such as 250ms, 6s, or 2min.")
         try:
-            return cls(round(float(match[1]) * UNITS_NS[match[2]]))
+            return cls(round(float(match["number"]) * UNITS_NS[match["unit"]]))
         except OverflowError:
             raise ValueError(f"{text[:20]}… is too long. Use a duration such as 6s or 2min.") from None
 
@@ -65,7 +67,7 @@ def parse_time_of_day(text: str) -> int:
     """
     hours, _, rest = text.partition(":")
     minutes, _, seconds = rest.partition(":")
-    return (int(hours) * 60 + int(minutes)) * 60 * SECOND + round(float(seconds or 0) * SECOND)
+    return int(hours) * HOUR + int(minutes) * MINUTE + round(float(seconds or 0) * SECOND)
 
 
 class SignedDuration(Duration):

@@ -27,6 +27,7 @@ from totemviz.sim.fault_syntax import build_intervention, find_nodeid, split_fau
 from totemviz.sim.host.threads import HostModel
 from totemviz.sim.scenario import (
     DEFAULT_STOP_AFTER,
+    READY_TIME,
     ClusterSpec,
     HaSpec,
     SavedSession,
@@ -40,7 +41,7 @@ from totemviz.sim.scenario import (
     switch_off,
     validate_scenario,
 )
-from totemviz.sim.scenario_limits import MAX_NODES, READY_TIME, find_limit_violation
+from totemviz.sim.scenario_limits import MAX_NODES, find_limit_violation
 from totemviz.sim.storage.disk_profiles import find_profile_error
 from totemviz.sim.world import build_node_infos
 

@@ -1,4 +1,7 @@
-"""What each kind of intervention is about, and how to describe it. `actions.toml` has the facts and the templates."""
+"""What each kind of intervention is about, and how to describe it. `actions.toml` has the facts and the templates.
+
+An intervention, or action, is a fault or a command. A tile is the two-line box that shows it as a step of an incident.
+"""
 
 from __future__ import annotations
 
@@ -10,7 +13,7 @@ from typing import Any
 
 import msgspec
 
-from totemviz.events.events import NORMAL_DELAY_NS, Intervened
+from totemviz.events.events import NORMAL_DELAY_NS, WORLD, Intervened
 from totemviz.events.labels import DISK_FAULT_LABELS, PACKET_LABELS
 from totemviz.events.wordings import NodeFormatter
 from totemviz.formatting import (
@@ -92,7 +95,8 @@ def collect_actions(*topics: ActionTopic) -> frozenset[str]:
 def measure_action_ns(action: Intervened) -> int:
     """Return the duration of an intervention, or 0 if it is instantaneous or permanent."""
     numbers = {name: value for name, value in action.arguments.items() if isinstance(value, int)}
-    repeats_ns = numbers.get("interval", 0) * (numbers.get("count", 1) - 1)
+    repeat_count = numbers.get("count", 1) - 1
+    repeats_ns = repeat_count * numbers.get("interval", 0)
     return repeats_ns + numbers.get("duration", 0) + numbers.get("downtime", 0)
 
 
@@ -145,7 +149,7 @@ def describe_action_tile(action: Intervened, format_nodes: NodeFormatter) -> lis
 
 def apply_to_nodes(action: Intervened, nodeids: Sequence[int]) -> Intervened:
     """Return a copy of an intervention with its node replaced by `nodeids`, for use in descriptions."""
-    arguments = action.arguments | {"node": [*filter(None, nodeids)]}
+    arguments = action.arguments | {"node": [nodeid for nodeid in nodeids if nodeid != WORLD]}
     return msgspec.structs.replace(action, arguments=arguments, with_previous=False)
 
 
@@ -163,18 +167,19 @@ def _render(source: str, action: Intervened, format_nodes: NodeFormatter) -> str
     return text or action.action.replace("_", " ")
 
 
-def _format_endpoints(fields: Any, endpoints: int | str | Sequence[int | str], qnetd: str = "the QNetd host") -> str:
+def _format_endpoints(variables: Any, endpoints: int | str | Sequence[int | str], qnetd: str = "the QNetd host") -> str:
     """Format the names of one or more endpoints, each of which is a node or the QNetd host."""
     if isinstance(endpoints, int | str):
         endpoints = [endpoints]
     nodeids = [endpoint for endpoint in endpoints if isinstance(endpoint, int)]
-    names = [fields["format_nodes"](nodeids)] if nodeids else []
-    if len(nodeids) < len(endpoints):
+    names = [variables["format_nodes"](nodeids)] if nodeids else []
+    includes_qnetd = len(nodeids) < len(endpoints)
+    if includes_qnetd:
         names.append(qnetd)
     return " and ".join(names)
 
 
-def _choose_number(nodes: int | Sequence[int], singular: str, plural: str) -> str:
+def _pluralize(nodes: int | Sequence[int], singular: str, plural: str) -> str:
     """Return `plural` if there are several nodes, and `singular` otherwise."""
     return plural if isinstance(nodes, Sequence) and len(nodes) > 1 else singular
 
@@ -204,7 +209,7 @@ ENGINE = TemplateEngine(
         "exact_duration": format_exact_duration,
         "packet": PACKET_LABELS.__getitem__,
         "percent": format_percent,
-        "plural": _choose_number,
+        "plural": _pluralize,
         "quantity": format_count,
     },
     context_filters={"nodes": _format_endpoints},

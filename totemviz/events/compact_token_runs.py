@@ -2,6 +2,10 @@
 
 Most of a capture consists of tokens that request no retransmissions, and messages that reach every node. Their events
 are generated only when they are read.
+
+A visit is a node's handling of one token. It has four stages: the node receives the token, checks its retransmit list
+(`rtr`), multicasts new messages, and passes the token on. The token's `aru` ("all received up to") is the sequence
+number up to which the node `aru_addr` has every message.
 """
 
 from __future__ import annotations
@@ -46,7 +50,8 @@ def infer_token_stages(
     requested = tuple(seq for ring, seq in outgoing.rtr if (ring, seq) not in already_requested)
     # A node puts its own ID on the token only if it lacks the message after aru.
     first_missing = (outgoing.aru + 1) & U32_MASK
-    is_missing = outgoing.aru_addr == node and outgoing.aru != outgoing.seq and first_missing not in requested
+    is_behind = outgoing.aru_addr == node and outgoing.aru != outgoing.seq
+    is_missing = is_behind and first_missing not in requested
     missing = ((first_missing, UNKNOWN),) if is_missing else ()
     checked = RetransmitChecked(resent, requested, missing, UNKNOWN)
 
@@ -55,7 +60,10 @@ def infer_token_stages(
         count = 0
     multicast = MessagesMulticast((incoming.seq + 1) & U32_MASK, count, UNKNOWN)
 
-    is_own_aru = incoming.aru_addr in (0, node) or outgoing.aru_addr == node or outgoing.aru != incoming.aru
+    # The token shows the node's own aru only if the node was allowed to update the token's aru, or has done so.
+    could_update_aru = incoming.aru_addr in (0, node)
+    has_updated_aru = outgoing.aru_addr == node or outgoing.aru != incoming.aru
+    is_own_aru = could_update_aru or has_updated_aru
     own_aru = outgoing.aru if is_own_aru else UNKNOWN
     passed = TokenPassed(*get_token_event_fields(outgoing), own_aru, target, held)
     return checked, multicast, passed
@@ -91,8 +99,11 @@ class CompactTokenRun(msgspec.Struct, gc=False):
     @property
     def event_count(self) -> int:
         """The number of events that `expand` yields, which is computed without expanding the run."""
-        multicast_count = wire.decode_token(self.datagrams[-1]).seq - wire.decode_token(self.datagrams[0]).seq
-        visit_count = (len(self.datagrams) - multicast_count) // 2
+        first_token = wire.decode_token(self.datagrams[0])
+        last_token = wire.decode_token(self.datagrams[-1])
+        multicast_count = last_token.seq - first_token.seq
+        token_count = len(self.datagrams) - multicast_count
+        visit_count = token_count // 2  # Each visit has an incoming and an outgoing token.
         received_count = len(self.sources) - self.sources.count(self.node)
         # Each datagram is sent, some are also received, and each visit has four stages.
         return len(self.datagrams) + received_count + 4 * visit_count

@@ -40,6 +40,8 @@ UNNAMED_NODE = "this node"
 WORLD = 0
 """The `node` of an event that doesn't belong to any node."""
 
+_DAY_NS = 86_400 * SECOND
+
 
 class NodeInfo(msgspec.Struct, frozen=True):
     """The static properties of a node.
@@ -122,7 +124,7 @@ class RunStarted(Observation, frozen=True, tag="run_started"):
 
         The result is the first occurrence of that time of day, so it is less than 24 hours.
         """
-        return (clock_ns - self.effective_epoch_ns) % (86_400 * SECOND)
+        return (clock_ns - self.effective_epoch_ns) % _DAY_NS
 
 
 class RulesSwitchedOff(Observation, frozen=True, tag="rules_switched_off"):

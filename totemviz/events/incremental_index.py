@@ -9,7 +9,7 @@ MAX_EVENTS_PER_SYNC = 50_000
 
 
 class IncrementalIndex:
-    """The base class of indexes that process each event of a growing timeline once. Call `sync` to update one.
+    """An index over a timeline, which `sync` brings up to date.
 
     A subclass implements `_reset` and `_add_range`.
     """

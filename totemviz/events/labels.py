@@ -17,6 +17,7 @@ class PurposeLabels(NamedTuple):
 _LABELS = tomllib.loads(Path(__file__).with_suffix(".toml").read_text(encoding="utf-8"))
 
 GATHER_REASONS: dict[int, str] = {GatherReason[name].value: label for name, label in _LABELS["gather_reasons"].items()}
+"""Why a node entered GATHER, by corosync's reason code."""
 PACKET_LABELS: dict[str, str] = _LABELS["packets"]
 DISK_FAULT_LABELS: dict[str, str] = _LABELS["disk_faults"]
 PURPOSE_LABELS = {purpose: PurposeLabels(*texts) for purpose, texts in _LABELS["purposes"].items()}

@@ -13,10 +13,13 @@ def blame_links(nodeids: Iterable[int], is_faulty: Callable[[int, int], bool]) -
     Each link is attributed to the node that has more faulty links, or to both nodes in a tie.
     """
     nodeids = list(nodeids)
-    faulty = {node: [peer for peer in nodeids if peer != node and is_faulty(node, peer)] for node in nodeids}
+    faulty_peers = {}
+    for node in nodeids:
+        faulty_peers[node] = [peer for peer in nodeids if peer != node and is_faulty(node, peer)]
+
     blamed = {}
-    for node, peers in faulty.items():
-        blamed[node] = tuple(peer for peer in peers if len(faulty[peer]) <= len(peers))
+    for node, peers in faulty_peers.items():
+        blamed[node] = tuple(peer for peer in peers if len(faulty_peers[peer]) <= len(peers))
     return blamed
 
 
@@ -30,7 +33,8 @@ def classify_cuts(nodeids: Collection[int], cuts: Collection[tuple[int, int]]) -
     for node, peers in blamed.items():
         one_way_peers = tuple(peer for peer in nodeids if (node, peer) in cuts and (peer, node) not in cuts)
         if peers:
-            state = State.ISOLATED if len(peers) == len(nodeids) - 1 else State.CUT
+            is_cut_from_all = len(peers) == len(nodeids) - 1
+            state = State.ISOLATED if is_cut_from_all else State.CUT
             statuses[node] = Status(Part.NETWORK, state, peers=peers)
         elif one_way_peers:
             statuses[node] = Status(Part.NETWORK, State.CUT_ONE_WAY, peers=one_way_peers)

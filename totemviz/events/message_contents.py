@@ -1,6 +1,7 @@
 """What a multicast is for, such as a write to a file, an HA lock renewal, or a step of a synchronization.
 
 `multicast_dissector` lists every header field for the Details view. This module keeps only what names a message.
+A multicast is one totempg packet, whose pieces are whole messages or fragments of a large message.
 """
 
 from __future__ import annotations
@@ -26,6 +27,7 @@ TEST_MESSAGE_KEY = "totemviz-test"
 """The key of the pmxcfs status update that the simulator sends as a test message."""
 
 _MAX_MESSAGE_BYTES = 2 << 20
+"""The limit for padding a message to the size that its header states, which might be corrupt."""
 
 _HA_LOCK_PATH = re.compile(r"priv/lock/(ha_|domain-ha$)")
 _HA_STATUS_PATH = re.compile(r"ha/(?:manager_status|crm_commands)|nodes/[^/]+/lrm_status")
@@ -173,7 +175,8 @@ class ContentReader:
         if packet.continuation:
             start = self._starts.pop((message.system_from, packet.continuation), b"")
             # Without its start, a fragment can't be decoded. Of a long message, only the start is needed.
-            pieces[0] = start + pieces[0] if 0 < len(start) < MAX_KEPT_BYTES else start
+            needs_more = 0 < len(start) < MAX_KEPT_BYTES
+            pieces[0] = start + pieces[0] if needs_more else start
         contents = [read_content(piece) if piece else MessageContent(Purpose.FRAGMENT) for piece in pieces]
         if packet.fragmented:
             self._starts[message.system_from, packet.fragmented] = pieces[-1]
@@ -190,19 +193,26 @@ def has_purpose(contents: Iterable[MessageContent], *purposes: Purpose) -> bool:
 def read_content(start: bytes) -> MessageContent:
     """Return the content of the totempg message that begins with the bytes `start`, which can be all of it."""
     try:
-        missing = services.read_message_size(start) - len(start)
-        padding = bytes(max(0, min(missing, _MAX_MESSAGE_BYTES)))  # The decoder needs a message of the full size.
+        missing_bytes = services.read_message_size(start) - len(start)
+        padding = bytes(max(0, min(missing_bytes, _MAX_MESSAGE_BYTES)))  # The decoder needs a message of the full size.
         _, body = services.decode_message(start + padding)
     except ValueError:
         return _UNREADABLE
     if isinstance(body, services.CpgMcast):
-        content = read_cpg_content(body.group.rstrip(b"\0").decode("latin-1"), body.payload)
-        return msgspec.structs.replace(content, data=content.data[:-missing]) if missing > 0 else content
+        content = read_cpg_content(decode_group_name(body.group), body.payload)
+        if missing_bytes > 0:  # Remove the padding from the data.
+            content = msgspec.structs.replace(content, data=content.data[:-missing_bytes])
+        return content
     if isinstance(body, services.CpgPartialMcast):  # Of all messages, only the states of pmxcfs can be this large.
-        group = body.group.rstrip(b"\0").decode("latin-1")
+        group = decode_group_name(body.group)
         purposes = {pmxcfs.DCDB_GROUP: Purpose.SYNC_STATE, pmxcfs.STATUS_GROUP: Purpose.STATUS_SYNC}
         return MessageContent(purposes.get(group, Purpose.OTHER_PROGRAM))
     return MessageContent(_SERVICE_PURPOSES.get(type(body), Purpose.UNREADABLE))
+
+
+def decode_group_name(group: bytes) -> str:
+    """Return the name of a CPG group without its terminating NUL."""
+    return group.rstrip(b"\0").decode("latin-1")
 
 
 def read_cpg_content(group: str, payload: bytes) -> MessageContent:
@@ -242,7 +252,8 @@ def _read_operation(kind: pmxcfs.DcdbMessageType, payload: bytes) -> MessageCont
         path = pmxcfs.decode_unlock(payload).path
         return MessageContent(classify_path(path), "unlock", path)
     fuse = pmxcfs.decode_fuse(payload)
-    operation = "truncate" if kind is pmxcfs.DcdbMessageType.WRITE and not fuse.data else kind.name.lower()
+    is_truncation = kind is pmxcfs.DcdbMessageType.WRITE and not fuse.data
+    operation = "truncate" if is_truncation else kind.name.lower()
     return MessageContent(classify_path(fuse.path), operation, fuse.path, fuse.to, fuse.data, fuse.offset)
 
 

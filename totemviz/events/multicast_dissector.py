@@ -1,4 +1,8 @@
-"""Decoding of a multicast by layer: totempg packet, service message, pmxcfs message, and file."""
+"""Decoding of a multicast by layer: totempg packet, service message, pmxcfs message, and file.
+
+A totempg packet holds messages of corosync's services. One service, CPG, carries the messages of pmxcfs, which uses the
+DCDB (distributed configuration database) group to replicate /etc/pve.
+"""
 
 from __future__ import annotations
 
@@ -10,6 +14,7 @@ from typing import NamedTuple
 
 import msgspec
 
+from totemviz.events.message_contents import decode_group_name
 from totemviz.protocols.corosync import wire as services
 from totemviz.protocols.pmxcfs import wire as pmxcfs
 from totemviz.protocols.totem import wire
@@ -22,6 +27,8 @@ SUBTYPES_BY_GROUP: dict[str, type[IntEnum]] = {
     pmxcfs.DCDB_GROUP: pmxcfs.DcdbMessageType,
     pmxcfs.STATUS_GROUP: pmxcfs.StatusMessageType,
 }
+
+_PACKET_DEPTH, _SERVICE_DEPTH, _PMXCFS_DEPTH, _FILE_DEPTH = range(4)
 
 
 class ProtocolLayer(NamedTuple):
@@ -59,20 +66,24 @@ class FileChange(NamedTuple):
 def dissect_multicast(message: wire.Mcast) -> Iterator[ProtocolLayer]:
     """Yield the layers of a multicast's payload, outermost first, as far as they can be decoded."""
     if message.encapsulated == wire.ENCAPSULATED:
-        yield ProtocolLayer(0, "message from an old ring, retransmitted during recovery", len(message.payload), "")
+        yield ProtocolLayer(
+            _PACKET_DEPTH, "message from an old ring, retransmitted during recovery", len(message.payload), ""
+        )
         return
     try:
         packet = decode_packet(message.system_from, message.payload)
     except PacketError as error:
-        yield ProtocolLayer(0, "totempg packet", len(message.payload), f"unreadable: {error}")
+        yield ProtocolLayer(_PACKET_DEPTH, "totempg packet", len(message.payload), f"unreadable: {error}")
         return
     fragments = f"fragmented {packet.fragmented}, continuation {packet.continuation}"
-    yield ProtocolLayer(0, "totempg packet", len(message.payload), f"{len(packet.pieces)} messages, {fragments}")
+    yield ProtocolLayer(
+        _PACKET_DEPTH, "totempg packet", len(message.payload), f"{len(packet.pieces)} messages, {fragments}"
+    )
     for index, piece in enumerate(packet.pieces):
         began_earlier = index == 0 and packet.continuation
         ends_later = index == len(packet.pieces) - 1 and packet.fragmented
         if began_earlier or ends_later:
-            yield ProtocolLayer(1, "message fragment", len(piece), "the rest is in another packet")
+            yield ProtocolLayer(_SERVICE_DEPTH, "message fragment", len(piece), "the rest is in another packet")
         else:
             yield from _dissect_service_message(piece)
 
@@ -87,9 +98,9 @@ def iter_service_messages(message: wire.Mcast) -> Iterator[object]:
     except PacketError:
         return
     pieces = packet.pieces
-    if packet.continuation:
+    if packet.continuation:  # The first message began in an earlier packet.
         pieces = pieces[1:]
-    if packet.fragmented:
+    if packet.fragmented:  # The last message ends in a later packet.
         pieces = pieces[:-1]
     for piece in pieces:
         with suppress(ValueError):
@@ -140,7 +151,9 @@ def decode_multicast(datagram: bytes) -> wire.Mcast | None:
 def extract_recovered_message(datagram: bytes) -> wire.Mcast | None:
     """Return the message of an old ring that an encoded multicast resends during recovery, or None if it has none."""
     message = decode_multicast(datagram)
-    return decode_multicast(message.payload) if message and message.encapsulated == wire.ENCAPSULATED else None
+    if message is None or message.encapsulated != wire.ENCAPSULATED:
+        return None
+    return decode_multicast(message.payload)
 
 
 @lru_cache(1 << 10)
@@ -165,11 +178,13 @@ def _dissect_service_message(piece: bytes) -> Iterator[ProtocolLayer]:
     try:
         group, body = services.decode_message(piece)
     except ValueError as error:
-        yield ProtocolLayer(1, "message", len(piece), f"unreadable: {error}")
+        yield ProtocolLayer(_SERVICE_DEPTH, "message", len(piece), f"unreadable: {error}")
         return
-    yield ProtocolLayer(1, f"{body.__struct_config__.tag} to group {group.decode()}", len(piece), format_fields(body))
+    yield ProtocolLayer(
+        _SERVICE_DEPTH, f"{body.__struct_config__.tag} to group {group.decode()}", len(piece), format_fields(body)
+    )
     if isinstance(body, services.CpgMcast):
-        yield from _dissect_pmxcfs_message(body.payload, body.group.rstrip(b"\0").decode("latin-1"))
+        yield from _dissect_pmxcfs_message(body.payload, decode_group_name(body.group))
 
 
 def _dissect_pmxcfs_message(payload: bytes, group: str) -> Iterator[ProtocolLayer]:
@@ -183,14 +198,16 @@ def _dissect_pmxcfs_message(payload: bytes, group: str) -> Iterator[ProtocolLaye
         kind = _get_name(pmxcfs.DfsmMessageType, message.type) or f"state message {message.type}"
     else:
         kind = _get_name(SUBTYPES_BY_GROUP[group], message.subtype) or f"message {message.subtype}"
-    yield ProtocolLayer(2, f"pmxcfs {kind}", len(payload), format_fields(message))
+    yield ProtocolLayer(_PMXCFS_DEPTH, f"pmxcfs {kind}", len(payload), format_fields(message))
     if isinstance(message, pmxcfs.NormalMessage) and group == pmxcfs.DCDB_GROUP:
         try:
             fuse = pmxcfs.decode_fuse(message.payload)
         except pmxcfs.MalformedMessageError:
             return
         data = f"  {len(fuse.data)} bytes: {fuse.data[:MAX_DISPLAYED_BYTES]!r}" if fuse.data else ""
-        yield ProtocolLayer(3, f"{PVE_PATH_PREFIX}{fuse.path}", len(message.payload), format_fields(fuse) + data)
+        yield ProtocolLayer(
+            _FILE_DEPTH, f"{PVE_PATH_PREFIX}{fuse.path}", len(message.payload), format_fields(fuse) + data
+        )
 
 
 def _get_name(types: type[IntEnum], number: int) -> str:

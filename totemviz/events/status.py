@@ -2,7 +2,7 @@
 
 A simulated part reports whenever its state changes, and a recording produces reports for the states that are observed
 or inferred. `events/states.toml` describes each state, and `totemviz.model.state.spans` turns the reports into the
-spans that all views read.
+time intervals that all views read.
 """
 
 from __future__ import annotations

@@ -12,6 +12,7 @@ from totemviz.events.events import Event, FsyncStarted, is_sending_of
 from totemviz.events.timeline import Timeline, encode_event
 from totemviz.protocols.corosync.effects import CpgDelivered
 from totemviz.protocols.totem.effects import MembershipInstalled
+from totemviz.units import SECOND
 
 
 class InstalledMembership(msgspec.Struct, frozen=True):
@@ -85,7 +86,7 @@ def summarize_run(timeline: Timeline, virtual_ns: int, wall_seconds: float) -> R
     return RunSummary(
         digest=digest.hexdigest(),
         events=len(timeline),
-        virtual_seconds=virtual_ns / 1e9,
+        virtual_seconds=virtual_ns / SECOND,
         wall_seconds=wall_seconds,
         token_hops=token_hops,
         memberships=collect_memberships(installations),

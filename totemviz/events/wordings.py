@@ -9,7 +9,7 @@ from typing import TypeAlias
 NodeFormatter: TypeAlias = Callable[[Collection[int]], str]
 """Returns the words for some node IDs, such as `A and B` or `pve1 and pve2`."""
 
-_PLACEHOLDERS = frozenset(
+_PLACEHOLDER_NAMES = frozenset(
     {
         "who",
         "peers",
@@ -25,9 +25,9 @@ _PLACEHOLDERS = frozenset(
         "others",
     }
 )
-_PLACEHOLDER = re.compile(r"\{([^{}]*)\}")
-_PLURAL = re.compile(r"\{([^{}|]*)\|([^{}|]*)\}")
-_OPTIONAL = re.compile(r"\[([^][]*\{[^][]*)\]")
+_PLACEHOLDER = re.compile(r"\{([^{}]*)\}")  # As in `{who}`.
+_PLURAL = re.compile(r"\{(?P<singular>[^{}|]*)\|(?P<plural>[^{}|]*)\}")  # As in `{was|were}`.
+_OPTIONAL = re.compile(r"\[([^][]*\{[^][]*)\]")  # As in `[ for {duration}]`.
 
 
 def fill(wording: str, values: Mapping[str, str], *, is_plural: bool = False) -> str:
@@ -40,11 +40,11 @@ def fill(wording: str, values: Mapping[str, str], *, is_plural: bool = False) ->
     def is_complete(words: str) -> bool:
         return all(map(values.get, _PLACEHOLDER.findall(words)))
 
-    wording = _PLURAL.sub(r"\2" if is_plural else r"\1", wording)
-    wording = _OPTIONAL.sub(lambda words: words[1] if is_complete(words[1]) else "", wording)
+    wording = _PLURAL.sub(r"\g<plural>" if is_plural else r"\g<singular>", wording)
+    wording = _OPTIONAL.sub(lambda match: match[1] if is_complete(match[1]) else "", wording)
     if not is_complete(wording):
         return ""
-    return _PLACEHOLDER.sub(lambda field: values[field[1]], wording)
+    return _PLACEHOLDER.sub(lambda match: values[match[1]], wording)
 
 
 def remove_note(wording: str) -> str:
@@ -55,5 +55,5 @@ def remove_note(wording: str) -> str:
 def check_wording(wording: str) -> None:
     """Raise `ValueError` if a wording has an unknown placeholder."""
     for field in _PLACEHOLDER.findall(_PLURAL.sub("", wording)):
-        if field not in _PLACEHOLDERS:
+        if field not in _PLACEHOLDER_NAMES:
             raise ValueError(f"{{{field}}} is neither a placeholder nor a plural")

@@ -44,13 +44,14 @@ def write_atomic(path: Path, content: str | bytes | Iterable[bytes], *, private:
     if isinstance(content, str):
         content = content.encode()
     chunks = [content] if isinstance(content, bytes) else content
-    if path.exists() and not path.is_file():
+    is_special_file = path.exists() and not path.is_file()
+    if is_special_file:
         with add_path_to_errors(path), path.open("wb") as file:
             file.writelines(chunks)
         return
     target = Path(os.path.realpath(path))
     temporary = target.with_name(f".{os.urandom(8).hex()}{PARTIAL_SUFFIX}")
-    permissions = 0o600 if private else 0o666
+    permissions = 0o600 if private else 0o666  # The umask still applies.
     try:
         with open(os.open(temporary, os.O_WRONLY | os.O_CREAT | os.O_EXCL, permissions), "wb") as file:
             file.writelines(chunks)
@@ -78,14 +79,17 @@ def check_output_path(name: str, *, overwrite: bool) -> None:
         OSError: The path is a directory, or its parent is missing or not writable.
         UserError: The file exists and isn't empty, and `overwrite` is false.
     """
-    if os.path.exists(name) and not os.path.isfile(name) and not os.path.isdir(name):
+    is_pipe_or_device = os.path.exists(name) and not os.path.isfile(name) and not os.path.isdir(name)
+    if is_pipe_or_device:
         return
     path = Path(os.path.realpath(name))
-    if path.is_dir() or not path.parent.is_dir():
-        code = errno.EISDIR if path.is_dir() else errno.ENOENT
-        raise OSError(code, os.strerror(code), name)
+    if path.is_dir():
+        raise _make_os_error(errno.EISDIR, name)
+    if not path.parent.is_dir():
+        raise _make_os_error(errno.ENOENT, name)
     check_directory_writable(path.parent, name)
-    if not overwrite and path.is_file() and path.stat().st_size:
+    has_content = path.is_file() and path.stat().st_size > 0
+    if has_content and not overwrite:
         raise UserError(f"{name} already exists. Use a different file name, or add --force to overwrite it.")
 
 
@@ -100,6 +104,11 @@ def check_directory_writable(directory: Path, name: str) -> None:
         OSError: The directory isn't writable, or a part of its path is a file.
     """
     existing = next(path for path in (directory, *directory.absolute().parents) if path.exists())
-    if not existing.is_dir() or not os.access(existing, os.W_OK):
-        code = errno.EACCES if existing.is_dir() else errno.ENOTDIR
-        raise OSError(code, os.strerror(code), name)
+    if not existing.is_dir():
+        raise _make_os_error(errno.ENOTDIR, name)
+    if not os.access(existing, os.W_OK):
+        raise _make_os_error(errno.EACCES, name)
+
+
+def _make_os_error(code: int, name: str) -> OSError:
+    return OSError(code, os.strerror(code), name)

@@ -17,6 +17,7 @@ from totemviz.errors import UserError
 from totemviz.fileio.filetypes import TEXT_TYPES, FileType, detect_encoding, detect_file_type
 
 STDIN = "-"
+_STDIN_FD = 0
 
 MAX_SMALL_FILE_BYTES = 16 * 1024 * 1024
 """The size limit for scenarios, lessons, corosync.conf, and settings. A device or pipe might never end."""
@@ -50,7 +51,8 @@ def read_small_text(path: Path | str, errors: str = "strict", *, types: Containe
         content = file.read(MAX_SMALL_FILE_BYTES + 1)
     if len(content) > MAX_SMALL_FILE_BYTES:
         raise OSError(errno.EFBIG, os.strerror(errno.EFBIG), str(path))
-    if (file_type := detect_file_type(content)) not in types:
+    file_type = detect_file_type(content)
+    if file_type not in types:
         raise UserError(file_type.format_mismatch(path))
     try:
         return io.TextIOWrapper(io.BytesIO(content), encoding=detect_encoding(content), errors=errors).read()
@@ -63,7 +65,8 @@ def is_literal_text_argument(argument: str) -> bool:
 
     An argument is text if it has several words or ends with a newline, and no file has that name.
     """
-    return (len(argument.split()) > 1 or argument.endswith("\n")) and not os.path.exists(argument)
+    looks_like_text = len(argument.split()) > 1 or argument.endswith("\n")
+    return looks_like_text and not os.path.exists(argument)
 
 
 class InputWarning(NamedTuple):
@@ -122,9 +125,10 @@ class _DecompressingReader(io.RawIOBase):
 
     def __init__(self, compressed: io.BufferedReader[Any], codec: str) -> None:
         module = import_module(codec)  # Imported lazily, because few inputs are compressed.
-        self._file = (
-            _ZstdReader(compressed, module.ZstdDecompressor()) if codec == "zstandard" else module.open(compressed)
-        )
+        if codec == "zstandard":
+            self._file = _ZstdReader(compressed, module.ZstdDecompressor())
+        else:
+            self._file = module.open(compressed)
 
     def readable(self) -> bool:
         return True
@@ -134,7 +138,8 @@ class _DecompressingReader(io.RawIOBase):
         try:
             data = self._file.read1(len(buffer))
         except Exception as error:  # Each library raises its own exception types.
-            if isinstance(error, OSError) and error.errno is not None:
+            is_system_error = isinstance(error, OSError) and error.errno is not None
+            if is_system_error:
                 raise
             raise DecompressionError(str(error)) from None
         buffer[: len(data)] = data
@@ -191,7 +196,7 @@ class InputSource:
         self.mtime_s = mtime_s
         self.content = content
         if content is None:
-            status = os.fstat(0) if path == STDIN else os.stat(path)
+            status = os.fstat(_STDIN_FD) if path == STDIN else os.stat(path)
             self.size = status.st_size if stat.S_ISREG(status.st_mode) else 0
             self.mtime_s = mtime_s or status.st_mtime
         self._raw: io.FileIO | io.BytesIO | None = None
@@ -209,7 +214,7 @@ class InputSource:
         if self.content is not None:
             self._raw = io.BytesIO(self.content)
         else:
-            self._raw = io.FileIO(os.dup(0) if self.path == STDIN else self.path)
+            self._raw = io.FileIO(os.dup(_STDIN_FD) if self.path == STDIN else self.path)
         file: io.BufferedReader[Any] = io.BufferedReader(self._raw, _BUFFER_BYTES)
         for magic, codec in _CODEC_BY_MAGIC.items():
             if file.peek().startswith(magic):
@@ -226,7 +231,8 @@ class InputSource:
 
     @property
     def _can_reopen(self) -> bool:
-        return self.content is not None or (self.size > 0 and self.path != STDIN)
+        is_regular_file = self.size > 0 and self.path != STDIN
+        return is_regular_file or self.content is not None
 
     @property
     def first_block(self) -> bytes:
@@ -245,7 +251,10 @@ class InputSource:
         chunks = []
         remaining = size
         try:
-            while remaining > 0 and (chunk := self.file.read1(min(remaining, _MAX_READ_BYTES))):
+            while remaining > 0:
+                chunk = self.file.read1(min(remaining, _MAX_READ_BYTES))
+                if not chunk:
+                    break
                 chunks.append(chunk)
                 remaining -= len(chunk)
         except DecompressionError:
@@ -260,7 +269,8 @@ class InputSource:
     def record_decompression_error(self) -> None:
         """Add an entry about damaged compressed data to `warnings`, unless it is already there."""
         message = "The compressed data is truncated or damaged, so part of the file is missing. Copy the file again."
-        if (warning := InputWarning(self.name, message)) not in self.warnings:
+        warning = InputWarning(self.name, message)
+        if warning not in self.warnings:
             self.warnings.append(warning)
 
     def iter_lines(self) -> Iterator[bytes]:

@@ -14,6 +14,7 @@ from totemviz.report.document import Report, ReportItem, ReportSection
 
 DEFAULT_WIDTH = 80
 _UNBREAKABLE = re.compile(r"`[^`]+`|← [\d, ]+")
+"""Matches a command in backticks, or a reference to the numbers of earlier entries, such as `← 1, 2`."""
 _STEP_NUMBER = re.compile(r"\d+\. ")
 
 
@@ -58,7 +59,8 @@ def _format_text_prefix(section: ReportSection, item: ReportItem) -> str:
 
 def _wrap_item(text: str, width: int, prefix: str) -> Iterator[str]:
     """Wrap each paragraph and numbered step of an item, with a hanging indent for steps."""
-    indent = "    " if prefix.endswith(": ") else " " * len(prefix)  # Severities differ in length.
+    is_severity = prefix.endswith(": ")  # Severities, such as `warning:`, differ in length, so they get a fixed indent.
+    indent = "    " if is_severity else " " * len(prefix)
     for index, block in enumerate(text.split("\n")):
         number = _STEP_NUMBER.match(block)
         number_width = number.end() if number else 0
@@ -77,7 +79,8 @@ def render_markdown(report: Report) -> Iterator[str]:
 
     If the report has an abridged form (`short_sections`), that form is used.
     """
-    yield report.headline if report.short_sections else f"**{report.headline}**"
+    is_abridged = bool(report.short_sections)
+    yield report.headline if is_abridged else f"**{report.headline}**"
     for section in report.iter_sections(short=True):
         yield ""
         if section.title:
@@ -108,14 +111,16 @@ def _render_markdown_item(text: str, bullet: str) -> Iterator[str]:
     indent = "  " if bullet else ""
     yield f"{bullet}{blocks[0]}"
     for previous, block in pairwise(blocks):
-        if not (_STEP_NUMBER.match(previous) and _STEP_NUMBER.match(block)):
+        are_both_steps = _STEP_NUMBER.match(previous) and _STEP_NUMBER.match(block)
+        if not are_both_steps:
             yield ""
         yield f"{indent}{block}"
 
 
 def _render_code_block(lines: Iterable[str], indent: str) -> Iterator[str]:
     yield f"{indent}```"
-    yield from (f"{indent}{line.replace('```', '` ` `')}" for line in lines)
+    for line in lines:
+        yield indent + line.replace("```", "` ` `")  # A fence in the input must not end the block.
     yield f"{indent}```"
 
 

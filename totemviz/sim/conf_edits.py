@@ -19,6 +19,8 @@ EDITABLE_KEY_PATTERN = re.compile(
 """Matches the keys that `edit_conf_text` accepts. Nodes and interfaces are numbered by their position, from 0."""
 
 _VERSION_KEY = "config_version"
+_NO_LINE = 0
+"""The line number of a generated entry or section."""
 
 
 def copy_quirks(conf: CorosyncConf, changed: CorosyncConf) -> CorosyncConf:
@@ -69,11 +71,13 @@ def copy_with_node(conf: CorosyncConf, nodeid: int) -> CorosyncConf:
     """
     if any(node.nodeid == nodeid for node in conf.nodes):
         return conf
-    ipv6 = any(":" in address for node in conf.nodes for address in node.addresses)
-    entries = {"name": f"pve{nodeid}", "nodeid": str(nodeid), "quorum_votes": "1"}
+    is_ipv6 = any(":" in address for node in conf.nodes for address in node.addresses)
+    values = {"name": f"pve{nodeid}", "nodeid": str(nodeid), "quorum_votes": "1"}
     for link in conf.links:
-        entries[f"ring{link}_addr"] = f"fd77:{link}::{nodeid:x}" if ipv6 else f"10.77.{link}.{nodeid}"
-    node = ConfSection("node", 0, tuple(ConfEntry(key, value, 0) for key, value in entries.items()))
+        values[f"ring{link}_addr"] = f"fd77:{link}::{nodeid:x}" if is_ipv6 else f"10.77.{link}.{nodeid}"
+    entries = tuple(ConfEntry(key, value, _NO_LINE) for key, value in values.items())
+    node = ConfSection("node", _NO_LINE, entries)
+
     nodelist = next(conf.tree.find_sections("nodelist"))
     extended = msgspec.structs.replace(nodelist, sections=(*nodelist.sections, node))
     others = (section for section in conf.tree.sections if section.name != "nodelist")
@@ -116,7 +120,8 @@ def edit_conf_text(text: str, key: str, value: str, *, increment_version: bool) 
     try:
         tree = parse_tree(text, "corosync.conf").with_value(key, value)
     except IndexError:
-        raise ConfError("corosync.conf", 1, f"there is no {key.rpartition('.')[0]}; count from 0") from None
+        section, _, _ = key.rpartition(".")
+        raise ConfError("corosync.conf", 1, f"there is no {section}; count from 0") from None
     if increment_version:
         entry = tree.get_effective_entry("totem", _VERSION_KEY)
         version = int(entry.value) if entry is not None and entry.value.isdecimal() else 0

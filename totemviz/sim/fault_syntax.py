@@ -34,7 +34,8 @@ def split_fault(text: str) -> tuple[type[Intervention], dict[str, object]]:
     Raises:
         UserError: The text doesn't have this form, or the action doesn't exist.
     """
-    action, *words = split_words(text) or [""]
+    words = split_words(text)
+    action = words.pop(0) if words else ""
     if action not in INTERVENTION_TYPES:
         hint = suggest_names(INTERVENTION_TYPES, action)
         raise UserError(f"Unknown action {action!r}; {hint}. To see all actions, run: totemviz run --actions")
@@ -47,15 +48,15 @@ def split_fault(text: str) -> tuple[type[Intervention], dict[str, object]]:
     return INTERVENTION_TYPES[action], fields
 
 
-def list_field_names(kind: type[Intervention]) -> list[str]:
+def list_field_names(action_type: type[Intervention]) -> list[str]:
     """Return the names of an action's fields in order, without those that all actions have."""
-    return [name for name in kind.__struct_fields__ if name not in Intervention.__struct_fields__]
+    return [name for name in action_type.__struct_fields__ if name not in Intervention.__struct_fields__]
 
 
 def build_intervention(
-    kind: type[Intervention], fields: Mapping[str, object], nodes: Collection[NodeInfo]
+    action_type: type[Intervention], fields: Mapping[str, object], nodes: Collection[NodeInfo]
 ) -> AnyIntervention:
-    """Return the intervention of the class `kind` that has these fields.
+    """Return the intervention of the class `action_type` that has these fields.
 
     Numbers and Booleans can be given as text, and nodes by ID, host name, or letter. Only the names and types are
     checked, so call the result's `validate` method too.
@@ -63,14 +64,14 @@ def build_intervention(
     Raises:
         UserError: A field or a node doesn't exist, or a field is missing or has the wrong type.
     """
-    _check_field_names(kind, fields)
+    _check_field_names(action_type, fields)
     _check_encoding(fields)
     values = {name: _convert_value(name, value, nodes) for name, value in fields.items()}
     try:
-        return msgspec.convert(values, kind, strict=False, dec_hook=decode_duration)
+        return msgspec.convert(values, action_type, strict=False, dec_hook=decode_duration)
     except msgspec.ValidationError as error:
-        message, location = parse_validation_error(str(error))
-        subject = location[0] if location else "input"
+        message, key_path = parse_validation_error(str(error))
+        subject = key_path[0] if key_path else "input"
         raise UserError(f"Invalid {subject}: {message.removesuffix('.')}.") from None
 
 
@@ -80,17 +81,20 @@ def find_nodeid(node: object, nodes: Collection[NodeInfo]) -> int:
     Raises:
         UserError: There is no such node.
     """
-    nodeids = {info.letter: info.nodeid for info in nodes if info.letter}
-    nodeids |= {info.name: info.nodeid for info in nodes}
-    nodeids |= {str(info.nodeid): info.nodeid for info in nodes}
-    lowercase = {label.lower(): nodeid for label, nodeid in nodeids.items()}
-    nodeids = lowercase | nodeids  # An exact match takes precedence.
+    # If two nodes have the same label, an ID takes precedence over a name, and a name over a letter.
+    by_label = {info.letter: info.nodeid for info in nodes if info.letter}
+    by_label |= {info.name: info.nodeid for info in nodes}
+    by_label |= {str(info.nodeid): info.nodeid for info in nodes}
+    by_lowercase_label = {label.lower(): nodeid for label, nodeid in by_label.items()}
+
     text = str(node)
     for label in (text, text.lower(), text.lower().removeprefix("node").strip()):
-        if label in nodeids:
-            return nodeids[label]
-    known = ", ".join(info.label for info in nodes)
-    raise UserError(f"There is no node “{node}”. Use a node ID, a host name, or one of these: {known}.")
+        if label in by_label:
+            return by_label[label]
+        if label in by_lowercase_label:
+            return by_lowercase_label[label]
+    labels = ", ".join(info.label for info in nodes)
+    raise UserError(f"There is no node “{node}”. Use a node ID, a host name, or one of these: {labels}.")
 
 
 def _check_encoding(fields: Mapping[str, object]) -> None:
@@ -102,13 +106,13 @@ def _check_encoding(fields: Mapping[str, object]) -> None:
             raise UserError(f"{name} isn't valid UTF-8; retype its special characters") from None
 
 
-def _check_field_names(kind: type[Intervention], names: Collection[str]) -> None:
-    action = kind.__struct_config__.tag
-    known = [*list_field_names(kind), "at"]
+def _check_field_names(action_type: type[Intervention], names: Collection[str]) -> None:
+    action = action_type.__struct_config__.tag
+    valid_names = [*list_field_names(action_type), "at"]
     for name in names:
-        if name not in known:
-            raise UserError(f"{action} has no field {name!r}; {suggest_names(known)}.")
-    for field in msgspec.structs.fields(kind):
+        if name not in valid_names:
+            raise UserError(f"{action} has no field {name!r}; {suggest_names(valid_names)}.")
+    for field in msgspec.structs.fields(action_type):
         if field.required and field.name not in names:
             raise UserError(f"{action} needs a value for {field.name}. Add {field.name}=VALUE.")
 
@@ -126,6 +130,7 @@ def _convert_value(field: str, value: object, nodes: Collection[NodeInfo]) -> ob
 
 
 def _find_endpoint(text: str, nodes: Collection[NodeInfo]) -> int | str:
+    """Return the ID of the node that `text` names, or `QNETD` for the QNetd host."""
     if text == QNETD:
         return QNETD
     if _NODE_ID.fullmatch(text):

@@ -39,6 +39,7 @@ MODELED_KEYS = (
     "quorum.last_man_standing_window",
     "quorum.provider",
 )
+"""The keys of corosync.conf that the simulator implements. As in the lists below, `*` is a wildcard."""
 
 CONSTANT_KEYS = (
     "totem.cluster_name",
@@ -104,6 +105,9 @@ IGNORED_FILES = {
 }
 """The feature that each of these files in /etc/pve configures."""
 
+_ASSUMED_DATACENTER_OPTIONS = {"crs": "ha=basic", "fencing": "watchdog", "migration": "", "bwlimit": ""}
+"""The value that the simulator assumes for each of these options in datacenter.cfg, where "" means unset."""
+
 _SECTIONS_WITHOUT_SCHEMA = ("quorum.device", "resources", "nozzle")
 _ONBOOT = re.compile(rb"^onboot: *1", re.MULTILINE)
 _LOCAL_RESOURCE = re.compile(rb"^(?:(?:hostpci|usb|dev)\d+:|(?:(?:scsi|virtio|sata|ide|mp)\d+|rootfs): *local)", re.M)
@@ -117,7 +121,8 @@ def iter_ignored_settings(conf: CorosyncConf) -> Iterator[str]:
             yield f"the setting {key}"
 
     addresses = [address for node in conf.nodes for address in set(node.addresses)]
-    if len(set(addresses)) < len(addresses):
+    has_duplicate_address = len(set(addresses)) < len(addresses)
+    if has_duplicate_address:
         yield "nodes that share an address"
 
     quorum = conf.quorum
@@ -135,7 +140,7 @@ def iter_ignored_changes(old: CorosyncConf, new: CorosyncConf) -> Iterator[str]:
 
     old_names = {node.nodeid: node.name for node in old.nodes}
     for node in new.nodes:
-        if node.name != old_names.get(node.nodeid, node.name):
+        if node.nodeid in old_names and node.name != old_names[node.nodeid]:
             yield f"a new name for node {node.nodeid}"
 
     old_values = _collect_constant_values(old)
@@ -149,14 +154,15 @@ def iter_address_changes(old: CorosyncConf, new: CorosyncConf) -> Iterator[str]:
     """Yield the nodes that have another address in `new` on a link that both versions have."""
     old_addresses = _collect_addresses(old)
     for (nodeid, link), address in _collect_addresses(new).items():
-        if address != old_addresses.get((nodeid, link), address):
+        if (nodeid, link) in old_addresses and address != old_addresses[nodeid, link]:
             yield f"a new address for node {nodeid}"
 
 
 def iter_wrongly_refused(conf_text: str) -> Iterator[str]:
     """Given a corosync.conf that the simulator has refused to reload, yield what real corosync would have accepted.
 
-    Conflicting quorum options are fatal only at startup (`votequorum.c: votequorum_readconfig`).
+    Conflicting quorum options are fatal only at startup (`votequorum.c: votequorum_readconfig`). They are the only
+    problem if the file is valid without a quorum provider.
     """
     try:
         without_quorum = parse_tree(conf_text, COROSYNC_CONF).with_value("quorum.provider", "")
@@ -182,7 +188,7 @@ def iter_ignored_files(read_file: FileReader) -> Iterator[str]:
             yield "HA groups"
 
     datacenter = read_file(file_formats.DATACENTER_PATH)
-    for option, assumed in (("crs", "ha=basic"), ("fencing", "watchdog"), ("migration", ""), ("bwlimit", "")):
+    for option, assumed in _ASSUMED_DATACENTER_OPTIONS.items():
         if file_formats.parse_datacenter_setting(datacenter, option) not in ("", assumed):
             yield f"the {option} option in datacenter.cfg"
 

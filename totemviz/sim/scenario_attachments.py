@@ -12,6 +12,9 @@ from pathlib import Path
 from totemviz.errors import UserError
 from totemviz.sanitize import escape_controls
 
+_MAX_NAME_LENGTH = 80
+"""A longer file name is shortened in error messages."""
+
 
 class AttachmentError(UserError):
     """A file that a scenario names can't be read, or isn't allowed."""
@@ -24,7 +27,7 @@ def read_attachment(directory: Path, name: str, max_bytes: int) -> bytes:
         AttachmentError: The file is outside the directory, isn't a regular file, is larger than `max_bytes`, or can't
             be read.
     """
-    short_name = name if len(name) <= 80 else f"{name[:40]}…"
+    short_name = name if len(name) <= _MAX_NAME_LENGTH else f"{name[: _MAX_NAME_LENGTH // 2]}…"
     prefix = f"cannot read {escape_controls(short_name)}: "
     hint = "copy the file to the scenario's directory, and give only its name"
     try:
@@ -35,7 +38,7 @@ def read_attachment(directory: Path, name: str, max_bytes: int) -> bytes:
         if not stat.S_ISREG(status.st_mode) or status.st_size > max_bytes:
             raise AttachmentError(f"{prefix}it must be a regular file of at most {max_bytes} bytes")
         return path.read_bytes()
-    except AttachmentError:
+    except AttachmentError:  # This is a `ValueError` too, so the next clause would catch it.
         raise
     except (OSError, ValueError, RuntimeError) as error:  # A symbolic link loops, or the name contains a NUL.
         reason = getattr(error, "strerror", None) or "invalid file name"

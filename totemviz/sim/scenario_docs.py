@@ -20,6 +20,8 @@ from totemviz.sim.scenario import Scenario
 from totemviz.units import Duration
 
 WIDTH = 80
+_FIELD_INDENT = " " * 4
+_TEXT_INDENT = " " * 6
 
 EXAMPLE_SCENARIO = Path(__file__).with_suffix(".toml").read_text(encoding="utf-8")
 
@@ -43,7 +45,9 @@ _PLACEHOLDERS = {
     str: "<text>",
     Endpoint: "<node>",
     tuple[Endpoint, ...]: "<[nodes]>",
+    Duration: "<time>",
 }
+"""What is shown for a required field, by its type."""
 
 
 def render_scenario_reference() -> Iterator[str]:
@@ -58,13 +62,13 @@ def render_scenario_reference() -> Iterator[str]:
         for field in msgspec.structs.fields(Scenario)
         if isinstance(field.default, msgspec.Struct)
     }
-    quirks = [name for name in sections if name.endswith("quirks")]
+    quirk_sections = [name for name in sections if name.endswith("quirks")]
     for name, section in sections.items():
-        if name not in (*quirks, "rules"):
+        if name not in (*quirk_sections, "rules"):  # These sections follow the actions.
             yield from _render_struct(f"[{name}]", section)
     yield from _render_actions()
     yield from ("", "", "Quirks of the real daemons that you can turn off")
-    for name in quirks:
+    for name in quirk_sections:
         yield from _render_struct(f"[{name}]", sections[name])
     yield from ("", "", "Rules of the protocols that you can turn off")
     yield from _render_struct("[rules]", sections["rules"])
@@ -75,7 +79,8 @@ def _render_actions() -> Iterator[str]:
     get_module = attrgetter("__module__")
     for module, struct_types in groupby(sorted(INTERVENTION_TYPES.values(), key=get_module), get_module):
         yield ""
-        for paragraph in f"[[interventions]] {inspect.getdoc(import_module(module))}".split("\n\n"):
+        introduction = f"[[interventions]] {inspect.getdoc(import_module(module))}"
+        for paragraph in introduction.split("\n\n"):
             yield from ("", *wrap(paragraph, WIDTH))
         for struct_type in struct_types:
             action = str(struct_type.__struct_config__.tag)
@@ -90,11 +95,12 @@ def _render_struct(name: str, struct_type: type[msgspec.Struct], skip: tuple[str
         for field in msgspec.structs.fields(struct_type)
         if field.name not in skip and not isinstance(field.default, msgspec.Struct)
     ]
-    yield from _wrap_paragraph(", ".join(field.replace(" ", _NONBREAKING_SPACE) for field in fields), "    ")
+    field_list = ", ".join(field.replace(" ", _NONBREAKING_SPACE) for field in fields)
+    yield from _wrap_paragraph(field_list, _FIELD_INDENT)
     for paragraph in (inspect.getdoc(struct_type) or "").split("\n\n"):
-        yield from _wrap_paragraph(paragraph, "      ")
+        yield from _wrap_paragraph(paragraph, _TEXT_INDENT)
     for field, text in extract_field_docs(struct_type):
-        yield from _wrap_paragraph(f"`{field}`: {text}", "      ")
+        yield from _wrap_paragraph(f"`{field}`: {text}", _TEXT_INDENT)
 
 
 def _wrap_paragraph(text: str, prefix: str) -> Iterator[str]:
@@ -105,8 +111,9 @@ def _wrap_paragraph(text: str, prefix: str) -> Iterator[str]:
 
 def extract_field_docs(struct_type: type) -> Iterator[tuple[str, str]]:
     """Yield (field name, docstring) for each field that has a string below it in the class's source."""
-    body = ast.parse(dedent(inspect.getsource(struct_type))).body[0].body  # type: ignore[attr-defined]
-    for field, below in pairwise(body):
+    (definition,) = ast.parse(dedent(inspect.getsource(struct_type))).body
+    assert isinstance(definition, ast.ClassDef)
+    for field, below in pairwise(definition.body):
         match field, below:
             case ast.AnnAssign(target=ast.Name(id=name)), ast.Expr(value=ast.Constant(value=str(text))):
                 yield name, text
@@ -120,7 +127,7 @@ def _format_field(field: msgspec.structs.FieldInfo) -> str:
         return f"{field.name} = {_format_toml_value(field.default)}"
     if get_origin(field.type) is Literal:
         return f"{field.name} = <{' or '.join(get_args(field.type))}>"
-    return f"{field.name} = {_PLACEHOLDERS.get(field.type, '<time>')}"
+    return f"{field.name} = {_PLACEHOLDERS[field.type]}"
 
 
 def _format_toml_value(value: Any) -> str:

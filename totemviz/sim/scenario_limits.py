@@ -12,13 +12,9 @@ from typing import Any, NamedTuple, TypeAlias
 
 import msgspec
 
-from totemviz.units import SECOND, Duration, SignedDuration
+from totemviz.units import HOUR, Duration, SignedDuration
 
-HOUR = 3600 * SECOND
 YEAR = 366 * 24 * HOUR
-READY_TIME = Duration(20 * SECOND)
-"""The time by which a new cluster runs as usual, with every HA daemon in its regular rounds."""
-
 MIB = 1024 * 1024
 
 MAX_SCENARIO_BYTES = 2 * MIB
@@ -68,6 +64,9 @@ MAX_WRITTEN_BYTES = 64 * MIB
 WRITE_OVERHEAD_BYTES = 4096
 """The overhead that is counted per write."""
 
+_MAX_FORMATTED_NUMBER = 10**300
+"""A much larger integer can't be converted to a float, which formatting requires."""
+
 
 def find_limit_violation(value: Any) -> LimitViolation | None:
     """Return the first number in a msgspec struct that is outside its allowed range, or None if there is none.
@@ -90,31 +89,47 @@ def _iter_violations(value: Any, key_path: KeyPath) -> Iterator[LimitViolation]:
         for key, item in items:
             yield from _iter_violations(item, [*key_path, str(key)])
     elif isinstance(value, int | float) and not isinstance(value, bool):
-        name = next((part for part in reversed(key_path) if not part.isdecimal()), "it")
-        bounds = LIMITS_BY_KEY.get(name) or next(bounds for kind, bounds in LIMITS_BY_TYPE if isinstance(value, kind))
-        if not bounds.minimum <= value <= bounds.maximum:
-            minimum, maximum = map(type(value), bounds)
-            yield (
-                key_path,
-                f"{name} is {_format_number(value)}; use {_format_number(minimum)} to {_format_number(maximum)}",
-            )
+        message = _check_number(value, key_path)
+        if message:
+            yield key_path, message
+
+
+def _check_number(value: float, key_path: KeyPath) -> str:
+    """Return an error message if a number is outside its allowed range, and otherwise ""."""
+    names = [key for key in key_path if not key.isdecimal()]  # The other keys are list indexes.
+    name = names[-1] if names else "it"  # In a settings file, even the top-level key can be a number.
+    bounds = LIMITS_BY_KEY.get(name) or _get_type_bounds(value)
+    if bounds.minimum <= value <= bounds.maximum:
+        return ""
+
+    number_type = type(value)  # The bounds of a duration are shown as durations.
+    minimum = _format_number(number_type(bounds.minimum))
+    maximum = _format_number(number_type(bounds.maximum))
+    return f"{name} is {_format_number(value)}; use {minimum} to {maximum}"
+
+
+def _get_type_bounds(value: float) -> Bounds:
+    return next(bounds for number_type, bounds in LIMITS_BY_TYPE if isinstance(value, number_type))
 
 
 def _format_number(value: float) -> str:
     if isinstance(value, Duration):
         return str(value)
-    return "extremely large" if abs(value) > 10**300 else f"{value:.15g}"
+    return "extremely large" if abs(value) > _MAX_FORMATTED_NUMBER else f"{value:.15g}"
 
 
 def find_excessive_write(interventions: Iterable[Any]) -> int | None:
     """Return the index of the intervention at which the total size of all writes exceeds 64 MiB, or None.
 
-    Each intervention counts as its `content` plus a fixed overhead, multiplied by its `count`.
+    A write has the size of its `content` or its `size_kib`, whichever is larger, plus a fixed overhead. It is repeated
+    `count` times. An intervention that lacks these fields counts as one empty write.
     """
     total_bytes = 0
-    for index, action in enumerate(interventions):
-        size_bytes = max(len(getattr(action, "content", "")), getattr(action, "size_kib", 0) * 1024)
-        total_bytes += getattr(action, "count", 1) * (size_bytes + WRITE_OVERHEAD_BYTES)
+    for index, intervention in enumerate(interventions):
+        content = getattr(intervention, "content", "")
+        padded_bytes = getattr(intervention, "size_kib", 0) * 1024
+        count = getattr(intervention, "count", 1)
+        total_bytes += count * (max(len(content), padded_bytes) + WRITE_OVERHEAD_BYTES)
         if total_bytes > MAX_WRITTEN_BYTES:
             return index
     return None

@@ -26,7 +26,8 @@ def upgrade_scenario(document: dict[str, Any], *, is_saved: bool = False) -> Any
         return document
 
     tables = list(_iter_tables(document))
-    if is_saved or any("after_event" in table or "branches" in table for table in tables):
+    has_saved_keys = any("after_event" in table or "branches" in table for table in tables)
+    if is_saved or has_saved_keys:
         for table in tables:
             if table.get("action") == "kill":
                 table["action"] = "kill_permanently"
@@ -38,9 +39,11 @@ def upgrade_scenario(document: dict[str, Any], *, is_saved: bool = False) -> Any
 
 
 def _iter_tables(value: Any) -> Iterator[dict[str, Any]]:
+    """Yield the TOML tables at any depth in a parsed value."""
     if isinstance(value, dict):
         yield value
-        value = list(value.values())
-    if isinstance(value, list):
+        for item in value.values():
+            yield from _iter_tables(item)
+    elif isinstance(value, list):
         for item in value:
             yield from _iter_tables(item)

@@ -38,20 +38,20 @@ class Scheduler:
         steps: The number of actions that have run.
     """
 
-    __slots__ = ("_heap", "_number", "now_ns", "steps")
+    __slots__ = ("_heap", "_last_number", "now_ns", "steps")
 
     def __init__(self) -> None:
         self.now_ns = 0
         self._heap: list[tuple[int, int, Callable[..., None], tuple[Any, ...]]] = []
         """The fields of each pending `ScheduledAction`, as a plain tuple, which is faster to create."""
-        self._number = 0
+        self._last_number = 0
         self.steps = 0
 
     def at(self, time_ns: int, action: Callable[..., None], *args: Any) -> None:
         """Schedule `action(*args)` for the virtual time `time_ns`, which must not be in the past."""
         assert time_ns >= self.now_ns
-        self._number += 1
-        heappush(self._heap, (time_ns, self._number, action, args))
+        self._last_number += 1
+        heappush(self._heap, (time_ns, self._last_number, action, args))
 
     def timer_at(self, time_ns: int, action: Callable[..., None], *args: Any) -> None:
         """Schedule `action(*args)` as a timer for the virtual time `time_ns`, which must not be in the past.
@@ -59,14 +59,14 @@ class Scheduler:
         A timer runs after the actions that `at` and `after` have scheduled for the same time.
         """
         assert time_ns >= self.now_ns
-        self._number += 1
-        heappush(self._heap, (time_ns, _TIMER_ORDER_OFFSET + self._number, action, args))
+        self._last_number += 1
+        heappush(self._heap, (time_ns, _TIMER_ORDER_OFFSET + self._last_number, action, args))
 
     def after(self, delay_ns: int, action: Callable[..., None], *args: Any) -> None:
         """Schedule `action(*args)` to run after `delay_ns`, which must not be negative."""
         assert delay_ns >= 0
-        self._number += 1
-        heappush(self._heap, (self.now_ns + delay_ns, self._number, action, args))
+        self._last_number += 1
+        heappush(self._heap, (self.now_ns + delay_ns, self._last_number, action, args))
 
     def repeat(self, scheduled: ScheduledAction, delay_ns: int) -> None:
         """Schedule the same call as `scheduled` again, `delay_ns` after its original time."""
@@ -84,7 +84,10 @@ class Scheduler:
     @property
     def next_ns(self) -> int | None:
         """The virtual time of the next action, or None if no action is pending."""
-        return self._heap[0][0] if self._heap else None
+        if not self._heap:
+            return None
+        time_ns, _, _, _ = self._heap[0]
+        return time_ns
 
     def step(self) -> bool:
         """Advance the virtual time to the next action, run it, and return True, or return False if there is none."""

@@ -26,6 +26,9 @@ MAX_ERROR_LENGTH = 400
 _LONG_KEY = re.compile(r"(?:^|[\[{,])[ \t]*(?:[\w\"'-]+[ \t]*\.[ \t]*){16}", re.MULTILINE)
 """Matches a dotted key with so many parts that the parser's quadratic running time matters."""
 
+_TABLE_HEADER = re.compile(r"\s*(\[\[?)\s*([\w.\-]+)\s*\]")
+_ASSIGNED_KEY = re.compile(r"\s*([\w\-\"']+)\s*=")
+
 
 def find_line_number(text: str, key_path: list[str]) -> int:
     """Return the line number of a key path, such as `["interventions", "1", "node"]`, in TOML text.
@@ -33,21 +36,23 @@ def find_line_number(text: str, key_path: list[str]) -> int:
     Lines are counted from 1, and a number in the path is a zero-based index into an array of tables. If the key is
     missing, this returns the line of the nearest enclosing table, or 1.
     """
-    header: list[str] = []
+    table_path: list[str] = []
     last_indexes: dict[tuple[str, ...], int] = {}
     table_line = 1
     for number, line in enumerate(text.splitlines(), start=1):
-        if match := re.match(r"\s*(\[\[?)\s*([\w.\-]+)\s*\]", line):
+        if match := _TABLE_HEADER.match(line):
             brackets, dotted_name = match.groups()
-            header = _resolve_table_name(dotted_name, last_indexes)
-            if brackets == "[[":
-                index = last_indexes.get(tuple(header), -1) + 1
-                last_indexes[tuple(header)] = index
-                header.append(str(index))
-            if header == key_path[: len(header)]:
+            table_path = _resolve_table_name(dotted_name, last_indexes)
+            is_array_element = brackets == "[["
+            if is_array_element:
+                array = tuple(table_path)
+                index = last_indexes[array] + 1 if array in last_indexes else 0
+                last_indexes[array] = index
+                table_path.append(str(index))
+            if table_path == key_path[: len(table_path)]:
                 table_line = number
-        elif match := re.match(r"\s*([\w\-\"']+)\s*=", line):
-            key = [*header, match[1].strip("\"'")]
+        elif match := _ASSIGNED_KEY.match(line):
+            key = [*table_path, match[1].strip("\"'")]
             if key == key_path[: len(key)]:
                 return number
     return table_line
@@ -84,6 +89,21 @@ def parse_toml(
         UserError: The text is malformed, doesn't fit the schema, or exceeds a limit. The error is an `error_type`, and
             its message has the form `FILE:LINE: description`.
     """
+    tree = _load_document(text, path, error_type, prepare)
+    try:
+        result = msgspec.convert(tree, struct_type, dec_hook=decode_duration)
+    except msgspec.ValidationError as error:
+        message, key_path = parse_validation_error(str(error))
+        line = find_line_number(text, key_path)
+        raise error_type(f"{path}:{line}: {_truncate(message)}{get_hint(message)}") from None
+    if violation := find_limit_violation(result):
+        key_path, message = violation
+        raise error_type(f"{path}:{find_line_number(text, key_path)}: {message}")
+    return result
+
+
+def _load_document(text: str, path: object, error_type: type[UserError], prepare: Callable[[Any], Any] | None) -> Any:
+    """Return the parsed and prepared document, or raise `error_type` if the text is too costly or isn't TOML."""
     if len(text) > MAX_SCENARIO_BYTES:
         raise error_type(f"{path}:1: the file is larger than {MAX_SCENARIO_BYTES // MIB} MiB; reduce its size")
     if long_key := _LONG_KEY.search(text):
@@ -94,25 +114,16 @@ def parse_toml(
         if prepare is not None:
             tree = prepare(tree)
     except tomllib.TOMLDecodeError as error:
-        match = re.search(r"\(at line (\d+), column (\d+)\)", str(error))
-        line = match[1] if match else str(text.count("\n") + 1)
+        match = re.search(r"\(at line (\d+), column \d+\)", str(error))
+        last_line = text.count("\n") + 1  # An error at the end of the document has no line number.
+        line = match[1] if match else last_line
         message = re.sub(r"\s*\(at .*\)", "", str(error))
         raise error_type(f"{path}:{line}: {_truncate(message)}; fix the TOML syntax") from None
     except ValueError:
         raise error_type(f"{path}:1: a number has too many digits; use a smaller number") from None
     except RecursionError:
         raise error_type(f"{path}:1: arrays or tables are nested too deeply; remove some brackets") from None
-    try:
-        result = msgspec.convert(tree, struct_type, dec_hook=decode_duration)
-    except msgspec.ValidationError as error:
-        message, key_path = parse_validation_error(str(error))
-        raise error_type(
-            f"{path}:{find_line_number(text, key_path)}: {_truncate(message)}{get_hint(message)}"
-        ) from None
-    if violation := find_limit_violation(result):
-        key_path, message = violation
-        raise error_type(f"{path}:{find_line_number(text, key_path)}: {message}")
-    return result
+    return tree
 
 
 def _truncate(message: str) -> str:

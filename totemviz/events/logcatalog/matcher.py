@@ -1,5 +1,6 @@
 """Matching of log lines against the catalog of known messages, whose format `rows` describes.
 
+A pattern is the wording of a message. It consists of literal text and of placeholders, such as `{}` and `{peer}`.
 A test checks that the catalog covers every line that the simulator can print.
 """
 
@@ -49,25 +50,31 @@ def _list_patterns(program: str | None) -> list[_Pattern]:
         if program is None or program in message.programs or ANY_PROGRAM in message.programs:
             for text in message.patterns:
                 literals = PLACEHOLDER.split(text)[::2]  # Literals alternate with the names of placeholders.
-                patterns.append(_Pattern(max(literals, key=len), sum(map(len, literals)), text, message))
+                longest_literal = max(literals, key=len)
+                literal_length = sum(map(len, literals))
+                patterns.append(_Pattern(longest_literal, literal_length, text, message))
     return sorted(patterns, key=lambda pattern: -pattern.literal_length)
 
 
 @lru_cache(maxsize=1024)
 def _list_candidates(program: str, first_character: str) -> list[_Pattern]:
+    """Return the program's patterns that start with this character or with a placeholder."""
     return [pattern for pattern in _list_patterns(program) if pattern.text.startswith((first_character, "{"))]
 
 
 @cache
 def compile_pattern(pattern: str) -> re.Pattern[str]:
     """Compile a pattern. Each field ends at the first match of the next literal, so matching takes linear time."""
-    start, *parts = PLACEHOLDER.split(pattern)
-    fields = []
-    for name, literal in zip(parts[::2], parts[1::2], strict=True):
+    first_literal, *parts = PLACEHOLDER.split(pattern)
+    names = parts[::2]
+    literals = parts[1::2]
+    regex = re.escape(first_literal)
+    for number, (name, literal) in enumerate(zip(names, literals, strict=True), start=1):
         value = f"(?P<{name}>{FIELD_PATTERNS[name]})" if name else ".*?"
-        fields.append(value + re.escape(literal))
-    atomic_fields = [f"(?>{field})" for field in fields[:-1]]
-    return re.compile("".join([re.escape(start), *atomic_fields, *fields[-1:]]), re.DOTALL)
+        field = value + re.escape(literal)
+        # An atomic group doesn't backtrack. Only the last field has to, so that it can reach the end of the line.
+        regex += field if number == len(names) else f"(?>{field})"
+    return re.compile(regex, re.DOTALL)
 
 
 def _match_first(patterns: Iterable[_Pattern], text: str) -> LineMatch | None:

@@ -103,6 +103,9 @@ class StatedStatus(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """A status that a message reports for the node that logged it, or for its `{host}`, `{peer}`, or `{guest}`.
 
     Attributes:
+        part: The aspect of the node that the status describes, such as its quorum.
+        state: The state of that part.
+        name: What distinguishes parts of the same kind, such as the name of an HA daemon.
         detail: The `detail` of the status. If it contains `{peer}`, the status is about the message's own node.
         ends: If this isn't empty, the status applies only while the part is in one of these states.
     """

@@ -56,10 +56,11 @@ class HostStorage:
         self._sync_ring_id = sync_ring_id
         self._processes = processes
         self._fault_event = ev.NO_CAUSE
+        """The ID of the latest event that made the disk slow or faulty, or `NO_CAUSE`."""
         self._waiting: dict[Callable[[], None], pmxcfs.DiskIo] = {}
         """The pending request of each blocked process, keyed by the callback that resumes the process."""
         self._flusher_ns: int | None = None
-        """The time of the kernel's next writeback, or None if none is scheduled."""
+        """When the kernel's flusher thread next writes dirty data to the disk, or None if none is scheduled."""
         self.effect_handlers: EffectHandlers = {
             totem.StoreRingId: self._store_ring_id,
             pmxcfs.DiskIo: self._handle_disk_io,
@@ -149,13 +150,13 @@ class HostStorage:
         cause: EventId,
         done: Callable[[], None] | None = None,
     ) -> None:
-        """Block a process until the disk responds. A `cost_ns` of None means indefinitely."""
+        """Block a process for `cost_ns`, or until a repair if that is None, and then call `done`."""
         is_stalled = self.disk.device.is_unresponsive(self._processes.now_ns)
         long_wait_ns = NOTICEABLE_BLOCK_NS if is_stalled else LONG_WAIT_NS
         is_long = cost_ns is None or cost_ns >= long_wait_ns
         wait = UninterruptibleSleep(process, reason, is_sync=io.op == "sync", is_long=is_long)
         # A sync has its own events, which show its duration.
-        delay_reason = "" if done is not None else self._describe_delay()
+        delay_reason = "" if wait.is_sync else self._describe_delay()
         if delay_reason:
             reason = f"{reason}: {delay_reason}"
         disk_state = "fails" if delay_reason else "works"
@@ -170,10 +171,12 @@ class HostStorage:
         """End a wait, unless it began during a stall that another fault has prolonged."""
         device = self.disk.device
         now_ns = self._processes.now_ns
-        if device.is_unresponsive(now_ns) and device.unresponsive_since_ns <= began_ns:
+        is_same_stall = device.is_unresponsive(now_ns) and device.unresponsive_since_ns <= began_ns
+        if is_same_stall:
             if not device.stuck:  # Otherwise, only a repair ends the wait.
                 self._processes.scheduler.at(device.stalled_until_ns, self._complete_wait, resume, began_ns)
-        elif self._waiting.pop(resume, None) is not None:
+        elif resume in self._waiting:
+            del self._waiting[resume]
             resume()
 
     def _get_slowness_cause(self, default: EventId) -> EventId:
@@ -196,13 +199,14 @@ class HostStorage:
         at_ns = self.disk.get_next_writeback_ns(self._processes.now_ns)
         if at_ns is not None and self._flusher_ns is None:
             self._flusher_ns = at_ns
-            self._processes.scheduler.at(at_ns, self._flush)
+            self._processes.scheduler.at(at_ns, self._run_flusher)
 
-    def _flush(self) -> None:
+    def _run_flusher(self) -> None:
         if self._flusher_ns != self._processes.now_ns:  # This writeback was scheduled before a power loss.
             return
         self._flusher_ns = None
-        if files := self.disk.write_back(self._processes.now_ns):
+        files = self.disk.write_back(self._processes.now_ns)
+        if files:
             self._processes.record(ev.NO_CAUSE, ev.DiskWrittenBack(tuple(files)))
         self._schedule_flusher()
 

@@ -1,8 +1,9 @@
 """Execution of the programs that access /etc/pve, one blocking system call at a time.
 
-The programs are defined in `pve_commands`. Each uninterrupted series of a program's system calls is recorded as one
-write, with the duration and the result of those calls. The time that a program spends in between, such as waiting for a
-lock, doesn't belong to any write.
+A client is one running program. The programs are defined in `pve_commands`.
+
+Each uninterrupted series of a program's system calls is recorded as one write, with the duration and the result of
+those calls. The time that a program spends in between, such as waiting for a lock, doesn't belong to any write.
 """
 
 from __future__ import annotations
@@ -48,7 +49,7 @@ class _OpenWrite(msgspec.Struct):
     failure_event: EventId = ev.NO_CAUSE
 
 
-class _RunningProgram(msgspec.Struct, eq=False):
+class _Client(msgspec.Struct, eq=False):
     """The state of a running program. Most attributes are the arguments of `FuseClients.run`.
 
     Attributes:
@@ -73,7 +74,8 @@ class _RunningProgram(msgspec.Struct, eq=False):
         self.result = result
         write = self.write
         assert write is not None
-        if write.failed_call is None or write.failed_call == write.call:
+        is_cleanup = write.failed_call is not None and write.failed_call != write.call
+        if not is_cleanup:
             write.result = result
             write.failed_call = write.call if result < 0 else None
             write.failure_event = event
@@ -93,9 +95,9 @@ class FuseClients:
         self._user_write_count = 0
         self._background_write_count = 0
         self._last_call_id = 0
-        self._in_call: dict[int, _RunningProgram] = {}
+        self._awaiting_reply: dict[int, _Client] = {}
         """The programs that are waiting for a reply from pmxcfs, by the ID of the system call."""
-        self._running: list[_RunningProgram] = []
+        self._running: list[_Client] = []
 
     def write(self, nodeid: int, path: str, content: bytes, cause: EventId, *, replace: bool = False) -> None:
         """Start writing a file in a node's /etc/pve. The result is recorded later, as a `WriteFinished` event.
@@ -148,7 +150,8 @@ class FuseClients:
             by_daemon: Whether a daemon makes the write, rather than the user. Such writes get negative IDs.
         """
         earlier_writes = self._background_write_count if by_daemon else self._user_write_count
-        client = _RunningProgram(earlier_writes + 1, nodeid, program, path, content, by_daemon, cause, on_done)
+        pid = earlier_writes + 1
+        client = _Client(pid, nodeid, program, path, content, by_daemon, cause, on_done)
         self._running.append(client)
         self._resume(client, cause)
 
@@ -163,7 +166,7 @@ class FuseClients:
 
         `event` is the ID of the event that recorded the reply.
         """
-        client = self._in_call.pop(reply.call_id, None)
+        client = self._awaiting_reply.pop(reply.call_id, None)
         if client is not None:
             client.set_result(reply.result, event)
             if reply.result < 0:
@@ -176,20 +179,22 @@ class FuseClients:
 
         `event` is the ID of the event that recorded the exit. The source is Linux `fs/fuse/dev.c: fuse_abort_conn`.
         """
-        for call_id, client in list(self._in_call.items()):
+        for call_id, client in list(self._awaiting_reply.items()):
             if client.node == nodeid:
-                del self._in_call[call_id]
+                del self._awaiting_reply[call_id]
                 client.set_result(-Errno.ECONNABORTED, event)
                 self._resume(client, event)
 
     def power_off(self, nodeid: int, cause: EventId) -> None:
         """Terminate all commands on a node that has lost power, without calling their `on_done` callbacks."""
-        self._in_call = {call_id: client for call_id, client in self._in_call.items() if client.node != nodeid}
+        self._awaiting_reply = {
+            call_id: client for call_id, client in self._awaiting_reply.items() if client.node != nodeid
+        }
         for client in [client for client in self._running if client.node == nodeid]:
             self._running.remove(client)
             self._end_write(client, cause, is_aborted=True)
 
-    def _resume(self, client: _RunningProgram, cause: EventId) -> None:
+    def _resume(self, client: _Client, cause: EventId) -> None:
         """Run a program until it makes a system call, sleeps, or exits."""
         host = self.hosts[client.node]
         while client in self._running:
@@ -207,12 +212,13 @@ class FuseClients:
                 case pve_commands.SystemCall():
                     cause = self._record_syscall(client, step, cause)
                     if host.pmxcfs is not None:
-                        self._in_call[self._last_call_id] = client
+                        self._awaiting_reply[self._last_call_id] = client
                         host.submit_syscall(self._last_call_id, cause, step)
                         return
                     client.set_result(-Errno.ENOTCONN, cause)
                 case pve_commands.SleepStep():
-                    host.scheduler.after(step.delay_ns, self._resume, client, self._end_write(client, cause))
+                    cause = self._end_write(client, cause)
+                    host.scheduler.after(step.delay_ns, self._resume, client, cause)
                     return
                 case pve_commands.NextWrite():
                     cause = self._end_write(client, cause)
@@ -224,11 +230,12 @@ class FuseClients:
                     outputs = host.pmxcfs.add_log(host.now_ns, "root@pam", step.tag, client.pid, step.message)
                     host.execute_effects(PMXCFS, outputs, cause)
 
-    def _record_syscall(self, client: _RunningProgram, call: pve_commands.SystemCall, cause: EventId) -> EventId:
+    def _record_syscall(self, client: _Client, call: pve_commands.SystemCall, cause: EventId) -> EventId:
         """Record a system call as part of the program's current write or of a new write, and return the event's ID."""
-        # A call that manages a lock is a write of its own.
-        if client.write is not None and pve_commands.LockCall in (type(call), type(client.write.call)):
-            cause = self._end_write(client, cause)
+        if client.write is not None:
+            involves_lock = pve_commands.LockCall in (type(call), type(client.write.call))
+            if involves_lock:  # A call that manages a lock is a write of its own.
+                cause = self._end_write(client, cause)
         host = self.hosts[client.node]
         if client.write is None:
             started = self._begin_write(client, call)
@@ -238,7 +245,7 @@ class FuseClients:
         self._last_call_id += 1
         return host.record(cause, ev.SystemCallMade(client.write.number, self._last_call_id, call.operation, call.path))
 
-    def _begin_write(self, client: _RunningProgram, call: pve_commands.SystemCall) -> ev.WriteStarted:
+    def _begin_write(self, client: _Client, call: pve_commands.SystemCall) -> ev.WriteStarted:
         """Return the first event of the write that begins with `call`. Background writes get negative IDs."""
         if isinstance(call, pve_commands.LockCall):
             self._background_write_count += 1
@@ -251,7 +258,7 @@ class FuseClients:
         self._user_write_count += 1
         return ev.WriteStarted(self._user_write_count, client.path, len(content), content[:MAX_KEPT_BYTES])
 
-    def _end_write(self, client: _RunningProgram, cause: EventId, *, is_aborted: bool = False) -> EventId:
+    def _end_write(self, client: _Client, cause: EventId, *, is_aborted: bool = False) -> EventId:
         """Record the end of the program's current write, and return the event's ID, or `cause` if there is no write."""
         host = self.hosts[client.node]
         write = client.write

@@ -35,11 +35,15 @@ REMOTE_COMMAND_NS = 100 * MS
 GuestTaskCallback: TypeAlias = Callable[[Any, EventId], None]
 """Called with the result of a task and the ID of its last event."""
 
+ANY_NODE = 0
+"""The node ID in `GuestManager.broken` for a guest that can't start anywhere."""
+
+# The service ID (SID) of a guest is a prefix and its VMID, such as `vm:100`.
 _SID_PREFIX_BY_TYPE = {"qemu": "vm", "lxc": "ct", "openvz": "ct"}
 _TYPE_BY_SID_PREFIX = {"vm": "qemu", "ct": "lxc"}
 
 
-def _matches(guest: str, vmid: int) -> bool:
+def _has_vmid(guest: str, vmid: int) -> bool:
     """Return whether a service ID, such as `vm:100`, has the given VMID. A `vmid` of 0 matches every guest."""
     return not vmid or guest.endswith(f":{vmid}")
 
@@ -53,7 +57,7 @@ class GuestManager:
         clients: The runner for commands that change /etc/pve, which also gives access to the hosts.
 
     Attributes:
-        broken: The (guest, node ID) pairs for which a start fails. Node 0 means every node.
+        broken: The (guest, node ID) pairs for which a start fails. The node can be `ANY_NODE`.
         running_on: The IDs of the nodes on which each guest is running.
     """
 
@@ -64,11 +68,11 @@ class GuestManager:
 
     def list_running(self, nodeid: int, vmid: int = 0) -> list[str]:
         """Return the sorted service IDs of the guests that run on a node. A nonzero `vmid` selects only that guest."""
-        return [guest for guest in sorted(self.running_on) if self.is_running(guest, nodeid) and _matches(guest, vmid)]
+        return [guest for guest in sorted(self.running_on) if self.is_running(guest, nodeid) and _has_vmid(guest, vmid)]
 
     def repair(self, vmid: int) -> None:
         """Allow the guest `vmid` to start on any node again, or all guests if `vmid` is 0."""
-        self.broken = {(guest, nodeid) for guest, nodeid in self.broken if not _matches(guest, vmid)}
+        self.broken = {(guest, nodeid) for guest, nodeid in self.broken if not _has_vmid(guest, vmid)}
 
     @staticmethod
     def get_service_id(guest: pve_commands.GuestRef) -> str:
@@ -89,12 +93,13 @@ class GuestManager:
         The keys are service IDs, such as `vm:100`. A guest counts as running only if it runs on the node that owns its
         configuration file.
         """
-        owners = {
-            f"{_SID_PREFIX_BY_TYPE[guest.type]}:{vmid}": guest.node
-            for vmid, guest in pmxcfs.memdb.guests.guests.items()
-        }
-        ids = self._map_names_to_ids()
-        return {sid: syscalls.GuestStatus(name, self.is_running(sid, ids.get(name, 0))) for sid, name in owners.items()}
+        nodeids = self._map_names_to_ids()
+        statuses = {}
+        for vmid, guest in pmxcfs.memdb.guests.guests.items():
+            sid = f"{_SID_PREFIX_BY_TYPE[guest.type]}:{vmid}"
+            is_running = guest.node in nodeids and self.is_running(sid, nodeids[guest.node])
+            statuses[sid] = syscalls.GuestStatus(guest.node, is_running)
+        return statuses
 
     def _map_names_to_ids(self) -> dict[str, int]:
         return {host.info.name: nodeid for nodeid, host in self._clients.hosts.items()}
@@ -110,11 +115,11 @@ class GuestManager:
             The ID of the new event, or `cause` if the path isn't a guest configuration of a known node.
         """
         guest_path = parse_guest_path(path)
-        ids = self._map_names_to_ids()
-        if guest_path is None or guest_path.node not in ids:
+        nodeids = self._map_names_to_ids()
+        if guest_path is None or guest_path.node not in nodeids:
             return cause
         guest = f"{_SID_PREFIX_BY_TYPE[guest_path.type]}:{guest_path.vmid}"
-        return self.record_placement(guest, ids[guest_path.node], cause)
+        return self.record_placement(guest, nodeids[guest_path.node], cause)
 
     def mark_started(self, guest: str, nodeid: int, cause: EventId, source: int = 0) -> EventId:
         """Mark `guest`, such as `vm:100`, as running on a node, and return the ID of the `GuestStarted` event.
@@ -122,7 +127,7 @@ class GuestManager:
         `source` is the ID of the node that the guest live-migrated from, or 0 for a normal start.
         """
         hosts = (self._clients.hosts[other] for other in self.running_on.get(guest, ()))
-        # An instance on a frozen host doesn't run, and the watchdog usually resets that host as soon as it thaws.
+        # An instance on a frozen host doesn't run, and the watchdog usually resets that host as soon as it resumes.
         is_duplicate = not source and any(not host.is_frozen for host in hosts)
         self.running_on.setdefault(guest, []).append(nodeid)
         return self._clients.hosts[nodeid].record(cause, ev.GuestStarted(guest, source, is_duplicate))
@@ -160,7 +165,7 @@ class GuestManager:
         def start() -> None:
             if self.is_running(guest, nodeid):
                 on_done(None, cause)
-            elif {(guest, nodeid), (guest, 0)} & self.broken:
+            elif (guest, nodeid) in self.broken or (guest, ANY_NODE) in self.broken:
                 on_done(None, host.record(cause, ev.GuestStartFailed(guest)))
             else:
                 on_done(None, self.mark_started(guest, nodeid, cause))
@@ -178,7 +183,7 @@ class GuestManager:
             host.schedule_job(STOP_NS, partial(stop, partial(on_done, None)))
         elif call.live or not self.is_running(guest, nodeid):
             move()
-        else:
+        else:  # A relocation stops the guest before it moves it.
             host.schedule_job(STOP_NS, partial(stop, move))
 
     def migrate(

@@ -1,4 +1,8 @@
-"""Access to /etc/pve for the HA daemons, which use the same system calls as other FUSE clients."""
+"""Access to /etc/pve for the HA daemons, which use the same system calls as other FUSE clients.
+
+The daemons keep two kinds of locks there. The CRM that holds the manager lock is the HA master, and each node's LRM
+holds the node's agent lock while it runs guests.
+"""
 
 from __future__ import annotations
 
@@ -53,7 +57,8 @@ class HaFileAccess:
         self._clients = clients
         self._guests = guests
         self._resume = resume
-        self._pending_lookups: list[Callable[[], None]] = []
+        self._blocked_calls: list[Callable[[], None]] = []
+        """The function that retries each call that is waiting for a blocked pmxcfs."""
 
     def handle_call(self, task: HaTask, call: syscalls.Syscall) -> Any:
         """Execute a file, quorum, or cluster status call that an HA daemon's `task` has yielded.
@@ -74,15 +79,16 @@ class HaFileAccess:
                 return self._run_program(task, call.path, program, format_error, call.content)
             case syscalls.FileOperationCall():
                 return self._run_file_operation(task, call)
-        return self._when_responsive(task, self._get_cluster_status)
+            case _:  # The only other call asks for the cluster status.
+                return self._when_responsive(task, self._get_cluster_status)
 
     def power_off(self) -> None:
         """Forget the calls that are waiting for pmxcfs, because the host has lost power."""
-        self._pending_lookups = []
+        self._blocked_calls = []
 
     def handle_pmxcfs_exit(self) -> None:
         """Resume the tasks that were waiting for pmxcfs, so that their calls fail."""
-        for retry in self._pending_lookups[:]:
+        for retry in list(self._blocked_calls):
             retry()
 
     def _when_responsive(self, task: HaTask, operation: Callable[[], Any]) -> Any:
@@ -96,12 +102,13 @@ class HaFileAccess:
         task.process.in_call = True
 
         def retry() -> None:
-            if retry in self._pending_lookups:
-                self._pending_lookups.remove(retry)
-                if (result := operation()) is not PENDING:
+            if retry in self._blocked_calls:
+                self._blocked_calls.remove(retry)
+                result = operation()
+                if result is not PENDING:
                     self._resume(task, result, ev.NO_CAUSE)
 
-        self._pending_lookups.append(retry)
+        self._blocked_calls.append(retry)
         thread.post(ThreadTask(PMXCFS, retry))
         return PENDING
 
@@ -119,27 +126,27 @@ class HaFileAccess:
     def _run_file_operation(self, task: HaTask, call: syscalls.FileOperationCall) -> Any:
         read_file = self._processes.read_file
         path = call.path
-        lock = f"{LOCK_DIRECTORY}/{path}"
+        lock_path = f"{LOCK_DIRECTORY}/{path}"  # For `lock` and `unlock`, `path` is the name of the lock.
         match call.operation:
             case "lock":
                 program = pve_commands.acquire_lock(read_file, path)
-                return self._run_program(task, lock, program, partial(pve_commands.format_lock_error, path))
+                return self._run_program(task, lock_path, program, partial(pve_commands.format_lock_error, path))
             case "rename":
                 return self._run_program(task, path, self._rename_guest_config(task, path, call.to))
             case "unlock":
-                step = pve_commands.SystemCall("delete", lock)
+                system_call = pve_commands.SystemCall("delete", lock_path)
             case "utime":
                 if self._is_futile(call):
                     return syscalls.SyscallError(strerror(-Errno.EACCES))
-                step = pve_commands.SystemCall("mtime", path, offset=call.time_s)
+                system_call = pve_commands.SystemCall("mtime", path, offset=call.time_s)
             case "rmdir":
-                step = pve_commands.SystemCall("delete", path)
+                system_call = pve_commands.SystemCall("delete", path)
             case "mkdir":
                 # If the directory exists, the kernel answers from its cache without asking pmxcfs.
                 if read_file(path) is not None and not self._processes.threads[PMXCFS].blocked:
                     return syscalls.SyscallError(strerror(-Errno.EEXIST))
-                step = pve_commands.SystemCall("mkdir", path)
-        return self._run_program(task, step.path, pve_commands.run_single_call(step))
+                system_call = pve_commands.SystemCall("mkdir", path)
+        return self._run_program(task, system_call.path, pve_commands.run_single_call(system_call))
 
     def _rename_guest_config(self, task: HaTask, path: str, to: str) -> pve_commands.ClientProgram:
         """Rename a guest's configuration file, and record the guest's new owner on success."""
@@ -160,7 +167,8 @@ class HaFileAccess:
         process = task.process
 
         def finish(result: int, event: EventId) -> None:
-            if path == f"{LOCK_DIRECTORY}/ha_agent_{process.name}_lock":
+            is_agent_lock = path == f"{LOCK_DIRECTORY}/ha_agent_{process.name}_lock"
+            if is_agent_lock:
                 self.lock_refused = -result in (Errno.EACCES, Errno.EEXIST)
                 if result >= 0:
                     self.lock_renewed_event = event
@@ -189,7 +197,7 @@ class HaFileAccess:
             return False
         if not pmxcfs.dcdb.members:
             return False  # pmxcfs hasn't joined its process group yet.
-        lowest = self._clients.hosts[min(member.nodeid for member in pmxcfs.dcdb.members)]
-        if any(host.threads[PMXCFS].blocked for host in (self._processes, lowest)):
+        lowest_host = self._clients.hosts[min(member.nodeid for member in pmxcfs.dcdb.members)]
+        if any(host.threads[PMXCFS].blocked for host in (self._processes, lowest_host)):
             return False
-        return lowest.pmxcfs is not None and lowest.pmxcfs.is_lock_fresh(self._processes.now_ns, call.path)
+        return lowest_host.pmxcfs is not None and lowest_host.pmxcfs.is_lock_fresh(self._processes.now_ns, call.path)

@@ -1,4 +1,7 @@
-"""The state of a simulated HA process and of the coroutines that run in it."""
+"""The state of a simulated HA process and of the coroutines that run in it.
+
+The HA daemons are the cluster resource manager (CRM), the local resource manager (LRM), and watchdog-mux.
+"""
 
 from __future__ import annotations
 
@@ -36,6 +39,8 @@ class HaProcess:
 
     Attributes:
         last_event: The ID of the event that caused the process's current activity.
+        alive: Whether the process has started, and hasn't exited.
+        on_exit: Called when the process exits.
         in_call: Whether the process is waiting for an operation on /etc/pve.
         is_watched: Whether the process has an open connection to watchdog-mux.
         holds_lock: Whether the process is an LRM that holds its HA lock.
@@ -44,7 +49,7 @@ class HaProcess:
         manager: The CRM or LRM object, which handles SIGTERM. None for watchdog-mux and for workers.
         fed_at_ns: The virtual time at which the process last fed the watchdog.
         fed_at_s: The same time by the host's wall clock.
-        first_round_s: The maximum duration of the daemon's first round, or 0 for the normal duration.
+        first_round_s: The maximum duration of the first iteration of its main loop, or 0 for the normal duration.
         tasks: The main program, followed by any active signal handler. Only the last task runs.
         deferred_resume: Resumes the main program, if its call has returned while a signal handler was running.
         result: The return value of the main program, or None until it returns.
@@ -123,7 +128,8 @@ class HaTask:
 
     Attributes:
         alarm_id: The number of the latest sleep, which is used to ignore stale wake-ups.
-        until_s: The wall-clock time until which the task sleeps, as a Unix time, or 0.
+        until_s: The wall-clock time until which the task sleeps, as a Unix time, or 0 if it has no such deadline.
+        is_sleeping: Whether the task is waiting for a time to pass.
     """
 
     def __init__(self, process: HaProcess, program: syscalls.HaCoroutine[Any]) -> None:

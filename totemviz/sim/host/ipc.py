@@ -1,5 +1,8 @@
 """IPC between pmxcfs and corosync on one host: two CPG connections and quorum notifications.
 
+CPG (closed process groups) is corosync's messaging service. Over a connection, pmxcfs sends requests, and corosync
+sends CPG events, which are delivered messages and changes of the group.
+
 A connection uses shared memory, so queuing a request or an event takes no time. Waking the other process takes
 `IPC_NS`, and works only if that process can run. Events therefore accumulate while pmxcfs is blocked, and requests
 accumulate while corosync is blocked.
@@ -24,7 +27,7 @@ from totemviz.protocols.totem.shared_decode_cache import shared_by_receivers
 from totemviz.sim.host.processes import IPC_NS, HostProcesses
 from totemviz.sim.host.threads import COROSYNC, PMXCFS, EffectHandlers, ObservationListeners, ThreadTask
 
-ClientEvent: TypeAlias = corosync.CpgConfchg | corosync.CpgDelivered
+CpgEvent: TypeAlias = corosync.CpgConfchg | corosync.CpgDelivered
 CpgResponse: TypeAlias = tuple[corosync.CpgError, list[Any]]
 """The result of a request, and the effects that corosync has to execute."""
 CpgRequest: TypeAlias = Callable[[CorosyncDaemon], CpgResponse]
@@ -38,9 +41,9 @@ EVENT_BYTES = 184
 MEMBER_BYTES = 24
 """The size of each member that an event lists."""
 
-
-_MIN_OMITTED_ZEROS = 1 << 16
-_KEPT_ZEROS = 64
+# A recorded delivery omits a long run of zeros at the end of its payload. See `LocalIpc._record_delivery`.
+_MIN_OMITTED_ZERO_BYTES = 1 << 16
+_KEPT_ZERO_BYTES = 64
 
 
 class _QueuedRequest(NamedTuple):
@@ -51,7 +54,7 @@ class _QueuedRequest(NamedTuple):
     expects_reply: bool
 
 
-def get_cpg_event_size(event: ClientEvent) -> int:
+def get_cpg_event_size(event: CpgEvent) -> int:
     """Return the number of bytes that a CPG event occupies in a connection's shared memory."""
     if isinstance(event, corosync.CpgDelivered):
         return EVENT_BYTES + len(event.payload)
@@ -61,8 +64,8 @@ def get_cpg_event_size(event: ClientEvent) -> int:
 @shared_by_receivers
 def _omit_trailing_zeros(payload: bytes) -> bytes:
     """Return a payload without a long run of zeros at its end. Enough zeros remain to decode the headers."""
-    end = len(payload.rstrip(b"\0")) + _KEPT_ZEROS
-    return payload[:end] if len(payload) - end >= _MIN_OMITTED_ZEROS else payload
+    end = len(payload.rstrip(b"\0")) + _KEPT_ZERO_BYTES
+    return payload[:end] if len(payload) - end >= _MIN_OMITTED_ZERO_BYTES else payload
 
 
 class _CpgConnection:
@@ -78,10 +81,12 @@ class _CpgConnection:
         self._client = client
         self._is_open = False
         self._is_finalized = False
+        """Whether pmxcfs closed the connection with `cpg_finalize`, instead of dying."""
         self._is_read_scheduled = False
         self._is_dispatch_scheduled = False
         self._requests: deque[_QueuedRequest] = deque()
-        self._events: deque[tuple[ClientEvent, EventId]] = deque()
+        self._events: deque[tuple[CpgEvent, EventId]] = deque()
+        """The CPG events that pmxcfs hasn't read yet, each with its ID in the timeline."""
         self._unread_bytes = 0
         self._overflow_count = 0
         """The number of events that corosync has had to queue since the shared memory became full."""
@@ -92,8 +97,8 @@ class _CpgConnection:
 
     def _post_later(self, process: str, run: Callable[[], None], delay_ns: int = IPC_NS) -> None:
         """Schedule `run` on the main loop of a process, unless the connection is closed by then."""
-        job = ThreadTask(process, partial(self._run_unless_closed, run))
-        self._processes.scheduler.after(delay_ns, self._processes.post, job)
+        task = ThreadTask(process, partial(self._run_unless_closed, run))
+        self._processes.scheduler.after(delay_ns, self._processes.post, task)
 
     # Library calls
 
@@ -131,12 +136,12 @@ class _CpgConnection:
         """
         self.closed = True
         self._is_finalized = not died
-        job = ThreadTask(COROSYNC, partial(self._disconnect, self._processes.daemon, cause))
+        task = ThreadTask(COROSYNC, partial(self._disconnect, self._processes.daemon, cause))
         if died:
             self._requests.clear()
-            self._processes.post(job)
+            self._processes.post(task)
         else:
-            self._processes.scheduler.after(IPC_NS, self._processes.post, job)
+            self._processes.scheduler.after(IPC_NS, self._processes.post, task)
 
     # Replies
 
@@ -227,7 +232,7 @@ class _CpgConnection:
             return len(self._events) - 1
         return len(self._events)
 
-    def deliver(self, body: ClientEvent, event: EventId) -> None:
+    def deliver(self, body: CpgEvent, event: EventId) -> None:
         if self._is_open:
             self._events.append((body, event))
             self._unread_bytes += get_cpg_event_size(body)
@@ -240,7 +245,7 @@ class _CpgConnection:
     def _read_event(self) -> None:
         """Pass one event to pmxcfs, as `cpg_dispatch` does, and schedule the next event."""
         processes = self._processes
-        machine = self._processes.pmxcfs
+        pmxcfs_daemon = self._processes.pmxcfs
         self._is_read_scheduled = False
         body, event = self._events.popleft()
         self._unread_bytes -= get_cpg_event_size(body)
@@ -248,8 +253,8 @@ class _CpgConnection:
             text = f"Q empty, queued:0 sent:{self._overflow_count}."
             processes.record(event, Log(LogLevel.INFO, "MAIN", text))
             self._overflow_count = 0
-        if machine is not None:
-            processes.execute_effects(PMXCFS, machine.cpg_event(processes.now_ns, body), event)
+        if pmxcfs_daemon is not None:
+            processes.execute_effects(PMXCFS, pmxcfs_daemon.cpg_event(processes.now_ns, body), event)
         if self._events and not self.closed:
             self._is_read_scheduled = True
             self._post_later(PMXCFS, self._read_event, 0)
@@ -289,7 +294,7 @@ class LocalIpc:
     def _handle_cpg_call(self, process: str, request: pmxcfs.CpgCall, cause: EventId) -> None:
         connection = self._connections[request.client]
         if request.call == "join":
-            connection.join(request.group + "\0", cause)
+            connection.join(request.group + "\0", cause)  # The group name includes its terminating NUL.
         elif request.call == "leave":
             connection.leave(cause)
         elif request.call == "mcast":
@@ -299,10 +304,10 @@ class LocalIpc:
 
     def _replace_connection(self, client: int) -> _CpgConnection:
         """Replace a client's connection with a new one, and return the old, closed connection."""
-        old = self._connections[client]
+        replaced = self._connections[client]
         self._connections[client] = _CpgConnection(self._processes, client)
-        old.closed = True
-        return old
+        replaced.closed = True
+        return replaced
 
     # Notifications from corosync
 
@@ -313,14 +318,14 @@ class LocalIpc:
         would take up much of the timeline's memory, so they aren't recorded.
         """
         recorded = body
-        if len(body.payload) > _MIN_OMITTED_ZEROS:
+        if len(body.payload) > _MIN_OMITTED_ZERO_BYTES:
             payload = _omit_trailing_zeros(body.payload)
             recorded = replace(body, payload=payload, omitted_zeros=len(body.payload) - len(payload))
         event = self._processes.record(cause, recorded)
         self._deliver_event(body, event)
         return event
 
-    def _deliver_event(self, body: ClientEvent, event: EventId) -> None:
+    def _deliver_event(self, body: CpgEvent, event: EventId) -> None:
         self._connections[body.client].deliver(body, event)
 
     def _resume_requests(self, _: object, event: EventId) -> None:

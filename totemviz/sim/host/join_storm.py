@@ -1,4 +1,6 @@
-"""Limits on two endless loops of the membership protocol, which the simulator can't afford to run at full speed.
+"""Limits on two endless loops of the membership protocol: join storms and merge loops.
+
+The simulator can't afford to run them at full speed.
 
 Corosync doesn't adopt the failed list of a node from another ring, but it still restarts GATHER and sends a join
 (`totemsrp.c: memb_join_process`). Two rings with different failed lists therefore answer each other indefinitely. Only
@@ -13,9 +15,9 @@ from random import Random
 from totemviz.units import MS, SECOND
 
 STORM_REPEATS = 64
-"""The number of identical joins from one node within `WINDOW_NS` that marks the start of a storm."""
+"""The number of identical joins from one node within `JOIN_WINDOW_NS` that marks the start of a storm."""
 
-WINDOW_NS = 25 * MS
+JOIN_WINDOW_NS = 25 * MS
 """During a storm, a node repeats its join at most once in this time."""
 
 CALM_NS = SECOND
@@ -39,7 +41,7 @@ class JoinStormLimiter:
 
     def __init__(self) -> None:
         self._storm_end_ns = 0
-        self._join = b""
+        self._last_join = b""
         self._repeats = 0
         self._window_end_ns = 0
 
@@ -49,10 +51,10 @@ class JoinStormLimiter:
 
     def admit(self, now_ns: int, join: bytes) -> bool:
         """Return whether to send the encoded message `join`. A join with new content is always sent."""
-        if join != self._join or now_ns >= self._window_end_ns:
-            self._join = join
+        if join != self._last_join or now_ns >= self._window_end_ns:
+            self._last_join = join
             self._repeats = 0
-            self._window_end_ns = now_ns + WINDOW_NS
+            self._window_end_ns = now_ns + JOIN_WINDOW_NS
             return True
 
         self._repeats += 1

@@ -1,8 +1,8 @@
 """Simulation of knet's link monitoring and failover.
 
-Each corosync judges each of its links to each other host separately (see `heartbeat`). It sends over the best link that
-it considers to be up, even if that link has failed in the meantime. While no link to a host is up, knet sends nothing
-to that host and discards the packets that arrive from it.
+As in knet's log, a host is the peer at the other end of a node's link. Each corosync judges each of its links to each
+host separately (see `heartbeat`). It sends over the best link that it considers to be up, even if that link has failed
+in the meantime. While no link to a host is up, knet sends nothing to that host and discards the packets from it.
 
 At the start of a run, all links are already up, so that the cluster forms within milliseconds. A corosync that starts
 later must bring its links up first. MTU discovery isn't simulated.
@@ -13,7 +13,7 @@ from __future__ import annotations
 from collections import Counter
 from functools import partial
 from random import Random
-from typing import Protocol
+from typing import NamedTuple, Protocol
 
 from totemviz.events.events import NO_CAUSE, UNKNOWN, Body, EventId, HostLinkChanged
 from totemviz.protocols.corosync.conf import CorosyncConf
@@ -33,6 +33,16 @@ from totemviz.sim.scheduler import Scheduler
 
 _RUN_STARTED: EventId = 0
 """The first event of a run, which stands for the initial configuration."""
+
+
+_ALL_PORTS = 0
+
+
+class _SwitchFailure(NamedTuple):
+    """The failure of the switch for the knet link number `link`. `port` is a node ID, or `_ALL_PORTS`."""
+
+    link: int
+    port: int
 
 
 class KnetEnvironment(Protocol):
@@ -76,9 +86,9 @@ class KnetLinkMonitor:
         """The heartbeats of each running corosync, by node ID, host ID, and link number."""
         self._lost_links: dict[int, set[tuple[int, int]]] = {}
         """The peer ID and the number of each link that has gone down, by node ID."""
-        self._failed_switches: dict[int, tuple[int, int]] = {}
-        """The link number and the node ID (0 for all ports) of each failed switch, by the ID of the failure event."""
-        self._low_setting_causes: dict[int, EventId] = {}
+        self._failed_switches: dict[EventId, _SwitchFailure] = {}
+        """The current switch failures, by the ID of the event that caused them."""
+        self._short_timeout_causes: dict[int, EventId] = {}
         """The event that made a node's ping timeout shorter than its ping interval, by node ID."""
 
     def start_node(self, node: int, cause: EventId, *, links_up: bool) -> None:
@@ -87,9 +97,9 @@ class KnetLinkMonitor:
         With `links_up`, the links are up immediately. Otherwise, they come up after the first pongs.
         """
         timers = self._compute_timers(node)
-        self._note_low_setting(node, timers, _RUN_STARTED if links_up else cause)
+        self._note_short_timeout(node, timers, _RUN_STARTED if links_up else cause)
         delay_ns = TIMER_RESOLUTION_NS
-        if links_up:
+        if links_up:  # The node is at a random point in its ping cycle.
             delay_ns = self._world.make_rng(f"knet/{node}").randrange(timers[self._links[0]].interval_ns)
         self._first_ping_ns[node] = self._world.scheduler.now_ns + delay_ns
         self._heartbeats[node] = {}
@@ -115,7 +125,7 @@ class KnetLinkMonitor:
                         heartbeat.stop()
                 continue
             timers = self._compute_timers(node)
-            self._note_low_setting(node, timers, cause)
+            self._note_short_timeout(node, timers, cause)
             for heartbeats in hosts.values():
                 for link, heartbeat in heartbeats.items():
                     heartbeat.update(timers[link], cause)
@@ -134,7 +144,7 @@ class KnetLinkMonitor:
         Unless `node` is 0, only the port of the node with that ID fails. `event` is the cause of the failure. Pass it
         to `repair_switches` to end this failure.
         """
-        self._failed_switches[event] = link, node
+        self._failed_switches[event] = _SwitchFailure(link, node)
         self._handle_switch_change(event)
 
     def repair_switches(self, cause: EventId, *failures: EventId) -> None:
@@ -185,12 +195,13 @@ class KnetLinkMonitor:
         conf = self._world.conf if daemon is None else daemon.conf
         return {link: compute_ping_timers(conf, link) for link in self._links}
 
-    def _note_low_setting(self, node: int, timers: dict[int, PingTimers], cause: EventId) -> None:
+    def _note_short_timeout(self, node: int, timers: dict[int, PingTimers], cause: EventId) -> None:
         """Remember the event that made a node's ping timeout too short. Nodes that follow later share that event."""
-        if any(each.low_setting for each in timers.values()):
-            self._low_setting_causes.setdefault(node, min(self._low_setting_causes.values(), default=cause))
+        if any(link_timers.low_setting for link_timers in timers.values()):
+            earliest_cause = min(self._short_timeout_causes.values(), default=cause)
+            self._short_timeout_causes.setdefault(node, earliest_cause)
         else:
-            self._low_setting_causes.pop(node, None)
+            self._short_timeout_causes.pop(node, None)
 
     def _get_status(self, node: int) -> CorosyncStatus:
         processes = self._world.clients.hosts[node]
@@ -212,7 +223,7 @@ class KnetLinkMonitor:
         else:
             self._lost_links[node].add((host, link))
             if heartbeat.low_setting:
-                cause = self._low_setting_causes.get(node, cause)
+                cause = self._short_timeout_causes.get(node, cause)
             event = record(node, cause, HostLinkChanged(host, link, "down", UNKNOWN, heartbeat.low_setting))
             lines = [f"link: host: {host} link: {link} is down"]
         for line in lines:
@@ -227,8 +238,10 @@ class KnetLinkMonitor:
         if best is not None and len(self._links) > 1:
             round_trip_ns = self._heartbeats[node][host][best].route.round_trip_ns
             world.record(node, cause, HostLinkChanged(host, best, "best", round_trip_ns))
-        logged = changed_link if best is None else best
-        line = f"host: host: {host} (passive) best link: {logged} (pri: {world.conf.get_link_priority(logged)})"
+        logged_link = changed_link if best is None else best
+        line = (
+            f"host: host: {host} (passive) best link: {logged_link} (pri: {world.conf.get_link_priority(logged_link)})"
+        )
         world.record(node, cause, Log(LogLevel.INFO, "KNET", line))
         if best is None:
             world.record(node, cause, Log(LogLevel.WARNING, "KNET", f"host: host: {host} has no active links"))
@@ -242,7 +255,7 @@ class KnetLinkMonitor:
 
     def _find_switch_failure(self, node: int, host: int, link: int | None) -> EventId:
         """Return the ID of the switch failure that breaks a link between two nodes, or `NO_CAUSE`."""
-        for event, (failed_link, port) in self._failed_switches.items():
-            if failed_link == link and port in (0, node, host):
+        for event, failure in self._failed_switches.items():
+            if failure.link == link and failure.port in (_ALL_PORTS, node, host):
                 return event
         return NO_CAUSE

@@ -27,9 +27,11 @@ MAX_FUSE_WRITE_BYTES = 128 * 1024
 
 DEFAULT_GUEST_CONFIG = b"cores: 2\nmemory: 2048\n"
 LOCK_TIMEOUT_S = 10
-_RETRIES_PER_S = 10
+_LOCK_SLEEP_DIVISOR = 10
+"""Between two tries, `$cfs_lock` sleeps for this fraction of the remaining time."""
 _OPEN_TRIES = 3
 _JIFFY_NS = 10 * MS
+"""The unit of a process's start time in a task ID."""
 _RESERVED_CONFIG = b"lock: create\n"
 _PENDING_SECTION = "\n[PENDING]\n"
 
@@ -177,6 +179,7 @@ def replace_file(read_file: ReadFile, path: str, temporary: str, content: bytes)
 
 
 def _write(path: str, content: bytes, result: int = 0) -> ClientProgram:
+    """Write `content` in FUSE-sized pieces, and return the last call's result, or `result` if it is empty."""
     for offset in range(0, len(content), MAX_FUSE_WRITE_BYTES):
         result = yield SystemCall("write", path, data=content[offset : offset + MAX_FUSE_WRITE_BYTES], offset=offset)
         if result < 0:
@@ -229,9 +232,9 @@ def acquire_lock(read_file: ReadFile, name: str) -> ClientProgram:
     slept_ns = 0
     while True:
         left_s = max(LOCK_TIMEOUT_S - slept_ns // SECOND, 1)
-        sleep_ns = min(left_s, _RETRIES_PER_S) * SECOND // _RETRIES_PER_S
+        sleep_ns = left_s * SECOND // _LOCK_SLEEP_DIVISOR
         is_last_try = (slept_ns + sleep_ns) // SECOND >= LOCK_TIMEOUT_S
-        result = -int(Errno.EEXIST)
+        result = -int(Errno.EEXIST)  # If the lock exists, the kernel answers without asking pmxcfs.
         if read_file(path) is None:
             call_type = SystemCall if is_last_try else LockCall  # The last try decides the result.
             result = yield call_type("mkdir", path)
@@ -346,7 +349,7 @@ def migrate_guest(process: ClientProcess, guest: GuestRef, target_name: str, cop
     yield ClusterLogWrite("pvedaemon", f"starting task {task}")
     locked = set_config_option(config, "lock", "migrate")
     result = yield from file_set_contents(process, guest.path, locked)
-    if result >= 0:
+    if result >= 0:  # This write adds the disk sizes, which aren't simulated.
         result = yield from file_set_contents(process, guest.path, locked)
     error_text = "migration aborted"
     if result >= 0:
@@ -397,11 +400,15 @@ def set_config_option(config: bytes, option: str, value: str) -> bytes:
 
     An empty `value` removes the option. The lines are sorted, except for a `[PENDING]` section, which is unchanged.
     """
-    current, mark, pending = config.decode(errors="replace").partition(_PENDING_SECTION)
-    lines = [line for line in current.splitlines() if line.partition(":")[0] != option]
+    main_section, separator, pending = config.decode(errors="replace").partition(_PENDING_SECTION)
+    lines = []
+    for line in main_section.splitlines():
+        key, _, _ = line.partition(":")
+        if key != option:
+            lines.append(line)
     if value:
         lines.append(f"{option}: {value}")
-    return ("".join(f"{line}\n" for line in sorted(lines)) + mark + pending).encode()
+    return ("".join(f"{line}\n" for line in sorted(lines)) + separator + pending).encode()
 
 
 def format_write_error(pid: int, path: str, result: int) -> str:
@@ -421,8 +428,8 @@ def format_lock_error(lock: str, result: int) -> str:
     `lock` is the name of the lock, and `result` is the negative errno. Any error other than a timeout is reported as
     "no quorum!".
     """
-    timeout = result == -Errno.ETIMEDOUT
-    return f"cfs-lock '{lock}' error: {'got lock request timeout' if timeout else 'no quorum!'}"
+    reason = "got lock request timeout" if result == -Errno.ETIMEDOUT else "no quorum!"
+    return f"cfs-lock '{lock}' error: {reason}"
 
 
 def _end_task(task: str, result: int, error_text: str) -> ClientProgram:

@@ -7,6 +7,8 @@ half the device timeout.
 Each side detects failures on its own. The node gives up if a heartbeat is unanswered when the next one is due. QNetd
 gives up after 1.5 heartbeat intervals of silence. The sources are `qdevice-net-*.c` and `qnetd-client-dpd-timer.c` in
 corosync-qdevice 3.0.3.
+
+Event IDs grow over time, so `max` picks the most recent of several possible causes.
 """
 
 from __future__ import annotations
@@ -32,15 +34,20 @@ from totemviz.units import MS, SECOND
 QDEVICE_NAME = "Qdevice"
 QDEVICE_PROCESS = "corosync-qdevice"
 RETRY_NS = SECOND
+"""How long the daemon waits before it retries something that corosync has refused or blocked."""
 
 # The initial TCP retransmission timeouts for data and for a SYN. They double on each retry.
 RESEND_NS = 200 * MS
 CONNECT_NS = SECOND
 
+_MIN_HEARTBEAT_MS = 1000
+_MAX_HEARTBEAT_MS = 120_000
+
 
 def get_heartbeat_interval_ns(conf: CorosyncConf) -> int:
-    """Return the interval between QDevice heartbeats, which is also the connection timeout."""
-    return min(max(conf.quorum.device_timeout_ms * 8 // 10, 1000), 120_000) * MS
+    """Return the interval between QDevice heartbeats, which is 80% of the device timeout, within limits."""
+    interval_ms = conf.quorum.device_timeout_ms * 80 // 100
+    return min(max(interval_ms, _MIN_HEARTBEAT_MS), _MAX_HEARTBEAT_MS) * MS
 
 
 class QnetdConnection:
@@ -64,8 +71,9 @@ class QnetdConnection:
         self._server = server
         self._reset_counts = node.reset_count, server.reset_count
         self._unsent: list[tuple[Callable[..., None], Any]] = []
+        """The handler and the arguments of each message that is waiting for the network."""
         self._last_arrival_ns = 0
-        self.is_closed = False  # Once the node closes the connection, unsent data is discarded.
+        self.is_closed = False
         self.heard_ns = 0
 
     def send(self, handler: Callable[..., None], *args: Any, retry_ns: int = RESEND_NS) -> None:
@@ -75,15 +83,17 @@ class QnetdConnection:
         The message is lost if the connection is closed or either host has lost power since it was opened.
         """
         self._unsent.append((handler, args))
-        if len(self._unsent) == 1:
+        if len(self._unsent) == 1:  # Otherwise, a retry is already scheduled.
             self._transmit(retry_ns)
 
     def _transmit(self, retry_ns: int) -> None:
         """Deliver the queued messages, or retry later. Nothing is sent after either host loses power."""
-        if self.is_closed or self._reset_counts != (self.node.reset_count, self._server.reset_count):
+        has_lost_power = self._reset_counts != (self.node.reset_count, self._server.reset_count)
+        if self.is_closed or has_lost_power:
             return
         outbound, inbound = self._links
-        if any(link.cut or link.loss_percent == 100 for link in (outbound, inbound)) or not self._server.powered:
+        is_path_down = any(link.cut or link.loss_percent == 100 for link in (outbound, inbound))
+        if is_path_down or not self._server.powered:
             self._server.scheduler.after(retry_ns, self._transmit, 2 * retry_ns)
             return
         scheduler = self._server.scheduler
@@ -153,7 +163,10 @@ class QnetdServer:
 
     def _record_clients(self, cause: EventId) -> None:
         """Record which nodes are currently connected."""
-        self._cause = self._record(cause, QnetdConnectionsChanged(tuple(sorted(self._connections)), self.powered))
+        self._reply_cause = self._record(cause, QnetdConnectionsChanged(tuple(sorted(self._connections)), self.powered))
+
+    def _is_current(self, connection: QnetdConnection) -> bool:
+        return self._connections.get(connection.node.nodeid) is connection
 
     # Messages from nodes
 
@@ -172,28 +185,28 @@ class QnetdServer:
 
     def receive(self, connection: QnetdConnection, message: Callable[[Qnetd], None], cause: EventId) -> None:
         """Handle a node's message by calling `message(qnetd)`, unless the connection has been replaced or closed."""
-        if self._connections.get(connection.node.nodeid) is connection:
+        if self._is_current(connection):
             connection.heard_ns = self.scheduler.now_ns
-            self._cause = cause
+            self._reply_cause = cause
             message(self._qnetd)
 
     def handle_heartbeat(self, connection: QnetdConnection) -> None:
         """Reply to a node's heartbeat on `connection`, unless QNetd has already dropped that connection."""
-        self.receive(connection, lambda _: connection.send(connection.node.handle_heartbeat_reply), self._cause)
+        self.receive(connection, lambda _: connection.send(connection.node.handle_heartbeat_reply), self._reply_cause)
 
     def disconnect(self, connection: QnetdConnection, cause: EventId) -> None:
         """Remove a connection that was closed or has timed out, and let QNetd reconsider the votes of the other nodes.
 
         Nothing happens if QNetd has already dropped the connection.
         """
-        if self._connections.get(connection.node.nodeid) is connection:
+        if self._is_current(connection):
             del self._connections[connection.node.nodeid]
             self._record_clients(cause)
             self._qnetd.handle_disconnect(connection.node.nodeid)
 
     def _check_dead_peer(self, connection: QnetdConnection) -> None:
         """Disconnect a node that has been silent for too long, or schedule the next check."""
-        if self._connections.get(connection.node.nodeid) is connection:
+        if self._is_current(connection):
             left_ns = connection.heard_ns + self._dead_peer_timeout_ns - self.scheduler.now_ns
             if left_ns > 0:
                 self.scheduler.after(left_ns, self._check_dead_peer, connection)
@@ -204,14 +217,14 @@ class QnetdServer:
 
     def _send_vote(self, nodeid: int, vote: bool | None) -> None:
         connection = self._connections[nodeid]
-        connection.send(connection.node.handle_vote, self._qnetd.clients[nodeid].ring_id, vote, self._cause)
+        connection.send(connection.node.handle_vote, self._qnetd.clients[nodeid].ring_id, vote, self._reply_cause)
 
     def _schedule_decision(self, nodeid: int) -> None:
         """Repeat the `lms` decision for a node after a quarter of the heartbeat interval."""
         connection = self._connections[nodeid]
 
         def decide() -> None:
-            if self._connections.get(nodeid) is connection:
+            if self._is_current(connection):
                 self._qnetd.decide(nodeid)
 
         self.scheduler.after(self._heartbeat_ns // 4, decide)
@@ -245,7 +258,8 @@ class QdeviceDaemon:
         self._is_polling = False
         self._membership: corosync.QdeviceVoteRequested | None = None
         self._vote: bool | None = None
-        self._voted_by = NO_CAUSE
+        """Whether QNetd has granted its vote, or None while it hasn't decided."""
+        self._vote_event = NO_CAUSE
         self.listeners: ObservationListeners = {corosync.QdeviceVoteRequested: self._on_new_membership}
 
     @property
@@ -325,7 +339,7 @@ class QdeviceDaemon:
     def _set_vote(self, vote: bool | None, cause: EventId) -> None:
         """Store the vote and report it to votequorum. None suspends polling until there is a decision."""
         self._vote = vote
-        self._voted_by = cause
+        self._vote_event = cause
         if vote is not None:
             self._poll()
 
@@ -347,7 +361,7 @@ class QdeviceDaemon:
             self._is_polling = False
 
         self._is_polling = True  # The call blocks, so the daemon hangs whenever corosync does.
-        self._call_votequorum(self._voted_by, poll, finish_poll)
+        self._call_votequorum(self._vote_event, poll, finish_poll)
 
     # Communication with QNetd
 
@@ -368,7 +382,7 @@ class QdeviceDaemon:
 
     def _handle_connect_timeout(self, connection: QnetdConnection) -> None:
         if not self._is_connected:
-            self._drop_connection(connection, connection.changed_by, 0, "Connect timeout")
+            self._drop_connection(connection, connection.changed_by, pause_ns=0, log_message="Connect timeout")
 
     def handle_connected(self, connection: QnetdConnection, cause: EventId) -> None:
         """Start the heartbeat and report the membership to QNetd, which has just accepted `connection`.

@@ -61,6 +61,7 @@ class Systemd:
         self._processes = processes
         self._start_daemon = start_daemon
         self._failures_ns: dict[str, deque[int]] = defaultdict(partial(deque, maxlen=START_LIMIT_BURST))
+        """The times of each daemon's latest failures, oldest first."""
 
     def start(self, process: str, cause: EventId) -> None:
         """Unmask the daemon named `process`, and start it along with the daemons that its unit pulls in."""
@@ -71,12 +72,15 @@ class Systemd:
         """Restart a daemon whose unit has `Restart=on-failure`, unless it keeps failing or is masked."""
         processes = self._processes
         daemons = START_ORDER[process]
-        if not processes.powered or daemons[0] in self.masked:
+        main_daemon = daemons[0]  # For the QDevice daemon, this is corosync, with which it starts.
+        if not processes.powered or main_daemon in self.masked:
             return
 
         failures_ns = self._failures_ns[process]
         failures_ns.append(processes.now_ns)
-        if len(failures_ns) == START_LIMIT_BURST and processes.now_ns - failures_ns[0] < START_LIMIT_INTERVAL_NS:
+        burst_ns = processes.now_ns - failures_ns[0]
+        has_hit_start_limit = len(failures_ns) == START_LIMIT_BURST and burst_ns < START_LIMIT_INTERVAL_NS
+        if has_hit_start_limit:
             processes.record(cause, RestartAbandoned(process))
             return
 
@@ -89,6 +93,7 @@ class Systemd:
         self._failures_ns.clear()
 
     def _start_in_order(self, daemons: Sequence[str], cause: EventId) -> None:
+        """Start the daemons that aren't running or masked. Those that follow pmxcfs start after a delay."""
         stopped = [name for name in daemons if not self._processes.is_alive(name) and name not in self.masked]
         while stopped:
             name = stopped.pop(0)

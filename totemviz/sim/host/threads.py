@@ -33,10 +33,16 @@ HOST = "host"
 """The process name that selects all processes on a host."""
 
 EffectHandlers: TypeAlias = dict[type, Callable[[str, Any, EventId], EventId | None]]
-"""Handlers by effect type. Each takes (process, effect, cause) and returns an event ID or None."""
+"""Handlers by the type of effect, which is an action that a daemon requests, such as sending a packet.
+
+Each takes the process name, the effect, and its cause, and returns the ID of the event that it recorded, or None.
+"""
 
 ObservationListeners: TypeAlias = dict[type, Callable[[Any, EventId], None]]
-"""Callbacks by observation type. Each takes the observation and the ID of its event."""
+"""Callbacks by the type of observation, which is a fact that a daemon reports. Each takes it and its event ID."""
+
+_TimerKey: TypeAlias = tuple[str, str]
+"""The name of a process, and the name of one of its timers."""
 
 NOTICEABLE_BLOCK_NS = 1_000_000
 """Minimum blocking time for a `ProcessBlocked` event. Shorter waits appear only as fsync events."""
@@ -140,6 +146,7 @@ class SimulatedThread:
         paused_until_ns: The virtual time at which the latest pause ends.
         wait: The current disk wait, or None.
         blocked_event: The ID of the event that recorded the blocking, or `NO_CAUSE`.
+        blocked_since_ns: The virtual time at which the thread last became blocked.
         inbox: The tasks that arrived while the thread was blocked.
         due_timers: The (process name, timer name) pairs that expired while the thread was blocked.
         pending_effects: The effects to execute when the thread resumes.
@@ -154,7 +161,7 @@ class SimulatedThread:
         self.blocked_since_ns = 0
         self.paused_until_ns = 0
         self.inbox: deque[ThreadTask] = deque()
-        self.due_timers: list[tuple[str, str]] = []
+        self.due_timers: list[_TimerKey] = []
         self.pending_effects: deque[PendingEffects] = deque()
 
     @property
@@ -185,16 +192,16 @@ class TimerTable:
 
     Args:
         schedule_at: Called as `schedule_at(time_ns, action, *args)` to schedule a call in virtual time.
-        due: Called as `due(process, timer)` when a timer reaches its deadline. The timer stays in the table until you
-            call `pop_if_due`.
+        on_due: Called as `on_due(process, timer)` when a timer reaches its deadline. The timer stays in the table until
+            you call `pop_if_due`.
     """
 
-    def __init__(self, schedule_at: Callable[..., None], due: Callable[[str, str], None]) -> None:
+    def __init__(self, schedule_at: Callable[..., None], on_due: Callable[[str, str], None]) -> None:
         self._schedule_at = schedule_at
-        self._due = due
-        self._running: dict[tuple[str, str], tuple[int, int]] = {}
-        """The (deadline, cause) of each running timer."""
-        self._next_check_ns: dict[tuple[str, str], int] = {}
+        self._on_due = on_due
+        self._running: dict[_TimerKey, tuple[int, EventId]] = {}
+        """The deadline and the cause of each running timer, as a plain tuple, which is faster to create."""
+        self._next_check_ns: dict[_TimerKey, int] = {}
         """The time of the scheduler entry that checks each timer."""
 
     def set(self, process: str, timer: str, deadline_ns: int, cause: EventId) -> None:
@@ -239,7 +246,7 @@ class TimerTable:
         deadline_ns, _ = running
         return deadline_ns
 
-    def _check_deadline(self, key: tuple[str, str], scheduled_ns: int) -> None:
+    def _check_deadline(self, key: _TimerKey, scheduled_ns: int) -> None:
         if self._next_check_ns.get(key) != scheduled_ns:
             return  # An entry with an earlier time has replaced this one.
         del self._next_check_ns[key]
@@ -251,4 +258,4 @@ class TimerTable:
             self._next_check_ns[key] = deadline_ns
             self._schedule_at(deadline_ns, self._check_deadline, key, deadline_ns)
         else:
-            self._due(*key)
+            self._on_due(*key)

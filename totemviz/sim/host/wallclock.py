@@ -26,7 +26,7 @@ class WallClock:
         self.ahead_ns = 0
         self.step_ns = 0
         self.event = NO_CAUSE
-        self._set_ns = 0
+        self._last_set_ns = 0
         self._epoch_ns = epoch_s * SECOND
 
     def set(self, ahead_ns: int, now_ns: int, event: EventId) -> None:
@@ -36,7 +36,7 @@ class WallClock:
         """
         self.step_ns = ahead_ns - self.ahead_ns
         self.ahead_ns = ahead_ns
-        self._set_ns = now_ns
+        self._last_set_ns = now_ns
         self.event = event
 
     def get_age_error_s(self, age_s: int, now_ns: int) -> int:
@@ -49,7 +49,8 @@ class WallClock:
         Returns:
             The size of the step, which is negative for a step backward, or 0 if the timestamp is newer than the step.
         """
-        was_set_meanwhile = self.event != NO_CAUSE and age_s > (now_ns - self._set_ns) // SECOND
+        since_set_s = (now_ns - self._last_set_ns) // SECOND
+        was_set_meanwhile = self.event != NO_CAUSE and age_s > since_set_s
         return self.step_ns // SECOND if was_set_meanwhile else 0
 
     def read_ns(self, now_ns: int) -> int:

@@ -1,4 +1,8 @@
-"""The watchdog device, which resets a host that doesn't ping it for 10 seconds."""
+"""The watchdog device, which resets a host that doesn't ping it for 10 seconds.
+
+The watchdog-mux daemon pings the device. Its clients are the HA daemons, which send it updates. If a client stops
+sending updates, the client expires, and watchdog-mux stops pinging.
+"""
 
 from __future__ import annotations
 
@@ -10,7 +14,7 @@ from totemviz.events.events import EventId
 from totemviz.protocols.ha.watchdog_mux import DEVICE_TIMEOUT_S, RESET_AFTER_EXPIRY_S, RESET_AFTER_UPDATE_S
 from totemviz.protocols.totem.effects import Log, LogLevel
 from totemviz.sim.host.processes import HostProcesses
-from totemviz.sim.host.threads import COROSYNC, WATCHDOG_MUX, ThreadTask
+from totemviz.sim.host.threads import COROSYNC, WATCHDOG_MUX, SimulatedThread, ThreadTask
 from totemviz.units import SECOND
 
 TIMEOUT_NS = DEVICE_TIMEOUT_S * SECOND
@@ -45,7 +49,7 @@ class WatchdogDevice:
         """The wall-clock time of each client's last update, by daemon name."""
         self._certain_reset_ns: int | None = None
         """The time of a reset that no update can prevent anymore, or None."""
-        self._recorded = ev.WatchdogChanged("idle")
+        self._last_recorded = ev.WatchdogChanged("idle")
 
     @property
     def has_clients(self) -> bool:
@@ -88,7 +92,7 @@ class WatchdogDevice:
         self._certain_reset_ns = None
         self.reset_cause = ev.NO_CAUSE
         self._updates_ns.clear()
-        self._recorded = self.describe()  # The event about the host already says that the watchdog has stopped.
+        self._last_recorded = self.describe()  # The event about the host already says that the watchdog has stopped.
 
     def note_client(self, daemon: str, cause: EventId, *, is_watched: bool) -> None:
         """Note that the HA daemon `daemon` has updated its watchdog or, unless `is_watched`, has disarmed it."""
@@ -105,8 +109,9 @@ class WatchdogDevice:
 
     def record_change(self, cause: EventId) -> None:
         """Record a `WatchdogChanged` event with the cause `cause`, unless the last one still applies."""
-        if (body := self.describe()) != self._recorded:
-            self._recorded = body
+        body = self.describe()
+        if body != self._last_recorded:
+            self._last_recorded = body
             self._processes.record(cause, body)
 
     @property
@@ -119,25 +124,31 @@ class WatchdogDevice:
         if not self.is_working:
             return ev.WatchdogChanged("broken")
         if self._certain_reset_ns is not None:
-            return ev.WatchdogChanged("expired", self._postpone_until_thaw(self._certain_reset_ns))
+            return ev.WatchdogChanged("expired", self._postpone_while_frozen(self._certain_reset_ns))
         mux = self._processes.threads.get(WATCHDOG_MUX)
         if self._is_armed and mux is not None and mux.paused:
-            return ev.WatchdogChanged("paused", self._postpone_until_thaw(self.timeout_ns))
+            return ev.WatchdogChanged("paused", self._postpone_while_frozen(self.timeout_ns))
         if not self._updates_ns:
             return ev.WatchdogChanged("idle")
 
         # watchdog-mux uses the wall clock. Even after a jump, it notices an expiry only at its next check.
-        oldest_update_ns = min(self._updates_ns.values()) - self._processes.clock.read_ns(0)
+        wall_time_at_start_ns = self._processes.clock.read_ns(0)
+        oldest_update_ns = min(self._updates_ns.values()) - wall_time_at_start_ns
         reset_ns = oldest_update_ns + RESET_AFTER_UPDATE_S * SECOND
-        earliest_ns = self._pinged_ns + (1 + RESET_AFTER_EXPIRY_S) * SECOND
-        return ev.WatchdogChanged("armed", max(reset_ns, earliest_ns))
+        next_check_ns = self._pinged_ns + SECOND
+        earliest_reset_ns = next_check_ns + RESET_AFTER_EXPIRY_S * SECOND
+        return ev.WatchdogChanged("armed", max(reset_ns, earliest_reset_ns))
 
-    def _postpone_until_thaw(self, reset_ns: int) -> int:
+    def _postpone_while_frozen(self, reset_ns: int) -> int:
         """Return the time of a reset that is due at `reset_ns`. On a frozen host, it waits until the freeze ends."""
         mux = self._processes.threads.get(WATCHDOG_MUX)
-        if mux is not None and mux.paused and self._processes.threads[COROSYNC].paused:
+        if mux is not None and self._is_host_frozen(mux):
             return max(reset_ns, mux.paused_until_ns)
         return reset_ns
+
+    def _is_host_frozen(self, mux: SimulatedThread) -> bool:
+        """Return whether the whole host is paused, which is assumed if both watchdog-mux and corosync are."""
+        return mux.paused and self._processes.threads[COROSYNC].paused
 
     def _check_timeout(self) -> None:
         """Reset the node if the watchdog wasn't fed in time, or check again later."""
@@ -158,17 +169,17 @@ class WatchdogDevice:
         cause = self.reset_cause
         if mux is not None and mux.blocked_event != ev.NO_CAUSE:
             cause = mux.blocked_event
-        if mux is not None and mux.paused and corosync.paused:
+        if mux is not None and self._is_host_frozen(mux):
             # On a frozen host, the kernel timer fires late, but before any process runs again.
             if cause == ev.NO_CAUSE:
                 cause = corosync.blocked_event
-            mux.inbox.appendleft(ThreadTask(WATCHDOG_MUX, partial(self._expire, cause)))
+            mux.inbox.appendleft(ThreadTask(WATCHDOG_MUX, partial(self._reset_host, cause)))
             self._certain_reset_ns = mux.paused_until_ns
             self.record_change(cause)
         else:
-            self._expire(cause)
+            self._reset_host(cause)
 
-    def _expire(self, cause: EventId) -> None:
+    def _reset_host(self, cause: EventId) -> None:
         if self.is_working:
             event = self._processes.record(cause, ev.NodeFenced(self.stays_off))
             self._log("softdog: Initiating system reboot", event)

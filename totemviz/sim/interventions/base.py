@@ -1,4 +1,4 @@
-"""The base class for interventions, and the checks that several interventions share."""
+"""The base class for interventions (faults and commands), and the checks that several interventions share."""
 
 from __future__ import annotations
 
@@ -30,13 +30,17 @@ FieldError: TypeAlias = tuple[str, str] | None
 """The name of an invalid field and an error message, or None if there is no error."""
 
 
+_NO_POSITION = -1
+"""The `after_event` and `after_step` of an intervention that isn't tied to a point in a run."""
+
+
 def find_unknown_node_error(nodeid: int | str, conf: CorosyncConf) -> str:
     """Return an error message if `conf` has no node with this ID, or "" if the node exists.
 
     `nodeid` is a number or its decimal text, such as the TOML key `"2"`. Node names aren't accepted.
     """
-    known = [str(node.nodeid) for node in conf.nodes]
-    return "" if str(nodeid) in known else f"there is no node {nodeid}; the cluster has {', '.join(known)}"
+    nodeids = [str(node.nodeid) for node in conf.nodes]
+    return "" if str(nodeid) in nodeids else f"there is no node {nodeid}; the cluster has {', '.join(nodeids)}"
 
 
 def _find_unknown_endpoint_error(endpoint: Endpoint, conf: CorosyncConf) -> str:
@@ -65,15 +69,16 @@ class NoEffect(NamedTuple):
 def find_address_change_error(conf: CorosyncConf, new_text: str) -> str:
     """Return an error message if `new_text` is a corosync.conf that changes an address in `conf`, and otherwise ""."""
     try:
-        new = parse(new_text, conf.path)
+        new_conf = parse(new_text, conf.path)
     except ConfError:
         return ""  # The effects of an invalid file are simulated.
-    for change in iter_address_changes(conf, new):
-        return (
-            f"{change} isn't simulated (real corosync refuses to reload it, and a node that restarts with it "
-            "can't reach the others on that link); keep the address, or use partition to isolate the node"
-        )
-    return ""
+    change = next(iter_address_changes(conf, new_conf), None)
+    if change is None:
+        return ""
+    return (
+        f"{change} isn't simulated (real corosync refuses to reload it, and a node that restarts with it "
+        "can't reach the others on that link); keep the address, or use partition to isolate the node"
+    )
 
 
 class Intervention(
@@ -106,8 +111,8 @@ class Intervention(
     """The virtual time until the immediate effects, such as corosync's reply to a command, are visible."""
 
     at: Duration = Duration(0)
-    after_event: int = -1
-    after_step: int = -1
+    after_event: int = _NO_POSITION
+    after_step: int = _NO_POSITION
     scripted: bool = False
     with_previous: bool = False
 
@@ -124,9 +129,9 @@ class Intervention(
     def without_position(self) -> Self:
         """Return a copy that is scheduled only by its time `at`, so that it can be used in another run.
 
-        `after_event` and `after_step`, which tie it to an exact point in one run, are reset to -1.
+        `after_event` and `after_step`, which tie it to an exact point in one run, are reset.
         """
-        return msgspec.structs.replace(self, after_event=-1, after_step=-1)
+        return msgspec.structs.replace(self, after_event=_NO_POSITION, after_step=_NO_POSITION)
 
     @property
     def action_name(self) -> str:
@@ -193,7 +198,7 @@ class Intervention(
         """Return why the intervention can't have an effect in any run of this cluster, or "" if it might have one.
 
         The user's own interventions are refused for this reason, even if they are scheduled for later. Those of saved
-        runs, lessons, and dials aren't. The intervention must be valid.
+        runs and other prepared scenarios aren't. The intervention must be valid.
         """
         return ""
 
@@ -208,9 +213,10 @@ class Intervention(
 
         Subclasses can add their own reasons. An example is starting a node that is already running.
         """
-        nodeid = getattr(self, "node", 0)
-        is_off = self.needs_power and not world.hosts[nodeid].processes.powered
-        return NoEffect("the node is off", "start it first") if is_off else None
+        if not self.needs_power:
+            return None
+        host = world.hosts[getattr(self, "node")]  # noqa: B009 - only the subclasses have this field
+        return None if host.processes.powered else NoEffect("the node is off", "start it first")
 
     def get_resulting_conf(self, conf: CorosyncConf) -> CorosyncConf:
         """Return `conf` as it is after this intervention, so that later interventions can be validated against it.
@@ -223,7 +229,8 @@ class Intervention(
         """Return (field, message) if the intervention is invalid for this cluster, otherwise None."""
         if violation := find_limit_violation(self):
             key_path, message = violation
-            return key_path[0], message
+            field, *_ = key_path
+            return field, message
         for field, endpoint in self._iter_endpoints():
             if error := _find_unknown_endpoint_error(endpoint, conf):
                 return field, error
@@ -238,5 +245,7 @@ class Intervention(
             value = getattr(self, field, ())
             if isinstance(value, tuple):
                 yield from ((field, endpoint) for endpoint in value)
-            elif value != 0 or not self.zero_means_all_nodes:
+                continue
+            selects_all_nodes = value == 0 and self.zero_means_all_nodes
+            if not selects_all_nodes:
                 yield field, value

@@ -1,4 +1,7 @@
-"""What is known about a cluster before it is simulated, so that a fault without any possible effect can be refused."""
+"""What is known about a cluster before it is simulated, so that a fault without any possible effect can be refused.
+
+An intervention is a fault or a command, and its action is the name of its type, such as `power_loss`.
+"""
 
 from __future__ import annotations
 
@@ -13,6 +16,7 @@ from totemviz.sim.net.links import QNETD_ID, NetworkSpec
 from totemviz.sim.storage.disk_profiles import DiskProfile
 
 NO_WATCHDOG = "the simulator has no watchdog without HA (a real node does); enable HA"
+"""The error message for an intervention that needs a watchdog, in a cluster without HA."""
 
 
 class ClusterPlan(NamedTuple):
@@ -29,7 +33,7 @@ class ClusterPlan(NamedTuple):
         has_unknown_guests: Whether the cluster starts from a config.db, whose guests aren't in `initial_guests`.
         has_local_disks: Whether some guests can start only on their own node.
         has_ha: Whether the cluster starts with HA-managed guests.
-        has_idle_lrm: Whether the LRM runs even without HA-managed guests.
+        has_idle_lrm: Whether pve-ha-lrm runs even without HA-managed guests.
         is_stable: Whether the network, the disks, and the protocol rules are the defaults, with which nothing fails
             unless an action causes it.
         earlier_actions: The names of the actions that come before the intervention, such as `power_loss`.
@@ -60,7 +64,8 @@ class ClusterPlan(NamedTuple):
     @property
     def might_edit_conf(self) -> bool:
         """Whether an action might change corosync.conf, at any time in the run."""
-        return not self.all_actions.isdisjoint({"add_node", "edit_conf", *collect_actions(ActionTopic.WRITE)})
+        editing_actions = {"add_node", "edit_conf", *collect_actions(ActionTopic.WRITE)}
+        return not self.all_actions.isdisjoint(editing_actions)
 
     @property
     def is_undisturbed(self) -> bool:
@@ -99,7 +104,8 @@ class ClusterPlan(NamedTuple):
             return "the cluster has no guests; add a guest first"
         if vmid and vmid not in guests:
             return f"there is no guest {vmid}; use an existing VMID, such as {min(guests)}"
-        might_have_moved = self.follows("migrate_guest") or (self.might_use_ha and not self.is_undisturbed)
+        might_have_failed_over = self.might_use_ha and not self.is_undisturbed
+        might_have_moved = self.follows("migrate_guest") or might_have_failed_over
         if not nodeid or might_have_moved:
             return ""
         if vmid and guests[vmid] != nodeid:

@@ -53,7 +53,7 @@ class SetTimeout(Intervention, frozen=True, kw_only=True, tag="set_timeout"):
         try:
             self.get_resulting_conf(conf)
         except ConfError as error:
-            return "value", str(error).split(": ", 1)[-1]
+            return "value", error.message
         return None
 
     def get_resulting_conf(self, conf: CorosyncConf) -> CorosyncConf:
@@ -98,7 +98,8 @@ class EditConf(Intervention, frozen=True, kw_only=True, tag="edit_conf"):
     def validate_fields(self, conf: CorosyncConf) -> FieldError:
         if not EDITABLE_KEY_PATTERN.fullmatch(self.key):
             return "key", f"can't edit {self.key!r}; use a key such as totem.token or nodelist.node.0.quorum_votes"
-        if not self.value.isprintable() or set(self.value) & set("{}"):
+        has_brace = "{" in self.value or "}" in self.value
+        if has_brace or not self.value.isprintable():
             return "value", f"{self.value!r} isn't valid on a single line of corosync.conf"
         try:
             text = edit_conf_text(dump(conf), self.key, self.value, increment_version=False)
@@ -183,18 +184,21 @@ class SetExpectedVotes(Intervention, frozen=True, kw_only=True, tag="expected_vo
         return None
 
     def explain_inapplicable(self, plan: ClusterPlan) -> str:
-        votes = plan.conf.node_votes + (plan.conf.quorum.device or 0)
-        if plan.is_undisturbed and self.votes == votes >= plan.conf.expected_votes:
+        qdevice_votes = plan.conf.quorum.device or 0
+        total_votes = plan.conf.node_votes + qdevice_votes
+        is_unchanged = self.votes == total_votes and total_votes >= plan.conf.expected_votes
+        if plan.is_undisturbed and is_unchanged:
             return f"the expected votes are already set to {self.votes}"
         return ""
 
     def explain_no_effect(self, world: SimulationApi) -> NoEffect | None:
         daemon = world.hosts[self.node].daemon
         if daemon is not None and daemon.votequorum.quorate:
-            current = daemon.votequorum
+            votequorum = daemon.votequorum
+            is_unchanged = votequorum.total_votes == votequorum.us.expected_votes == self.votes
             # The command also lowers a quorum that is left over from a higher value.
-            is_lowest = current.quorum <= compute_majority(self.votes)
-            if is_lowest and current.total_votes == current.us.expected_votes == self.votes:
+            would_lower_quorum = compute_majority(self.votes) < votequorum.quorum
+            if is_unchanged and not would_lower_quorum:
                 return NoEffect(f"the expected votes are already set to {self.votes}")
         if self._is_blocked_by_qdevice(world):
             return NoEffect("corosync silently ignores the command, because it also expects the QDevice's vote")
@@ -207,7 +211,9 @@ class SetExpectedVotes(Intervention, frozen=True, kw_only=True, tag="expected_vo
             return False
         votes = daemon.votequorum.total_votes
         qdevice_votes = daemon.conf.quorum.device or 0
-        return compute_majority(self.votes) <= votes < compute_majority(votes + qdevice_votes)
+        meets_requested_quorum = votes >= compute_majority(self.votes)
+        meets_quorum_with_qdevice = votes >= compute_majority(votes + qdevice_votes)
+        return meets_requested_quorum and not meets_quorum_with_qdevice
 
     def apply(self, world: SimulationApi, event: EventId) -> None:
         host = world.hosts[self.node]

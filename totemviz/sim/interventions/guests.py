@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Literal
 from totemviz.events.events import EventId
 from totemviz.protocols.corosync.conf import CorosyncConf
 from totemviz.sim.host import pve_commands
+from totemviz.sim.host.guests import ANY_NODE
 from totemviz.sim.interventions.base import FieldError, Intervention, NoEffect
 from totemviz.sim.interventions.ha import RunHaManager
 from totemviz.units import MS, Duration
@@ -96,14 +97,14 @@ class MigrateGuest(GuestIntervention, frozen=True, kw_only=True, tag="migrate_gu
 
     def explain_inapplicable(self, plan: ClusterPlan) -> str:
         # HA accepts the request on any node.
-        source = 0 if plan.might_use_ha else self.node
+        source = ANY_NODE if plan.might_use_ha else self.node
         return plan.explain_missing_guest(self.vmid, source) or plan.explain_needless_move(self.vmid, self.target)
 
     def apply(self, world: SimulationApi, event: EventId) -> None:
-        name = world.guests.get_service_id(self.resolve_guest(world))
+        sid = world.guests.get_service_id(self.resolve_guest(world))
         target_name = world.hosts[self.target].info.name
         # Proxmox VE passes the request for an HA-managed guest to the HA manager.
-        if world.guests.is_ha_managed(name, self.node):
-            RunHaManager(node=self.node, command=f"crm-command migrate {name} {target_name}").apply(world, event)
+        if world.guests.is_ha_managed(sid, self.node):
+            RunHaManager(node=self.node, command=f"crm-command migrate {sid} {target_name}").apply(world, event)
         else:
-            world.guests.migrate(name, self.node, target_name, event, copy_ns=int(self.duration), by_daemon=False)
+            world.guests.migrate(sid, self.node, target_name, event, copy_ns=int(self.duration), by_daemon=False)

@@ -138,7 +138,8 @@ class AddNode(Intervention, frozen=True, kw_only=True, tag="add_node"):
         return None
 
     def get_resulting_conf(self, conf: CorosyncConf) -> CorosyncConf:
-        return copy_with_node(conf, max(node.nodeid for node in conf.nodes) + 1)
+        next_nodeid = max(node.nodeid for node in conf.nodes) + 1
+        return copy_with_node(conf, next_nodeid)
 
     def apply(self, world: SimulationApi, event: EventId) -> None:
         world.add_node(event)
@@ -155,10 +156,12 @@ class SkewClock(Intervention, frozen=True, kw_only=True, tag="skew_clock"):
     offset: SignedDuration = SignedDuration(0)
 
     def explain_inapplicable(self, plan: ClusterPlan) -> str:
-        return "" if self.offset or plan.follows("skew_clock") else _SAME_OFFSET.refusal
+        is_already_correct = self.offset == 0 and not plan.follows("skew_clock")
+        return _SAME_OFFSET.refusal if is_already_correct else ""
 
     def explain_no_effect(self, world: SimulationApi) -> NoEffect | None:
-        return _SAME_OFFSET if world.hosts[self.node].processes.clock.ahead_ns == self.offset else None
+        clock = world.hosts[self.node].processes.clock
+        return _SAME_OFFSET if clock.ahead_ns == self.offset else None
 
     def apply(self, world: SimulationApi, event: EventId) -> None:
         world.hosts[self.node].set_clock(int(self.offset), event)

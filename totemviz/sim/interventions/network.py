@@ -53,6 +53,11 @@ def _get_link_id(endpoint: Endpoint) -> int:
     return endpoint if isinstance(endpoint, int) else QNETD_ID
 
 
+def _matches_endpoint(selected: Endpoint, link_id: int) -> bool:
+    """Return whether `selected`, where 0 stands for any endpoint, includes the endpoint with the ID `link_id`."""
+    return selected == 0 or _get_link_id(selected) == link_id
+
+
 def _crosses_partition(nodes: tuple[Endpoint, ...], source: int, target: int) -> bool:
     """Return whether exactly one end of the link from `source` to `target` is among `nodes`."""
     inside = [_get_link_id(endpoint) for endpoint in nodes]
@@ -100,8 +105,7 @@ class LinkIntervention(Intervention, frozen=True, kw_only=True):
         """Return whether this intervention applies to the link from the node ID `source` to the node ID `target`."""
         if self.nodes:
             return _crosses_partition(self.nodes, source, target)
-        ends = (self.source, source), (self.target, target)
-        return all(selected == 0 or _get_link_id(selected) == actual for selected, actual in ends)
+        return _matches_endpoint(self.source, source) and _matches_endpoint(self.target, target)
 
     def validate_fields(self, conf: CorosyncConf) -> FieldError:
         if self.nodes and (self.source or self.target):
@@ -132,8 +136,9 @@ class CutLinks(Intervention, frozen=True, kw_only=True, tag="partition"):
     def apply(self, world: SimulationApi, event: EventId) -> None:
         change_links(world, event, self._selects, cut=True)
 
-    def _selects(self, *link: int) -> bool:
-        return _crosses_partition(self.nodes, *link) and not (self.keep_qnetd and QNETD_ID in link)
+    def _selects(self, source: int, target: int) -> bool:
+        is_kept = self.keep_qnetd and QNETD_ID in (source, target)
+        return _crosses_partition(self.nodes, source, target) and not is_kept
 
 
 class CutLinkOneWay(Intervention, frozen=True, kw_only=True, tag="partition_one_way"):
@@ -148,8 +153,8 @@ class CutLinkOneWay(Intervention, frozen=True, kw_only=True, tag="partition_one_
     def apply(self, world: SimulationApi, event: EventId) -> None:
         change_links(world, event, self._selects, cut=True)
 
-    def _selects(self, *link: int) -> bool:
-        return link == (_get_link_id(self.source), _get_link_id(self.target))
+    def _selects(self, source: int, target: int) -> bool:
+        return source == _get_link_id(self.source) and target == _get_link_id(self.target)
 
 
 def _describe_intact_links(*, is_lossy: bool) -> NoEffect:
@@ -165,11 +170,13 @@ class RestoreLinks(LinkIntervention, frozen=True, kw_only=True, tag="heal"):
     def explain_inapplicable(self, plan: ClusterPlan) -> str:
         if plan.follows("partition", "partition_one_way", "fail_switch", "flap_link"):
             return _explain_missing_link(plan, self.selects)
-        return _describe_intact_links(is_lossy=plan.follows("loss") or plan.network.loss_percent > 0).refusal
+        might_be_lossy = plan.follows("loss") or plan.network.loss_percent > 0
+        return _describe_intact_links(is_lossy=might_be_lossy).refusal
 
     def explain_no_effect(self, world: SimulationApi) -> NoEffect | None:
         links = [link for pair, link in world.network.links.items() if self.selects(*pair)]
-        if any(link.cut for link in links) or len(world.conf.links) > 1:  # A redundant link's switch might be down.
+        might_have_failed_switch = len(world.conf.links) > 1  # With a redundant link, a switch failure cuts no link.
+        if might_have_failed_switch or any(link.cut for link in links):
             return None
         return _describe_intact_links(is_lossy=any(link.loss_percent for link in links))
 
@@ -284,7 +291,7 @@ class FailSwitch(Intervention, frozen=True, kw_only=True, tag="fail_switch"):
         if knet is not None:
             link = world.conf.select_best_link(world.conf.links)
             knet.fail_switch(link, self.node, event)
-            world.scheduler.after(int(self.duration), knet.repair_switches, event, event)
+            world.scheduler.after(int(self.duration), knet.repair_switches, event, event)  # It ends only this failure.
 
 
 class FlapLink(Intervention, frozen=True, kw_only=True, tag="flap_link"):
@@ -422,7 +429,7 @@ class DropToken(Intervention, frozen=True, kw_only=True, tag="drop_token"):
         return _explain_missing_packets(plan)
 
     def apply(self, world: SimulationApi, event: EventId) -> None:
-        world.network.drops[ORF_TOKEN] = DropRule(self.count, 0, event)
+        world.network.drops[ORF_TOKEN] = DropRule(self.count, target=0, cause=event)
 
 
 class DropMessage(Intervention, frozen=True, kw_only=True, tag="drop_message"):
@@ -435,4 +442,4 @@ class DropMessage(Intervention, frozen=True, kw_only=True, tag="drop_message"):
         return _explain_missing_packets(plan)
 
     def apply(self, world: SimulationApi, event: EventId) -> None:
-        world.network.drops[MCAST] = DropRule(1, self.target, event)
+        world.network.drops[MCAST] = DropRule(count=1, target=self.target, cause=event)

@@ -55,14 +55,19 @@ def compute_ping_timers(conf: CorosyncConf, link: int) -> PingTimers:
     """
     section = conf.get_interface_section(link)
     pong_count = section.get_int("knet_pong_count") or DEFAULT_PONG_COUNT
-    timeout_ms = section.get_int("knet_ping_timeout") or conf.totem.token_ms // pong_count
-    interval_ms = section.get_int("knet_ping_interval") or conf.totem.token_ms // (2 * pong_count)
+    configured_timeout_ms = section.get_int("knet_ping_timeout")
+    configured_interval_ms = section.get_int("knet_ping_interval")
+
+    timeout_ms = configured_timeout_ms or conf.totem.token_ms // pong_count
+    timeout_ns = timeout_ms * MS
+    interval_ms = configured_interval_ms or conf.totem.token_ms // (2 * pong_count)
     ticks = max(1, math.ceil(interval_ms * MS / TIMER_RESOLUTION_NS))
     interval_ns = ticks * TIMER_RESOLUTION_NS
-    timeout_ns = timeout_ms * MS
-    setting = "knet_ping_timeout" if section.get_int("knet_ping_timeout") else "totem.token"
-    is_too_low = timeout_ns < interval_ns and not section.get_int("knet_ping_interval")
-    return PingTimers(interval_ns, timeout_ns, pong_count, setting if is_too_low else "")
+
+    low_setting = ""
+    if timeout_ns < interval_ns and not configured_interval_ms:
+        low_setting = "knet_ping_timeout" if configured_timeout_ms else "totem.token"
+    return PingTimers(interval_ns, timeout_ns, pong_count, low_setting)
 
 
 class CorosyncStatus(Enum):
@@ -121,6 +126,17 @@ class PingRoute(NamedTuple):
         return timers.interval_ns + self.round_trip_ns + jitter_ns >= timers.timeout_ns
 
 
+class _Conditions(NamedTuple):
+    """Everything that decides whether a heartbeat has to be simulated."""
+
+    timers: PingTimers
+    own_status: CorosyncStatus
+    peer_status: CorosyncStatus
+    is_cut: bool
+    is_lossy: bool
+    is_too_slow: bool
+
+
 class LinkHeartbeat:
     """The pings and pongs with which one node decides whether one of its knet links to another host is up.
 
@@ -157,20 +173,21 @@ class LinkHeartbeat:
         self.low_setting = ""
         self._next_ping_ns = first_ping_ns
         self._last_pong_ns: int | None = None
-        self._pongs = 0
+        self._pong_count = 0
         self._was_rejected = False
+        """Whether an ICMP error has answered a ping since the last check."""
         self._was_cut = False
         """Whether the route was cut after the link last worked, and both hosts have kept running."""
         self._backoff_since_ns = scheduler.now_ns
         if is_up:  # The backoff of a link that has been up for a long time is over.
             self._backoff_since_ns -= MAX_BACKOFF * SECOND
         # knet adds twice the mean latency to the timeout. The mean covers 2048 pongs, so it hardly changes in a run.
-        self._latency_allowance_ns = 2 * route.round_trip_ns
+        self._mean_round_trip_ns = route.round_trip_ns
         self._waiting_pings: list[int] = []
         """The send times of the pings that wait in the socket buffer of the paused peer."""
         self._next_check_ns: int | None = None
         """The time of the next check, or None while the heartbeat is idle."""
-        self._conditions: tuple[object, ...] = ()
+        self._conditions: _Conditions | None = None
         self._cause = NO_CAUSE
         self._rng: Random | None = None
 
@@ -192,12 +209,13 @@ class LinkHeartbeat:
         now_ns = self._scheduler.now_ns
         own = route.get_own_status()
         peer = route.get_peer_status()
-        conditions = (timers, own, peer, route.is_cut, route.is_lossy, route.is_too_slow(timers))
+        conditions = _Conditions(timers, own, peer, route.is_cut, route.is_lossy, route.is_too_slow(timers))
         if conditions == self._conditions:
             return
         self._conditions = conditions
         self._cause = cause
-        self._was_cut = (self._was_cut or route.is_cut) and own is peer is CorosyncStatus.RUNNING
+        are_both_running = own is CorosyncStatus.RUNNING and peer is CorosyncStatus.RUNNING
+        self._was_cut = are_both_running and (self._was_cut or route.is_cut)
         if self._next_check_ns is None:
             self._skip_idle_pings()
         self._timers = timers
@@ -208,7 +226,8 @@ class LinkHeartbeat:
             self._waiting_pings.clear()
         if self._next_check_ns is None:
             if not self._is_steady():
-                self._schedule_check(now_ns + (self._next_ping_ns - now_ns) % TIMER_RESOLUTION_NS)
+                until_tick_ns = (self._next_ping_ns - now_ns) % TIMER_RESOLUTION_NS
+                self._schedule_check(now_ns + until_tick_ns)
         elif self._next_check_ns < now_ns and own is CorosyncStatus.RUNNING:
             # After a pause, the overdue check runs before corosync reads the packets that have arrived.
             self._next_check_ns = now_ns
@@ -226,7 +245,8 @@ class LinkHeartbeat:
             is_unreachable = route.is_cut or peer in (CorosyncStatus.EXITED, CorosyncStatus.POWERED_OFF)
             return is_unreachable and self._last_pong_ns is None
         can_fail = route.is_cut or route.is_lossy or route.is_too_slow(self._timers) or self._was_rejected
-        return peer is route.get_own_status() is CorosyncStatus.RUNNING and not can_fail
+        are_both_running = peer is CorosyncStatus.RUNNING and route.get_own_status() is CorosyncStatus.RUNNING
+        return are_both_running and not can_fail
 
     def _skip_idle_pings(self) -> None:
         """Account for the pings that weren't simulated while the heartbeat was idle."""
@@ -235,7 +255,8 @@ class LinkHeartbeat:
         if self._next_ping_ns < now_ns:
             self._next_ping_ns = now_ns + (self._next_ping_ns - now_ns) % interval_ns
         if self.is_up:
-            self._last_pong_ns = min(now_ns, self._next_ping_ns - interval_ns + self._latency_allowance_ns // 2)
+            last_ping_ns = self._next_ping_ns - interval_ns
+            self._last_pong_ns = min(now_ns, last_ping_ns + self._mean_round_trip_ns)
 
     def _schedule_check(self, time_ns: int) -> None:
         self._next_check_ns = time_ns
@@ -250,12 +271,12 @@ class LinkHeartbeat:
             self._next_ping_ns = now_ns + self._timers.interval_ns
             self._transmit(self.route.outbound, self._receive_ping, now_ns)
         backoff = max(1, MAX_BACKOFF - (now_ns - self._backoff_since_ns) // SECOND)
-        timeout_ns = backoff * self._timers.timeout_ns + self._latency_allowance_ns
+        timeout_ns = backoff * self._timers.timeout_ns + 2 * self._mean_round_trip_ns
         has_timed_out = self._last_pong_ns is not None and now_ns - self._last_pong_ns >= timeout_ns
         if has_timed_out or self._was_rejected:
             self.low_setting = self._timers.low_setting if self._is_working() else ""
             self._last_pong_ns = None
-            self._pongs = 0
+            self._pong_count = 0
             self._was_rejected = False
             self._backoff_since_ns = now_ns
             self._set_up(is_up=False)
@@ -304,8 +325,8 @@ class LinkHeartbeat:
         self._last_pong_ns = now_ns = self._scheduler.now_ns
         if now_ns - sent_ns > self._timers.timeout_ns:
             return
-        self._pongs += 1
-        if self._pongs > self._timers.pong_count:
+        self._pong_count += 1
+        if self._pong_count > self._timers.pong_count:
             self._set_up(is_up=True)
         if self.is_up:
             self._was_cut = self.route.is_cut

@@ -33,6 +33,9 @@ LOOPBACK_NS = 5 * US
 QNETD_ID = 0
 """The ID that represents the QNetd host in a link. It isn't a node and receives no Totem packets."""
 
+_ALL_NODES = 0
+"""The target of a multicast, or of a drop rule that applies to every copy of a packet."""
+
 _Recorder: TypeAlias = Callable[[EventId, LinkChanged], EventId]
 """Records the change of a link, given its cause and body, and returns the event ID."""
 
@@ -75,6 +78,11 @@ class Link(msgspec.Struct):
     cut_by: tuple[LinkRule, ...] = ()
     switch_failure_event: EventId = NO_CAUSE
     knet_down_event: EventId = NO_CAUSE
+
+    @property
+    def cut_cause(self) -> EventId:
+        """The ID of the event that created the oldest fault in `cut_by`. The link must be cut."""
+        return self.cut_by[0].cause
 
 
 class LinkRule(msgspec.Struct, eq=False):
@@ -173,14 +181,15 @@ class Network:
         self.links: dict[tuple[int, int], Link] = {}
         self.rules: list[LinkRule] = []
         self.drops: dict[int, DropRule] = {}
-        self._streams: dict[tuple[int, int], Random] = {}
+        self._rngs: dict[tuple[int, int], Random] = {}
         self._held: dict[tuple[int, int], list[PacketInFlight]] = {}
+        """The packets that wait to be overtaken by the next packet, by link."""
         for source, target in permutations((*self._nodeids, *self._qnetd_ids), 2):
             self._create_link(source, target)
 
     def _create_link(self, source: int, target: int) -> None:
         self.links[source, target] = msgspec.structs.replace(self._initial_link)
-        self._streams[source, target] = self._make_rng(f"network/{source}→{target}")
+        self._rngs[source, target] = self._make_rng(f"network/{source}→{target}")
 
     def record_initial_links(self, cause: EventId, record: _Recorder) -> None:
         """Record the links that start with packet loss or an unusual delay."""
@@ -197,6 +206,7 @@ class Network:
         self.rules = [*filter(self._is_in_effect, self.rules), rule]
 
     def _is_in_effect(self, rule: LinkRule) -> bool:
+        """Return whether a rule still holds on one of its links, or applies only to nodes that don't exist yet."""
         links = [link for pair, link in self.links.items() if rule.selects(*pair)]
         return not links or any(map(rule.is_met_by, links))
 
@@ -222,11 +232,11 @@ class Network:
         """
         self.rules = [rule for rule in self.rules if rule is not outage]
         for pair, link in self.links.items():
-            was_cause = link.cut_by[:1] == (outage,)
+            was_cause = bool(link.cut_by) and link.cut_by[0] is outage
             link.cut_by = tuple(rule for rule in link.cut_by if rule is not outage)
             if was_cause:
                 link.cut = bool(link.cut_by)
-                self._record_link(pair, link.cut_by[0].cause if link.cut else outage.cause, record)
+                self._record_link(pair, link.cut_cause if link.cut else outage.cause, record)
 
     def add_node(self, nodeid: int, record: _Recorder) -> None:
         """Add the links of a new node, and apply the faults that are in effect."""
@@ -259,12 +269,12 @@ class Network:
             datagram: The packet.
             sent: The ID of the event that recorded the sending.
         """
-        if target in (0, source):
+        if target in (_ALL_NODES, source):
             self._schedule(LOOPBACK_NS, self._on_arrival, source, source, sent, datagram)
         if target == source:
             return
         drop = self._use_drop_rule(source, peek_type(datagram)) if self.drops else None
-        receivers = (target,) if target else self._nodeids
+        receivers = self._nodeids if target == _ALL_NODES else (target,)
         for nodeid in receivers:
             if nodeid != source:
                 self._send_copy(source, nodeid, datagram, sent, drop)
@@ -280,27 +290,27 @@ class Network:
 
     def _send_copy(self, source: int, target: int, datagram: bytes, sent: EventId, drop: DropRule | None) -> None:
         link = self.links[source, target]
-        copy = (source, target, sent, datagram)
-        if drop is not None and drop.target in (0, target):
-            self._on_drop(*copy, MANUAL_DROP_REASON, drop.cause)
+        delivery = (source, target, sent, datagram)
+        if drop is not None and drop.target in (_ALL_NODES, target):
+            self._on_drop(*delivery, MANUAL_DROP_REASON, drop.cause)
             return
         if link.cut or link.switch_failure_event != NO_CAUSE:
-            self._on_drop(*copy, "link is cut", link.changed_by if link.cut else link.switch_failure_event)
+            self._on_drop(*delivery, "link is cut", link.changed_by if link.cut else link.switch_failure_event)
             return
         if link.knet_down_event != NO_CAUSE:
-            self._on_drop(*copy, KNET_LINK_DOWN_REASON, link.knet_down_event)
+            self._on_drop(*delivery, KNET_LINK_DOWN_REASON, link.knet_down_event)
             return
         delay_ns = link.delay_ns
         if link.jitter_ns or link.loss_percent or link.duplicate_percent:
-            stream = self._streams[source, target]
-            if link.loss_percent and stream.random() * 100 < link.loss_percent:
-                self._on_drop(*copy, RANDOM_LOSS_REASON, NO_CAUSE)
+            rng = self._rngs[source, target]
+            if link.loss_percent and rng.random() * 100 < link.loss_percent:
+                self._on_drop(*delivery, RANDOM_LOSS_REASON, NO_CAUSE)
                 return
             if link.jitter_ns:
-                delay_ns += stream.randrange(link.jitter_ns)
-            if link.duplicate_percent and stream.random() * 100 < link.duplicate_percent:
-                self._schedule(delay_ns + link.delay_ns, self._on_arrival, *copy)
-        self._schedule(delay_ns, self._on_arrival, *copy)
+                delay_ns += rng.randrange(link.jitter_ns)
+            if link.duplicate_percent and rng.random() * 100 < link.duplicate_percent:
+                self._schedule(delay_ns + link.delay_ns, self._on_arrival, *delivery)
+        self._schedule(delay_ns, self._on_arrival, *delivery)
         if self._held:
             for overtaken in self._held.pop((source, target), ()):
                 self._schedule(delay_ns + 1, self._on_arrival, *overtaken.arrival.args)

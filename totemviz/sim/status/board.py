@@ -1,4 +1,8 @@
-"""The collection of status reports during a scheduler step, and the base class of their reporters."""
+"""The collection of status reports during a scheduler step, and the base class of their reporters.
+
+A part is one aspect of a node, such as its disk or its quorum. A reporter registers listeners, which are called for
+each event, and readers, which report the status of some parts at the end of a step. The board records the changes.
+"""
 
 from __future__ import annotations
 
@@ -54,11 +58,12 @@ class StatusBoard:
         self.event_cause = ev.NO_CAUSE
         self._trigger = ev.NO_CAUSE
         """The first event of this step that led to an update. It becomes the cause of all reports of the step."""
-        self._due: dict[tuple[Reader, int], None] = {}
+        self._due_readers: dict[tuple[Reader, int], None] = {}
         """The readers to run at the end of this step, each with its node ID, as an ordered set."""
         self._statuses: dict[tuple[int, Part, str], Status] = {}
         """The latest status of each part, by node ID, part, and name."""
         self._reports: list[_Report] = []
+        """The reports to record at the end of this step."""
 
     def listen(self, listener: Listener, *kinds: type) -> None:
         """Call `listener` for each event of the given types."""
@@ -83,12 +88,12 @@ class StatusBoard:
         self.event_cause = cause
         for listener in self.listeners[type(body)]:
             listener(node, body)
-        if not self.has_updates:
+        if not self.has_updates:  # No listener has reacted to the event.
             self._trigger = ev.NO_CAUSE
 
     def refresh(self, reader: Reader, node: int) -> None:
         """Run `reader` at the end of this step."""
-        self._due[reader, node] = None
+        self._due_readers[reader, node] = None
         self.has_updates = True
 
     def refresh_after(self, delay_ns: int, reader: Reader, node: int) -> None:
@@ -119,12 +124,12 @@ class StatusBoard:
 
     def publish(self) -> None:
         """Run the readers that are due, and record the reports in the order of `Part`, which puts causes first."""
-        for reader, node in self._due:
+        for reader, node in self._due_readers:
             reader(node)
         self._reports.sort(key=lambda report: _PART_ORDER[report.status.part])
         for node, status in self._reports:
             self.world.record(node, self._trigger, status)
-        self._due.clear()
+        self._due_readers.clear()
         self._reports.clear()
         self._trigger = ev.NO_CAUSE
         self.has_updates = False

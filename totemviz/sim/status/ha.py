@@ -1,4 +1,8 @@
-"""The status of each node's watchdog and HA lock, of the HA master, and of the guests."""
+"""The status of each node's watchdog and HA lock, of the HA master, and of the guests.
+
+Each node holds its own HA lock while it runs guests. The master is the node that holds the manager lock, and it can
+recover the guests of a failed node only after that node's lock has expired.
+"""
 
 from __future__ import annotations
 
@@ -14,14 +18,16 @@ from totemviz.sim.host.host import Host
 from totemviz.sim.status.board import Reporter, StatusBoard
 from totemviz.units import SECOND
 
-LATE_NS = (ROUND_S + 2) * SECOND
+UPDATE_LIMIT_NS = (ROUND_S + 2) * SECOND
 """The time after which a watchdog update is overdue if pmxcfs isn't working."""
 
-OVERDUE_NS = 2 * ROUND_S * SECOND
+RELAXED_UPDATE_LIMIT_NS = 2 * ROUND_S * SECOND
 """The time after which a watchdog update is overdue if pmxcfs is working.
 
 This is longer because any membership change delays an update by a few seconds.
 """
+
+_NO_MASTER = 0
 
 _LOCK_STATES = {"held": State.OK, "lost": State.LOCK_LOST, "released": State.INACTIVE}
 _SERVICE_STATES: dict[str, State] = {ServiceState.ERROR: State.GUEST_ERROR, ServiceState.FREEZE: State.GUEST_FROZEN}
@@ -50,7 +56,7 @@ class WatchdogReporter(Reporter):
         updated_ns = self._world.hosts[node].ha.oldest_update_ns
         if updated_ns is None:
             return
-        for limit_ns in (LATE_NS, OVERDUE_NS):
+        for limit_ns in (UPDATE_LIMIT_NS, RELAXED_UPDATE_LIMIT_NS):
             delay_ns = max(0, updated_ns + limit_ns - self._world.now_ns)
             self._board.refresh_after(delay_ns, self._report_watchdog, node)
 
@@ -87,8 +93,9 @@ class WatchdogReporter(Reporter):
         has_lost_lock = self._board.get_state(host.nodeid, Part.LOCK) is State.LOCK_LOST
         is_pmxcfs_working = self._board.get_state(host.nodeid, Part.PMXCFS) is State.OK
         was_on_time = self._board.get_state(host.nodeid, Part.WATCHDOG) is State.OK
-        limit_ns = OVERDUE_NS if is_pmxcfs_working and was_on_time else LATE_NS
-        if self._world.now_ns < updated_ns + limit_ns and not has_lost_lock:
+        limit_ns = RELAXED_UPDATE_LIMIT_NS if is_pmxcfs_working and was_on_time else UPDATE_LIMIT_NS
+        is_on_time = self._world.now_ns < updated_ns + limit_ns
+        if is_on_time and not has_lost_lock:
             return Status(Part.WATCHDOG, State.OK)
         expiry_ns = device.reset_ns - RESET_AFTER_EXPIRY_S * SECOND
         return Status(Part.WATCHDOG, State.WATCHDOG_OVERDUE, since_ns=updated_ns, deadline_ns=expiry_ns)
@@ -99,9 +106,9 @@ class MasterReporter(Reporter):
 
     def __init__(self, board: StatusBoard) -> None:
         super().__init__(board)
-        self._last_master = 0
-        """The ID of the node that most recently became the master, or 0 before the first election."""
-        self._node_states: dict[int, dict[str, State]] = {0: {}}
+        self._last_master = _NO_MASTER
+        """The ID of the node that most recently became the master, or `_NO_MASTER` before the first election."""
+        self._node_states: dict[int, dict[str, State]] = {_NO_MASTER: {}}
         """The state of each node, by master ID and node name. A forced quorum can lead to a second master."""
         board.watch_cluster(self._report_master, ev.HaStateChanged, ev.ClockSet, ev.WatchdogFed, DfsmModeChanged)
         board.listen(self._on_state_changed, ev.HaStateChanged)
@@ -110,7 +117,8 @@ class MasterReporter(Reporter):
     def _on_state_changed(self, node: int, body: ev.HaStateChanged) -> None:
         match body.subject:
             case "crm" if body.new == "master":
-                if self._last_master not in (0, node) or self._is_master_missing:
+                replaces_other_master = self._last_master not in (_NO_MASTER, node)
+                if replaces_other_master or self._is_master_missing:
                     self._board.report_moment(node, Status(Part.HA, State.NEW_MASTER, peers=(self._last_master,)))
                 self._node_states[node] = self._node_states[self._last_master].copy()
                 self._last_master = node
@@ -118,7 +126,7 @@ class MasterReporter(Reporter):
                 has_taken_lock = body.old == HaNodeState.FENCE and body.new == HaNodeState.UNKNOWN
                 state = State.INACTIVE if has_taken_lock else _NODE_STATES[HaNodeState(body.new)]
                 self._node_states[node][body.name] = state
-            case "service" if _SERVICE_STATES.keys() & {body.old, body.new}:
+            case "service" if body.old in _SERVICE_STATES or body.new in _SERVICE_STATES:
                 state = _SERVICE_STATES.get(body.new, State.OK)
                 nodes = self._board.get_peers(ev.WORLD, Part.GUEST, body.name)
                 self._board.report(ev.WORLD, Status(Part.HA, state, body.name, nodes))
@@ -129,8 +137,7 @@ class MasterReporter(Reporter):
         self._board.report_moment(node, Status(Part.HA, State.COMMAND_IGNORED, detail=body.command))
 
     def _report_master(self, _: int) -> None:
-        masters = [host for host in self._world.hosts.values() if host.ha.is_master]
-        master = max(masters, key=self._rank_master, default=self._world.hosts.get(self._last_master))
+        master = self._select_master()
         if master is None:
             return
         for host in self._world.hosts.values():
@@ -142,10 +149,18 @@ class MasterReporter(Reporter):
                 status = Status(Part.HA, State.INACTIVE)
             self._board.report(host.nodeid, status)
 
-    def _rank_master(self, host: Host) -> tuple[bool, bool]:
-        """Return a sort key that favors a master on the larger side of a partition, and then the most recent master."""
-        is_member = self._board.get_state(host.nodeid, Part.MEMBERSHIP) is State.OK
-        return is_member, host.nodeid == self._last_master
+    def _select_master(self) -> Host | None:
+        """Return the master, or the last one if there is none now.
+
+        Of several masters, one on the larger side of a partition is preferred, and then the most recent one.
+        """
+        last_master = self._world.hosts.get(self._last_master)
+        masters = [host for host in self._world.hosts.values() if host.ha.is_master]
+        members = [host for host in masters if self._board.get_state(host.nodeid, Part.MEMBERSHIP) is State.OK]
+        candidates = members or masters
+        if not candidates or last_master in candidates:
+            return last_master
+        return candidates[0]
 
     def _read_node(self, master: Host, host: Host) -> Status:
         state = self._node_states[master.nodeid].get(host.info.name, State.INACTIVE)
@@ -185,7 +200,8 @@ class MasterReporter(Reporter):
         if lowest is None or lowest.pmxcfs is None or lowest.pmxcfs.dcdb.mode is not DfsmMode.SYNCED:
             return None
         expiry_s = lowest.pmxcfs.get_lock_expiry_s(f"priv/lock/{name}")
-        return None if expiry_s is None else expiry_s * SECOND - lowest.processes.clock.read_ns(0)
+        wall_time_at_start_ns = lowest.processes.clock.read_ns(0)
+        return None if expiry_s is None else expiry_s * SECOND - wall_time_at_start_ns
 
 
 def _is_quorate(host: Host) -> bool:
@@ -214,7 +230,7 @@ class GuestReporter(Reporter):
         if body.is_frozen:
             duration_ns = self._world.hosts[node].processes.frozen_until_ns - self._world.now_ns
             self._board.refresh(self._report_guests, ev.WORLD)
-            self._board.refresh_after(duration_ns + 1, self._report_guests, ev.WORLD)
+            self._board.refresh_after(duration_ns + 1, self._report_guests, ev.WORLD)  # Just after the freeze ends.
 
     def _on_task_ended(self, node: int, body: ev.Body) -> None:
         match body:

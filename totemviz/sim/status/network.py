@@ -1,4 +1,7 @@
-"""The status of each node's network connection, of its knet links, and of the QDevice."""
+"""The status of each node's network connection, of its knet links, and of the QDevice.
+
+`NETWORK` is the true state of the wires, and `KNET` is what corosync's link monitoring has noticed so far.
+"""
 
 from __future__ import annotations
 
@@ -38,23 +41,27 @@ class NetworkReporter(Reporter):
     def _report_networks(self, _: int) -> None:
         cut_pairs = {pair for pair, link in self._world.network.links.items() if link.cut}
         cuts = classify_cuts(self._world.hosts, cut_pairs)
-        lossy = self._find_faulty_peers(lambda outbound, inbound: outbound.loss_percent > 0 or inbound.loss_percent > 0)
-        slow = self._find_faulty_peers(lambda *links: max(map(_get_delay_ns, links)) >= SLOW_LINK_NS)
+        lossy = self._find_faulty_peers(lambda link: link.loss_percent > 0)
+        slow = self._find_faulty_peers(lambda link: _get_delay_ns(link) >= SLOW_LINK_NS)
         for node in self._world.hosts:
             if node in cuts:
-                self._board.report(node, self._add_action(node, cuts[node]))
+                self._board.report(node, self._add_cut_cause(node, cuts[node]))
             else:
                 self._board.report(node, self._read_quality(node, lossy[node], slow[node]))
 
-    def _find_faulty_peers(self, is_faulty: Callable[[Link, Link], bool]) -> dict[int, tuple[int, ...]]:
-        """Return the peers to which each node has a faulty connection. `is_faulty` gets both directions."""
+    def _find_faulty_peers(self, is_faulty: Callable[[Link], bool]) -> dict[int, tuple[int, ...]]:
+        """Return the peers to which each node has a link that is faulty in either direction."""
         links = self._world.network.links
-        return blame_links(self._world.hosts, lambda node, peer: is_faulty(links[node, peer], links[peer, node]))
 
-    def _add_action(self, node: int, cut: Status) -> Status:
+        def has_faulty_link(node: int, peer: int) -> bool:
+            return is_faulty(links[node, peer]) or is_faulty(links[peer, node])
+
+        return blame_links(self._world.hosts, has_faulty_link)
+
+    def _add_cut_cause(self, node: int, cut: Status) -> Status:
         """Return the status of a node with cut links, along with the latest intervention that caused a cut."""
         links = self._world.network.links
-        return replace(cut, action=max(links[node, peer].cut_by[0].cause for peer in cut.peers))
+        return replace(cut, action=max(links[node, peer].cut_cause for peer in cut.peers))
 
     def _read_quality(self, node: int, lossy: tuple[int, ...], slow: tuple[int, ...]) -> Status:
         if lossy:
@@ -110,9 +117,10 @@ class NetworkReporter(Reporter):
         assert self._world.qnetd is not None
         self._board.report(ev.WORLD, Status(Part.QDEVICE, State.OK if self._world.qnetd.powered else State.QNETD_OFF))
         for node in self._world.hosts:
-            cuts = [link.cut_by[0].cause for link in self._list_links(node, (QNETD_ID,)) if link.cut]
-            state = State.QNETD_UNREACHABLE if cuts else State.OK
-            self._board.report(node, Status(Part.NETWORK, state, "QNetd", action=min(cuts, default=None)))
+            cut_causes = [link.cut_cause for link in self._list_links(node, (QNETD_ID,)) if link.cut]
+            state = State.QNETD_UNREACHABLE if cut_causes else State.OK
+            first_cause = min(cut_causes, default=None)
+            self._board.report(node, Status(Part.NETWORK, state, "QNetd", action=first_cause))
 
     def _on_vote(self, node: int, body: ev.QdeviceVoted) -> None:
         self._board.report(node, Status(Part.QDEVICE, State.OK if body.vote == "granted" else State.NO_QDEVICE_VOTE))

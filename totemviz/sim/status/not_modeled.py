@@ -19,34 +19,36 @@ class NotModeledReporter(Reporter):
 
     def __init__(self, board: StatusBoard) -> None:
         super().__init__(board)
-        self._subjects: set[str] = set()
+        self._recorded_subjects: set[str] = set()
         self._checked_conf: CorosyncConf | None = None
+        """The configuration that was checked last. Most nodes have the same one."""
         board.watch_cluster(self._check_confs, ev.ProcessStarted, ev.TimeoutsChanged, ConfigReloaded)
         board.watch_nodes(self._check_files, TreeLoaded)
         board.listen(self._on_write, ev.WriteFinished)
         board.listen(self._on_reload, ConfigReloaded)
         board.listen(self._on_intervention, ev.Intervened)
 
-    def _record(self, subjects: Iterable[str]) -> None:
+    def _record_once(self, subjects: Iterable[str]) -> None:
         for subject in subjects:
-            if subject not in self._subjects:
-                self._subjects.add(subject)
+            if subject not in self._recorded_subjects:
+                self._recorded_subjects.add(subject)
                 self._world.record(ev.WORLD, ev.NO_CAUSE, ev.NotModeled(escape_controls(subject)))
 
     def _check_confs(self, _: int) -> None:
-        running = {node: host.daemon.conf for node, host in self._world.hosts.items() if host.daemon is not None}
-        for conf in running.values():
-            unlisted = running.keys() - {node.nodeid for node in conf.nodes}
-            self._record(f"the removal of node {node} while it is running" for node in sorted(unlisted))
+        hosts = self._world.hosts
+        running_confs = {node: host.daemon.conf for node, host in hosts.items() if host.daemon is not None}
+        for conf in running_confs.values():
+            unlisted = running_confs.keys() - {node.nodeid for node in conf.nodes}
+            self._record_once(f"the removal of node {node} while it is running" for node in sorted(unlisted))
             if conf != self._checked_conf:
                 self._checked_conf = conf
-                self._record(not_modeled.iter_ignored_settings(conf))
-                self._record(not_modeled.iter_ignored_changes(self._world.conf, conf))
+                self._record_once(not_modeled.iter_ignored_settings(conf))
+                self._record_once(not_modeled.iter_ignored_changes(self._world.conf, conf))
 
     def _on_reload(self, node: int, body: ConfigReloaded) -> None:
         if body.problem:
             content = self._world.hosts[node].host_conf.content or b""
-            self._record(not_modeled.iter_wrongly_refused(content.decode(errors="replace")))
+            self._record_once(not_modeled.iter_wrongly_refused(content.decode(errors="replace")))
 
     def _on_write(self, node: int, body: ev.WriteFinished) -> None:
         if body.is_requested:
@@ -57,19 +59,19 @@ class NotModeledReporter(Reporter):
         if host.pmxcfs is None:
             return
         read_file = host.processes.read_file
-        self._record(not_modeled.iter_ignored_files(read_file))
+        self._record_once(not_modeled.iter_ignored_files(read_file))
 
         resources = file_formats.parse_resources(read_file(file_formats.RESOURCES_PATH))
         if resources and not self._world.has_ha:
-            self._record(["HA for the guests in ha/resources.cfg"])
+            self._record_once(["HA for the guests in ha/resources.cfg"])
         for vmid, guest in host.pmxcfs.memdb.guests.guests.items():
             sid = f"vm:{vmid}" if guest.type == "qemu" else f"ct:{vmid}"
             config = read_file(file_formats.get_guest_config_path(sid, guest.node)) or b""
-            self._record(not_modeled.iter_ignored_guest_options(config, is_ha_managed=sid in resources))
+            self._record_once(not_modeled.iter_ignored_guest_options(config, is_ha_managed=sid in resources))
 
     def _on_intervention(self, _: int, body: ev.Intervened) -> None:
         world = self._world
         if body.action == "flap_link" and len(world.conf.links) > 1:
-            self._record(["the failover from a flapping NIC to a redundant link"])
+            self._record_once(["the failover from a flapping NIC to a redundant link"])
         if body.action == "add_node" and not all(host.processes.is_quorate for host in world.hosts.values()):
-            self._record(["the effect of nodes without quorum on pvecm add"])
+            self._record_once(["the effect of nodes without quorum on pvecm add"])

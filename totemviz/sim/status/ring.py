@@ -1,4 +1,8 @@
-"""The status of each node's token, membership, and quorum."""
+"""The status of each node's token, membership, and quorum.
+
+A ring is a membership, around which the token circulates. While a ring is idle, its representative holds the token for
+a while before it passes the token on. A corosync is stalled if it is paused or has to wait long for the disk.
+"""
 
 from __future__ import annotations
 
@@ -91,7 +95,8 @@ class RingReporter(Reporter):
             return
         if machine is None or machine.state is OPERATIONAL:
             return
-        for member in set(machine.proc) - {node, *machine.failed}:
+        next_ring_peers = set(machine.proc) - {node, *machine.failed}
+        for member in next_ring_peers:
             self._observed[member].awaited |= {node}
             self._board.refresh(self._report_token, member)
 
@@ -129,11 +134,14 @@ class RingReporter(Reporter):
         assert waiting.totem is not None
         holder = self._world.hosts[waiting.totem.ring_id.rep]
         machine = holder.totem
-        if machine is None or machine.state is not OPERATIONAL or not self._share_ring(waiting.nodeid, holder.nodeid):
+        if machine is None or machine.state is not OPERATIONAL:
+            return
+        if not self._share_ring(waiting.nodeid, holder.nodeid):
             return
         is_holding = machine.hold_running and self._world.stall_causes.is_holding_token(holder.nodeid)
         # The hold time is normally a fifth of the token timeout.
-        if is_holding and machine.config.hold_ms > waiting.totem.config.token_ms // 2:
+        is_excessive = machine.config.hold_ms > waiting.totem.config.token_ms // 2
+        if is_holding and is_excessive:
             self._observed[holder.nodeid].is_hold_too_long = True
             self._report_token(holder.nodeid)
 
@@ -222,9 +230,9 @@ class RingReporter(Reporter):
 
     def _on_membership(self, node: int, body: totem.MembershipInstalled) -> None:
         stopped = [host.nodeid for host in self._world.hosts.values() if host.daemon is None or _is_stalled(host)]
-        others = [peer for peer in body.left if peer not in stopped]
-        if self._is_cut_off_minority(body.members, others):
-            changes = self._memberships.remove(body.members, others)
+        other_side = [peer for peer in body.left if peer not in stopped]
+        if self._is_cut_off_minority(body.members, other_side):
+            changes = self._memberships.remove(body.members, other_side)
         else:
             changes = self._memberships.install(body.members, body.left, stopped)
         for member, status in changes.items():
@@ -234,14 +242,14 @@ class RingReporter(Reporter):
             self._new_nodes.remove(node)
             self._board.report_moment(node, Status(Part.MEMBERSHIP, State.JOINED))
 
-    def _is_cut_off_minority(self, members: tuple[int, ...], others: list[int]) -> bool:
+    def _is_cut_off_minority(self, members: tuple[int, ...], other_side: list[int]) -> bool:
         """Return whether a partition separates `members` from a larger group of nodes.
 
         The larger group might not have installed its membership yet.
         """
         is_cut_off = self._board.get_state(members[0], Part.NETWORK) in (State.ISOLATED, State.CUT)
-        are_others_connected = all(self._board.get_state(peer, Part.NETWORK) is State.OK for peer in others)
-        return is_cut_off and are_others_connected and len(others) > len(members)
+        are_others_connected = all(self._board.get_state(peer, Part.NETWORK) is State.OK for peer in other_side)
+        return is_cut_off and are_others_connected and len(other_side) > len(members)
 
     def _on_quorum(self, node: int, body: QuorumChanged) -> None:
         observed = self._observed[node]

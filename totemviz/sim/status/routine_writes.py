@@ -1,9 +1,14 @@
 """Reports routine replication in the same way as a capture, for a simulation that is shown next to a recording.
 
 Other simulations don't need these reports, because each write already appears as one of the user's actions.
+
+When pmxcfs synchronizes, the node with the newest files is the leader, and the other nodes adopt its files. A write is
+restored if only a crashed node had it, and that node later becomes the leader.
 """
 
 from __future__ import annotations
+
+from typing import NamedTuple
 
 from totemviz.events import events as ev
 from totemviz.events.multicast_dissector import extract_file_path, extract_recovered_message, iter_dcdb_messages
@@ -13,6 +18,13 @@ from totemviz.protocols.pmxcfs.tree_entry import TreeEntry
 from totemviz.protocols.pmxcfs.wire import DfsmMessageType, StateMessage
 from totemviz.protocols.totem import wire
 from totemviz.sim.status.board import Reporter, StatusBoard
+
+
+class _FinishedWrite(NamedTuple):
+    """A successful write to the file `path`, which produced the tree entry `entry`."""
+
+    path: str
+    entry: TreeEntry
 
 
 class RoutineWriteReporter(Reporter):
@@ -27,8 +39,8 @@ class RoutineWriteReporter(Reporter):
         self._reports_successes = reports_successes
         self._paths: dict[int, str] = {}
         """The path of each unfinished write of the user, by write ID."""
-        self._last_writes: dict[int, tuple[str, TreeEntry]] = {}
-        """The path and the result of each node's latest write."""
+        self._last_writes: dict[int, _FinishedWrite] = {}
+        """The latest write of each node, by node ID."""
         self._unreplicated: dict[int, TreeEntry] = {}
         """The write that only one node had when it crashed, by node ID."""
         self._restored: set[TreeEntry] = set()
@@ -55,14 +67,15 @@ class RoutineWriteReporter(Reporter):
             self._board.report_moment(node, Status(Part.CLIENT, State.FILE_WRITTEN, detail=path))
         pmxcfs = self._world.hosts[node].pmxcfs
         if pmxcfs is not None and (entry := pmxcfs.memdb.lookup(path)):
-            self._last_writes[node] = (path, entry)
+            self._last_writes[node] = _FinishedWrite(path, entry)
 
     def _on_crash(self, node: int, body: ev.NodePoweredOff | ev.ProcessKilled) -> None:
         if node not in self._last_writes:
             return
         path, entry = self._last_writes.pop(node)
         others = (host.pmxcfs for host in self._world.hosts.values() if host.nodeid != node)
-        if all(pmxcfs is None or pmxcfs.memdb.lookup(path) != entry for pmxcfs in others):
+        is_replicated = any(pmxcfs is not None and pmxcfs.memdb.lookup(path) == entry for pmxcfs in others)
+        if not is_replicated:
             self._unreplicated[node] = entry
 
     def _on_packet(self, node: int, body: ev.DatagramSent) -> None:
@@ -86,9 +99,11 @@ class RoutineWriteReporter(Reporter):
     def _on_commit(self, node: int, body: ChangeCommitted) -> None:
         """Report that a node has adopted the leader's files. If this undoes a write, `WriteReporter` reports that."""
         is_startup = not (self._last_writes or self._unreplicated)
-        if not body.rows or is_startup or node == self._leader:
+        replaces_tree = bool(body.rows)
+        if not replaces_tree or is_startup or node == self._leader:
             return
-        if self._unreplicated.pop(node, None) is not None:
+        if node in self._unreplicated:  # The leader's files undo this node's write.
+            del self._unreplicated[node]
             return
         leaders_write = self._unreplicated.get(self._leader)
         is_restored = leaders_write in body.rows

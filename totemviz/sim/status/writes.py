@@ -1,4 +1,7 @@
-"""The status of each node's replication of /etc/pve, and of the user's writes and commands."""
+"""The status of each node's replication of /etc/pve, and of the user's writes and commands.
+
+A tree is a node's replica of /etc/pve, and an entry is one version of a file or directory in it.
+"""
 
 from __future__ import annotations
 
@@ -23,7 +26,7 @@ SLOW_WRITE_NS = 2 * SECOND
 _APPLY_NS = 1 * MS
 """Enough time for a healthy node to receive a message and apply it."""
 
-_REASONS = {
+_REJECTION_REASONS = {
     "too_few_votes": "because the value is below the total votes",
     "too_many_votes": "because the node would lose quorum",
 }
@@ -52,6 +55,7 @@ class WriteReporter(Reporter):
     def __init__(self, board: StatusBoard) -> None:
         super().__init__(board)
         self._pending: dict[int, _Write] = {}
+        """The user's unfinished writes, by write ID."""
         self._slow_returned_ns: dict[int, int] = {}
         """When a slow write last returned on each node. This ends `WRITE_SLOW`, even if newer writes still wait."""
         self._successful: dict[TreeEntry, _Write] = {}
@@ -66,7 +70,7 @@ class WriteReporter(Reporter):
         board.listen(self._on_write_finished, ev.WriteFinished)
         board.listen(self._on_answer, ev.ToolAnswered)
         board.listen(self._on_change, ChangeApplied)
-        board.listen(self._on_tree, ChangeCommitted, TreeLoaded)
+        board.listen(self._on_tree_replaced, ChangeCommitted, TreeLoaded)
 
     def _report_replicas(self, _: int) -> None:
         for node in self._world.hosts:
@@ -82,7 +86,8 @@ class WriteReporter(Reporter):
         if state is State.OK:
             self._once_connected.add(node)
         was_disconnected = self._board.get_state(node, Part.REPLICATION) is State.PMXCFS_DISCONNECTED
-        if state is State.PMXCFS_SYNCING and was_disconnected and node in self._once_connected:
+        is_reconnecting = was_disconnected and node in self._once_connected
+        if state is State.PMXCFS_SYNCING and is_reconnecting:
             self._board.report(node, Status(Part.REPLICATION, State.OK))  # pmxcfs reconnects before it synchronizes.
         self._board.report(node, Status(Part.REPLICATION, state, peers=peers))
 
@@ -103,9 +108,10 @@ class WriteReporter(Reporter):
     def _report_client(self, node: int) -> None:
         now_ns = self._world.now_ns
         oldest_ns = min((write.started_ns for write in self._pending.values() if write.node == node), default=now_ns)
+        waited_ns = now_ns - max(oldest_ns, self._slow_returned_ns.get(node, 0))
         if not self._world.hosts[node].processes.powered:
             status = Status(Part.CLIENT, State.INACTIVE)
-        elif now_ns - max(oldest_ns, self._slow_returned_ns.get(node, 0)) >= SLOW_WRITE_NS:
+        elif waited_ns >= SLOW_WRITE_NS:
             status = Status(Part.CLIENT, State.WRITE_SLOW, since_ns=oldest_ns)
         else:
             status = Status(Part.CLIENT, State.OK)
@@ -133,7 +139,9 @@ class WriteReporter(Reporter):
 
     def _on_answer(self, node: int, body: ev.ToolAnswered) -> None:
         if body.answer != "OK":
-            detail = f"{body.answer}, {_REASONS[body.reason]}" if body.reason in _REASONS else body.answer
+            detail = body.answer
+            if body.reason in _REJECTION_REASONS:
+                detail += f", {_REJECTION_REASONS[body.reason]}"
             self._board.report_moment(node, Status(Part.CLIENT, State.COMMAND_FAILED, body.command, detail=detail))
 
     def _on_change(self, node: int, body: ChangeApplied) -> None:
@@ -149,12 +157,13 @@ class WriteReporter(Reporter):
         if inode in tree:
             self._successful.pop(tree.pop(inode), None)
 
-    def _on_tree(self, node: int, body: ChangeCommitted | TreeLoaded) -> None:
-        if not body.rows:
+    def _on_tree_replaced(self, node: int, body: ChangeCommitted | TreeLoaded) -> None:
+        """Report the user's writes that disappear when a node loads its tree or adopts another node's tree."""
+        if not body.rows:  # An ordinary commit doesn't replace the tree.
             return
-        old = set(self._trees.get(node, {}).values())
-        new = self._trees[node] = {entry.inode: entry for entry in body.rows}
-        dropped = [entry for entry in self._successful if entry in old and new.get(entry.inode) != entry]
+        old_entries = set(self._trees.get(node, {}).values())
+        new_tree = self._trees[node] = {entry.inode: entry for entry in body.rows}
+        dropped = [entry for entry in self._successful if entry in old_entries and new_tree.get(entry.inode) != entry]
         if dropped and isinstance(body, ChangeCommitted):
             self._board.report_moment(node, Status(Part.REPLICATION, State.TREE_REPLACED))
         self._report_lost(dropped)

@@ -9,12 +9,28 @@ from __future__ import annotations
 from random import Random
 
 from totemviz.sim.storage.disk_profiles import DiskProfile
-from totemviz.sim.storage.journal import (
-    BACKUP_REQUEST_BYTES,
-    MAX_CREATE_ROUND_TRIPS,
-    REQUESTS_IN_FLIGHT,
-    SYNC_ROUND_TRIPS,
-)
+from totemviz.units import US
+
+# These constants were measured in the same way as those in `journal`.
+
+REQUESTS_IN_FLIGHT = 16
+"""The number of concurrent requests of a backup (`max-workers` in vzdump.conf)."""
+
+BACKUP_REQUEST_BYTES = 1 << 20
+"""The size of a backup request. vzdump uses up to 1 MiB."""
+
+SYNC_ROUND_TRIPS = 8
+"""The number of times that an fsync waits for all requests in flight.
+
+On a 10 MB/s USB stick during a backup, one wait takes 1.6 s. An fsync took 11 to 13 s, and at most 21 s.
+"""
+
+MAX_CREATE_ROUND_TRIPS = 3
+"""The maximum number of times that recreating a file waits for all requests in flight.
+
+On a 10 MB/s USB stick during a backup, it took 1.4 to 2.9 s, and at most 4.1 s. Small writes by guests never delayed
+it.
+"""
 
 
 class BlockDevice:
@@ -64,15 +80,21 @@ class BlockDevice:
         if self.stuck:
             return None
         done_ns = max(now_ns, self._busy_until_ns, self.stalled_until_ns)
-        if self.is_saturated(done_ns):
-            round_trips = SYNC_ROUND_TRIPS if sync else 1 + self._rng.randrange(MAX_CREATE_ROUND_TRIPS)
-            request_ns = BACKUP_REQUEST_BYTES * 1000 // self.profile.transfer_mb_per_second
-            done_ns += REQUESTS_IN_FLIGHT * round_trips * request_ns * self.slowness
-        elif sync and self.guests_until_ns > done_ns:
-            done_ns += REQUESTS_IN_FLIGHT * SYNC_ROUND_TRIPS * self.profile.sync_median_ns * self.slowness
-        done_ns += service_ns * self.slowness
+        load_wait_ns = self._draw_load_wait_ns(done_ns, sync=sync)
+        done_ns += (load_wait_ns + service_ns) * self.slowness
         self._busy_until_ns = done_ns
         return done_ns - now_ns
+
+    def _draw_load_wait_ns(self, start_ns: int, *, sync: bool) -> int:
+        """Return how long a request that starts at `start_ns` waits for the I/O of a backup or of guests."""
+        if self.is_saturated(start_ns):
+            round_trips = SYNC_ROUND_TRIPS if sync else 1 + self._rng.randrange(MAX_CREATE_ROUND_TRIPS)
+            bytes_per_us = self.profile.transfer_mb_per_second
+            request_ns = BACKUP_REQUEST_BYTES * US // bytes_per_us
+            return round_trips * REQUESTS_IN_FLIGHT * request_ns
+        if sync and self.guests_until_ns > start_ns:
+            return SYNC_ROUND_TRIPS * REQUESTS_IN_FLIGHT * self.profile.sync_median_ns
+        return 0
 
     def is_unresponsive(self, now_ns: int) -> bool:
         """Return whether the device is stuck or stalled at `now_ns`."""

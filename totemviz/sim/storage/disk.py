@@ -186,8 +186,8 @@ class Disk:
         Raises:
             ValueError: The operation isn't the oldest issued operation of its file.
         """
-        issued = self._issued  # Fast path: usually only one process uses the disk, so this is the oldest.
-        operation = issued.popleft() if issued and issued[0].io is io else self._pop_issued(io)
+        is_oldest = self._issued and self._issued[0].io is io  # This is the usual case, with only one process.
+        operation = self._issued.popleft() if is_oldest else self._pop_issued(io)
         if io.op == "sync":
             if not self.lies:
                 self._sync(io.file)
@@ -213,7 +213,8 @@ class Disk:
         if not self._dirty_since_ns:
             return None
         expired_ns = max(min(self._dirty_since_ns.values()) + DIRTY_EXPIRE_NS, now_ns)
-        return (expired_ns // FLUSHER_INTERVAL_NS + 1) * FLUSHER_INTERVAL_NS
+        previous_wakeup_ns = expired_ns - expired_ns % FLUSHER_INTERVAL_NS
+        return previous_wakeup_ns + FLUSHER_INTERVAL_NS
 
     def write_back(self, now_ns: int) -> list[str]:
         """Make the files that have been dirty for over 30 seconds at `now_ns` durable, and return their names.
@@ -230,7 +231,7 @@ class Disk:
 
     def sync_all(self) -> tuple[str, ...]:
         """Make all completed operations durable, as a clean shutdown does, and return the names of their files."""
-        names = tuple({operation.io.file: None for operation in self._unsynced})
+        names = tuple(dict.fromkeys(operation.io.file for operation in self._unsynced))
         for name in names:
             self._sync(name)
         return names
@@ -273,11 +274,13 @@ class Disk:
     # Internal helpers
 
     def _issue(self, operation: DiskOperation) -> int:
-        if (self.full or self.io_error) and (error_number := self._get_errno(operation.io)):
+        """Accept an operation from SQLite and return 0, or return the errno with which it fails."""
+        has_fault = self.full or self.io_error
+        if has_fault and (error_number := self._get_errno(operation.io)):
             return error_number
         self._issued.append(operation)
         self._undrained.append(operation.io)
-        if _is_written_out_of_order(self._undrained):
+        if _is_written_out_of_order(self._undrained):  # Swap the last two operations.
             self._issued[-2], self._issued[-1] = self._issued[-1], self._issued[-2]
             self._undrained[-2], self._undrained[-1] = self._undrained[-1], self._undrained[-2]
         return 0
@@ -304,13 +307,15 @@ class Disk:
         last_delete = {done.io.file: index for index, done in enumerate(self._unsynced) if done.io.op == "delete"}
         remaining = []
         for index, operation in enumerate(self._unsynced):
-            if operation.io.file == file or index <= last_delete.get(operation.io.file, -1):
+            name = operation.io.file
+            is_deleted = name in last_delete and index <= last_delete[name]
+            if name == file or is_deleted:
                 operation.apply(self._durable)
             else:
                 remaining.append(operation)
         self._unsynced = remaining
         dirty = {operation.io.file for operation in remaining}
-        self._dirty_since_ns = {name: ns for name, ns in self._dirty_since_ns.items() if name in dirty}
+        self._dirty_since_ns = {name: since_ns for name, since_ns in self._dirty_since_ns.items() if name in dirty}
 
 
 def _is_written_out_of_order(issued: list[DiskIo]) -> bool:

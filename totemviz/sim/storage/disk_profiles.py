@@ -15,6 +15,7 @@ import re
 import tomllib
 from decimal import Context, Decimal
 from functools import lru_cache
+from itertools import repeat
 from pathlib import Path
 from random import Random
 
@@ -24,7 +25,9 @@ import msgspec
 # identical to the nanosecond on every machine.
 _DECIMAL_CONTEXT = Context(prec=18)
 _MAX_FLOAT_ERROR = 1e-12  # About a thousand times the relative error of any C library.
-_FIXED_POINT_ONE = 1 << 32
+_RANDOM_BITS = 32
+_FIXED_POINT_ONE = 1 << _RANDOM_BITS  # A random integer stands for a fraction of this number.
+_UNIFORM_COUNT = 12  # The sum of this many uniform fractions is nearly normal, with a standard deviation of 1.
 _P99_SCORE = Decimal("2.303")  # The 99th percentile of a sum of 12 uniform values, in standard deviations.
 
 
@@ -61,33 +64,36 @@ class DiskProfile(msgspec.Struct, frozen=True):
     def sample_sync_ns(self, rng: Random) -> int:
         """Return a random sync latency in nanoseconds, which is at least 1.
 
-        The result is identical on all platforms. The normal variate is the sum of 12 uniform integers.
+        The result is identical on all platforms, because the random numbers are integers.
         """
-        fixed_point_score = sum(map(rng.getrandbits, (32,) * 12)) - 6 * (_FIXED_POINT_ONE - 1)
+        uniform_sum = sum(map(rng.getrandbits, repeat(_RANDOM_BITS, _UNIFORM_COUNT)))
+        mean_sum = _UNIFORM_COUNT * (_FIXED_POINT_ONE - 1) // 2
+        fixed_point_score = uniform_sum - mean_sum
         latency_ns = _scale_median_ns(self.sync_median_ns, self.sync_p99_ns, fixed_point_score)
-        if rng.getrandbits(32) * 1_000_000 < self.stalls_per_million_syncs * _FIXED_POINT_ONE:
+        is_stall = rng.getrandbits(_RANDOM_BITS) * 1_000_000 < self.stalls_per_million_syncs * _FIXED_POINT_ONE
+        if is_stall:
             stall_range_ns = self.stall_max_ns - self.stall_min_ns
-            latency_ns += self.stall_min_ns + rng.getrandbits(32) * stall_range_ns // _FIXED_POINT_ONE
+            latency_ns += self.stall_min_ns + rng.getrandbits(_RANDOM_BITS) * stall_range_ns // _FIXED_POINT_ONE
         return max(1, latency_ns)
 
 
 def _scale_median_ns(median_ns: int, p99_ns: int, fixed_point_score: int) -> int:
-    """Return the value of a log-normal distribution for a normal variate, rounded down as in decimal arithmetic."""
+    """Return the value of a log-normal distribution at a standard score, rounded down as in decimal arithmetic."""
     sigma = _compute_sigma(median_ns, p99_ns)
     estimate = median_ns * math.exp(float(sigma) * fixed_point_score / _FIXED_POINT_ONE)
     # Floats are several times faster. Their error changes the result only if it is very close to a whole number.
     if abs(estimate - round(estimate)) > estimate * _MAX_FLOAT_ERROR:
         return int(estimate)
     score = _DECIMAL_CONTEXT.divide(Decimal(fixed_point_score), _FIXED_POINT_ONE)
-    return int(_DECIMAL_CONTEXT.multiply(median_ns, _DECIMAL_CONTEXT.exp(_DECIMAL_CONTEXT.multiply(sigma, score))))
+    factor = _DECIMAL_CONTEXT.exp(_DECIMAL_CONTEXT.multiply(sigma, score))
+    return int(_DECIMAL_CONTEXT.multiply(median_ns, factor))
 
 
 @lru_cache
 def _compute_sigma(median_ns: int, p99_ns: int) -> Decimal:
     """Return the sigma of a log-normal distribution with the given median and 99th percentile."""
-    return _DECIMAL_CONTEXT.divide(
-        _DECIMAL_CONTEXT.ln(_DECIMAL_CONTEXT.divide(Decimal(p99_ns), Decimal(median_ns))), _P99_SCORE
-    )
+    ratio = _DECIMAL_CONTEXT.divide(Decimal(p99_ns), Decimal(median_ns))
+    return _DECIMAL_CONTEXT.divide(_DECIMAL_CONTEXT.ln(ratio), _P99_SCORE)
 
 
 def _load_profiles() -> dict[str, DiskProfile]:
@@ -148,12 +154,12 @@ def find_similar_profile(fsync_per_second: int) -> DiskProfile:
     Rates are compared by their ratio. The `network` and `sd-card` profiles are never chosen, so that a lower fsync rate
     never implies a higher transfer rate.
     """
-    return min(
-        (profile for profile in DISK_PROFILES.values() if profile.name not in ("network", "sd-card")),
-        key=lambda profile: max(
-            profile.fsync_per_second / fsync_per_second, fsync_per_second / profile.fsync_per_second
-        ),
-    )
+
+    def get_ratio(profile: DiskProfile) -> float:
+        return max(profile.fsync_per_second / fsync_per_second, fsync_per_second / profile.fsync_per_second)
+
+    candidates = [profile for profile in DISK_PROFILES.values() if profile.name not in ("network", "sd-card")]
+    return min(candidates, key=get_ratio)
 
 
 def _create_profile(fsync_per_second: int, disk_type: str, mb_per_second: int) -> DiskProfile:

@@ -44,36 +44,39 @@ class FileContent:
 
     def read(self, offset: int, length: int) -> bytes:
         """Return `length` bytes from `offset` on, or fewer if the file ends first."""
-        first = bisect_right(self._offsets, offset) - 1
-        end = bisect_left(self._offsets, offset + length)
-        skipped = offset - self._offsets[first]
-        return b"".join(self._pieces[first:end])[skipped : skipped + length]
+        first_index = bisect_right(self._offsets, offset) - 1
+        end_index = bisect_left(self._offsets, offset + length)
+        skipped = offset - self._offsets[first_index]
+        return b"".join(self._pieces[first_index:end_index])[skipped : skipped + length]
 
     def write(self, offset: int, data: bytes) -> None:
         """Write `data` at `offset`. If that is past the end of the file, the gap is filled with zeros."""
         offsets = self._offsets
-        if offset > offsets[-1]:
-            self.write(offsets[-1], bytes(offset - offsets[-1]))
+        size = offsets[-1]
+        if offset > size:
+            self.write(size, bytes(offset - size))
+            size = offset
         if not data:
             return
 
         end_offset = offset + len(data)
-        first = self._split(offset)
-        if offset == offsets[-1]:
+        first_index = self._split(offset)
+        if offset == size:
             self._pieces.append(data)
             offsets.append(end_offset)
-        elif end_offset == offsets[first + 1]:  # SQLite usually replaces exactly what it wrote earlier.
-            self._pieces[first] = data
+        elif end_offset == offsets[first_index + 1]:  # SQLite usually replaces exactly what it wrote earlier.
+            self._pieces[first_index] = data
         else:
-            end = self._split(min(end_offset, offsets[-1]))
-            self._pieces[first:end] = [data]
-            offsets[first : end + 1] = offset, end_offset
+            end_index = self._split(min(end_offset, size))
+            self._pieces[first_index:end_index] = [data]
+            offsets[first_index : end_index + 1] = offset, end_offset
 
     def truncate(self, size: int) -> None:
         """Shorten the file to `size` bytes, or extend it with zeros."""
-        self.write(size, b"")
-        end = self._split(size)
-        del self._pieces[end:], self._offsets[end + 1 :]
+        self.write(size, b"")  # This fills any gap with zeros.
+        end_index = self._split(size)
+        del self._pieces[end_index:]
+        del self._offsets[end_index + 1 :]
 
     def _split(self, offset: int) -> int:
         """Make a piece start at `offset`, which must not be past the end of the file, and return its index."""

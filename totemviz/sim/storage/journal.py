@@ -21,26 +21,6 @@ FLUSHER_INTERVAL_NS = 5 * SECOND
 DIRTY_EXPIRE_NS = 30 * SECOND
 """The age at which dirty data is written back (`dirty_expire_centisecs` = 3000). ZFS uses 5 s."""
 
-REQUESTS_IN_FLIGHT = 16
-"""The number of concurrent requests of a backup (`max-workers` in vzdump.conf)."""
-
-BACKUP_REQUEST_BYTES = 1 << 20
-"""The size of a backup request. vzdump uses up to 1 MiB."""
-
-SYNC_ROUND_TRIPS = 8
-"""The number of times that an fsync waits for all requests in flight.
-
-On a 10 MB/s USB stick during a backup, one wait takes 1.6 s. An fsync took 11 to 13 s, and at most 21 s.
-"""
-
-MAX_CREATE_ROUND_TRIPS = 3
-"""The maximum number of times that recreating a file waits for all requests in flight.
-
-On a 10 MB/s USB stick during a backup, it took 1.4 to 2.9 s, and at most 4.1 s. Small writes by guests never delayed
-it.
-"""
-
-
 COMMIT_INTERVAL_NS = 5 * SECOND
 """The journal commit interval of ext4 with Debian's mount options (`commit` in ext4(5)).
 
@@ -73,16 +53,16 @@ class FileSystemJournal:
     def __init__(self, rng: Random | None = None) -> None:
         self.commit_ns: int | None = COMMIT_INTERVAL_NS
         self.create_ns = CREATE_BLOCKS_AFTER_NS
-        self._phase_ns = rng.randrange(COMMIT_INTERVAL_NS) if rng is not None else 0
-        self._synced_ns = -math.inf
-        self._created_ns = -math.inf
+        self._first_commit_ns = rng.randrange(COMMIT_INTERVAL_NS) if rng is not None else 0
+        self._last_sync_ns = -math.inf
+        self._last_create_ns = -math.inf
 
     def note_sync(self, now_ns: int) -> None:
         """Remember that an fsync was requested at the virtual time `now_ns`.
 
         An fsync starts a journal commit, so if the disk is hanging, `must_wait` makes later writes block.
         """
-        self._synced_ns = now_ns
+        self._last_sync_ns = now_ns
 
     def must_wait(self, *, creates: bool, unresponsive_since_ns: int, now_ns: int) -> bool:
         """Return whether a change to a file blocks, because the journal is waiting for a disk that hangs.
@@ -94,13 +74,14 @@ class FileSystemJournal:
             now_ns: The virtual time of the change.
         """
         if creates:
-            created_since_hang = self._created_ns >= unresponsive_since_ns
-            self._created_ns = now_ns
+            created_since_hang = self._last_create_ns >= unresponsive_since_ns
+            self._last_create_ns = now_ns
             if created_since_hang or now_ns - unresponsive_since_ns >= self.create_ns:
                 return True
         commit_ns = self.commit_ns
         if commit_ns is None:
             return False
-        commits_before_hang = (unresponsive_since_ns - self._phase_ns) // commit_ns
-        commits_until_now = (now_ns - self._phase_ns) // commit_ns
-        return commits_until_now > commits_before_hang or self._synced_ns >= unresponsive_since_ns
+        commits_before_hang = (unresponsive_since_ns - self._first_commit_ns) // commit_ns
+        commits_until_now = (now_ns - self._first_commit_ns) // commit_ns
+        synced_since_hang = self._last_sync_ns >= unresponsive_since_ns
+        return commits_until_now > commits_before_hang or synced_since_hang

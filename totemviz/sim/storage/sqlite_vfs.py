@@ -1,4 +1,4 @@
-"""An in-memory SQLite VFS that reports every I/O operation to the simulated disk.
+"""An in-memory SQLite VFS (virtual file system) that reports every I/O operation to the simulated disk.
 
 A `DiskVfs` is one process's view of a disk. SQLite runs a whole transaction at a single virtual instant, so the view
 reflects each operation immediately, while the disk completes the operations over time. When the process dies, its view
@@ -29,7 +29,8 @@ FileContents: TypeAlias = dict[str, FileContent]
 
 _SQLITE_ERROR: dict[int, int] = {Errno.EIO: apsw.SQLITE_IOERR, Errno.ENOSPC: apsw.SQLITE_FULL}
 _EPOCH_DAY = 2440587.5  # 1970-01-01 as a Julian day. The real clock is never read.
-_serial = itertools.count(1)
+_MS_PER_DAY = 86_400_000
+_vfs_numbers = itertools.count(1)  # Each registered VFS needs a unique name.
 
 
 class DiskOperation(msgspec.Struct, frozen=True, gc=False):
@@ -72,7 +73,7 @@ class DiskVfs(apsw.VFS):
     """
 
     def __init__(self, files: FileContents, issue: Callable[[DiskOperation], int]) -> None:
-        self.name = f"totemviz-disk-{next(_serial)}"
+        self.name = f"totemviz-disk-{next(_vfs_numbers)}"
         self.files = files
         self.databases: set[str] = set()
         """The names of the databases that are currently open."""
@@ -100,11 +101,11 @@ class DiskVfs(apsw.VFS):
 
         All connections are closed without a checkpoint, and the VFS is unregistered.
         """
-        self._issue = lambda _: 0
+        self._issue = lambda _: 0  # Accept any further operations without reporting them.
         for connection in self._connections:
             with suppress(apsw.ConnectionClosedError):  # The connection might already be closed.
                 connection.config(apsw.SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, 1)
-                connection.close(True)
+                connection.close(force=True)
         self.unregister()
 
     def perform(self, op: str, file: str, offset: int = 0, length: int = 0, data: bytes = b"") -> None:
@@ -133,7 +134,8 @@ class DiskVfs(apsw.VFS):
         flags[1] = input_flags  # APSW expects the output flags in the second element.
         self.files.setdefault(file, FileContent())
         self.touched.add(file)
-        return cast(apsw.VFSFile, _DiskFile(self, file, bool(input_flags & apsw.SQLITE_OPEN_MAIN_DB)))
+        is_database = bool(input_flags & apsw.SQLITE_OPEN_MAIN_DB)
+        return cast(apsw.VFSFile, _DiskFile(self, file, is_database))
 
     def xDelete(self, filename: str, syncdir: bool) -> None:
         self.perform("delete", filename)
@@ -159,7 +161,7 @@ class DiskVfs(apsw.VFS):
         return _EPOCH_DAY
 
     def xCurrentTimeInt64(self) -> int:
-        return int(_EPOCH_DAY * 86_400_000)
+        return int(_EPOCH_DAY * _MS_PER_DAY)
 
 
 class _DiskFile:
@@ -208,7 +210,8 @@ class _DiskFile:
     def xDeviceCharacteristics(self) -> int:
         # Without powersafe overwrite, SQLite pads each commit to a full sector, and makes more than twice as many
         # writes as a real pmxcfs.
-        return apsw.SQLITE_IOCAP_POWERSAFE_OVERWRITE | getattr(apsw, "SQLITE_IOCAP_SUBPAGE_READ", 0)
+        subpage_read = getattr(apsw, "SQLITE_IOCAP_SUBPAGE_READ", 0)  # Older versions of SQLite lack this flag.
+        return apsw.SQLITE_IOCAP_POWERSAFE_OVERWRITE | subpage_read
 
 
 class _SeedVfs(apsw.VFS):
