@@ -1,4 +1,8 @@
-"""The objects that the learner's code works with. `lessons/exercises/starter.py` describes them."""
+"""The objects that the learner's code works with in the programming exercises.
+
+`lessons/exercises/starter.py` describes them. In Totem, `seq` is the last sequence number used, `aru` is the number up
+to which all messages have been received, and `rtr` lists the requests for retransmission.
+"""
 
 from __future__ import annotations
 
@@ -14,6 +18,8 @@ from totemviz.sanitize import escape_controls
 
 NODE_FIELDS = ("name", "members", "queue", "copies", "aru")
 _MAX_SEQ = 2**31
+_UNSTABLE_REPR = re.compile(r"<[^<>]* 0x\w+>|<[^<>]*\.\.\.[^<>]*>")
+"""Matches a default `repr` with a memory address, and one that `reprlib` has abbreviated."""
 
 
 @dataclass(slots=True)
@@ -95,7 +101,7 @@ def format_value(value: object) -> str:
         text = reprlib.repr(dict(value) if isinstance(value, dict) else value)
     except ValueError:  # Python limits the size of integers that can be converted to strings.
         text = "..."
-    return escape_controls(re.sub(r"<[^<>]* 0x\w+>|<[^<>]*\.\.\.[^<>]*>", "<object>", text))
+    return escape_controls(_UNSTABLE_REPR.sub("<object>", text))
 
 
 def freeze_token(token: Token) -> TokenState:
@@ -105,17 +111,24 @@ def freeze_token(token: Token) -> TokenState:
 
 def iter_invalid_fields(node: Node, token: Token, members: str) -> Iterator[tuple[str, str, object]]:
     """Yield (name, expected kind, value) for each field that has the wrong kind of value or has been deleted."""
-    if not is_seq(aru := getattr(node, "aru", None)):
-        yield "node.aru", "a sequence number", aru
-    if not isinstance(queue := getattr(node, "queue", None), (list, deque)):
+    node_aru = getattr(node, "aru", None)
+    if not is_seq(node_aru):
+        yield "node.aru", "a sequence number", node_aru
+    queue = getattr(node, "queue", None)
+    if not isinstance(queue, (list, deque)):
         yield "node.queue", "a list", queue
-    if not isinstance(copies := getattr(node, "copies", None), dict) or not all(map(is_seq, copies)):
+    copies = getattr(node, "copies", None)
+    if not isinstance(copies, dict) or not all(map(is_seq, copies)):
         yield "node.copies", "a dict whose keys are sequence numbers", copies
-    if not is_seq(seq := getattr(token, "seq", None)):
+    seq = getattr(token, "seq", None)
+    if not is_seq(seq):
         yield "token.seq", "a sequence number", seq
-    if not is_seq(aru := getattr(token, "aru", None)):
-        yield "token.aru", "a sequence number", aru
-    if (name := getattr(token, "lowered_by", "")) not in (None, *members):
-        yield "token.lowered_by", "a member's name or None", name
-    if not isinstance(rtr := getattr(token, "rtr", None), (list, tuple, set, deque)) or not all(map(is_seq, rtr)):
+    token_aru = getattr(token, "aru", None)
+    if not is_seq(token_aru):
+        yield "token.aru", "a sequence number", token_aru
+    lowered_by = getattr(token, "lowered_by", "")  # None is valid here, so it can't stand for a deleted field.
+    if lowered_by not in (None, *members):
+        yield "token.lowered_by", "a member's name or None", lowered_by
+    rtr = getattr(token, "rtr", None)
+    if not isinstance(rtr, (list, tuple, set, deque)) or not all(map(is_seq, rtr)):
         yield "token.rtr", "a list of sequence numbers", rtr

@@ -1,4 +1,7 @@
-"""The test cases for the exercises. Each one, called an attack, specifies the messages and the network faults."""
+"""The test cases for the exercises. Each one, called an attack, specifies the messages and the network faults.
+
+Time is measured in visits. A visit is one node's turn with the token, and a lap is one visit to each node.
+"""
 
 from __future__ import annotations
 
@@ -23,6 +26,14 @@ _DEFAULT_RING = "ABC"
 _RINGS = (_DEFAULT_RING, "AB", "ABCD", "ABCDE", "BC", "ACE")
 _DEFAULT_START_SEQ = 41
 _START_SEQS = (_DEFAULT_START_SEQ, 0, 8, 254)
+
+_SMALL_SENDS = ((0,), (0, 1), (0, 0, 0), (1, 2))
+_SMALL_FAULT_VISITS = (1, 4)
+"""The values of `Attack.sends` and `Fault.visits` in the tests with only a few messages."""
+
+_MAX_RANDOM_LAPS = 4
+_MAX_RANDOM_MESSAGES = 8
+_RANDOM_FAULT_RATES = (0.1, 0.2, 0.4)
 
 
 class FaultKind(StrEnum):
@@ -78,9 +89,9 @@ def iter_rings(sends: tuple[int, ...]) -> Iterator[Attack]:
 
 def iter_small_attacks(kinds: Sequence[FaultKind]) -> Iterator[Attack]:
     """Yield tests with only a few messages, first without faults and then with each possible single fault."""
-    loads = [Attack(sends=sends) for sends in ((0,), (0, 1), (0, 0, 0), (1, 2))]
+    loads = [Attack(sends=sends) for sends in _SMALL_SENDS]
     yield from loads
-    for kind, visits, load in product(kinds, (1, 4), loads):
+    for kind, visits, load in product(kinds, _SMALL_FAULT_VISITS, loads):
         for message, target in reversed(load.list_packets()):
             yield replace(load, faults=(Fault(kind, message, target, visits),))
 
@@ -98,9 +109,11 @@ def iter_long_attacks(kinds: Sequence[FaultKind], members: str, target: str, bur
         load = Attack(members, sends)
         yield load
         for kind in kinds:
-            yield replace(load, faults=(Fault(kind, 0, target),))
-            yield replace(load, faults=(Fault(kind, 0, target, long_visits),))
-            yield replace(load, faults=tuple(Fault(kind, message, target, 2) for message in range(len(sends))))
+            brief_fault = Fault(kind, message=0, target=target)
+            yield replace(load, faults=(brief_fault,))
+            yield replace(load, faults=(replace(brief_fault, visits=long_visits),))
+            faults_for_all = tuple(Fault(kind, message, target, visits=2) for message in range(len(sends)))
+            yield replace(load, faults=faults_for_all)
 
 
 def iter_random_attacks(kinds: Sequence[FaultKind], seeds: range) -> Iterator[Attack]:
@@ -108,10 +121,10 @@ def iter_random_attacks(kinds: Sequence[FaultKind], seeds: range) -> Iterator[At
     for seed in seeds:
         rng = Random(seed)
         members = rng.choice(_RINGS)
-        visits = range(rng.randint(1, 4) * len(members))
-        sends = tuple(sorted(rng.choices(visits, k=rng.randint(1, 8))))
+        visits = range(rng.randint(1, _MAX_RANDOM_LAPS) * len(members))
+        sends = tuple(sorted(rng.choices(visits, k=rng.randint(1, _MAX_RANDOM_MESSAGES))))
         load = Attack(members, sends, start_seq=rng.choice(_START_SEQS))
-        fault_rate = rng.choice((0.1, 0.2, 0.4))
+        fault_rate = rng.choice(_RANDOM_FAULT_RATES)
         faults = [
             Fault(kind, message, target, 1 + rng.choice(visits))
             for kind, (message, target) in product(kinds, load.list_packets())
@@ -138,8 +151,9 @@ def iter_simpler_attacks(attack: Attack) -> Iterator[Attack]:
 def _iter_earlier_sends(attack: Attack) -> Iterator[Attack]:
     """Yield variants in which a message and all later ones are sent one lap or one visit earlier."""
     sends = attack.sends
-    for index, distance in product(range(len(sends)), (len(attack.members), 1)):
-        previous_visit = sends[index - 1] if index else 0
+    lap_visits = len(attack.members)
+    for index, distance in product(range(len(sends)), (lap_visits, 1)):
+        previous_visit = sends[index - 1] if index > 0 else 0
         if sends[index] - distance >= previous_visit:
             moved = tuple(visit - distance for visit in sends[index:])
             yield replace(attack, sends=sends[:index] + moved)

@@ -1,4 +1,7 @@
-"""The six exercises and the finale, whose texts are in `lessons/exercises/exercises.toml`."""
+"""The six programming exercises and the finale, whose texts are in `lessons/exercises/exercises.toml`.
+
+In the finale, the learner's code runs in the full simulator, with pmxcfs on top of it.
+"""
 
 from __future__ import annotations
 
@@ -51,7 +54,10 @@ class Caption(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
 
 class FinaleTexts(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """The texts of the finale. `captions` has an entry for each highlight, and `additions` for each of `STAGES`."""
+    """The texts of the finale. `captions` has an entry for each of its steps.
+
+    For each of `STAGES`, `additions` is the text beside the comparison of the learner's function with the built-in one.
+    """
 
     title: str
     lesson: str
@@ -82,9 +88,9 @@ def list_called_functions(exercise: int) -> list[str]:
 
     The functions of later exercises aren't called, so their bugs can't affect this exercise's tests.
     """
-    return [each.function for number, each in EXERCISES.items() if number <= exercise]
+    return [definition.function for number, definition in EXERCISES.items() if number <= exercise]
 
 
 def assemble_solution(exercise: int = DISCARD) -> str:
     """Return the sample solution up to and including `exercise`. Later definitions override earlier ones."""
-    return "\n\n".join(each.solution for number, each in EXERCISES.items() if number <= exercise)
+    return "\n\n".join(definition.solution for number, definition in EXERCISES.items() if number <= exercise)

@@ -1,4 +1,8 @@
-"""Finds the first exercise that the learner's code fails, and a small attack that shows the mistake."""
+"""Finds the first exercise that the learner's code fails, and a small test case, or attack, that shows the mistake.
+
+The quick tests run first, so that the learner gets an early result. The exercises are numbered in order, from `PASS`
+to `DISCARD`, and the finale then runs the code in the full simulator.
+"""
 
 from __future__ import annotations
 
@@ -28,7 +32,9 @@ class _UnrepeatableError(Exception):
 def _list_fault_kinds(exercise: int) -> list[FaultKind]:
     if exercise < ORDER:
         return []
-    return [FaultKind.DELAY, FaultKind.DUPLICATE] if exercise == ORDER else list(FaultKind)
+    if exercise == ORDER:  # Only the later exercises can recover from a loss.
+        return [FaultKind.DELAY, FaultKind.DUPLICATE]
+    return list(FaultKind)
 
 
 def _belongs_to(exercise: int, attack: Attack) -> bool:
@@ -40,22 +46,24 @@ def _belongs_to(exercise: int, attack: Attack) -> bool:
 
 def _iter_quick_attacks(exercise: int) -> Iterator[Attack]:
     if exercise == PASS:
-        yield from attacks.iter_rings(())
+        yield from attacks.iter_rings(sends=())
         return
     kinds = _list_fault_kinds(exercise)
     yield EXERCISES[exercise].example
     yield from attacks.iter_small_attacks(kinds)
-    yield from attacks.iter_rings((0, 1))
+    yield from attacks.iter_rings(sends=(0, 1))
     yield from attacks.iter_random_attacks(kinds, _QUICK_SEEDS)
-    yield from attacks.iter_long_attacks(kinds[:1], "ABC", "C", burst_size=20)
+    # Long tests are slow, so only one kind of fault gets them here.
+    yield from attacks.iter_long_attacks(kinds[:1], members="ABC", target="C", burst_size=20)
 
 
 def _iter_further_attacks(exercise: int) -> Iterator[Attack]:
     if exercise < NUMBER:
         return
     kinds = _list_fault_kinds(exercise)
-    for members, target, burst_size in ("ABC", "B", 70), ("AB", "B", 150), ("ABCDE", "D", 40):
-        yield from attacks.iter_long_attacks(kinds, members, target, burst_size)
+    yield from attacks.iter_long_attacks(kinds, members="ABC", target="B", burst_size=70)
+    yield from attacks.iter_long_attacks(kinds, members="AB", target="B", burst_size=150)
+    yield from attacks.iter_long_attacks(kinds, members="ABCDE", target="D", burst_size=40)
     yield from attacks.iter_random_attacks(kinds, range(_QUICK_SEEDS.stop, exercise * _SEEDS_PER_EXERCISE))
 
 
@@ -137,7 +145,8 @@ class Checker:
     def _find_failure(self, code: CodeType, exercise: int, tests: Iterable[Attack]) -> Attack | None:
         for attack in tests:
             self.run_count += 1
-            if AttackTrial(code, exercise, attack).run():
+            mistake = AttackTrial(code, exercise, attack).run()
+            if mistake:
                 return attack
             self.test_count += 1
         return None
@@ -146,10 +155,14 @@ class Checker:
         """Simplify a failed attack for as long as it keeps failing, and record the result."""
         calls_left = _MAX_SHRINKING_CALLS
         candidates = attacks.iter_simpler_attacks(attack)
-        while calls_left > 0 and (candidate := next(candidates, None)):
+        while calls_left > 0:
+            candidate = next(candidates, None)
+            if candidate is None:
+                break
             self.run_count += 1
             trial = AttackTrial(code, exercise, candidate)
-            if trial.run():
+            mistake = trial.run()
+            if mistake:
                 attack = candidate
                 candidates = attacks.iter_simpler_attacks(attack)
             calls_left -= trial.call_count
@@ -177,7 +190,10 @@ class Checker:
 
 def _find_earliest_failing_exercise(code: CodeType, attack: Attack, first: int, failed: int) -> int:
     """Return the exercise to blame for an attack that fails in the exercise `failed`. It is at least `first`."""
-    while failed > first and _belongs_to(failed - 1, attack) and AttackTrial(code, failed - 1, attack).run():
+    while failed > first and _belongs_to(failed - 1, attack):
+        mistake = AttackTrial(code, failed - 1, attack).run()
+        if mistake is None:
+            break
         failed -= 1
     return failed
 
@@ -190,7 +206,7 @@ def _list_definitions(source: str) -> list[Definition]:
             statements += statement.body
         else:
             statements.append(statement)
-    return [_describe_function(each) for each in statements if isinstance(each, ast.FunctionDef)]
+    return [_describe_function(statement) for statement in statements if isinstance(statement, ast.FunctionDef)]
 
 
 def _describe_function(function: ast.FunctionDef) -> Definition:
@@ -210,4 +226,5 @@ def _describe_function(function: ast.FunctionDef) -> Definition:
 def _find_unwritten_exercise(definitions: list[Definition]) -> int:
     """Return the first exercise whose function exists but is empty, or else the last exercise."""
     is_written = {definition.name: bool(definition.names) for definition in definitions}
-    return next((number for number, each in EXERCISES.items() if is_written.get(each.function) is False), DISCARD)
+    empty_functions = {name for name, has_code in is_written.items() if not has_code}
+    return next((number for number, exercise in EXERCISES.items() if exercise.function in empty_functions), DISCARD)

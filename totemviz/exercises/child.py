@@ -44,6 +44,7 @@ class _Channel:
 
     def send(self, update: Update) -> None:
         with self._lock:
+            # `faulthandler` serves as the timer for `MAX_SILENCE_S`, because it works even if all threads are blocked.
             # The app doesn't read from the pipe while an editor is open, so the write can block indefinitely.
             faulthandler.cancel_dump_traceback_later()
             try:
@@ -59,13 +60,13 @@ def _watch(checker: Checker, channel: _Channel, thread_id: int) -> None:
 
     This catches code that the limit on loop iterations and calls can't stop, such as `time.sleep`.
     """
-    samples = Counter[int]()
+    samples_by_test = Counter[int]()
     while True:
         time.sleep(SAMPLE_INTERVAL_S)
         line = find_line(sys._current_frames().get(thread_id))
         if line:  # Only the time in the learner's code counts.
-            samples[checker.run_count] += 1
-        if samples[checker.run_count] * SAMPLE_INTERVAL_S >= MAX_TEST_S:
+            samples_by_test[checker.run_count] += 1
+        if samples_by_test[checker.run_count] * SAMPLE_INTERVAL_S >= MAX_TEST_S:
             text = f"Your code has spent {MAX_TEST_S} s on one test. Look for a sleep or an endless loop."
             channel.send(Abort(Mistake(text, line)))
             os._exit(0)

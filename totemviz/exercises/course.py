@@ -1,4 +1,8 @@
-"""Tracks the learner's progress through the exercises. Progress is derived from the learner's file, not saved."""
+"""Tracks the learner's progress through the exercises. Progress is derived from the learner's file, not saved.
+
+The result of a check is shown as slides, each of which is one screen with a headline, code, and a picture. The
+exercises are numbered from `PASS` to `DISCARD`, and are followed by the finale.
+"""
 
 from __future__ import annotations
 
@@ -63,7 +67,7 @@ class Course:
         self.is_stale = True
         self._file = SourceFile(path.name)
         self.report: Report | None = None
-        self._failed_attacks: dict[int, Attack | None] = {}
+        self._failed_attacks: dict[int, Attack | None] = {}  # The test that failed last, by exercise.
 
     @property
     def passed(self) -> int:
@@ -108,7 +112,7 @@ class Course:
         if code is None or not code.excerpts:
             return 1
         first_line = code.excerpts[0].first_line
-        bodies = (each.body_line for each in self._file.definitions if each.first_line == first_line)
+        bodies = (function.body_line for function in self._file.definitions if function.first_line == first_line)
         return code.faulty_line or next(bodies, first_line)
 
     @property
@@ -147,6 +151,7 @@ class Course:
             self._apply_report(update, SourceFile(self.path.name, source, tuple(update.definitions)))
 
     def _apply_report(self, report: Report, file: SourceFile) -> None:
+        """Show the success if the learner has just completed an exercise, and otherwise the next open exercise."""
         is_attempt = self.phase is Phase.FAILED or file.checksums != self._file.checksums
         self._file = file
         previous = self.report
@@ -181,13 +186,14 @@ class Course:
         else:
             self._failed_attacks[self.exercise] = failure.attack
             self._show(Phase.FAILED, slides.list_run_slides(self._file, failure))
-            self.go_to(len(self.slides))
+            self.go_to(len(self.slides) - 1)
 
     def _is_only_unwritten(self, failure: Run) -> bool:
         """Return whether the exercise has no code yet, and the file has no load error or missing function."""
         last_call = failure.frames[-1]
-        is_broken = last_call.function == "start" or not last_call.lines
-        return not is_broken and not self._file.is_started(self.exercise)
+        has_loaded = last_call.function != "start"
+        has_function = bool(last_call.lines)
+        return has_loaded and has_function and not self._file.is_started(self.exercise)
 
     def _show(self, phase: Phase, new_slides: list[Slide]) -> None:
         self.phase = phase
@@ -205,7 +211,8 @@ class Course:
 
     def step_forward(self) -> None:
         """Show the next slide. A failed test opens on its last slide, so stepping forward wraps around to the first."""
-        self.go_to(0 if self.is_at_end and self.phase is Phase.FAILED else self.index + 1)
+        wraps_around = self.is_at_end and self.phase is Phase.FAILED
+        self.go_to(0 if wraps_around else self.index + 1)
 
     def go_to(self, index: int) -> None:
         """Show the slide that is nearest to `index`, and hide the solution."""

@@ -70,7 +70,7 @@ def read_source(path: Path) -> str:
         return source  # This code can't run, and the checker reports the error.
     except (RecursionError, MemoryError):
         raise UserError(f"{path} is too complex for Python to parse. Check that it contains your code.") from None
-    if "update_and_pass" not in functions:  # The other stage names are common in unrelated network scripts.
+    if "update_and_pass" not in functions:  # The names of the other functions are common in unrelated network scripts.
         problem = f"{path} doesn't define update_and_pass, so it wasn't run."
         raise UserError(f"{problem} Add that function, or use a new file name to start from the template.")
     return source
@@ -80,7 +80,7 @@ def read_source(path: Path) -> str:
 def _collect_function_names(source: str) -> frozenset[str]:
     with warnings.catch_warnings(action="ignore"):  # Python would print syntax warnings over the screen.
         statements = ast.parse(source).body
-    return frozenset(each.name for each in statements if isinstance(each, ast.FunctionDef))
+    return frozenset(statement.name for statement in statements if isinstance(statement, ast.FunctionDef))
 
 
 def _read_text(path: Path) -> str:
@@ -107,8 +107,10 @@ def build_editor_command(path: Path, line: int) -> list[str]:
     default = next(filter(shutil.which, _DEFAULT_EDITORS), "nano")
     editor = os.environ.get("VISUAL") or os.environ.get("EDITOR") or default
     with suppress(ValueError):  # The variable is blank, or has an unclosed quotation mark.
-        name, *options = [editor] if shutil.which(editor) else shlex.split(editor, posix=os.name == "posix")
-        if program := shutil.which(name.strip('"')):
-            arguments = _EDITOR_ARGUMENTS.get(Path(program).stem.lower(), ("+{line}", "{path}"))
-            return [program, *options, *(each.format(path=absolute_path, line=line) for each in arguments)]
+        is_plain_path = shutil.which(editor) is not None  # It can contain spaces, so it must not be split.
+        name, *options = [editor] if is_plain_path else shlex.split(editor, posix=os.name == "posix")
+        program = shutil.which(name.strip('"'))  # On Windows, `shlex` keeps the quotation marks.
+        if program:
+            templates = _EDITOR_ARGUMENTS.get(Path(program).stem.lower(), ("+{line}", "{path}"))
+            return [program, *options, *(template.format(path=absolute_path, line=line) for template in templates)]
     raise UserError(f"Can't find the editor “{editor}.” Set EDITOR, or edit {path} in another window.")

@@ -1,7 +1,8 @@
-"""The finale, which simulates pmxcfs on top of the learner's code.
+"""The finale of the programming exercises, which simulates pmxcfs on top of the learner's Totem code.
 
-The scenario includes a lost packet, a power failure on one node, and that node's restart. Only a fixed set of
-highlights is shown, so the number of steps doesn't depend on how the code works.
+The scenario includes a lost packet, a power failure on one node, and that node's restart. Only a fixed set of moments,
+the highlights, is shown, so the number of steps doesn't depend on how the code works. A frame is the data for drawing
+one call to the learner's code.
 """
 
 from __future__ import annotations
@@ -35,6 +36,10 @@ _BYSTANDER = 2
 _VICTIM = 3
 _MAX_FAILURE_FRAMES = 16
 _MAX_CALLS = 60_000
+_LATEST_PACKET = 0
+_FIRST_MEMORY_MIB = 4096
+_SECOND_MEMORY_MIB = 6144
+"""The values that the two writes give to the guest's `memory` setting."""
 
 
 class _RecordedCall(NamedTuple):
@@ -67,7 +72,7 @@ class _Cluster(World):
         if body.members != self._members:
             self._members = body.members
             self.storyboard = Storyboard()
-            self.storyboard.begin(call.snapshots[:1])
+            self.storyboard.begin([call.before])
         self.calls.append(_RecordedCall(self.event_count - 1, call, self.storyboard.add_call(call)))
         if call.mistake:
             raise MistakeError(call.mistake)
@@ -89,8 +94,12 @@ class _Cluster(World):
         self.check_file(memory)
 
     def _drop_next_message(self, end_ns: int) -> None:
-        while self.now_ns < end_ns and self.step():
-            for packet in self.find_packets_in_flight(0, _VICTIM, "mcast"):
+        while self.now_ns < end_ns:
+            has_stepped = self.step()
+            if not has_stepped:
+                return
+            packet = next(iter(self.find_packets_in_flight(_LATEST_PACKET, _VICTIM, "mcast")), None)
+            if packet is not None:
                 self.intervene(do.DropPacket(sent_event=packet.sent, kind="mcast", target=_VICTIM))
                 return
 
@@ -127,8 +136,9 @@ class _Cluster(World):
         The highlight shows the last call that delivered a message on the same node before that event.
         """
         node = NODE_NAMES[self.timeline[result].node]
-        frames = [frame for event, call, frame in self.calls if event < result and call.node == node and call.delivered]
-        return Highlight(name, result, frames[-1])
+        earlier = (entry for entry in self.calls if entry.event_id < result)
+        deliveries = [entry for entry in earlier if entry.call.node == node and entry.call.delivered]
+        return Highlight(name, result, deliveries[-1].frame)
 
 
 def _format_content(memory: int) -> str:
@@ -137,7 +147,7 @@ def _format_content(memory: int) -> str:
 
 def run_finale(code: CodeType) -> Finale | Run:
     """Run the finale with the learner's compiled file. On failure, return a `Run` that contains the last frames."""
-    random.seed(0)
+    random.seed(0)  # The learner's code might use random numbers.
     cluster = _Cluster(code)
     try:
         return _run_scenario(cluster)
@@ -160,17 +170,18 @@ def _run_scenario(cluster: _Cluster) -> Finale:
 
 def _lose_packet(cluster: _Cluster) -> Iterator[Highlight]:
     start = cluster.event_count
-    cluster.write(4096, loses_packet=True)
+    cluster.write(_FIRST_MEMORY_MIB, loses_packet=True)
     yield Highlight("opening", cluster.find_event(start, _WRITER, ChangeQueued))
     yield from cluster.highlight_call("multicast", start, lambda call: call.sent)
-    yield from cluster.highlight_call("request", start, lambda call: call.snapshots[-1].token.rtr)
+    yield from cluster.highlight_call("request", start, lambda call: call.after.token.rtr)
     yield from cluster.highlight_call("resend", start, lambda call: call.resent)
     yield cluster.highlight_result("repair", cluster.find_event(start, _VICTIM, ChangeApplied))
 
     # A correct solution might postpone the delivery, which also delays the OK.
-    ok = cluster.find_event(start, _WRITER, WriteFinished)
-    has_arrived = any(start <= event < ok and call.node == "C" and call.seq for event, call, _ in cluster.calls)
-    yield cluster.highlight_result("late_ok" if has_arrived else "ok", ok)
+    ok_id = cluster.find_event(start, _WRITER, WriteFinished)
+    calls_before_ok = (call for event_id, call, _ in cluster.calls if start <= event_id < ok_id)
+    has_arrived = any(call.node == NODE_NAMES[_VICTIM] and call.function == "on_message" for call in calls_before_ok)
+    yield cluster.highlight_result("late_ok" if has_arrived else "ok", ok_id)
 
 
 def _cut_power(cluster: _Cluster) -> Iterator[Highlight]:
@@ -178,7 +189,7 @@ def _cut_power(cluster: _Cluster) -> Iterator[Highlight]:
     yield from cluster.highlight_next_pass("failure")
 
     start = cluster.event_count
-    cluster.write(6144)
+    cluster.write(_SECOND_MEMORY_MIB)
     yield cluster.highlight_result("second_write", cluster.find_event(start, _BYSTANDER, ChangeApplied))
 
 
@@ -187,5 +198,5 @@ def _restart_node(cluster: _Cluster) -> Iterator[Highlight]:
     cluster.intervene_and_run(do.StartNode(node=_VICTIM), 4 * SECOND)
     yield from cluster.highlight_next_pass("restart")
     cluster.run_until(cluster.now_ns + 2 * SECOND)
-    cluster.check_file(6144)
+    cluster.check_file(_SECOND_MEMORY_MIB)
     yield cluster.highlight_result("resync", cluster.find_event(start, _VICTIM, ChangeCommitted))

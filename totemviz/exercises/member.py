@@ -1,7 +1,8 @@
 """One node that runs the learner's code, with the rules that can be checked without looking at other nodes.
 
 A member keeps its own record of what it has received and delivered, so the rules don't rely on the learner's variables.
-Invalid actions are rejected before they reach the network or the application.
+Invalid actions are rejected before they reach the network or the application. A visit is one node's turn with the
+token, and a stage is one of the four functions that the learner writes for it.
 """
 
 from __future__ import annotations
@@ -58,6 +59,16 @@ class Call(Struct):
     printed: str = ""
     snapshots: list[Snapshot] = field(default_factory=list)
 
+    @property
+    def before(self) -> Snapshot:
+        """The values before a recorded call."""
+        return self.snapshots[0]
+
+    @property
+    def after(self) -> Snapshot:
+        """The last valid values of a recorded call."""
+        return self.snapshots[-1]
+
     def blame(self, name: str, text: str) -> Mistake:
         """Return a `Mistake` that points to the line that last changed the field `name`."""
         return Mistake(text, self.writers.get(name, 0))
@@ -101,9 +112,9 @@ class Member:
         self._delivered_words: deque[str] = deque(maxlen=_MAX_SHOWN_WORDS)
         self._is_recorded = is_recorded
         self._program = Program(code, max_steps, self._note_line if is_recorded else None)
-        self._call = Call(name, "")
-        self._fields: dict[str, object] = {}
-        self._passed_fields: dict[str, object] = {}
+        self._call = Call(name, "")  # The running or the latest call.
+        self._fields: dict[str, object] = {}  # The values after the previous line, for finding what a line changes.
+        self._passed_fields: dict[str, object] = {}  # The token's values at the moment when it was passed.
         self.take_token(TokenState(start_seq, start_seq))
 
     def has_received(self, seq: int) -> bool:
@@ -193,7 +204,7 @@ class Member:
 
     def multicast(self, seq: int, message: Message) -> None:
         """Record a call to `node.multicast`. If the call breaks a rule, stop the learner's function instead."""
-        if message in self._seqs:
+        if message in self._seqs:  # It has been sent before.
             self._resend(seq, message)
             return
         self._require_function("multicast", "send a new message")
@@ -221,7 +232,7 @@ class Member:
     def deliver(self, message: Message) -> None:
         """Record a call to `node.deliver`. If the call breaks a rule, stop the learner's function instead."""
         seq = self._seqs.get(message)
-        self._call.refused_word = message.text
+        self._call.refused_word = message.text  # This stays set only if one of the checks stops the call.
         if seq is None:
             self._refuse(f"deliver “{message.text},” which hasn't been sent yet")
         if seq <= self.delivered_seq:
@@ -236,7 +247,10 @@ class Member:
 
     def _get_oldest_unsent(self) -> Message | None:
         """Return the next message to send, or None if there is none or the learner's code has lost it."""
-        return self.unsent[0]() if self.unsent else None
+        if not self.unsent:
+            return None
+        weak_reference = self.unsent[0]
+        return weak_reference()
 
     def _assign_number(self, message: Message, seq: int) -> None:
         self.referenced[seq] = message
@@ -255,9 +269,9 @@ class Member:
     def take_snapshot(self) -> Snapshot:
         """Return the current state of the node and the token. Their fields must have valid values."""
         node = self.node
-        own = {f"node.{name}": value for name, value in vars(node).items() if name not in NODE_FIELDS}
-        variables = {name: format_value(value) for name, value in (own | self._program.variables).items()}
-        queue = tuple(each.text if isinstance(each, Message) else format_value(each) for each in node.queue)
+        added = {f"node.{name}": value for name, value in vars(node).items() if name not in NODE_FIELDS}
+        variables = {name: format_value(value) for name, value in (added | self._program.variables).items()}
+        queue = tuple(item.text if isinstance(item, Message) else format_value(item) for item in node.queue)
         delivered = tuple(self._delivered_words)
         state = NodeState(self.name, node.aru, tuple(sorted(node.copies)), queue, delivered, variables)
         return Snapshot(state, freeze_token(self.token))

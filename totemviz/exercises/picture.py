@@ -1,10 +1,14 @@
-"""Draws a frame: the learner's nodes on the ring, the token's fields, and the packets between the nodes."""
+"""Draws one step, or frame, of a test of the learner's code: the nodes on the ring, the token, and the packets.
+
+The exercises are numbered in order (`NUMBER`, `ORDER`, `RESEND`, `ARU`), and each one adds fields to the picture. A
+node's place is its index on the circle.
+"""
 
 from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Sequence
-from itertools import pairwise, product
+from itertools import pairwise, product, starmap
 
 from msgspec.structs import replace
 
@@ -26,8 +30,16 @@ _MAX_HEIGHT = 30
 _MAX_WIDTH = 84
 _PACKET_SHARE = 0.6
 """How far along its route a packet is drawn."""
-_SHIFTS = sorted(product(range(-12, 13), range(-3, 4)), key=lambda shift: abs(shift[0]) + 3 * abs(shift[1]))
-"""The (column, row) offsets at which to try placing a label, ordered from nearest to farthest."""
+_NODE_WIDTH_PERCENT = 45
+_RADIUS_SHARE = 0.42
+"""The width of a node's box and the horizontal radius of the ring, relative to the width of the picture."""
+_MAX_LISTED_SEQS = 3
+_LABEL_PADDING = 2
+"""The width of the spaces on both sides of a label."""
+_SHIFTS = sorted(
+    starmap(Offset, product(range(-12, 13), range(-3, 4))), key=lambda shift: abs(shift.x) + 3 * abs(shift.y)
+)
+"""The offsets at which to try placing a label, from nearest to farthest. A row counts as three columns."""
 
 _FAULT_STYLES = {
     None: ("", Tone.DATA),
@@ -50,21 +62,22 @@ class RingPicture:
         self._is_faulty = run.mistake is not None and frame is run.frames[-1]
         self._places = {name: place for place, name in enumerate(sorted(node.name for node in frame.nodes))}
         width = min(_MAX_WIDTH, canvas.width)
-        height = min(_MAX_HEIGHT, canvas.height) - 1
+        height = min(_MAX_HEIGHT, canvas.height) - 1  # The token's fields take one row.
         self._area = Region((canvas.width - width) // 2, (canvas.height - height + 1) // 2, width, height)
-        variable_count = max(len(node.variables) for each in run.frames for node in each.nodes)
-        fixed_row_count = 3 if run.exercise >= ORDER else 2
+        variable_count = max(len(node.variables) for other in run.frames for node in other.nodes)
+        fixed_row_count = 3 if run.exercise >= ORDER else 2  # The name, and the rows of `_list_rows`.
         self._lay_out(fixed_row_count + variable_count)
 
     def _lay_out(self, row_count: int) -> None:
         area = self._area
         count = len(self._places)
-        width = min(_MAX_NODE_WIDTH, area.width * 9 // 20)
+        width = min(_MAX_NODE_WIDTH, area.width * _NODE_WIDTH_PERCENT // 100)
         boxes_per_column = 4 if count > 4 else 3
         height = max(1, min(row_count, (area.height - 2) // boxes_per_column))
         overhang = (height - 1) / 2 if count % 2 else 0  # With an odd count, a node is at the very bottom.
         center = Point(area.x + area.width / 2, area.y + (area.height - overhang) / 2)
-        circle = Circle(center, area.width * 0.42, (area.height - 1 - overhang) / 2 - 0.01, count)
+        vertical_radius = (area.height - 1 - overhang) / 2 - 0.01  # This avoids a tie when rounding to rows.
+        circle = Circle(center, area.width * _RADIUS_SHARE, vertical_radius, count)
         self._boxes = {}
         for place in range(count):
             x, y = circle.locate(place)
@@ -99,7 +112,7 @@ class RingPicture:
 
     def _draw_token(self, hops: dict[int, Curve]) -> None:
         holder = self._places[self._frame.holder]
-        node_cells = {place: Offset(box.x + 4, box.y) for place, box in self._boxes.items()}
+        node_cells = {place: Offset(box.x + len(" A  "), box.y) for place, box in self._boxes.items()}
         cell = node_cells[holder]
         with self._canvas.track_covered() as covered:
             if self._frame.is_passed:
@@ -125,15 +138,15 @@ class RingPicture:
         if self._exercise >= RESEND:
             text += f"  rtr {list(token.rtr)}"
         short = text.replace("lowered by", "by")
-        text = choose_fitting_wording(
-            self._area.width - 2, f"token  {text}", f"token  {short}", f"token {short}".replace("  ", " "), short
-        )
+        compact = short.replace("  ", " ")
+        wordings = f"token  {text}", f"token  {short}", f"token {compact}", short
+        text = choose_fitting_wording(self._area.width - _LABEL_PADDING, *wordings)
         self._canvas.put_chip((self._canvas.width - len(text)) // 2 - 1, self._area.y - 1, text, Tone.TOKEN)
 
     def _put_near(self, point: Point, text: str, tone: Tone) -> Region:
         """Draw a label as close to `point` as possible, and return its region. If there is no room, omit the label."""
         x, y = point.cell
-        region = self._tracks.claim(len(text) + 2, ((x + right, y + down) for right, down in _SHIFTS))
+        region = self._tracks.claim(len(text) + _LABEL_PADDING, ((x + right, y + down) for right, down in _SHIFTS))
         if region is None:
             return Region(x, y)
         self._canvas.put_chip(region.x, region.y, text, tone)
@@ -156,7 +169,7 @@ class RingPicture:
         for y, row in zip(box.line_range[1:], self._list_rows(node, box.width), strict=False):
             canvas.put_line(box.x, y, row, box.right)
         if node.queue and self._exercise > NUMBER:
-            text = truncate(f"queue: {' '.join(node.queue)}", box.width - 2)
+            text = truncate(f"queue: {' '.join(node.queue)}", box.width - _LABEL_PADDING)
             self._put_near(Point(box.x + box.width / 2, box.y - 1), text, Tone.DATA)
 
     def _list_rows(self, node: NodeState, width: int) -> list[Line]:
@@ -172,8 +185,8 @@ class RingPicture:
         return rows
 
     def _list_copies(self, node: NodeState) -> Line:
-        lost = (each for each in self._frame.packets if each.fault is FaultKind.LOSS and each.target == node.name)
-        spans = {packet.seq: (f" ✕{packet.seq}", Tone.PROBLEM) for packet in lost}
+        lost = (packet for packet in self._frame.packets if packet.fault is FaultKind.LOSS)
+        spans = {packet.seq: (f" ✕{packet.seq}", Tone.PROBLEM) for packet in lost if packet.target == node.name}
         spans |= {seq: (f" {seq}", Tone.DATA) for seq in node.copies}
         return [span for _, span in sorted(spans.items())]
 
@@ -187,7 +200,10 @@ class RingPicture:
 
     def _bundle_packets(self) -> list[list[Packet]]:
         """Group the packets by route and fault. If a message was resent to a node, only the latest packet is kept."""
-        latest = {(each.target, each.seq, each.fault is FaultKind.DUPLICATE): each for each in self._frame.packets}
+        latest = {}
+        for packet in self._frame.packets:
+            is_duplicate = packet.fault is FaultKind.DUPLICATE
+            latest[packet.target, packet.seq, is_duplicate] = packet
         bundles = defaultdict(list)
         for packet in latest.values():
             bundles[packet.source, packet.target, packet.fault].append(packet)
@@ -199,7 +215,7 @@ class RingPicture:
         suffix, tone = _FAULT_STYLES[first.fault]
         if len(packets) == 1:
             content = str(first.seq) if first.fault else f"{first.seq} {first.word}"
-        elif len(packets) <= 3:
+        elif len(packets) <= _MAX_LISTED_SEQS:
             content = " ".join(str(packet.seq) for packet in packets)
         else:
             content = f"{len(packets)} messages"
@@ -228,7 +244,7 @@ class RingPicture:
             return {}
         # A packet that has just been lost or delayed has disappeared too, but hasn't arrived.
         packets = self._frame.packets
-        without_faults = {replace(each, fault=None) for each in packets if each.fault is not FaultKind.DUPLICATE}
+        without_faults = {replace(packet, fault=None) for packet in packets if packet.fault is not FaultKind.DUPLICATE}
         arrived = set(frames[since].packets).difference(without_faults, packets)
         return dict.fromkeys(arrived, since)
 
@@ -236,8 +252,10 @@ class RingPicture:
 def _fit_end(label: str, spans: Line, width: int) -> Line:
     """Return a row of at most `width` cells. If it is too long, drop the label first, and then the first spans."""
     row = [(label, Tone.DIM), *spans]
-    if measure_line(row) > width:
-        row = [("", Tone.DIM), *spans]
-    while measure_line(row) > width and len(row) > 2:
-        row = [("…", Tone.DIM), *row[2:]]
+    if measure_line(row) <= width:
+        return row
+    row = spans
+    while measure_line(row) > width and len(spans) > 1:
+        spans = spans[1:]
+        row = [("…", Tone.DIM), *spans]
     return row

@@ -34,7 +34,7 @@ async def check_in_child(request: Request) -> AsyncGenerator[Update]:
         while True:
             try:
                 update = decoder.decode(await child.stdout.readline())
-            except (ValueError, msgspec.DecodeError):
+            except (ValueError, msgspec.DecodeError):  # The line is too long, or the child has exited.
                 update = _CRASH
             yield update
             if isinstance(update, Abort) or (isinstance(update, Progress) and update.is_done):
@@ -45,7 +45,8 @@ async def check_in_child(request: Request) -> AsyncGenerator[Update]:
 
 
 async def _start_child() -> Process:
-    search_path = filter(None, (str(Path(totemviz.__file__).parent.parent), os.environ.get("PYTHONPATH")))
+    package_parent = Path(totemviz.__file__).parent.parent  # The child must import this same copy of totemviz.
+    search_path = filter(None, (str(package_parent), os.environ.get("PYTHONPATH")))
     # With a fixed hash seed, the order of the learner's sets is the same in every run.
     environment = os.environ | {"PYTHONHASHSEED": "0", "PYTHONPATH": os.pathsep.join(search_path)}
     # Without -P, a file in the current directory could replace a standard module.

@@ -44,6 +44,7 @@ def compile_source(source: str) -> CodeType:
             case ast.comprehension():
                 node.ifs.insert(0, _create_step(node.target))
             case ast.FunctionDef() | ast.AsyncFunctionDef():
+                # The counter goes after the declarations. It takes the line of the next statement, so one must remain.
                 start = len(list(takewhile(_is_declaration, node.body[:-1])))
                 node.body.insert(start, ast.Expr(_create_step(node.body[start])))
             case ast.Lambda():
@@ -112,7 +113,7 @@ class Program:
         self._globals["breakpoint"] = _CONSOLE.readline  # The real debugger would stop on the next line.
         self._mistake: Mistake | None = None
         self._steps_left = math.inf
-        self._line = 0
+        self._line = 0  # The line that is running, which is reported once it has finished, or 0.
 
     @property
     def printed(self) -> str:
@@ -122,12 +123,7 @@ class Program:
     @property
     def variables(self) -> dict[str, object]:
         """The global variables, without constants, functions, and modules."""
-        return {
-            name: value
-            for name, value in self._globals.items()
-            if name.islower() and not name.startswith("__") and name != "annotations"
-            if not callable(value) and not isinstance(value, ModuleType)
-        }
+        return {name: value for name, value in self._globals.items() if _is_variable(name, value)}
 
     def call(self, function: str, *arguments: object) -> Mistake | None:
         """Call one of the learner's functions, and return the error or the mistake that ended it, or None."""
@@ -158,7 +154,7 @@ class Program:
     def _find_function(self, name: str) -> Any:
         """Return one of the learner's functions. The optional `start` comes first, so it also executes the file."""
         if name == "start":
-            self._globals["start"] = lambda _: None
+            self._globals["start"] = lambda _: None  # The file can override this default.
             exec(self._code, self._globals)
         if name not in self._globals:
             self.stop(f"The file has no function named {name}. Add it, or check its spelling.")
@@ -187,6 +183,14 @@ class Program:
         if event == "return":
             self._line = find_line(frame.f_back)
         return self._trace_line
+
+
+def _is_variable(name: str, value: object) -> bool:
+    if not name.islower():  # By convention, this is a constant or a class.
+        return False
+    if name.startswith("__") or name == "annotations":  # Python defines these.
+        return False
+    return not callable(value) and not isinstance(value, ModuleType)
 
 
 def find_line(frame: FrameType | None) -> int:

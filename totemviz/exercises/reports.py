@@ -1,4 +1,7 @@
-"""The plain data that the app and the checking process exchange as lines of JSON."""
+"""The plain data that the app and the process that checks the learner's code exchange as lines of JSON.
+
+An attack is a test case. The finale follows the last exercise, and runs the learner's code in the full simulator.
+"""
 
 from __future__ import annotations
 
@@ -42,6 +45,7 @@ class NodeState(Struct, frozen=True):
     """The state of one node.
 
     Attributes:
+        aru: The sequence number up to which the node has received all messages.
         copies: The keys of `node.copies`, sorted.
         queue: The texts of the messages in `node.queue`.
         delivered: The texts of the messages that the node has delivered most recently.
@@ -87,6 +91,7 @@ class Frame(Struct, frozen=True, omit_defaults=True):
     """One step of a run, with the state after that step.
 
     Attributes:
+        headline: The sentence that describes the step.
         holder: The node that has the token, or that has just passed it if `is_passed` is true.
         packets: The packets in flight, and the lost ones that their targets still lack.
         node: The node whose code runs in this step, or "" if no code runs.

@@ -2,6 +2,9 @@
 
 A safety rule forbids an action and is checked after each call. A duty is a liveness requirement: something that has to
 happen eventually. Each duty has its own deadline, so new messages can't postpone it.
+
+The exercises are numbered in order (`ORDER`, `RESEND`, `ARU`, `DISCARD`), and each one adds rules. On the token, `rtr`
+lists the requests for retransmission, and `aru` is the number up to which all nodes have received all messages.
 """
 
 from __future__ import annotations
@@ -81,8 +84,9 @@ class Referee:
             if seq in self._lacking:
                 self._resend_counts[seq] += 1
         if call.function == "retransmit":
-            self._answered = self._answered.union(call.resent).intersection(self._members[call.node].token.rtr)
-        if call.node in self._lacking.get(call.seq, ()):
+            self._answered.update(call.resent)
+            self._answered.intersection_update(self._members[call.node].token.rtr)
+        if call.node in self._lacking.get(call.seq, ()):  # The call has received a message that the node lacked.
             self._lacking[call.seq].remove(call.node)
             if not self._lacking[call.seq]:
                 del self._lacking[call.seq]
@@ -111,7 +115,8 @@ class Referee:
         requests = set(member.token.rtr)
         self._requests |= requests
         if len(requests) < len(member.token.rtr):
-            ((seq, _),) = Counter(member.token.rtr).most_common(1)
+            request_counts = Counter(member.token.rtr)
+            seq = max(request_counts, key=lambda request: request_counts[request])
             yield call.blame("token.rtr", f"{name} requests message {seq}, which is already in token.rtr.")
         for seq in sorted(requests.difference(member.arrived_token.rtr)):
             if seq > member.token.seq:
@@ -162,7 +167,8 @@ class Referee:
             # Flow control and safe delivery are valid reasons to wait for a node that lacks a message.
             if member.unsent and not self._lacking:
                 yield Duty(name, "multicast", f"{name} doesn't send its queued message.", self._send_counts[name])
-            if (seq := member.delivered_seq + 1) in member.undelivered and seq not in self._lacking:
+            seq = member.delivered_seq + 1
+            if seq in member.undelivered and seq not in self._lacking:
                 yield Duty(name, "on_message", f"{name} has received message {seq}, but doesn't deliver it.")
             if self._exercise >= RESEND and (gap := self._find_gap(name)):
                 yield self._describe_gap(name, gap)
@@ -179,29 +185,30 @@ class Referee:
         return Duty(helper, "retransmit", f"Message {seq} has been requested, but no node resends it.", progress)
 
     def _iter_token_duties(self, token: TokenState) -> Iterator[Duty]:
-        first = next(iter(self._members))
+        first_node = next(iter(self._members))
         # An unanswered request is harmless. If a delayed packet fills the gap, all copies might be discarded before a
         # slow node can answer.
         if stale := self._answered.intersection(token.rtr).difference(self._lacking):
             text = f"All nodes have message {min(stale)}, but it stays in token.rtr."
-            yield Duty(first, "retransmit", text, len(stale))
+            yield Duty(first_node, "retransmit", text, len(stale))
         if self._exercise < ARU:
             return
-        if token.aru < token.seq and token.aru + 1 not in self._lacking:
+        can_aru_advance = token.aru < token.seq and token.aru + 1 not in self._lacking
+        if can_aru_advance:
             for name, member in self._members.items():
                 if member.node.aru == token.aru < member.delivered_seq:
                     text = f"{name} has delivered message {token.aru + 1}, but node.aru stays at {token.aru}."
                     yield Duty(name, "on_message", text)
             text = f"All nodes have message {token.aru + 1}, but token.aru doesn't catch up."
-            yield Duty(token.lowered_by or first, "update_and_pass", text)
+            yield Duty(token.lowered_by or first_node, "update_and_pass", text)
 
     def _iter_discard_duties(self, token: TokenState) -> Iterator[Duty]:
         if self._exercise < DISCARD:
             return
-        complete_seq = min(token.aru, *(member.delivered_seq for member in self._members.values()))
+        discardable_seq = min(token.aru, *(member.delivered_seq for member in self._members.values()))
         for name, member in self._members.items():
-            seq = min((*member.node.copies, *self._list_other_copies(member)), default=complete_seq + 1)
-            if seq <= complete_seq:
+            seq = min((*member.node.copies, *self._list_other_copies(member)), default=None)
+            if seq is not None and seq <= discardable_seq:
                 yield Duty(name, "receive", f"All nodes have message {seq}, but {name} keeps its copy.")
 
     def _list_other_copies(self, member: Member) -> set[int]:

@@ -1,4 +1,8 @@
-"""What the screen shows in each step of a test or of the finale: a headline, a picture, and code."""
+"""The slides of the programming exercises. A slide is one screen, with a headline, a picture, and code.
+
+A test is drawn as a ring. The finale, which runs the learner's code in the full simulator, is drawn as a rack, which
+is the Cluster view with the software layers of each node. A stage is one of the four functions for a token visit.
+"""
 
 from __future__ import annotations
 
@@ -21,7 +25,8 @@ from totemviz.views.drawing.palette import Tone
 from totemviz.views.listing import Excerpt, Listing, Value, read_function
 from totemviz.views.source.functions import Case, Function
 
-_CONTEXT_LINES = 8
+_LINES_BEFORE_FAULT = 8
+_LINES_AFTER_FAULT = 3
 _OUR_STAGES: tuple[tuple[Function, ...], ...] = (
     (ordering.free_messages, token.receive),
     (Case.REQUEST.value, Case.RESEND.value),
@@ -77,7 +82,7 @@ class SourceFile:
 
     def find(self, function: str) -> Definition | None:
         """Return the last definition of a function, or None if the file has none."""
-        return next((each for each in reversed(self.definitions) if each.name == function), None)
+        return next((definition for definition in reversed(self.definitions) if definition.name == function), None)
 
     def is_started(self, exercise: int) -> bool:
         """Return whether the file has any code for an exercise."""
@@ -91,15 +96,18 @@ class SourceFile:
 
         If `faulty_line` is outside these functions, return the lines around it instead.
         """
-        spans = []
+        line_ranges = []
         for definition in self.definitions:
             has_run = not lines.isdisjoint(range(definition.body_line, definition.last_line + 1))
             if has_run or definition is self.find(function):
-                spans.append(range(definition.first_line, definition.last_line + 1))
-        if faulty_line and not any(faulty_line in span for span in spans):
-            spans = [range(max(1, faulty_line - _CONTEXT_LINES), faulty_line + _CONTEXT_LINES // 2)]
+                line_ranges.append(range(definition.first_line, definition.last_line + 1))
+        if faulty_line and not any(faulty_line in line_range for line_range in line_ranges):
+            line_ranges = [range(max(1, faulty_line - _LINES_BEFORE_FAULT), faulty_line + _LINES_AFTER_FAULT + 1)]
         all_lines = self.source.split("\n")
-        return tuple(Excerpt("\n".join(all_lines[span.start - 1 : span.stop - 1]), span.start) for span in spans)
+        return tuple(
+            Excerpt("\n".join(all_lines[line_range.start - 1 : line_range.stop - 1]), line_range.start)
+            for line_range in line_ranges
+        )
 
 
 def create_error_slide(file: SourceFile, mistake: Mistake) -> Slide:
@@ -113,18 +121,20 @@ def list_goal_slides(file: SourceFile, run: Run) -> list[Slide]:
     exercise = EXERCISES[run.exercise]
     code = Listing("Complete this function", file.quote(exercise.function), values=_list_reference(run))
     opening = Slide(f"Exercise {run.exercise}: {exercise.title}", code=code, ring=(run, run.frames[0]))
-    return [opening, *(Slide(f"Goal: {each.headline}", code=code, ring=(run, each)) for each in run.frames[1:])]
+    return [opening, *(Slide(f"Goal: {frame.headline}", code=code, ring=(run, frame)) for frame in run.frames[1:])]
 
 
 def list_run_slides(file: SourceFile, run: Run) -> list[Slide]:
     """Return slides that show a run of the learner's code, with the executed lines marked in each step."""
     *earlier, last = run.frames
     function = last.function or EXERCISES[run.exercise].function
-    idle = Listing(file.name, file.quote(function), values=_list_reference(run) if run.mistake else ())
-    slides = [Slide(each.headline, code=_quote_call(file, each) or idle, ring=(run, each)) for each in earlier]
+    plain_code = Listing(file.name, file.quote(function), values=_list_reference(run) if run.mistake else ())
+    slides = [
+        Slide(frame.headline, code=_quote_call(file, frame) or plain_code, ring=(run, frame)) for frame in earlier
+    ]
     if run.mistake:
         return [*slides, Slide(last.headline, Tone.PROBLEM, _quote_call(file, last, run.mistake.line), (run, last))]
-    return [*slides, Slide(last.headline, Tone.SUCCESS, idle, (run, last))]
+    return [*slides, Slide(last.headline, Tone.SUCCESS, plain_code, (run, last))]
 
 
 def _list_reference(run: Run) -> tuple[Value, ...]:
@@ -188,7 +198,7 @@ def _iter_comparisons(file: SourceFile) -> Iterator[Slide]:
 def _quote_without_docstring(function: Function) -> tuple[Excerpt, Excerpt]:
     """Return the signature and the body of a built-in Totem function. The docstring is omitted to save space."""
     code, first_line = read_function(function)
-    docstring = next(each for each in ast.walk(ast.parse(code)) if isinstance(each, ast.Expr))
+    docstring = next(node for node in ast.walk(ast.parse(code)) if isinstance(node, ast.Expr))
     end = docstring.end_lineno or docstring.lineno
     lines = code.split("\n")
     signature = Excerpt("\n".join(lines[: docstring.lineno - 1]), first_line)

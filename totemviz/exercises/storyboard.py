@@ -1,4 +1,7 @@
-"""Converts the calls of a run to frames. Each frame's headline describes what the code did without guessing why."""
+"""Converts the calls to the learner's code in a test run to frames, which are the steps that the learner sees.
+
+Each frame's headline describes what the code did without guessing why.
+"""
 
 from __future__ import annotations
 
@@ -20,6 +23,7 @@ _MAX_LISTED = 4
 _MAX_PRINTED_LINES = 5
 _MAX_PRINTED_CHARS = 120
 _MAX_PERIOD_LAPS = 3
+"""A lap counts as a repetition if it equals one of this many previous laps."""
 _SHOWN_WAITING_LAPS = 2
 _MAX_COMPLETE_FRAMES = 20
 """The number of frames above which a failed run omits those that only pass the token or ignore a duplicate."""
@@ -65,7 +69,7 @@ class Storyboard:
 
     def begin(self, snapshots: Sequence[Snapshot]) -> None:
         """Set the state of all nodes, in ring order. The first node has the token."""
-        self._nodes = {each.node.name: each.node for each in snapshots}
+        self._nodes = {snapshot.node.name: snapshot.node for snapshot in snapshots}
         self._token = snapshots[0].token
         self._holder = snapshots[0].node.name
 
@@ -74,7 +78,8 @@ class Storyboard:
         name = snapshot.node.name
         self._holder = name
         self._is_passed = False
-        if not self._lap:
+        is_first_visit = self._lap == 0
+        if is_first_visit:
             self._add(f"{join_with_and(self._nodes)} form a ring, and {name} has the token.")
         first_node = next(iter(self._nodes))
         if name == first_node:
@@ -85,8 +90,8 @@ class Storyboard:
 
     def add_call(self, call: Call) -> Frame:
         """Add a recorded call, and return its frame."""
-        before = self._filter_variables(call.snapshots[0])
-        after = self._filter_variables(call.snapshots[-1])
+        before = self._filter_variables(call.before)
+        after = self._filter_variables(call.after)
         self._nodes[call.node] = after.node
         if call.function in STAGES:
             self._token = after.token
@@ -97,8 +102,9 @@ class Storyboard:
         values = tuple(_iter_values(call, before, after))
         clauses = [*work, *passing] or _describe_variables(before.node, after.node)
         has_changes = bool(clauses or values)
+        actions = join_with_and(clauses, if_empty=f"runs {call.function}")
         frame = replace(
-            self._create_frame(f"{call.node} {join_with_and(clauses, if_empty=f'runs {call.function}')}."),
+            self._create_frame(f"{call.node} {actions}."),
             node=call.node,
             function=call.function,
             lines=tuple(sorted(call.lines)),
@@ -119,7 +125,7 @@ class Storyboard:
         for kind, verb in _FAULT_VERBS.items():
             for target in self._nodes:
                 affected = [packet for packet in packets if (packet.fault, packet.target) == (kind, target)]
-                if kind is not FaultKind.DUPLICATE:
+                if kind is not FaultKind.DUPLICATE:  # A faulty packet replaces the original, but a duplicate joins it.
                     self._remove_packets(replace(packet, fault=None) for packet in affected)
                 self._remove_packets(affected)  # A packet can be lost more than once.
                 self.packets += affected
@@ -144,7 +150,8 @@ class Storyboard:
         lap_count = entries[-1].lap - first_lap
         if lap_count > 1:
             start = next(index for index, entry in enumerate(entries) if entry.lap == first_lap)
-            summary = _summarize(entries[-2].frame, f"The token completes {lap_count} more laps.")
+            *_, last_collapsed, _faulty_call = entries
+            summary = _summarize(last_collapsed.frame, f"The token completes {lap_count} more laps.")
             entries[start:-1] = [_Entry(summary, first_lap, _Effect.WORK)]
 
     def finish_with_failure(self, headline: str) -> list[Frame]:
@@ -254,13 +261,14 @@ def _iter_values(call: Call, before: Snapshot, after: Snapshot) -> Iterator[Fram
 # Merging repetitive frames
 
 
-def _identify(frame: Frame) -> tuple[object, ...]:
+def _get_repetition_key(frame: Frame) -> tuple[object, ...]:
     """Return a key to detect repeated frames, in which a node runs the same lines and changes the same variables."""
     return frame.node, frame.function, frame.lines, [value.name for value in frame.values]
 
 
 def _changes_nothing(frame: Frame) -> bool:
-    return frame.function in ("update_and_pass", "on_message") and all(value.name == "seq" for value in frame.values)
+    shows_only_argument = all(value.name == "seq" for value in frame.values)
+    return frame.function in ("update_and_pass", "on_message") and shows_only_argument
 
 
 def _summarize(frame: Frame, headline: str) -> Frame:
@@ -272,7 +280,7 @@ def _merge_repeated_laps(entries: Sequence[_Entry]) -> Iterator[Frame]:
     """Yield the frames in which something happens. Consecutive laps that repeat a recent lap become one frame."""
     visible = (entry for entry in entries if entry.effect > _Effect.NONE)
     laps = [[entry.frame for entry in lap] for _, lap in groupby(visible, lambda entry: entry.lap)]
-    keys = [[_identify(frame) for frame in lap] for lap in laps]
+    keys = [[_get_repetition_key(frame) for frame in lap] for lap in laps]
 
     def is_repeat(index: int) -> bool:
         return keys[index] in keys[max(0, index - _MAX_PERIOD_LAPS) : index]
@@ -280,14 +288,15 @@ def _merge_repeated_laps(entries: Sequence[_Entry]) -> Iterator[Frame]:
     for are_repeats, indexes in groupby(range(len(laps)), is_repeat):
         group = [laps[index] for index in indexes]
         if are_repeats and len(group) > 1:
-            yield _summarize(group[-1][-1], f"The same steps repeat for {len(group)} more laps.")
+            *_, last_lap = group
+            yield _summarize(last_lap[-1], f"The same steps repeat for {len(group)} more laps.")
         else:
             yield from _merge_bursts([frame for lap in group for frame in lap])
 
 
 def _merge_bursts(frames: Sequence[Frame]) -> Iterator[Frame]:
     """Yield the frames. If a node handles several messages in the same way, all but the first become one frame."""
-    for _, group in groupby(frames, _identify):
+    for _, group in groupby(frames, _get_repetition_key):
         first, *others = group
         yield first
         if first.function == "on_message" and len(others) > 1:

@@ -24,7 +24,8 @@ from totemviz.protocols.totem.states import OPERATIONAL
 
 NODE_NAMES = dict(enumerate(ascii_uppercase, 1))
 _NODE_IDS = {name: nodeid for nodeid, name in NODE_NAMES.items()}
-_WORD = "data"
+_ALL_NODES = 0
+_MESSAGE_TEXT = "data"
 """The text of every message that the learner's code sees. The real payloads stay in the built-in code."""
 _MAX_STEPS = 1_000_000
 
@@ -52,21 +53,24 @@ class _LearnerTotem(TotemStateMachine):
     """A state machine that passes the tokens and messages of an operational ring to the learner's `code`."""
 
     code: ClassVar[CodeType]
-    _member: Member
-    _member_ring_id: totem.RingId | None = None
+    _member: Member  # The learner's running code.
+    _member_ring_id: totem.RingId | None = None  # The membership for which `_member` was started.
 
     def _dispatch_message(self, message: wire.TotemMessage, datagram: bytes) -> None:
         # The exercises don't cover single-node rings, so the built-in code handles them.
-        is_active = self.state is OPERATIONAL and len(self.members) > 1
-        if not is_active or not isinstance(message, wire.Token | wire.Mcast) or message.ring_id != self.ring_id:
+        has_shared_ring = self.state is OPERATIONAL and len(self.members) > 1
+        is_ring_traffic = isinstance(message, wire.Token | wire.Mcast) and message.ring_id == self.ring_id
+        if not (has_shared_ring and is_ring_traffic):
             super()._dispatch_message(message, datagram)
             return
-        with suppress(MistakeError):
+        assert isinstance(message, wire.Token | wire.Mcast)
+        with suppress(MistakeError):  # The `CallEnded` effect reports the mistake.
             if self._member_ring_id != self.ring_id:
                 self._start()
             if isinstance(message, wire.Token):
                 self._handle_token(message)
             elif message.nodeid != self.nodeid and message.encapsulated != wire.ENCAPSULATED:
+                # `_multicast` has handled the node's own messages, and encapsulated ones are left over from recovery.
                 self._receive_message(StoredMessage(message, datagram))
 
     def _start(self) -> None:
@@ -82,7 +86,7 @@ class _LearnerTotem(TotemStateMachine):
             if seq > start_seq:
                 self._receive_message(stored)
             else:
-                member.node.copies[seq] = member.get_message(seq, NODE_NAMES[stored.mcast.nodeid], _WORD)
+                member.node.copies[seq] = member.get_message(seq, NODE_NAMES[stored.mcast.nodeid], _MESSAGE_TEXT)
 
     def _receive_message(self, stored: StoredMessage) -> None:
         seq = stored.mcast.seq
@@ -90,10 +94,11 @@ class _LearnerTotem(TotemStateMachine):
             self.regular.insert(seq, stored)
             self.high_seq_received = max(self.high_seq_received, seq)
         ordering.advance_aru(self)
-        self._finish(self._member.receive_message(seq, NODE_NAMES[stored.mcast.nodeid], _WORD))
+        self._finish(self._member.receive_message(seq, NODE_NAMES[stored.mcast.nodeid], _MESSAGE_TEXT))
 
     def _handle_token(self, token: wire.Token) -> None:
-        if not built_in.accept_token(self, token):
+        is_accepted = built_in.accept_token(self, token)
+        if not is_accepted:
             return
         requests = tuple(seq for _, seq in token.rtr)
         self._member.take_token(TokenState(token.seq, token.aru, NODE_NAMES.get(token.aru_addr), requests))
@@ -108,8 +113,8 @@ class _LearnerTotem(TotemStateMachine):
     def _retransmit(self, allowance: int) -> int:
         call = self._member.run_stage("retransmit")
         slots = self.regular.slots
-        self.out += (totem.SendPacket(0, slots[seq].datagram) for seq in call.resent if seq in slots)
-        requested = {*call.snapshots[-1].token.rtr} - {*self._member.arrived_token.rtr}
+        self.out += (totem.SendPacket(_ALL_NODES, slots[seq].datagram) for seq in call.resent if seq in slots)
+        requested = {*call.after.token.rtr} - {*self._member.arrived_token.rtr}
         self.out.append(totem.RetransmitChecked(tuple(call.resent), tuple(sorted(requested)), (), allowance))
         self._finish(call)
         return len(call.resent)
@@ -117,8 +122,9 @@ class _LearnerTotem(TotemStateMachine):
     def _multicast(self, token: wire.Token, allowance: int) -> int:
         queue = self.get_active_send_queue()
         # Flow control works by offering the learner's code only the messages that fit in the window.
-        for _ in range(min(len(queue), allowance) - len(self._member.unsent)):
-            self._member.enqueue(_WORD)
+        offered_count = min(len(queue), allowance)
+        for _ in range(offered_count - len(self._member.unsent)):
+            self._member.enqueue(_MESSAGE_TEXT)
         call = self._member.run_stage("multicast")
         for seq in call.sent:
             built_in.send_message(self, queue.popleft(), seq)

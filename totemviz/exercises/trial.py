@@ -1,10 +1,14 @@
-"""Runs one test case on a minimal ring. Every node runs the learner's code, and time is measured in token visits."""
+"""Runs one test case, called an attack, on a minimal ring on which every node runs the learner's code.
+
+Time is measured in visits, each of which is one node's turn with the token. A duty is something that the code must do
+within a number of laps.
+"""
 
 from __future__ import annotations
 
 import random
 from collections import Counter
-from itertools import count, cycle
+from itertools import cycle
 from types import CodeType
 
 from msgspec.structs import replace
@@ -19,6 +23,7 @@ from totemviz.exercises.storyboard import Storyboard
 
 _BASE_STEPS = 10_000
 _STEPS_PER_MESSAGE = 5_000
+"""The limit on loop iterations and calls in one call to the learner's code, which grows with the size of the test."""
 _QUIET_LAPS = 2
 """The number of consecutive laps with no pending duties or messages after which a test ends."""
 
@@ -54,8 +59,9 @@ class AttackTrial:
         self._visit = 0
         self._words = cycle(WORDS)
         self._sends = Counter(attack.sends)
+        """The number of messages that have yet to be queued, by visit."""
         first_seq = attack.start_seq + 1
-        self._faults = {(each.kind, first_seq + each.message, each.target): each.visits for each in attack.faults}
+        self._faults = {(fault.kind, first_seq + fault.message, fault.target): fault.visits for fault in attack.faults}
         """The length of each fault in visits, by its kind, the message's sequence number, and the target."""
         self._origins: dict[int, tuple[str, int]] = {}
         """The original sender of each message and the visit in which it was sent, by sequence number."""
@@ -76,8 +82,8 @@ class AttackTrial:
         return None
 
     def _run_laps(self) -> None:
-        last_busy_lap = -1
-        for lap in count():
+        quiet_laps = 0
+        while quiet_laps < _QUIET_LAPS:
             for member in self._members.values():
                 self._run_visit(member)
             duties = self._referee.end_lap(self._token)
@@ -85,10 +91,8 @@ class AttackTrial:
                 if self._storyboard:
                     self._storyboard.end_after_waiting(duty.node, duty.function, PATIENCE_LAPS)
                 raise MistakeError(Mistake(f"{duty.text} The test waited for {PATIENCE_LAPS} laps."))
-            if duties or self._arrivals or self._sends:
-                last_busy_lap = lap
-            if lap - last_busy_lap >= _QUIET_LAPS:
-                return
+            is_busy = duties or self._arrivals or self._sends
+            quiet_laps = 0 if is_busy else quiet_laps + 1
 
     def _run_visit(self, member: Member) -> None:
         member.take_token(self._token)
@@ -113,13 +117,17 @@ class AttackTrial:
         name = member.name
         self._origins |= dict.fromkeys(call.sent, (name, self._visit))
         targets = self._attack.members.replace(name, "")
-        packets = [Packet(name, to, seq, member.words[seq]) for to in targets for seq in call.resent + call.sent]
+        packets = [
+            Packet(name, target, seq, member.words[seq]) for target in targets for seq in call.resent + call.sent
+        ]
         if self._storyboard:
             self._storyboard.packets += packets
         self._finish(call)
-        faulty = [each for packet in packets for each in self._transmit(packet) if each.fault]
+        transmitted = []
+        for packet in packets:
+            transmitted += self._transmit(packet)
         if self._storyboard:
-            self._storyboard.add_faults(faulty)
+            self._storyboard.add_faults([packet for packet in transmitted if packet.fault])
         for seq in call.sent:
             self._receive(Packet(name, name, seq, member.words[seq]))
 
@@ -137,7 +145,8 @@ class AttackTrial:
         delay = self._faults.pop((FaultKind.DELAY, *key), 0)
         first_copy = replace(packet, fault=FaultKind.DELAY) if delay else packet
         copies_by_delay = {delay: first_copy}
-        if duplicate_delay := self._faults.pop((FaultKind.DUPLICATE, *key), 0):
+        duplicate_delay = self._faults.pop((FaultKind.DUPLICATE, *key), 0)
+        if duplicate_delay:
             copies_by_delay[delay + duplicate_delay] = replace(packet, fault=FaultKind.DUPLICATE)
         for visits, copy in copies_by_delay.items():
             self._arrivals.setdefault(self._visit + visits, []).append(copy)
