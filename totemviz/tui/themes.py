@@ -96,4 +96,4 @@ def read_palette(theme: TextualTheme, *, flat: bool = False, monochrome: bool = 
         for hue in HUES
         if f"{hue}-tint" in theme.variables
     }
-    return Palette(rich_colors, flat=flat or monochrome or bool(theme.ansi), tints=tints)
+    return Palette(rich_colors, flat=flat or monochrome or bool(theme.ansi), fixed_backgrounds=tints)

@@ -15,6 +15,7 @@ from totemviz.views.drawing.text import Line, measure_line
 
 GUTTER_WIDTH = 5
 _MIN_CODE_WIDTH = 20
+_HANGING_INDENT = 2
 _FAULT_BACKGROUND = Blend(Tone.PAGE, Tone.PROBLEM, 2 * TINT)
 
 _SYNTAX_TONES = {
@@ -71,6 +72,10 @@ class Row(NamedTuple):
     number: int
     spans: Line
 
+    @property
+    def is_gap(self) -> bool:
+        return self.number == 0
+
 
 @lru_cache(maxsize=64)
 def read_function(function: Callable[..., object]) -> Excerpt:
@@ -85,18 +90,19 @@ def list_rows(excerpts: tuple[Excerpt, ...], width: int) -> list[Row]:
     code_width = max(_MIN_CODE_WIDTH, width - GUTTER_WIDTH)
     rows: list[Row] = []
     for excerpt in excerpts:
+        if rows:
+            rows.append(Row(0, []))
         for number, line in enumerate(_highlight_syntax(excerpt.code), excerpt.first_line):
-            first, *others = _wrap(line, code_width)
+            first, *continuations = _wrap(line, code_width)
             rows.append(Row(number, [(f"{number:>3} ", Tone.FAINT), *first]))
-            rows += (Row(number, [("    ", Tone.FAINT), *spans]) for spans in others)
-        rows.append(Row(0, []))
-    return rows[:-1]
+            rows += (Row(number, [("    ", Tone.FAINT), *spans]) for spans in continuations)
+    return rows
 
 
 def draw_row(canvas: Canvas, y: int, end: int, row: Row, listing: Listing) -> None:
     """Draw a row of code up to the column `end`, with a mark if its line ran or is faulty."""
     canvas.put_line(1, y, row.spans, end)
-    if row.number and row.number == listing.faulty_line:
+    if not row.is_gap and row.number == listing.faulty_line:
         canvas.put(0, y, "✕", Tone.PROBLEM, bold=True)
         canvas.shade(0, y, canvas.width, 1, _FAULT_BACKGROUND)
     elif row.number in listing.executed_lines:
@@ -130,11 +136,13 @@ def _highlight_syntax(code: str) -> list[Line]:
 def _wrap(line: Line, width: int) -> Iterator[Line]:
     """Wrap a line of code after spaces and opening brackets, with a hanging indent."""
     code = "".join(text for text, _ in line)
-    indent = " " * min(len(code) - len(code.lstrip()) + 2, width // 2)
+    code_indent = len(code) - len(code.lstrip())
+    indent = " " * min(code_indent + _HANGING_INDENT, width // 2)
     row: Line = []
     for word in _split_words(line):
         is_too_long = measure_line(_strip_last_space(row + word)) > width
-        if is_too_long and any(text.strip() for text, _ in row):
+        has_code = any(text.strip() for text, _ in row)
+        if is_too_long and has_code:
             yield _strip_last_space(row)
             row = [(indent, Tone.TEXT)]
         row += word

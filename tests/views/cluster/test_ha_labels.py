@@ -27,7 +27,7 @@ def check_trail(press: Press) -> None:
     backgrounds = {x: canvas.get_cell(x, y)[1] for x in range(canvas.width)}
     start = min(x for x, background in backgrounds.items() if isinstance(background, Blend))
     assert canvas.get_character(start - 1, y) == " "
-    assert {node.highlight.tone for node in press.scene.nodes.values() if node.highlight} == {backgrounds[start].tint}
+    assert {node.highlight.tone for node in press.scene.nodes.values() if node.highlight} == {backgrounds[start].tone}
 
 
 def test_labels_of_a_fence_and_a_failover() -> None:

@@ -379,7 +379,7 @@ def test_an_fsync_is_red_only_if_it_stalls(is_hung: bool):
     session = simulate(3.5, *faults, do.WriteFile(at=at(3), node=1))
     canvas = draw(session, len(session.timeline) - 1, (120, 60))
     cells = (canvas.get_cell(x, y) for x in range(120) for y in range(60))
-    colors = {cell[1].tint for cell in cells if cell[0] == "▒"}
+    colors = {cell[1].tone for cell in cells if cell[0] == "▒"}
     assert colors and (Tone.PROBLEM in colors) == is_hung
 
 

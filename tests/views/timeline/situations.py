@@ -126,7 +126,7 @@ def get_tints(canvas: Canvas) -> str:
         _, background = canvas.get_cell(x, y)
         if not isinstance(background, Blend):
             return " "
-        return background.tint.name[0] if background.share > 0.3 else background.tint.value[0]
+        return background.tone.name[0] if background.share > 0.3 else background.tone.value[0]
 
     rows = ("".join(get_letter(x, y) for x in range(canvas.width)).rstrip() for y in range(canvas.height))
     return "\n".join(rows).rstrip() + "\n"

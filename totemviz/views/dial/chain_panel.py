@@ -1,6 +1,7 @@
-"""The panel of one host model, with a plot and a domino for each consequence of the fault.
+"""The panel that shows the result of a dial, which is an experiment with one adjustable setting, for one host model.
 
-A domino has fallen if its consequence happened. The chain's limit is the next domino, which shows its margin.
+A domino is a possible consequence of the fault, and it has fallen if that consequence happened. A chain is the row of
+dominoes. Its limit is the first domino that still stands, and the margin is how much time was left until it would fall.
 """
 
 from __future__ import annotations
@@ -36,10 +37,14 @@ MIN_ROW_HEIGHT = 9
 _BOX_HEIGHT = 4
 _MIN_BOX_WIDTH = 9
 _MAX_PADDING = 4
+_WIDE_GAP = 3
+_NARROW_GAP = 1
+_MIN_ROW_HEIGHT_WITH_RESULT = MIN_ROW_HEIGHT + 2
 _MIN_PLOT_HEIGHT = 3
+_MIN_PLOT_HEIGHT_WITH_GAP = 6
 _MAX_PLOT_HEIGHT = 7
 _MIN_WIDTH_WITH_TIMES = 42
-_SIDE_EFFECT_WIDTH = len("  write on A: 100 ms")
+_WRITE_LABEL_WIDTH = len("  write on A: 100 ms")
 
 
 class ChainPanel:
@@ -60,32 +65,44 @@ class ChainPanel:
         self._run = chain.worst_run
         self._limit = limit = chain.next_limit
         self._limit_tone = Tone.PROBLEM if limit and limit.is_close_call else Tone.SUCCESS
-        dominoes = map(Domino, chain.states) if self._run is None else self._run.dominoes
-        self._dominoes = [limit if limit and limit.state is domino.state else domino for domino in dominoes]
-        blank = [Domino(domino.state) for domino in self._dominoes]
-        # The widths don't depend on the nodes, so the dominoes stay in place while the dial turns.
-        self._widths = [max(_MIN_BOX_WIDTH, max(map(cell_len, self._name(domino))) + 2) for domino in blank]
+        self._dominoes = self._list_dominoes()
+        self._widths = [self._measure_box(domino) for domino in self._dominoes]
+
+    def _list_dominoes(self) -> list[Domino]:
+        """Return the dominoes of the worst run, with the chain's limit in place of the domino for the same state."""
+        dominoes = map(Domino, self._chain.states) if self._run is None else self._run.dominoes
+        if self._limit is None:
+            return list(dominoes)
+        return [self._limit if domino.state is self._limit.state else domino for domino in dominoes]
+
+    def _measure_box(self, domino: Domino) -> int:
+        """Return a width that doesn't depend on the affected nodes, so that the boxes stay put while the dial turns."""
+        without_nodes = Domino(domino.state)
+        return max(_MIN_BOX_WIDTH, *(cell_len(f"│{line}│") for line in self._list_name_lines(without_nodes)))
 
     @property
     def min_row_width(self) -> int:
         """The columns that the dominoes need side by side."""
-        return sum(self._widths) + len(self._widths) + 1
+        gap_count = len(self._widths) + 1  # There is also a gap at each end.
+        return sum(self._widths) + gap_count * _NARROW_GAP
 
     def draw_as_row(self, area: Region) -> None:
         """Draw the dominoes as boxes side by side. `area` has at least `min_row_width` × `MIN_ROW_HEIGHT` cells."""
         self._draw_title(area)
         inner = area.shrink(top=1, left=1, right=1)
-        if area.height >= MIN_ROW_HEIGHT + 2:
+        if area.height >= _MIN_ROW_HEIGHT_WITH_RESULT:
             self._canvas.put(inner.x, inner.y, truncate(describe_result(self._chain), inner.width), Tone.HEAD)
             inner = inner.shrink(top=1)
-        spare = (area.width - self.min_row_width) // len(self._widths)
-        gap = 3 if spare >= _MAX_PADDING else 1
-        padding = min(_MAX_PADDING, spare - gap + 1)
+        spare_per_box = (area.width - self.min_row_width) // len(self._widths)
+        gap = _WIDE_GAP if spare_per_box >= _MAX_PADDING else _NARROW_GAP
+        padding = min(_MAX_PADDING, spare_per_box - (gap - _NARROW_GAP))
         x = inner.x
         for domino, width in zip(self._dominoes, self._widths, strict=True):
             box = Region(x, inner.y, width + padding, _BOX_HEIGHT)
             if x > inner.x:
-                self._canvas.put(x - 1 - gap // 2, box.y + 1, "▸", Tone.LINE if domino.span is None else Tone.HEAD)
+                gap_middle = x - 1 - gap // 2
+                has_fallen = domino.span is not None
+                self._canvas.put(gap_middle, box.y + 1, "▸", Tone.HEAD if has_fallen else Tone.LINE)
             self._draw_box(box, domino)
             self._draw_caption(box, domino, inner)
             x = box.right + gap
@@ -97,17 +114,18 @@ class ChainPanel:
         inner = area.shrink(top=1, left=1, right=1)
         for y, domino in enumerate(self._dominoes, inner.y):
             self._draw_list_item(Region(inner.x, y, inner.width, 1), domino)
+        # Each panel leaves room for the longest chain, so that the plots are aligned.
         line_count = max(len(self._dominoes), *map(len, self._chain.dial.chains.values()))
         limit = self._limit
         if limit is not None and inner.width < _MIN_WIDTH_WITH_TIMES:
             margin = choose_fitting_wording(inner.width - len("▸ "), format_margin(limit), format_time_left(limit))
             self._canvas.put(inner.x, inner.y + line_count, f"▸ {margin}", self._limit_tone, bold=True)
         rest = inner.shrink(top=line_count + 1)
-        if rest.height > _MIN_PLOT_HEIGHT + 2:
+        if rest.height >= _MIN_PLOT_HEIGHT_WITH_GAP:
             rest = rest.shrink(top=1)
         self._draw_plot(rest)
 
-    def _name(self, domino: Domino) -> list[str]:
+    def _list_name_lines(self, domino: Domino) -> list[str]:
         return name_domino(domino, self._chain.position.target)
 
     def _draw_title(self, area: Region) -> None:
@@ -121,9 +139,9 @@ class ChainPanel:
         else:
             x = canvas.put(area.x, area.y, f" {name} ", Tone.HEAD, bold=True) + 1
         room = area.right - 1 - x
-        caption = self._chain.dial.file.captions.get(self._chain.model, MODEL_EXPLANATIONS[model][0])
+        caption = self._chain.dial.file.captions.get(self._chain.model, MODEL_EXPLANATIONS[model].long)
         captions = [caption, *MODEL_EXPLANATIONS[model]]
-        explanation = choose_label(captions, room - _SIDE_EFFECT_WIDTH)
+        explanation = choose_label(captions, room - _WRITE_LABEL_WIDTH)
         canvas.put(x, area.y, explanation or choose_label(captions, room), Tone.DIM)
         if explanation and self._run is not None:
             canvas.put_right(area.right - 1, area.y, self._describe_write(self._run), Tone.DATA)
@@ -136,15 +154,18 @@ class ChainPanel:
 
     def _draw_box(self, box: Region, domino: Domino) -> None:
         canvas = self._canvas
-        inside = box.width - 2
-        lines = [choose_fitting_wording(inside, line, line.split()[-1]) for line in filter(None, self._name(domino))]
+        inner_width = box.width - 2
+        lines = []
+        for line in filter(None, self._list_name_lines(domino)):
+            last_word = line.split()[-1]
+            lines.append(choose_fitting_wording(inner_width, line, last_word))
         self._add_tooltip(box, domino)
         if domino.span is not None:
             draw_fallen_domino(canvas, box, lines, tint(choose_tone(domino.span), FALLEN_SHARE))
             return
         draw_border(canvas, box, "╭┄╮┊╰╯" if self._run is None else "╭─╮│╰╯", Tone.LINE)
         for y, line in enumerate(lines, box.y + 1):
-            canvas.put(box.x + 1, y, f"{line:^{inside}}", Tone.FAINT)
+            canvas.put(box.x + 1, y, f"{line:^{inner_width}}", Tone.FAINT)
 
     def _draw_caption(self, box: Region, domino: Domino, area: Region) -> None:
         """Write when a domino fell, or its margin. A margin can be wider than its box, but stays within `area`."""
@@ -156,13 +177,13 @@ class ChainPanel:
             margin = choose_label(wordings, area.right - box.x) or time_left
             x = box.x + max(0, (box.width - len(margin)) // 2)
             self._canvas.put(min(x, area.right - len(margin)), box.bottom, margin, self._limit_tone, bold=True)
-        elif fall := format_fall(self._chain, self._run, domino):
+        elif fall_time := format_fall(self._chain, self._run, domino):
             tone = Tone.HEAD if self._chain.depends_on_timing(domino) else Tone.DIM
-            self._canvas.put_centered(box.x + box.width // 2, box.bottom, fall, tone)
+            self._canvas.put_centered(box.x + box.width // 2, box.bottom, fall_time, tone)
 
     def _draw_list_item(self, line: Region, domino: Domino) -> None:
         canvas = self._canvas
-        text = truncate(format_domino(domino, self._chain.position.target), line.width - 2)
+        text = truncate(format_domino(domino, self._chain.position.target), line.width - len("■ "))
         self._add_tooltip(line, domino)
         if self._run is None:
             canvas.put(line.x, line.y, f"· {text}", Tone.FAINT)
@@ -182,17 +203,20 @@ class ChainPanel:
         if domino is self._limit:
             canvas.put_right(line.right, line.y, format_margin(domino), self._limit_tone, bold=True)
         else:
-            fall = choose_label([format_fall(self._chain, self._run, domino)], line.width - cell_len(text) - 3)
-            canvas.put_right(line.right, line.y, fall, Tone.DIM)
+            room = line.width - cell_len(f"■ {text} ")
+            fall_time = choose_label([format_fall(self._chain, self._run, domino)], room)
+            canvas.put_right(line.right, line.y, fall_time, Tone.DIM)
 
     def _add_tooltip(self, region: Region, domino: Domino) -> None:
         tooltip = f"{format_domino(domino, self._chain.position.target)}\n{get_row(domino.state).meaning}"
         self._canvas.hotspots.append(Hotspot(region, tooltip=tooltip))
 
     def _describe_progress(self) -> str:
-        if self._chain.is_complete:
+        if self._chain.is_complete:  # It has no runs, because the write speed of the user's disk is unknown.
             return f"To simulate a backup, press {OWN_DISK_KEY} and enter the write speed too."
-        return "Simulating…" if self._chain.is_delegated else f"Simulating… {self._chain.progress:.0%}"
+        if self._chain.is_delegated:  # Another process runs it, and doesn't report its progress.
+            return "Simulating…"
+        return f"Simulating… {self._chain.progress:.0%}"
 
     def _draw_plot(self, area: Region) -> None:
         if self._run is None or self._chain.error:

@@ -1,6 +1,7 @@
 """The table of disks, in which each disk's slowest write is a bar that races toward the watchdog's line.
 
-A lane is the track of one such bar.
+A lane is the track of one such bar, and a chain holds the simulated results for one disk. In the animated race, all
+bars grow with the time `race_ns`. Otherwise, that time is None, and the bars have their final lengths.
 """
 
 from __future__ import annotations
@@ -36,6 +37,7 @@ _VERDICT_MARKS = {
     Verdict.UNFIT: ("✗", Tone.PROBLEM),
     Verdict.UNKNOWN: ("?", Tone.TEXT),
 }
+_INDENT = len("▶ ")
 _NAME_WIDTH = 12
 _VERDICT_WIDTH = len("┃ ! low fsync rate")
 _NARROW_VERDICT_WIDTH = len("┃ ? unknown")
@@ -49,16 +51,19 @@ def draw_disk_race(canvas: Canvas, area: Region, experiment: DialExperiment) -> 
     The scale is linear. The watchdog's count starts up to one HA round before a write, so its line is a zone.
     """
     is_narrow = area.width < _MIN_WIDTH_WITH_LONG_VERDICTS
-    pitch = 2 if area.height >= _MIN_SPACIOUS_HEIGHT else 1
-    lane_offset = 1 if is_narrow and pitch == 2 else 0  # On a phone, each lane is below its disk's figures.
+    is_spacious = area.height >= _MIN_SPACIOUS_HEIGHT
+    is_stacked = is_narrow and is_spacious  # On a phone, each lane is below its disk's figures.
+    is_racing = experiment.race_ns is not None
+    pitch = 2 if is_spacious else 1
+    row_height = 2 if is_stacked else 1
     rate_x = area.x + _NAME_WIDTH + len("4,000")
     speed_x = rate_x + len(" 1,000")
-    left = area.x + 2 if lane_offset else speed_x + 1
+    left = area.x + _INDENT if is_stacked else speed_x + 1
     right = area.right - (_NARROW_VERDICT_WIDTH if is_narrow else _VERDICT_WIDTH)
     length = max(1, right - left)
 
     # The headings
-    canvas.put(area.x + 2, area.y, "Disk", Tone.FAINT)
+    canvas.put(area.x + _INDENT, area.y, "Disk", Tone.FAINT)
     canvas.put_right(rate_x, area.y, "fsyncs/s", Tone.FAINT)
     canvas.put_right(speed_x, area.y, "MB/s", Tone.FAINT)
     if is_narrow:
@@ -69,25 +74,27 @@ def draw_disk_race(canvas: Canvas, area: Region, experiment: DialExperiment) -> 
         canvas.put_right(right + 1, area.y, limit, Tone.PROBLEM)
 
     # The name and the figures of each disk
-    row_count = len(experiment.dial.positions) + 1
-    top = area.y + pitch - lane_offset
-    rows = [Region(area.x, top + pitch * index, area.width, 1 + lane_offset) for index in range(row_count)]
-    for row, chains in zip(rows, experiment.results, strict=False):
-        chain = chains[experiment.chain_index]
-        is_selected = chain is experiment.chain and experiment.race_ns is None
+    row_count = len(experiment.dial.positions) + 1  # The last row is for the user's own disk.
+    top = area.y + 1 + pitch - row_height
+    rows = [Region(area.x, top + pitch * index, area.width, row_height) for index in range(row_count)]
+    chains = [chains_by_model[experiment.chain_index] for chains_by_model in experiment.results]
+    disk_rows = rows[: len(chains)]
+    for row, chain in zip(disk_rows, chains, strict=False):
+        is_selected = chain is experiment.chain and not is_racing
         if is_selected:
             canvas.fill(row, CURSOR_BACKGROUND)
             canvas.put(row.x, row.y, "▶", Tone.DATA)
-        canvas.put(row.x + 2, row.y, chain.position.label, Tone.HEAD if is_selected else Tone.TEXT, bold=is_selected)
+        tone = Tone.HEAD if is_selected else Tone.TEXT
+        canvas.put(row.x + _INDENT, row.y, chain.position.label, tone, bold=is_selected)
         canvas.put_right(rate_x, row.y, f"{get_disk(chain).fsync_per_second:,}", Tone.DIM)
         canvas.put_right(speed_x, row.y, format_write_speed(get_disk(chain)), Tone.DIM)
 
     # The lanes, which are drawn over the watchdog's zone
-    _draw_limit(canvas, Region.from_corners(left, area.y + 1, right, rows[len(experiment.results) - 1].bottom))
-    for row, chains in zip(rows, experiment.results, strict=False):
-        lane = Region(left, row.y + lane_offset, length, 1)
-        _draw_lane(canvas, lane, chains[experiment.chain_index], experiment.race_ns)
-    if len(rows) > len(experiment.results) and experiment.race_ns is None:
+    _draw_watchdog_zone(canvas, Region.from_corners(left, area.y + 1, right, disk_rows[-1].bottom))
+    for row, chain in zip(disk_rows, chains, strict=False):
+        _draw_lane(canvas, Region(left, row.bottom - 1, length, 1), chain, experiment.race_ns)
+    has_own_disk = len(chains) >= row_count
+    if not has_own_disk and not is_racing:
         canvas.put(area.x, rows[-1].y, f"+ Add your own disk (press {OWN_DISK_KEY})", Tone.DATA)
     return rows
 
@@ -96,7 +103,7 @@ def _measure_zone(lane: Region) -> int:
     return lane.width * ROUND_S // CLIENT_TIMEOUT_S
 
 
-def _draw_limit(canvas: Canvas, lanes: Region) -> None:
+def _draw_watchdog_zone(canvas: Canvas, lanes: Region) -> None:
     width = _measure_zone(lanes)
     canvas.shade(lanes.right - width, lanes.y, width, lanes.height, Blend(Tone.PAGE, Tone.PROBLEM, TINT))
     for y in lanes.line_range:
@@ -108,8 +115,8 @@ def _draw_lane(canvas: Canvas, lane: Region, chain: Chain, race_ns: int | None) 
     write_ns = find_slowest_write_ns(chain)
     verdict = judge_disk(chain)
     canvas.put(lane.x, lane.y, "┄" * lane.width, IDLE_COLOR)
-    if race_ns is not None and (write_ns is None or race_ns < write_ns):
-        if race_ns:
+    if race_ns is not None and (write_ns is None or race_ns < write_ns):  # The write is still waiting.
+        if race_ns > 0:
             _draw_bar(canvas, lane, race_ns, format_wait(race_ns), Tone.DATA)
     elif verdict is None:
         canvas.put(lane.x, lane.y, truncate(" simulating… ", lane.width), Tone.FAINT)
@@ -119,7 +126,7 @@ def _draw_lane(canvas: Canvas, lane: Region, chain: Chain, race_ns: int | None) 
     else:
         mark, tone = _VERDICT_MARKS[verdict]
         _draw_bar(canvas, lane, write_ns or 0, format_slowest_write(chain), tone)
-        x = lane.right + 2
+        x = lane.right + len("┃ ")
         canvas.put(x, lane.y, choose_label([f"{mark} {verdict}", mark], canvas.width - x), tone)
 
 
@@ -128,7 +135,9 @@ def _draw_bar(canvas: Canvas, lane: Region, duration_ns: int, label: str, tone: 
     share = min(1, duration_ns / (CLIENT_TIMEOUT_S * SECOND))
     x = canvas.put(lane.x, lane.y, "▆" * ceil(lane.width * share), tone)
     padded = f" {label} "
-    if x + len(padded) > lane.right - _measure_zone(lane) and x - lane.x >= len(padded):
+    reaches_zone = x + len(padded) > lane.right - _measure_zone(lane)
+    fits_inside = x - lane.x >= len(padded)
+    if reaches_zone and fits_inside:
         canvas.put_chip(x - len(padded), lane.y, label, tone)
     else:
         canvas.put(x, lane.y, padded[: lane.right - x], Tone.TEXT)

@@ -1,4 +1,8 @@
-"""The whole picture of a dial: its heading, its positions, a panel for each host model, and a note."""
+"""The whole picture of a dial: its heading, its positions, a panel for each host model, and a note.
+
+A dial repeats one experiment with several values of a setting, which are its positions. A chain is the sequence of
+consequences for one host model at one position.
+"""
 
 from __future__ import annotations
 
@@ -21,6 +25,7 @@ _RACE_HEADINGS = (
     "A backup on each disk",
 )
 _MIN_PANEL_HEIGHT = 8
+_MIN_PANEL_HEIGHT_WITH_GAP = MIN_ROW_HEIGHT + 3
 _MAX_PANEL_HEIGHT = 16
 _MAX_NOTE_HEIGHT = 4
 _MIN_SPACIOUS_HEIGHT = 30
@@ -43,24 +48,24 @@ def draw_dial(
     `flat` is as for `Canvas`.
     """
     canvas = Canvas(width, height, flat=flat)
-    side = max(0, width - MAX_WIDTH) // 2
-    space = 1 if height >= _MIN_SPACIOUS_HEIGHT else 0
-    top = space + max(0, height - _MAX_HEIGHT) // 2
-    area = Region(side, top, width - 2 * side, height - top)
+    side_margin = max(0, width - MAX_WIDTH) // 2
+    blank_rows = 1 if height >= _MIN_SPACIOUS_HEIGHT else 0
+    top = blank_rows + max(0, height - _MAX_HEIGHT) // 2
+    area = Region(side_margin, top, width - 2 * side_margin, height - top)
     is_racing = experiment.race_ns is not None
     headings = _RACE_HEADINGS if is_racing else [experiment.chain.position.heading]
     heading = choose_fitting_wording(area.width, *headings)
     canvas.put_centered(width // 2, area.y, heading, Tone.HEAD, bold=True)
 
     draw_selector = draw_disk_race if experiment.dial.file.disk_verdicts else draw_slider
-    positions = draw_selector(canvas, area.shrink(top=1 + space, left=1, right=1), experiment)
+    positions = draw_selector(canvas, area.shrink(top=1 + blank_rows, left=1, right=1), experiment)
     if is_racing:  # The panel and the note would give away the result.
         return DialPicture(canvas, positions, [])
-    note_lines = wrap_text(note, area.width - 2, _MAX_NOTE_HEIGHT) if note else []
-    panels_y = positions[-1].bottom + space
-    panels = area.shrink(top=panels_y - area.y, bottom=len(note_lines) + space)
+    note_lines = wrap_text(note, area.shrink(left=1, right=1).width, _MAX_NOTE_HEIGHT) if note else []
+    panels_y = positions[-1].bottom + blank_rows
+    panels = area.shrink(top=panels_y - area.y, bottom=len(note_lines) + blank_rows)
     chains = _draw_panels(canvas, panels, experiment) if panels.height >= _MIN_PANEL_HEIGHT else []
-    note_y = chains[-1].bottom + space if chains else panels_y + 1
+    note_y = chains[-1].bottom + blank_rows if chains else panels_y + 1
     for y, line in enumerate(note_lines, note_y):
         canvas.put(area.x + 1, y, line, Tone.DIM)
     return DialPicture(canvas, positions, chains)
@@ -89,7 +94,7 @@ def _draw_panels(canvas: Canvas, area: Region, experiment: DialExperiment) -> li
 
 
 def _split_into_rows(area: Region, count: int) -> list[Region]:
-    gap = 1 if area.height // count > MIN_ROW_HEIGHT + 2 else 0
+    gap = 1 if area.height // count >= _MIN_PANEL_HEIGHT_WITH_GAP else 0
     height = min(_MAX_PANEL_HEIGHT, (area.height + gap) // count - gap)
     rows = [Region(area.x, area.y + index * (height + gap), area.width, height) for index in range(count)]
     if height == MIN_ROW_HEIGHT:  # A line that is left over is enough for one time axis, which both plots share.
@@ -98,6 +103,7 @@ def _split_into_rows(area: Region, count: int) -> list[Region]:
 
 
 def _split_into_columns(area: Region, count: int) -> list[Region]:
-    width = max(0, (area.width + 1) // count - 1)
+    gap = 1
+    width = max(0, (area.width + gap) // count - gap)
     height = min(_MAX_PANEL_HEIGHT, area.height)
-    return [Region(area.x + index * (width + 1), area.y, width, height) for index in range(count)]
+    return [Region(area.x + index * (width + gap), area.y, width, height) for index in range(count)]

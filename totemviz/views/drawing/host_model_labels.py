@@ -1,12 +1,24 @@
-"""The names of the host models, with a few words that explain them to a newcomer."""
+"""The names of the host models, with a few words that explain them to a newcomer.
+
+A host model is a set of assumptions about which processes a slow disk blocks.
+"""
 
 from __future__ import annotations
 
+from typing import NamedTuple
+
+
+class ModelExplanation(NamedTuple):
+    """Two wordings of where a host model comes from."""
+
+    long: str
+    short: str
+
+
 MODEL_EXPLANATIONS = {
-    "measured": ("based on lab tests", "from lab tests"),
-    "article": ("the common claim that a slow disk stops the token", "claim: fsync stops token"),
+    "measured": ModelExplanation("based on lab tests", "from lab tests"),
+    "article": ModelExplanation("the common claim that a slow disk stops the token", "claim: fsync stops token"),
 }
-"""A long and a short explanation of each host model."""
 
 
 def list_model_labels(host_model: str) -> list[str]:

@@ -6,7 +6,6 @@ reaction to one, and green is success. Everything else is gray. No meaning depen
 
 from __future__ import annotations
 
-from bisect import bisect
 from collections.abc import Mapping
 from enum import StrEnum
 from typing import NamedTuple, TypeAlias
@@ -56,17 +55,20 @@ SENDER_TONES = (Tone.DATA, Tone.SENDER_B, Tone.SENDER_C, Tone.SENDER_D, Tone.SEN
 TINT = 0.15
 """The share of a hue in a tinted background. With more, dim text would be hard to read."""
 
-_MIN_TINT_SHARE = 0.11
-_MIN_BAR_SHARE = 0.3
+_MIN_WEAK_SHARE = 0.11
+_MIN_STRONG_SHARE = 0.3
 _MIN_SOLID_SHARE = 0.55
-"""The blend ratios at which a color switches to the hue's tint, the hue's bar color, and the full hue."""
+"""With fixed backgrounds, the shares from which a blend is the weak background, the strong one, and the full hue."""
+
+_THEME_COLOR_NAMES = {Tone.PAGE: "background", Tone.INK: "background", Tone.TEXT: "foreground"}
+"""The tones whose colors have another name in a theme."""
 
 
 class Blend(NamedTuple):
-    """A mix of two color roles: `base` with a fraction `share` (0 to 1) of `tint`."""
+    """A mix of two color roles: `base` with a fraction `share` (0 to 1) of `tone`."""
 
     base: Tone
-    tint: Tone
+    tone: Tone
     share: float
 
 
@@ -83,13 +85,18 @@ class Palette:
         colors: The color of each role.
         flat: Whether the terminal can't show shaded backgrounds. Drawings then use borders instead, and text on a
             colored background is shown in reverse video.
-        tints: For each hue, the weak and the strong background to use instead of mixing colors.
+        fixed_backgrounds: For each hue, a weak and a strong background that replace its blends, for a terminal with
+            too few colors to mix them.
     """
 
     def __init__(
-        self, colors: Mapping[Tone, Color], *, flat: bool, tints: Mapping[Tone, tuple[Color, Color]] | None = None
+        self,
+        colors: Mapping[Tone, Color],
+        *,
+        flat: bool,
+        fixed_backgrounds: Mapping[Tone, tuple[Color, Color]] | None = None,
     ) -> None:
-        self._tints = tints or {}
+        self._fixed_backgrounds = fixed_backgrounds or {}
         self.flat = flat
         self._colors = colors
         self._styles: dict[tuple[Paint, Paint, bool], Style] = {}
@@ -97,19 +104,23 @@ class Palette:
     def color(self, paint: Paint) -> Color:
         """Return the color of a `Tone` or a `Blend`.
 
-        If the terminal can't show shades (`flat` is true), a blend has the color of its tint.
+        If the terminal can't show shades (`flat` is true), a blend has the full color of its `tone`.
         """
         if not isinstance(paint, Blend):
             return self._colors[paint]
-        tint = self._colors[paint.tint]
+        solid = self._colors[paint.tone]
         if self.flat:
-            return tint
+            return solid
         base = self._colors[paint.base]
-        if paint.tint in self._tints:
-            choices = (base, *self._tints[paint.tint], tint)
-            return choices[bisect((_MIN_TINT_SHARE, _MIN_BAR_SHARE, _MIN_SOLID_SHARE), paint.share)]
+        if paint.tone in self._fixed_backgrounds:
+            weak, strong = self._fixed_backgrounds[paint.tone]
+            if paint.share < _MIN_WEAK_SHARE:
+                return base
+            if paint.share < _MIN_STRONG_SHARE:
+                return weak
+            return strong if paint.share < _MIN_SOLID_SHARE else solid
         share = min(1.0, max(0.0, paint.share))
-        return Color.from_triplet(blend_rgb(base.get_truecolor(), tint.get_truecolor(), share))
+        return Color.from_triplet(blend_rgb(base.get_truecolor(), solid.get_truecolor(), share))
 
     def style(self, foreground: Paint, background: Paint = Tone.PAGE, bold: bool = False) -> Style:
         """Return the Rich style for text in one color on another."""
@@ -134,7 +145,10 @@ class Palette:
 
 def create_palette(theme: Theme) -> Palette:
     """Return the colors for drawings in one of the built-in themes."""
-    aliases = {Tone.PAGE: "background", Tone.INK: "background", Tone.TEXT: "foreground"}
-    aliases |= {tone: "data" for tone in SENDER_TONES if tone not in theme.colors}
-    colors = {tone: Color.parse(theme.colors[aliases.get(tone, tone)]) for tone in Tone}
+    colors = {}
+    for tone in Tone:
+        name = _THEME_COLOR_NAMES.get(tone, tone.value)
+        if tone in SENDER_TONES and name not in theme.colors:
+            name = Tone.DATA.value
+        colors[tone] = Color.parse(theme.colors[name])
     return Palette(colors, flat=False)

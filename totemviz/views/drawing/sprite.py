@@ -1,4 +1,7 @@
-"""Sprites, which are the moving parts of a picture. See `totemviz.views.drawing.transition`."""
+"""Sprites, which are the moving parts of a picture. `totemviz.views.drawing.transition` animates them.
+
+A moving sprite is drawn as a chip, which is a short text on a colored background.
+"""
 
 from __future__ import annotations
 
@@ -34,7 +37,7 @@ class Leg(IntEnum):
         CACHE: The change reaches the page cache.
         FLUSH: The change reaches the disk.
         REPLY: The result returns to the client.
-        STALL: The red line of a stall grows.
+        STALL: The red line that shows how a stall spreads from one process to the next gets longer.
     """
 
     TOKEN = auto()

@@ -40,7 +40,7 @@ def choose_fitting_wording(width: int, *wordings: str) -> str:
     """Return the first of the wordings that is at most `width` cells wide, or else the last one, truncated."""
     if wording := choose_label(wordings, width):
         return wording
-    return truncate(wordings[-1], width) if width > 1 else ""
+    return truncate(wordings[-1], width) if width > 1 else ""  # An ellipsis alone would say nothing.
 
 
 def truncate(text: str, width: int) -> str:
@@ -84,7 +84,8 @@ def clip_line(line: Line, width: int) -> Line:
 def join_columns(left: list[Line], right: list[Line], width: int) -> list[Line]:
     """Place two lists of lines side by side, giving the left column `width` cells."""
     empty: Line = []
-    return [
-        [*clip_line(first, width), (" " * (width - measure_line(first)), Tone.TEXT), *second]
-        for first, second in zip_longest(left, right, fillvalue=empty)
-    ]
+    joined = []
+    for left_line, right_line in zip_longest(left, right, fillvalue=empty):
+        padding = " " * (width - measure_line(left_line))
+        joined.append([*clip_line(left_line, width), (padding, Tone.TEXT), *right_line])
+    return joined

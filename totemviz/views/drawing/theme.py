@@ -42,11 +42,12 @@ def build_themes(depth: ColorDepth) -> tuple[Theme, ...]:
 def _build_theme(name: str, depth: ColorDepth) -> Theme:
     """Collect the colors of a theme. A name that ends in "light" selects the light shades."""
     table = _COLORS[depth]
-    if depth is ColorDepth.ANSI:
+    if depth is ColorDepth.ANSI:  # All themes share one table, because the terminal chooses these 16 colors.
         return Theme(f"totemviz-{name}", is_light=False, colors=table)
     is_light = name.endswith("light")
     colors = {role: light if is_light else dark for role, (dark, light) in table["shades"].items()}
-    colors |= table["senders"].get(name, {}) | table["hues"][name]
+    colors |= table["senders"].get(name, {})  # Only some themes give each sending node its own color.
+    colors |= table["hues"][name]
     if depth is ColorDepth.EIGHT_BIT:
         colors = {role: Color.from_ansi(number).get_truecolor().hex for role, number in colors.items()}
     return Theme(f"totemviz-{name}", is_light, colors)

@@ -1,14 +1,15 @@
 """The frames between two finished pictures, in which the sprites slide from their old places to their new ones.
 
-A transition knows nothing about rings or racks. It only compares the sprites that the two pictures have declared. If
-the pictures don't prove that a sprite has traveled, the sprite jumps.
+A sprite is a moving part, such as the token or a packet, and its leg is the stage of its journey. Its goal is the
+region at its destination, which keeps its old content until the sprite arrives. A transition only compares the sprites
+that the two pictures have declared. If the pictures don't prove that a sprite has traveled, the sprite jumps.
 """
 
 from __future__ import annotations
 
 import sys
 from collections import defaultdict
-from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Hashable, Iterator, Mapping, Sequence
 from itertools import accumulate, chain, groupby, pairwise, starmap
 from typing import Any, NamedTuple
 
@@ -25,6 +26,9 @@ _MIN_CELLS = 3
 _LASTING_LEGS = Leg.TOKEN, Leg.STALL
 """The legs whose sprites stay visible after they reach their destinations."""
 
+_NO_EVENT = -1
+_AFTER_ALL_EVENTS = sys.maxsize
+
 
 class Still(NamedTuple):
     """A finished picture of one point in a run.
@@ -38,7 +42,7 @@ class Still(NamedTuple):
 
     canvas: Canvas
     run: object = None
-    event_id: int = -1
+    event_id: int = _NO_EVENT
     list_arrivals: Callable[[int], Mapping[Any, int]] = lambda _: {}
     is_time_lapse: bool = False
 
@@ -50,7 +54,7 @@ class Still(NamedTuple):
 class Move(NamedTuple):
     """The movement of one sprite from the position `start` to the position `end`.
 
-    `event_id` is the event at which the sprite left or arrived, or -1 if it has only advanced.
+    `event_id` is the event at which the sprite left or arrived, or `_NO_EVENT` if it has only advanced.
     """
 
     key: Hashable
@@ -69,7 +73,7 @@ class Move(NamedTuple):
     @property
     def is_background(self) -> bool:
         """Whether this is a token move that runs in parallel with the sequence of other moves."""
-        return self.sprite.leg is Leg.TOKEN and self.event_id < 0
+        return self.sprite.leg is Leg.TOKEN and self.event_id == _NO_EVENT
 
     @property
     def has_arrived(self) -> bool:
@@ -82,6 +86,15 @@ class _Chip(NamedTuple):
 
     sprite: Sprite
     cell: Offset
+
+
+class _TimedMove(NamedTuple):
+    """A move, its cells at equal time intervals, and the fractions of the transition at which it begins and ends."""
+
+    move: Move
+    track: list[Offset]
+    start: float
+    end: float
 
 
 def list_moves(before: Still, after: Still) -> list[Move]:
@@ -112,7 +125,7 @@ def _pause_at_sender(move: Move, since_id: int) -> list[Move]:
     if not move.is_background:
         return [move]
     pause = min(max(move.start, move.sprite.origin), move.end)
-    return [move._replace(end=pause, event_id=since_id), move._replace(start=pause, event_id=sys.maxsize)]
+    return [move._replace(end=pause, event_id=since_id), move._replace(start=pause, event_id=_AFTER_ALL_EVENTS)]
 
 
 def _mark_in_flight(sprite: Sprite) -> Sprite:
@@ -125,8 +138,10 @@ def _iter_advances(before: Still, after: Still) -> Iterator[Move]:
         old = before.canvas.sprites.get(key)
         if old and _has_advanced(old, new):
             sprite = _mark_in_flight(old)._replace(goal=new.goal, origin=new.origin)
-            yield Move(key, sprite, old.position, new.position, event_id=-1)
-        elif new.departure > before.event_id and (old is None or old.departure != new.departure):
+            yield Move(key, sprite, old.position, new.position, _NO_EVENT)
+            continue
+        is_same_journey = old is not None and old.departure == new.departure
+        if new.departure > before.event_id and not is_same_journey:
             yield Move(key, new, new.origin, new.position, new.departure)
 
 
@@ -175,17 +190,19 @@ def _identify_phase(move: Move) -> int:
     return move.event_id if move.sprite.leg is Leg.STALL else move.sprite.leg
 
 
-def _schedule(moves: Sequence[Move]) -> Iterator[tuple[Move, float, float]]:
-    """Yield each move with the fractions of the transition at which it begins and ends."""
-    yield from ((move, 0, 1) for move in moves if move.is_background)
+def _schedule(moves: Sequence[Move]) -> Iterator[_TimedMove]:
+    """Yield each move with its timing. A background move lasts for the whole transition."""
+    yield from (_TimedMove(move, _list_timed_cells(move.cells), 0, 1) for move in moves if move.is_background)
     phases = list(_iter_phases([move for move in moves if not move.is_background]))
     lengths = (max(len(_list_timed_cells(move.cells)) for move in phase) for phase in phases)
     times = list(accumulate(lengths, initial=0))
+    total_time = times[-1]
     for phase, (start, end) in zip(phases, pairwise(times), strict=True):
         for move in phase:
+            track = _list_timed_cells(move.cells)
             # The copies of a packet have the same speed, so that they stay together until their paths separate.
-            arrival = start + len(_list_timed_cells(move.cells)) if move.sprite.leg is Leg.SEND else end
-            yield move, start / times[-1], arrival / times[-1]
+            arrival = start + len(track) if move.sprite.leg is Leg.SEND else end
+            yield _TimedMove(move, track, start / total_time, arrival / total_time)
 
 
 class Transition:
@@ -197,10 +214,8 @@ class Transition:
 
     def __init__(self, before: Still, after: Still) -> None:
         self.moves = list_moves(before, after)
-        self._timetable = [
-            (move, _list_timed_cells(move.cells), start, end) for move, start, end in _schedule(self.moves)
-        ]
-        self._old = _erase_departed(before.canvas, after.canvas) if self.moves else before.canvas
+        self._timetable = list(_schedule(self.moves))
+        self._earlier_picture = _erase_departed(before.canvas, after.canvas) if self.moves else before.canvas
 
     def __bool__(self) -> bool:
         return bool(self.moves)
@@ -224,25 +239,29 @@ class Transition:
             _erase(frame, move, ahead)
             if move.has_arrived:
                 arriving.append(move.sprite)
-            has_left = start <= eased or move.event_id != move.sprite.departure
-            if move.sprite.text and has_left:
+            awaits_departure = eased < start and move.event_id == move.sprite.departure
+            if move.sprite.text and not awaits_departure:
                 chips.setdefault(move.key, _Chip(move.sprite, ahead[0]))
         self._hold_goals(frame, arriving)
         # Messages pass behind a token that is at rest, so that it doesn't seem to carry them.
-        resting = (each.covered for key, each in frame.sprites.items() if each.leg is Leg.TOKEN and key not in chips)
-        foreground = frame.read(chain(*resting))
-        _draw_chips(frame, chips.values())
+        tokens = {key: sprite for key, sprite in frame.sprites.items() if sprite.leg is Leg.TOKEN}
+        resting_cells = (token.covered for key, token in tokens.items() if key not in chips)
+        foreground = frame.read(chain(*resting_cells))
+        _draw_chips(frame, list(chips.values()))
         frame.restore(foreground)
         return frame
 
     def _hold_goals(self, frame: Canvas, arriving: Sequence[Sprite]) -> None:
         """Restore the previous content at the goals of the `arriving` sprites, without hiding the token or red line."""
-        lasting = (each.covered for each in frame.sprites.values() if each.leg in _LASTING_LEGS)
-        visible = frame.read(chain(*lasting))
-        for sprite in sorted(arriving, key=lambda sprite: sprite.leg is Leg.TOKEN):
-            frame.restore_region(self._old, sprite.goal)
+        lasting_cells = (sprite.covered for sprite in frame.sprites.values() if sprite.leg in _LASTING_LEGS)
+        foreground = frame.read(chain(*lasting_cells))
+        for sprite in arriving:
             if sprite.leg is not Leg.TOKEN:
-                frame.restore(visible)
+                frame.restore_region(self._earlier_picture, sprite.goal)
+                frame.restore(foreground)
+        for sprite in arriving:
+            if sprite.leg is Leg.TOKEN:
+                frame.restore_region(self._earlier_picture, sprite.goal)
 
 
 def _erase_departed(before: Canvas, after: Canvas) -> Canvas:
@@ -256,7 +275,7 @@ def _erase_departed(before: Canvas, after: Canvas) -> Canvas:
 
 def _erase(frame: Canvas, move: Move, ahead: Sequence[Offset]) -> None:
     """Erase a sprite from its final position. `ahead` contains the cells that the sprite has yet to cross."""
-    if move.key not in frame.sprites:
+    if move.key not in frame.sprites:  # The later picture lacks the packet and its line, so redraw the line.
         route = move.sprite.route
         frame.restore({place: route[place] for place in route if frame.get_cell(*place) == (" ", Tone.PAGE)})
         return
@@ -266,11 +285,13 @@ def _erase(frame: Canvas, move: Move, ahead: Sequence[Offset]) -> None:
     frame.restore(covered)
 
 
-def _draw_chips(frame: Canvas, chips: Iterable[_Chip]) -> None:
+def _draw_chips(frame: Canvas, chips: Sequence[_Chip]) -> None:
     """Draw each sprite centered on its cell. The copies of a packet share one chip until their paths separate."""
     drawn: dict[Hashable, list[Region]] = defaultdict(list)
-    for sprite, (x, y) in sorted(chips, key=lambda chip: chip.sprite.leg is Leg.TOKEN):  # Nothing covers the token.
-        width = cell_len(sprite.text) + 2
+    messages = [chip for chip in chips if chip.sprite.leg is not Leg.TOKEN]
+    tokens = [chip for chip in chips if chip.sprite.leg is Leg.TOKEN]
+    for sprite, (x, y) in messages + tokens:  # Nothing covers the token.
+        width = cell_len(f" {sprite.text} ")
         region = Region(x - width // 2, y, width, 1).translate_inside(Region(0, 0, frame.width, frame.height))
         if not any(map(region.overlaps, drawn[sprite.leg])):
             drawn[sprite.leg].append(region.pad(columns=1))

@@ -17,13 +17,13 @@ Wire: TypeAlias = tuple[Offset, ...]
 
 IDLE_COLOR = Blend(Tone.LINE, Tone.FAINT, 0.5)
 
-_SIDES = {(-1, 0): 1, (1, 0): 2, (0, -1): 4, (0, 1): 8}
+_SIDE_BITS = {(-1, 0): 1, (1, 0): 2, (0, -1): 4, (0, 1): 8}
 """One bit for each (column, row) direction: left, right, up, and down."""
 _ARROWS = {(-1, 0): "◀", (1, 0): "▶", (0, -1): "▲", (0, 1): "▼"}
 
 
 class Stroke(Enum):
-    """The characters of a kind of line. The index is the sum of the `_SIDES` on which a cell has a neighbor."""
+    """The characters of a kind of line. The index is the sum of the `_SIDE_BITS` on which a cell has a neighbor."""
 
     LIGHT = " ───│╯╰┴│╮╭┬│┤├┼"
     DASHED = " ┄┄┄┆╯╰┴┆╮╭┬┆┤├┼"
@@ -56,11 +56,11 @@ def _list_stretches(wires: tuple[Wire, ...], stroke: Stroke) -> list[tuple[int, 
     sides: dict[Offset, int] = defaultdict(int)
     for wire in wires:
         for before, cell, after in zip(wire, wire[1:], wire[2:], strict=False):
-            sides[cell] |= _SIDES[_find_direction(cell, before)] | _SIDES[_find_direction(cell, after)]
+            sides[cell] |= _SIDE_BITS[_find_direction(cell, before)] | _SIDE_BITS[_find_direction(cell, after)]
     # From right to left, each cell absorbs the stretch that starts in the next column.
     texts: dict[tuple[int, int], str] = {}
-    for (x, y), index in sorted(sides.items(), reverse=True):
-        texts[x, y] = stroke.value[index] + texts.pop((x + 1, y), "")
+    for (x, y), side_bits in sorted(sides.items(), reverse=True):
+        texts[x, y] = stroke.value[side_bits] + texts.pop((x + 1, y), "")
     return [(x, y, text) for (x, y), text in texts.items()]
 
 
@@ -77,8 +77,8 @@ def draw_arrowhead(canvas: Canvas, wire: Wire, color: Paint) -> None:
 def draw_border(canvas: Canvas, frame: Region, border: str, color: Paint) -> None:
     """Draw the outline of an empty box. `border` has six characters, such as `╭─╮│╰╯`."""
     top_left, edge, top_right, side, bottom_left, bottom_right = tuple(border)
-    inner = frame.width - 2
-    canvas.put(frame.x, frame.y, top_left + edge * inner + top_right, color)
+    inner_width = frame.width - 2
+    canvas.put(frame.x, frame.y, top_left + edge * inner_width + top_right, color)
     for y in frame.line_range[1:-1]:
-        canvas.put(frame.x, y, side + " " * inner + side, color)
-    canvas.put(frame.x, frame.bottom - 1, bottom_left + edge * inner + bottom_right, color)
+        canvas.put(frame.x, y, side + " " * inner_width + side, color)
+    canvas.put(frame.x, frame.bottom - 1, bottom_left + edge * inner_width + bottom_right, color)

@@ -1,4 +1,7 @@
-"""The labels of the events on a node, such as a timeout or an fsync, that get a row in the sequence diagram."""
+"""The labels of the events on a node, such as a timeout or an fsync, that get a row in the sequence diagram.
+
+A label is a `Span`, which is a text and its color. The sign `≈` marks an event that is inferred from a recording.
+"""
 
 from __future__ import annotations
 
@@ -57,27 +60,35 @@ def _label_wait(state: ClusterState, event: ev.Event) -> Span | None:
     if isinstance(body, ev.FsyncFinished):
         return (f"fsync took {format_duration(body.took_ns)}", tone) if body.took_ns > SLOW_FSYNC_NS else None
     if isinstance(body, ev.FsyncStarted):
-        is_shared = state.is_article_model
-        waiting = "corosync and pmxcfs wait" if is_shared else f"{body.process} waits"
+        waiting = "corosync and pmxcfs wait" if state.is_article_model else f"{body.process} waits"
         return f"{waiting} for fsync of {body.file}", tone
-    if body.disk and node.fsync_since_ns == event.time_ns:
-        return None
-    return f"{_name_processes(body.processes)} blocked: {body.reason}", tone if body.disk else Tone.PROBLEM
+    text = f"{_name_processes(body.processes)} blocked: {body.reason}"
+    if not body.disk:
+        return text, Tone.PROBLEM
+    has_fsync_label = node.fsync_since_ns == event.time_ns
+    return None if has_fsync_label else (text, tone)
 
 
 def _label_pmxcfs_mode(state: ClusterState, event: ev.Event) -> Span | None:
     body: Any = event.body
-    if body.machine != "dcdb" or body.mode not in ("SYNCED", "ERROR"):
+    is_about_files = body.machine == "dcdb"
+    if not is_about_files or body.mode not in ("SYNCED", "ERROR"):
         return None
     is_alone = body.mode == "SYNCED" and state.is_simulated and len(state.nodes[event.node].members) == 1
-    return "pmxcfs has no peers" if is_alone else f"pmxcfs {body.mode.lower()}", Tone.DIM
+    text = "pmxcfs has no peers" if is_alone else f"pmxcfs {body.mode.lower()}"
+    return text, Tone.DIM
 
 
 def _label_silence(state: ClusterState, event: ev.Event) -> Span | None:
     body: Any = event.body
     if body.state is not State.SILENT:
         return None
-    return "stops responding" if state.is_from_logs else "≈ stops responding", Tone.PROBLEM
+    return _mark_inferred(state, "stops responding"), Tone.PROBLEM
+
+
+def _mark_inferred(state: ClusterState, text: str) -> str:
+    """Add the sign `≈`, except in a run from logs, where `RowBuilder` adds it to every inferred event."""
+    return text if state.is_from_logs else f"≈ {text}"
 
 
 def _label_finished_write(body: ev.WriteFinished) -> Span | None:
@@ -90,7 +101,7 @@ def _label_finished_write(body: ev.WriteFinished) -> Span | None:
     return f"✓ OK after {format_duration(body.took_ns)}", Tone.SUCCESS
 
 
-def _label_with_state(state: ClusterState, event: ev.Event) -> Span | None:
+def _label_node_change(state: ClusterState, event: ev.Event) -> Span | None:
     """Label a membership, a change of quorum, or a fault."""
     match event.body:
         case totem.MembershipInstalled(ring_id=ring_id) if not ring_id.seq:  # A log can merely list the members.
@@ -100,7 +111,7 @@ def _label_with_state(state: ClusterState, event: ev.Event) -> Span | None:
         case totem.MembershipInstalled(ring_id=ring_id, members=members):
             text = f"new membership {ring_id}"
             tone = Tone.HEAD
-            if len(members) > 1:  # Only the packets of a shared ring show when it forms.
+            if len(members) > 1:  # Its packets show when it forms, so it isn't marked as inferred.
                 return text, tone
         case corosync.QuorumChanged(quorate=quorate):
             text, tone = ("quorate", Tone.SUCCESS) if quorate else ("no quorum", Tone.PROBLEM)
@@ -111,12 +122,14 @@ def _label_with_state(state: ClusterState, event: ev.Event) -> Span | None:
             tone = Tone.TEXT if change == "up" else Tone.PROBLEM
         case _:
             return None
-    return f"≈ {text}" if event.inferred and not state.is_from_logs else text, tone
+    if event.inferred:
+        text = _mark_inferred(state, text)
+    return text, tone
 
 
 def _label_action(state: ClusterState, event: Event) -> Span | None:
     assert isinstance(event.body, ev.Intervened)
-    if event.body.action.startswith("write"):
+    if event.body.action.startswith("write"):  # The write gets its own row when it starts.
         return None
     return f"▲ {describe_intervention(event, state)}", Tone.HEAD
 
@@ -128,7 +141,7 @@ _HOST_LABELS: dict[type, Span] = {
 }
 _FAULT_TYPES = *_HOST_LABELS, ev.HostLinkChanged
 _STATEFUL_LABELS: dict[type, Callable[[ClusterState, Event], Span | None]] = {
-    **dict.fromkeys((totem.MembershipInstalled, corosync.QuorumChanged, *_FAULT_TYPES), _label_with_state),
+    **dict.fromkeys((totem.MembershipInstalled, corosync.QuorumChanged, *_FAULT_TYPES), _label_node_change),
     **dict.fromkeys((ev.FsyncStarted, ev.FsyncFinished, ev.ProcessBlocked), _label_wait),
     ev.Intervened: _label_action,
     ev.Status: _label_silence,

@@ -1,4 +1,7 @@
-"""Replaces the repetitions in the sequence diagram with one row that counts them."""
+"""Replaces the repetitions in the sequence diagram with a fold, which is one row that counts them.
+
+A routine row tells nothing new. A background row is HA or status traffic, which a cluster sends all the time.
+"""
 
 from __future__ import annotations
 
@@ -41,13 +44,14 @@ def select_rows(rows: Sequence[Row], detail: Detail) -> list[Row]:
     return [row for row in rows if row.kind is not RowKind.CONTROL and (shows_minor or not row.is_minor)]
 
 
-def fold_rows(rows: Sequence[Row], detail: Detail, current: Row | None = None) -> list[Row]:
-    """Return the rows to draw at a level of detail. The row `current` is never folded."""
+def fold_rows(rows: Sequence[Row], detail: Detail, cursor_row: Row | None = None) -> list[Row]:
+    """Return the rows to draw at a level of detail. The `cursor_row` is never folded."""
     if detail is Detail.ALL_PACKETS:
         return list(rows)
 
     def can_fold(row: Row) -> bool:
-        return row.is_routine and row is not current and (detail is Detail.ESSENTIAL or not row.is_background)
+        is_shown_message = row.is_background and detail is Detail.ALL_MESSAGES
+        return row.is_routine and row is not cursor_row and not is_shown_message
 
     folded: list[Row] = []
     for is_foldable, run in groupby(select_rows(rows, detail), can_fold):
@@ -64,9 +68,9 @@ def _fold_run(run: list[Row]) -> Iterator[Row]:
     if is_gather and len(run) < MIN_FOLDED_ROWS:
         return  # Hide repeated join messages, because they would look like replies.
     is_forming = is_gather or all(map(_is_in_recovery, run))  # A membership change needs the room for its own rows.
-    context = 0 if is_forming else CONTEXT_ROWS
-    has_fold = len(run) >= 2 * context + MIN_FOLDED_ROWS
-    middle = range(context, len(run) - context) if has_fold else range(0)
+    context_rows = 0 if is_forming else CONTEXT_ROWS
+    has_fold = len(run) >= 2 * context_rows + MIN_FOLDED_ROWS
+    middle = range(context_rows, len(run) - context_rows) if has_fold else range(0)
     hidden = {row for index, row in enumerate(run) if index in middle or row.is_background}
     for is_hidden, rows in groupby(run, lambda row: row in hidden):
         if is_hidden:
@@ -83,12 +87,12 @@ def _is_in_recovery(row: Row) -> bool:
 def _is_one_ring(tokens: list[Row]) -> bool:
     """Return whether the hops of tokens form exactly one cycle. After a split, each ring has its own laps."""
     successors = {row.event.node: row.targets[0] for row in tokens}
-    node = tokens[0].event.node
+    node = first_sender = tokens[0].event.node
     visited = set()
     while node in successors and node not in visited:
         visited.add(node)
         node = successors[node]
-    return node == tokens[0].event.node and visited == successors.keys()
+    return node == first_sender and visited == successors.keys()
 
 
 def _summarize(rows: list[Row]) -> Iterator[Row]:
@@ -115,7 +119,8 @@ def _describe_packets(rows: list[Row]) -> list[str]:
         texts.append(_describe_messages(seqs))
     if tokens := [row for row in rows if row.kind is RowKind.TOKEN]:
         texts.append(_describe_tokens(tokens))
-        if rows[len(tokens) - 1] is tokens[-1]:  # The messages were sent after all of these hops.
+        tokens_come_first = rows[: len(tokens)] == tokens
+        if tokens_come_first:
             texts.reverse()
     if joins := sum(row.kind is RowKind.JOIN for row in rows):
         texts.append(f"{format_count(joins, 'more join message')} with unchanged sets")
@@ -131,17 +136,17 @@ def _describe_messages(seqs: list[int]) -> str:
 
 
 def _describe_tokens(tokens: list[Row]) -> str:
-    hops = Counter(row.event.node for row in tokens if not row.is_resent)
-    laps = min(hops[row.event.node] for row in tokens) if _is_one_ring(tokens) else 0
+    hops_by_sender = Counter(row.event.node for row in tokens if not row.is_resent)
+    laps = min(hops_by_sender[row.event.node] for row in tokens) if _is_one_ring(tokens) else 0
     if laps:
         text = format_count(laps, "more lap")
-    elif hops:
+    elif hops_by_sender:
         text = format_count(len(tokens), "more hop")
     else:
         text = format_count(len(tokens), "more attempt")
     if all(map(_is_in_recovery, tokens)):
         return f"{text} in recovery"
-    fields = {(seq.text, aru.text) for seq, aru, _ in (row.labels for row in tokens)}
-    if len(fields) == 1:
-        text += f" with {', '.join(fields.pop())}"
+    token_states = {f"{seq.text}, {aru.text}" for seq, aru, _ in (row.labels for row in tokens)}
+    if len(token_states) == 1:
+        text += f" with {token_states.pop()}"
     return text

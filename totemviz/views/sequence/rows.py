@@ -1,6 +1,8 @@
 """The rows of the sequence diagram: one for each packet, and one for each notable event on a node.
 
 The diagram has no linear time axis, because a token hop takes 50 µs and a token timeout takes three seconds.
+Each node has a vertical line, its lifeline. Rows that tell nothing new are marked as routine, so that `folding` can
+replace them with a count.
 """
 
 from __future__ import annotations
@@ -166,6 +168,13 @@ class _Arrival(NamedTuple):
     is_repeated: bool
 
 
+class _JoinSets(NamedTuple):
+    """The sorted IDs of the nodes that a join message lists as known and as failed."""
+
+    proc: tuple[int, ...]
+    failed: tuple[int, ...]
+
+
 class RowBuilder:
     """Turns consecutive events into `rows`.
 
@@ -179,17 +188,18 @@ class RowBuilder:
         self._lifelines: dict[int, Lifeline] = {}
         self._stalled = {nodeid for nodeid in state.nodes if is_node_stalled(state, nodeid)}
         self._previous_tokens: dict[totem.RingId, wire.Token] = {}
-        self._previous_joins: dict[int, tuple[tuple[int, ...], ...]] = {}
+        self._previous_joins: dict[int, _JoinSets] = {}  # By sender.
         self._latest_shown_seqs: dict[totem.RingId, int] = {}  # The last message that isn't background traffic.
         self._visit_notes: dict[int, Note] = {}  # By node ID, for the node's next token hop.
         self._join_notes: dict[int, Note] = {}  # By the ID of the event that causes the join message.
-        self._resend_event_id = -1  # The latest expiry of a retransmit timer.
-        self._latest_arrival: _Arrival | None = None
-        self._latest_receipt: Event | None = None
+        self._resend_event_id: int | None = None  # The latest expiry of a retransmit timer.
+        self._latest_arrival: _Arrival | None = None  # Only for packets that have a row and reach a target.
+        self._latest_receipt: Event | None = None  # For any packet.
+        self._sent_tokens: dict[int, wire.Token] = {}  # The last token that each node has passed on.
+        # These remember what has already been shown once, so that its repetitions are routine.
         self._has_shown_duplicate = False
-        self._resent_token_seqs: dict[int, int] = {}
+        self._resent_token_seqs: dict[int, int] = {}  # By node ID.
         self._nodes_with_lost_resend: set[int] = set()
-        self._sent_tokens: dict[int, wire.Token] = {}
 
     @property
     def end(self) -> int:
@@ -207,7 +217,7 @@ class RowBuilder:
             if predicate is not None and not predicate(event):
                 continue
             if is_change:
-                self._add_value(event, old_value)
+                self._add_watched_value(event, old_value)
             elif type(body) is ev.DatagramSent:
                 self._add_packet(event, body, is_filtered=predicate is not None)
             elif type(body) is totem.StateEntered:
@@ -240,7 +250,10 @@ class RowBuilder:
         is_stalled = is_node_stalled(self._state, report.node)
         if is_stalled == (report.node in self._stalled):
             return
-        self._stalled ^= {report.node}
+        if is_stalled:
+            self._stalled.add(report.node)
+        else:
+            self._stalled.remove(report.node)
         for row in reversed(self.rows):
             if row.event.time_ns < report.time_ns or report.node not in row.lifelines:
                 break
@@ -288,7 +301,8 @@ class RowBuilder:
                 return None
             if row.text == text and event.node not in row.outcomes:
                 return row
-            if not (spans_hops and (row.is_routine or row.is_minor)):
+            can_skip = spans_hops and (row.is_routine or row.is_minor)
+            if not can_skip:
                 return None
         return None
 
@@ -305,11 +319,13 @@ class RowBuilder:
         """Return the state of a node in the latest row, or "" if it is unknown."""
         return self._lifelines[nodeid].state if nodeid in self._lifelines else ""
 
-    def _add_value(self, event: Event, old_value: str) -> None:
-        """Add a row if the watched line has a new value on the event's node."""
+    def _add_watched_value(self, event: Event, old_value: str) -> None:
+        """Add a row if the line of a file that the user follows has a new value on the event's node."""
         value = read_watched_value(self._state, event.node)
-        if (text := format_value(value)) and text != old_value:
-            self._add_event(event, (f"has “{text}” for {value.section}" if value.section else f"has {text}", Tone.DATA))
+        new_value = format_value(value)
+        if new_value and new_value != old_value:
+            text = f"has “{new_value}” for {value.section}" if value.section else f"has {new_value}"
+            self._add_event(event, (text, Tone.DATA))
 
     # Packets
 
@@ -329,8 +345,9 @@ class RowBuilder:
             case _:
                 row = self._add_row(RowKind.CONTROL, event, Tone.DIM, RowLabel(PACKET_LABELS[body.kind]))
         row.targets = (body.target,) if body.target else self._list_recipients(event.node, row.kind)
-        is_solitary = {*row.targets} <= {event.node} and row.kind is not RowKind.JOIN and not row.has_subject
-        row.is_minor = is_solitary and not is_filtered and self._has_larger_ring()
+        stays_on_node = {*row.targets} <= {event.node}
+        is_notable = row.kind is RowKind.JOIN or row.has_subject or is_filtered
+        row.is_minor = stays_on_node and not is_notable and self._has_larger_ring()
         self._rows_by_packet[event.id] = row
 
     def _has_larger_ring(self) -> bool:
@@ -341,28 +358,20 @@ class RowBuilder:
         """Return the running nodes that a multicast addresses. A message goes only to the members."""
         nodes = self._state.nodes
         node = nodes.get(sender)
-        members = node.members if node is not None and node.state == OPERATIONAL and kind is RowKind.MESSAGE else ()
-        return tuple(
-            nodeid
-            for nodeid in members or nodes
-            if nodeid != sender and nodeid in nodes and nodes[nodeid].state != DaemonState.DOWN
-        )
+        addressed: Iterable[int] = nodes
+        if kind is RowKind.MESSAGE and node is not None and node.state == OPERATIONAL:
+            addressed = node.members or nodes
+        others = (nodeid for nodeid in addressed if nodeid != sender and nodeid in nodes)
+        return tuple(nodeid for nodeid in others if nodes[nodeid].state != DaemonState.DOWN)
 
     def _add_token(self, event: Event, token: wire.Token) -> Row:
-        name = format_node(self._state, event.node)
-        has_timed_out = event.cause == self._resend_event_id >= 0
+        has_timed_out = event.cause == self._resend_event_id
         # A hold cancel message or the hold timer can also make a node send a token that it has already passed on.
         # The retransmit timer can expire while a token is held, and then sends it for the first time.
         last_sent = self._sent_tokens.get(event.node)
         is_resent = has_timed_out if last_sent is None else token == last_sent
         if is_resent:
-            row = self._add_row(RowKind.TOKEN, event, Tone.TOKEN, *_label_token(token, token))
-            row.note = Note(f"{name} resends the token.", Tone.DIM)
-            row.is_resent = True
-            row.is_routine = not has_timed_out or self._resent_token_seqs.get(event.node) == token.token_seq
-            if has_timed_out:
-                self._resent_token_seqs[event.node] = token.token_seq
-            return row
+            return self._add_resent_token(event, token, has_timed_out=has_timed_out)
         self._sent_tokens[event.node] = token
         self._nodes_with_lost_resend.discard(event.node)
         previous_token = self._previous_tokens.get(token.ring_id, token)
@@ -373,9 +382,20 @@ class RowBuilder:
         _, aru_label, _ = row.labels
         has_important_note = row.note is not None and row.note.tone is not Tone.DIM
         if is_next_hop and aru_label.emphasis is Emphasis.SUBJECT and not has_important_note:
-            row.note = Note(f"{name} {'raises' if token.aru > previous_token.aru else 'lowers'} aru.", Tone.HEAD)
+            verb = "raises" if token.aru > previous_token.aru else "lowers"
+            row.note = Note(f"{format_node(self._state, event.node)} {verb} aru.", Tone.HEAD)
         has_shown_message = previous_token.seq < self._latest_shown_seqs.get(token.ring_id, 0)
         row.is_routine = not (has_shown_message or row.has_subject or row.note)
+        return row
+
+    def _add_resent_token(self, event: Event, token: wire.Token, *, has_timed_out: bool) -> Row:
+        """Add a row that is routine, unless it is the first time that the retransmit timer resends this token."""
+        row = self._add_row(RowKind.TOKEN, event, Tone.TOKEN, *_label_token(token, token))
+        row.note = Note(f"{format_node(self._state, event.node)} resends the token.", Tone.DIM)
+        row.is_resent = True
+        row.is_routine = not has_timed_out or self._resent_token_seqs.get(event.node) == token.token_seq
+        if has_timed_out:
+            self._resent_token_seqs[event.node] = token.token_seq
         return row
 
     def _note_discard(self, nodeid: int) -> None:
@@ -383,7 +403,8 @@ class RowBuilder:
         readings = self._state.nodes[nodeid].aru_readings
         message = find_missed_message(self._state, self._state.nodes)
         if readings and message and readings.discarded_before < message.seq <= readings.discarded:
-            first = readings.discarded_before + 1 if readings.discarded_before >= 0 else message.seq
+            is_start_known = readings.discarded_before >= 0
+            first = readings.discarded_before + 1 if is_start_known else message.seq
             seqs = format_seqs(range(first, readings.discarded + 1))
             self._visit_notes[nodeid] = Note(
                 f"{format_node(self._state, nodeid)} discards its copy of {seqs}.", Tone.TEXT
@@ -404,8 +425,8 @@ class RowBuilder:
         contents = self._state.deliveries.read_packet(data)
         is_background = all(content.purpose in BACKGROUND_PURPOSES for content in contents)
         is_file_change = has_purpose(contents, Purpose.FILE_CHANGE)
-        name = choose_fitting_wording(MAX_LABEL_WIDTH, *label_message(self._state, contents))
-        label = RowLabel(f"{seq}  {name}", Emphasis.SUBJECT if is_file_change else Emphasis.NONE)
+        summary = choose_fitting_wording(MAX_LABEL_WIDTH, *label_message(self._state, contents))
+        label = RowLabel(f"{seq}  {summary}", Emphasis.SUBJECT if is_file_change else Emphasis.NONE)
         row = self._add_row(RowKind.MESSAGE, event, Tone.DATA, label)
         row.seq = seq
         name = format_node(self._state, event.node)
@@ -419,17 +440,19 @@ class RowBuilder:
         return row
 
     def _add_join(self, event: Event, join: wire.Join) -> Row:
-        sets = tuple(sorted(join.proc)), tuple(sorted(join.failed))
-        previous = self._previous_joins.get(event.node, (None, None))
+        sets = _JoinSets(tuple(sorted(join.proc)), tuple(sorted(join.failed)))
+        previous = self._previous_joins.get(event.node)
         self._previous_joins[event.node] = sets
-        labels = [RowLabel("join")]
-        for name, now, before in zip(("proc", "fail"), sets, previous, strict=True):
-            emphasis = Emphasis.NONE if now == before else Emphasis.CHANGED
-            labels.append(RowLabel(f"{name} {format_node_set(self._state, now)}", emphasis))
-        row = self._add_row(RowKind.JOIN, event, Tone.MEMBERSHIP, *labels)
+        proc = self._label_set("proc", sets.proc, is_changed=previous is None or sets.proc != previous.proc)
+        failed = self._label_set("fail", sets.failed, is_changed=previous is None or sets.failed != previous.failed)
+        row = self._add_row(RowKind.JOIN, event, Tone.MEMBERSHIP, RowLabel("join"), proc, failed)
         row.is_routine = sets == previous
         row.note = self._join_notes.pop(event.cause, None)
         return row
+
+    def _label_set(self, name: str, nodeids: tuple[int, ...], *, is_changed: bool) -> RowLabel:
+        emphasis = Emphasis.CHANGED if is_changed else Emphasis.NONE
+        return RowLabel(f"{name} {format_node_set(self._state, nodeids)}", emphasis)
 
     def _note_adoption(self, event: Event, body: totem.StateEntered) -> None:
         """If a node has just adopted the fail set of a join message, note that for the join message that it sends."""
@@ -441,8 +464,8 @@ class RowBuilder:
         if not isinstance(received, wire.Join) or not received.failed:
             return
         failed = tuple(sorted(body.failed))
-        _, previous = self._previous_joins.get(event.node, ((), ()))
-        if failed != previous and failed == tuple(sorted(received.failed)):
+        previous = self._previous_joins.get(event.node, _JoinSets(proc=(), failed=()))
+        if failed != previous.failed and failed == tuple(sorted(received.failed)):
             source = format_node(self._state, arrival.row.event.node)
             self._join_notes[event.id] = Note(
                 f"{format_node(self._state, event.node)} adopts {source}'s set.", Tone.HEAD
@@ -468,7 +491,7 @@ class RowBuilder:
         lap = "first lap" if token.token_seq <= len(token.addr) else "second lap"
         labels = RowLabel("commit", Emphasis.CHANGED), RowLabel(lap)
         row = self._add_row(RowKind.COMMIT_TOKEN, event, Tone.MEMBERSHIP, *labels)
-        entries = (
+        entries = (  # An entry has no ring ID until its node has filled it in.
             f"{format_node(self._state, nodeid)} {entry.aru if entry.ring_id.rep else '?'}"
             for nodeid, entry in zip(token.addr, token.entries, strict=True)
         )

@@ -1,4 +1,8 @@
-"""Looks up the function responsible for the current step, and the event that provides the values to display."""
+"""Looks up the function responsible for the current step, and the event that provides the values to display.
+
+A step is a group of events that the user passes with one key press. A span is a period in which a part of a node is in
+one state, such as `NO_QUORUM`. Some steps are about the start or the end of a span.
+"""
 
 from __future__ import annotations
 
@@ -47,6 +51,8 @@ _EVENTS_BEHIND_STATES: dict[State, type] = {
     State.FENCED: ev.NodeFenced,
 }
 
+_STEPS_WITHOUT_CODE = (StepKind.OUTCOME, StepKind.LATE_TOKEN, StepKind.REPEATS)
+
 _EVENTS_BEHIND_PACKETS: dict[str, type] = {"memb_join": totem.StateEntered, "orf_token": totem.TokenReleased}
 
 
@@ -73,12 +79,13 @@ def find_decision(context: RenderContext) -> Decision:
     state = context.state
     step = context.step
     event = state.last_event
-    if step is None and (context.playing or context.is_time_lapse):
+    is_time_running = context.playing or context.is_time_lapse
+    if step is None and is_time_running:
         # The events change too quickly to read their code, and the headline can still describe the previous step.
         is_idle = state.experiment is None and not state.spans.list_problems(context.now_ns)
         return Decision(Case.WHOLE_VISIT.value) if is_idle else Decision()
     kind = StepKind.EVENT if step is None else step.kind
-    if event is None or kind in (StepKind.OUTCOME, StepKind.LATE_TOKEN, StepKind.REPEATS):
+    if event is None or kind in _STEPS_WITHOUT_CODE:
         return Decision()
     if step is not None and step.spans:
         return _explain_span(context, step.spans[0], kind)
@@ -128,7 +135,8 @@ def _find_origin(context: RenderContext, event: Event, body_type: type | None) -
     instant = takewhile(lambda other: other.time_ns == event.time_ns, context.timeline.iter_before(event.id))
     matches = [other for other in instant if type(other.body) is body_type]
     # Prefer a match on the event's own node. There might be none, for example if that node is being removed.
-    return max(matches, key=lambda other: other.node == event.node, default=event)
+    own_matches = [other for other in matches if other.node == event.node]
+    return next(iter(own_matches or matches), event)
 
 
 def _choose_function(context: RenderContext, event: Event) -> Function | None:
@@ -141,11 +149,10 @@ def _choose_function(context: RenderContext, event: Event) -> Function | None:
             return functions.BY_GATHER_REASON[GatherReason.JOIN_RECOVERY]  # Corosync logs both reasons for a join.
         case totem.StateEntered(reason=reason):
             return functions.BY_GATHER_REASON.get(reason)
-        case pmxcfs.ChangeCommitted(rows=[_, *_]):
+        case pmxcfs.ChangeCommitted(rows=adopted_rows) if adopted_rows:
             return functions.BY_RESYNC_STAGE[ResyncStage.ADOPTED]
         case ev.DatagramSent(kind="mcast") if message := context.state.multicasts.find_by_event(event.id):
-            is_resent = message.was_resent
-            return Case.RESEND.value if is_resent else functions.BY_EVENT[totem.MessagesMulticast]
+            return Case.RESEND.value if message.was_resent else functions.BY_EVENT[totem.MessagesMulticast]
     return functions.BY_EVENT.get(type(event.body))
 
 
@@ -154,7 +161,8 @@ def _follows_packet(context: RenderContext, event: Event) -> bool:
     packet = _find_origin(context, event, ev.DatagramReceived)
     timer = _find_origin(context, event, ev.TimerExpired)
     is_timer_later = packet.id < timer.id < event.id
-    return packet is not event and not is_timer_later
+    has_packet = packet is not event
+    return has_packet and not is_timer_later
 
 
 def _find_special_function(context: RenderContext, event: Event) -> Function | None:
@@ -167,7 +175,7 @@ def _find_special_function(context: RenderContext, event: Event) -> Function | N
             return Case.REQUEST.value
         case totem.TokenPassed() as passed if passed.aru_addr or passed.aru != get_incoming_token(state, passed).aru:
             return Case.ARU_UPDATE.value
-        case totem.StateEntered(state=phase, ring_id=ring_id) if (phase, ring_id.rep) == (COMMIT, event.node):
+        case totem.StateEntered(state=phase, ring_id=ring_id) if phase == COMMIT and ring_id.rep == event.node:
             return Case.COMMIT_TOKEN_CREATED.value
         case totem.TokenReleased(reason=totem.RETRANSMIT_TIMEOUT):
             return Case.TOKEN_RESEND.value

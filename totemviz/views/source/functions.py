@@ -1,4 +1,4 @@
-"""Tables that map each step to the function responsible for it.
+"""Tables that map each step of a run to the function responsible for it, which the source panel shows.
 
 A step isn't listed if no protocol rule causes it, as with a user action or a lost packet, or if several rules could
 cause it. Each function must fit in the source panel. The functions are only displayed and never called, so private
@@ -47,7 +47,7 @@ class Case(Enum):
     COMMIT_TOKEN_CREATED = member(membership._record_agreement)
     RECOVERY_RESEND = member(recovery._queue_old_messages)
     WRITE_CONFIRMED = member(Dfsm._apply)
-    SHARED_THREAD = member(vars(HostModel)["threads"].fget)
+    SHARED_THREAD = member(vars(HostModel)["threads"].fget)  # The function behind the property.
     SILENT_HA_DAEMON = member(WatchdogMux._check_client)
 
 

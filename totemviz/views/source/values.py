@@ -1,6 +1,6 @@
 """The values that the source panel shows below the code. Where possible, they use the code's variable names.
 
-A value that a recording doesn't show is left out.
+A value that a recording doesn't show is `UNKNOWN`, and is left out. A visit is one node's handling of the token.
 """
 
 from __future__ import annotations
@@ -26,6 +26,8 @@ _Fields: TypeAlias = dict[str, object]
 
 
 class _Change(NamedTuple):
+    """The values of a variable before and after the event."""
+
     old: object
     new: object
 
@@ -72,10 +74,10 @@ def _format_nodes(state: ClusterState, nodeids: Iterable[int]) -> str:
     return f"[{', '.join(list_node_labels(state, sorted(nodeids)))}]"
 
 
-def _read_check(state: ClusterState, event: Event, check: totem.RetransmitChecked) -> _Fields:
+def _read_retransmit_check(state: ClusterState, event: Event, check: totem.RetransmitChecked) -> _Fields:
     fields: _Fields = {"resent": list(check.resent), "requested": list(check.requested)}
     visit = state.visit
-    if visit and (visit.node, visit.started_ns) == (event.node, event.time_ns):
+    if visit and visit.node == event.node and visit.started_ns == event.time_ns:  # The event is part of this visit.
         token = visit.received
         rtr = _Change(list(token.rtr), list(visit.apply_stages(token).rtr))
         fields = {"token.rtr": rtr, "token.seq": token.seq, "node.aru": token.my_aru}
@@ -88,11 +90,12 @@ def _read_multicast(state: ClusterState, event: Event, sent: totem.MessagesMulti
     node = state.nodes[event.node]
     if node.state == RECOVERY:
         return {"resent": list(state.multicasts.list_recovery_resends(event.node, node.ring_id))}
-    seq = sent.first_seq - 1
-    return {"count": sent.count, "token.seq": _Change(seq, seq + sent.count), "len(queue)": sent.queued}
+    previous_seq = sent.first_seq - 1
+    seq = _Change(previous_seq, previous_seq + sent.count)
+    return {"count": sent.count, "token.seq": seq, "len(queue)": sent.queued}
 
 
-def _read_pass(state: ClusterState, event: Event, passed: totem.TokenPassed) -> _Fields:
+def _read_token_pass(state: ClusterState, event: Event, passed: totem.TokenPassed) -> _Fields:
     incoming = get_incoming_token(state, passed)
     owners = (format_node(state, token.aru_addr) if token.aru_addr else 0 for token in (incoming, passed))
     return {
@@ -118,7 +121,8 @@ def _read_phase(state: ClusterState, event: Event, entered: totem.StateEntered) 
 
 def _read_membership(state: ClusterState, event: Event, installed: totem.MembershipInstalled) -> _Fields:
     if state.is_recorded:  # The lists might be inferred from earlier memberships.
-        return {"ring_id": installed.ring_id if installed.ring_id.seq > 0 else UNKNOWN}
+        is_ring_id_known = installed.ring_id.seq > 0
+        return {"ring_id": installed.ring_id if is_ring_id_known else UNKNOWN}
     return {
         "ring_id": installed.ring_id,
         "node.members": _format_nodes(state, installed.members),
@@ -132,9 +136,9 @@ def _read_quorum(state: ClusterState, event: Event, change: QuorumChanged) -> _F
 
 
 _READERS: dict[type, Callable[[ClusterState, Event, Any], _Fields]] = {
-    totem.RetransmitChecked: _read_check,
+    totem.RetransmitChecked: _read_retransmit_check,
     totem.MessagesMulticast: _read_multicast,
-    totem.TokenPassed: _read_pass,
+    totem.TokenPassed: _read_token_pass,
     totem.StateEntered: _read_phase,
     totem.MembershipInstalled: _read_membership,
     QuorumChanged: _read_quorum,

@@ -1,1 +1,4 @@
-"""The picture of the stall screen: a figure for each running cluster, or its dominoes once the run has ended."""
+"""The picture of the lesson in which the user stalls the disk of node C, in one cluster for each host model.
+
+Each cluster is a figure while it runs, and a summary of the consequences after the run has ended.
+"""

@@ -1,10 +1,16 @@
-"""The bar of a countdown. Its labels are beside the filled cells, so the fill never cuts through a word."""
+"""The bar that counts down to the next consequence for node C, whose disk the user has stalled.
+
+The labels are beside the filled cells, so the fill never cuts through a word.
+"""
 
 from __future__ import annotations
+
+from typing import NamedTuple
 
 from totemviz.events.status import State
 from totemviz.lessons.stall.cluster import StallCluster
 from totemviz.lessons.stall.text import format_wait
+from totemviz.model.analysis.disk_chain import Countdown
 from totemviz.views.drawing.canvas import Canvas
 from totemviz.views.drawing.geometry import Region
 from totemviz.views.drawing.palette import Paint, Tone
@@ -12,44 +18,61 @@ from totemviz.views.drawing.wires import IDLE_COLOR
 
 _LIMIT_LABELS = {State.REMOVED: "C is removed", State.WATCHDOG_EXPIRED: "watchdog expires", State.FENCED: "C is reset"}
 _TIME_WIDTH = len("┃  in 0.0 s")
-_MIN_WIDTH_WITH_NAME = 56
-_EIGHTHS = " ▏▎▍▌▋▊▉"
+_MIN_WIDTH_WITH_LONG_LABEL = 56
+_PARTIAL_BLOCKS = ("", *"▏▎▍▌▋▊▉")
+"""The end of a bar, by the number of eighths of a cell that it fills."""
+
+
+class _Colors(NamedTuple):
+    before_timeout: Paint
+    after_timeout: Paint
+    label: Tone
+
+
+_RUNNING_COLORS = _Colors(Tone.TOKEN, Tone.PROBLEM, Tone.HEAD)
+_FADED_COLORS = _Colors(IDLE_COLOR, IDLE_COLOR, Tone.FAINT)
+_STOPPED_COLORS = _Colors(Tone.SUCCESS, Tone.SUCCESS, Tone.SUCCESS)
 
 
 def draw_countdown(canvas: Canvas, row: Region, cluster: StallCluster, *, is_faded: bool) -> None:
     """Draw a cluster's running countdown. Without one, draw the countdown that stopped in time, if any, in green."""
-    early_color: Paint  # The color of the bar before the token timeout.
-    late_color: Paint
     if countdown := cluster.chain.countdown:
-        now_ns = cluster.now_ns
-        label = f"{_LIMIT_LABELS[countdown.limit]} in {format_wait(max(0, countdown.end_ns - now_ns))}"
-        tone = Tone.FAINT if is_faded else Tone.HEAD
-        early_color = IDLE_COLOR if is_faded else Tone.TOKEN
-        late_color = IDLE_COLOR if is_faded else Tone.PROBLEM
-    elif cluster.rescue:
-        countdown, now_ns = cluster.rescue
-        label = f"{format_wait(cluster.rescue.margin_ns)} to spare"
+        reached_ns = cluster.now_ns
+        label = f"{_LIMIT_LABELS[countdown.limit]} in {format_wait(max(0, countdown.end_ns - reached_ns))}"
+        colors = _FADED_COLORS if is_faded else _RUNNING_COLORS
+    elif stopped := cluster.rescue:
+        countdown = stopped.countdown
+        reached_ns = stopped.time_ns
+        label = f"{format_wait(stopped.margin_ns)} to spare"
         if countdown.limit is State.WATCHDOG_EXPIRED:
             label = f"watchdog: {label}"
-        tone = early_color = late_color = Tone.SUCCESS
+        colors = _STOPPED_COLORS
     else:
         return
-    x = row.x
-    end_x = row.right - len(_LIMIT_LABELS[countdown.limit]) - _TIME_WIDTH
-    start_ns = countdown.start_ns
-    if (timeout_ns := countdown.token_timeout_ns) is not None:
-        milestone = "┃ token timeout " if row.width >= _MIN_WIDTH_WITH_NAME else "┃ timeout "
-        width = (end_x - x - len(milestone)) * (timeout_ns - start_ns) // (countdown.end_ns - start_ns)
-        share = (now_ns - start_ns) / (timeout_ns - start_ns)
-        _draw_progress(canvas, Region(x, row.y, width, 1), share, early_color)
-        x = canvas.put(x + width, row.y, milestone, Tone.TEXT)
-        start_ns = timeout_ns
-    share = (now_ns - start_ns) / (countdown.end_ns - start_ns)
-    _draw_progress(canvas, Region(x, row.y, end_x - x, 1), share, late_color)
-    canvas.put(end_x, row.y, f"┃ {label}", tone, bold=not is_faded)
+    label_width = len(_LIMIT_LABELS[countdown.limit]) + _TIME_WIDTH
+    bar = row._replace(width=row.width - label_width)
+    timeout_label = "┃ token timeout " if row.width >= _MIN_WIDTH_WITH_LONG_LABEL else "┃ timeout "
+    _draw_bar(canvas, bar, countdown, reached_ns, timeout_label, colors)
+    canvas.put(bar.right, row.y, f"┃ {label}", colors.label, bold=not is_faded)
+
+
+def _draw_bar(
+    canvas: Canvas, bar: Region, countdown: Countdown, reached_ns: int, timeout_label: str, colors: _Colors
+) -> None:
+    """Fill the bar up to `reached_ns`. If the countdown includes a token timeout, its label splits the bar in two."""
+    _, start_ns, end_ns, timeout_ns = countdown
+    if timeout_ns is None:
+        _draw_progress(canvas, bar, (reached_ns - start_ns) / (end_ns - start_ns), colors.after_timeout)
+        return
+    fillable_width = bar.width - len(timeout_label)
+    first_part = bar._replace(width=fillable_width * (timeout_ns - start_ns) // (end_ns - start_ns))
+    _draw_progress(canvas, first_part, (reached_ns - start_ns) / (timeout_ns - start_ns), colors.before_timeout)
+    x = canvas.put(first_part.right, bar.y, timeout_label, Tone.TEXT)
+    second_part = Region(x, bar.y, bar.right - x, 1)
+    _draw_progress(canvas, second_part, (reached_ns - timeout_ns) / (end_ns - timeout_ns), colors.after_timeout)
 
 
 def _draw_progress(canvas: Canvas, bar: Region, share: float, color: Paint) -> None:
     cells, eighths = divmod(round(8 * bar.width * min(1.0, max(0.0, share))), 8)
     canvas.put(bar.x, bar.y, "┄" * bar.width, IDLE_COLOR)
-    canvas.put(bar.x, bar.y, ("█" * cells + _EIGHTHS[eighths]).rstrip(), color)
+    canvas.put(bar.x, bar.y, "█" * cells + _PARTIAL_BLOCKS[eighths], color)

@@ -1,4 +1,8 @@
-"""The summary of one cluster after its run: a block, called a domino, for each consequence, and a time axis."""
+"""The summary of a cluster after the user has stalled the disk of its node C.
+
+Each consequence is a block, called a domino, and a time axis follows below them. A span is the period in which a
+consequence lasted.
+"""
 
 from __future__ import annotations
 
@@ -21,15 +25,18 @@ _SHORT_HEIGHT = 3
 _MAX_DOMINOES = 7
 _MIN_WIDTH = len("corosync")
 _MAX_WIDTH = 12
+_WIDE_GAP = 3
+_NARROW_GAP = 1
+_ONE_ROW_WIDTH = _MAX_DOMINOES * (_MIN_WIDTH + _NARROW_GAP) - _NARROW_GAP
 _MILESTONES = {State.REMOVED: "removed", State.FENCED: "reset"}
-_OWN_NAMES = {State.DISK_HUNG: ["disk", "stalled"], State.FENCED: ["node C", "reset"]}
-"""The dominoes that are named as in the figure, and not as in the Timeline view."""
+_SPECIAL_NAMES = {State.DISK_HUNG: ["disk", "stalled"], State.FENCED: ["node C", "reset"]}
+"""The dominoes that are named as they were during the run, and not as in the Timeline view."""
 
 
 def draw_ending(canvas: Canvas, area: Region, cluster: StallCluster) -> None:
     """Draw the dominoes as blocks, or as a list if `area` is too small, and the time axis if a row is left for it."""
     spans = list(cluster.list_dominoes().values())
-    row_count = 1 if area.width >= _MAX_DOMINOES * (_MIN_WIDTH + 1) - 1 else 2
+    row_count = 1 if area.width >= _ONE_ROW_WIDTH else 2
     if area.height >= row_count * _SHORT_HEIGHT:
         y = _draw_blocks(canvas, area, cluster, spans, row_count)
     else:
@@ -43,17 +50,19 @@ def draw_ending(canvas: Canvas, area: Region, cluster: StallCluster) -> None:
 def _draw_blocks(canvas: Canvas, area: Region, cluster: StallCluster, spans: list[Span], row_count: int) -> int:
     """Draw each domino with its time, and return the row after them."""
     per_row = ceil(_MAX_DOMINOES / row_count)
-    pitch = min(_MAX_WIDTH + 3, max(_MIN_WIDTH + 1, (area.width + 1) // per_row))
-    gap = 3 if pitch > _MAX_WIDTH + 1 else 1
+    available_pitch = (area.width + _NARROW_GAP) // per_row
+    pitch = min(_MAX_WIDTH + _WIDE_GAP, max(_MIN_WIDTH + _NARROW_GAP, available_pitch))
+    gap = _WIDE_GAP if pitch > _MAX_WIDTH + _NARROW_GAP else _NARROW_GAP
     height = TALL_HEIGHT if area.height > row_count * TALL_HEIGHT else _SHORT_HEIGHT
     for index, span in enumerate(spans):
         row, column = divmod(index, per_row)
         block = Region(area.x + column * pitch, area.y + row * height, pitch - gap, height - 1)
-        if column:
-            canvas.put(block.x - 1 - gap // 2, block.y + (height - 2) // 2, "▸", Tone.HEAD)
-        draw_fallen_domino(canvas, block, _name(span), tint(choose_tone(span), FALLEN_SHARE))
-        canvas.hotspots.append(Hotspot(block, tooltip=f"{' '.join(_name(span))}\n{span.row.meaning}"))
-        caption = _format_offset(span.start_ns - spans[0].start_ns) if index else _count_stalls(cluster)
+        if column > 0:
+            gap_middle = block.x - 1 - gap // 2
+            canvas.put(gap_middle, block.y + (block.height - 1) // 2, "▸", Tone.HEAD)
+        draw_fallen_domino(canvas, block, _list_name_lines(span), tint(choose_tone(span), FALLEN_SHARE))
+        canvas.hotspots.append(Hotspot(block, tooltip=f"{' '.join(_list_name_lines(span))}\n{span.row.meaning}"))
+        caption = _format_offset(span.start_ns - spans[0].start_ns) if index > 0 else _caption_stalls(cluster)
         canvas.put(block.x, block.bottom, caption.center(block.width), Tone.DIM)
     return area.y + row_count * height
 
@@ -62,7 +71,7 @@ def _draw_list(canvas: Canvas, area: Region, spans: list[Span]) -> int:
     """Draw the names of the dominoes as wrapped text, and return the row after them."""
     x, y = area.offset
     for span in spans:
-        text = f"▸ {' '.join(_name(span))} "
+        text = f"▸ {' '.join(_list_name_lines(span))} "
         if x + len(text) > area.right + 1:
             x = area.x
             y += 1
@@ -70,15 +79,16 @@ def _draw_list(canvas: Canvas, area: Region, spans: list[Span]) -> int:
     return y + 1
 
 
-def _name(span: Span) -> list[str]:
-    return _OWN_NAMES.get(span.state) or name_domino(Domino(span.state), "C")
+def _list_name_lines(span: Span) -> list[str]:
+    return _SPECIAL_NAMES.get(span.state) or name_domino(Domino(span.state), "C")
 
 
 def _format_offset(offset_ns: int) -> str:
     return f"+{offset_ns / SECOND:.1f} s" if offset_ns < 10 * SECOND else f"+{offset_ns / SECOND:.0f} s"
 
 
-def _count_stalls(cluster: StallCluster) -> str:
+def _caption_stalls(cluster: StallCluster) -> str:
+    """Return the caption of the first domino: its time, which is zero, or the number of stalls if there are several."""
     count = len(cluster.list_stalls())
     return "0 s" if count == 1 else f"{count} times"
 
@@ -101,7 +111,8 @@ def _draw_axis(canvas: Canvas, row: Region, cluster: StallCluster, spans: list[S
     columns = [locate(span.start_ns) for span in milestones]
     for span, x in zip(milestones, columns, strict=True):
         label = f"{_MILESTONES[span.state]} at {(span.start_ns - start_ns) / SECOND:.0f} s"
-        if any(0 < other - x <= len(label) + 2 for other in columns):
+        would_cover_next = any(x < other_x <= x + len(f"┃ {label}") for other_x in columns)
+        if would_cover_next:
             canvas.put_right(x + 1, row.y, f" {label} ┃", Tone.HEAD, bold=True)
         else:
             canvas.put(x, row.y, f"┃ {label} ", Tone.HEAD, bold=True)

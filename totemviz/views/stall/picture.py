@@ -1,4 +1,7 @@
-"""The whole picture of a run: its clusters, a note, and a status line with the clock."""
+"""The whole picture of the lesson in which the user stalls a disk: its clusters, a note, and a status line.
+
+The clusters are stacked, and each simulates the same stall in another host model.
+"""
 
 from __future__ import annotations
 
@@ -23,6 +26,8 @@ _MIN_WIDTH_FOR_ONE_LINE = 76
 """From this width on, a cluster's sentence is beside its title."""
 _TITLE_WIDTH = max(map(len, TITLES.values())) + 3
 _NARROW_ENDING_HEIGHT = 17
+_GAP = 2
+"""The minimum number of columns between two texts in one row."""
 _ANNOUNCEMENT_S = 4
 """The seconds of notice that the user gets before the clock speeds up."""
 
@@ -41,22 +46,30 @@ class _Spacing(NamedTuple):
         return sum(self) + 2
 
 
+# The spacings, from the most generous to the tightest. On a narrow screen, the heading needs more rows.
+_TIGHTEST_SPACING = _Spacing(top=1, ring=5, middle=0, bottom=0)
 _SPACINGS = (
-    _Spacing(2, 7, 1, 3),
-    _Spacing(2, 7, 1, 2),
-    _Spacing(2, 7, 1, 1),
-    _Spacing(2, 5, 1, 1),
-    _Spacing(1, 5, 1, 1),
-    _Spacing(1, 5, 0, 1),
-    _Spacing(1, 5, 0, 0),
+    _Spacing(top=2, ring=7, middle=1, bottom=3),
+    _Spacing(top=2, ring=7, middle=1, bottom=2),
+    _Spacing(top=2, ring=7, middle=1, bottom=1),
+    _Spacing(top=2, ring=5, middle=1, bottom=1),
+    _Spacing(top=1, ring=5, middle=1, bottom=1),
+    _Spacing(top=1, ring=5, middle=0, bottom=1),
 )
 _NARROW_SPACINGS = (
-    _Spacing(3, 5, 1, 1),
-    _Spacing(2, 5, 1, 1),
-    _Spacing(2, 5, 0, 1),
-    _Spacing(2, 5, 0, 0),
-    _SPACINGS[-1],
+    _Spacing(top=3, ring=5, middle=1, bottom=1),
+    _Spacing(top=2, ring=5, middle=1, bottom=1),
+    _Spacing(top=2, ring=5, middle=0, bottom=1),
+    _Spacing(top=2, ring=5, middle=0, bottom=0),
 )
+
+
+class _Heights(NamedTuple):
+    """The spacing within a cluster, and the number of rows for each cluster and for the note."""
+
+    spacing: _Spacing
+    cluster: int
+    note: int
 
 
 def draw_stall(
@@ -68,38 +81,45 @@ def draw_stall(
     has ended. If only one cluster fits, it is the last one. `flat` is as for `Canvas`.
     """
     canvas = Canvas(width, height, flat=flat)
-    has_room_for_all = len(run.clusters) * _SPACINGS[-1].height < height
+    has_room_for_all = len(run.clusters) * _TIGHTEST_SPACING.height < height
     clusters = run.clusters if has_room_for_all else run.clusters[-1:]
-    count = len(clusters)
-    own_width = min(width, MAX_WIDTH)
-    is_narrow = own_width < _MIN_WIDTH_WITH_MARGINS
+    content_width = min(width, MAX_WIDTH)
+    is_narrow = content_width < _MIN_WIDTH_WITH_MARGINS
     margin = 1 if is_narrow else 2
-    text_width = max(1, own_width - 2 * margin)
-    spacings = _NARROW_SPACINGS if is_narrow else _SPACINGS
-
+    text_width = max(1, content_width - 2 * margin)
     # All notes get the same rows, so that the clusters stay in place.
     note_rows = ceil(MAX_NOTE_LENGTH / text_width) if note else 0
-    is_crowded = count * spacings[-2].height + note_rows >= height
-    if is_crowded and not run.has_ended:
-        note_rows = 0
-    room = max(0, height - 1 - note_rows)
-    spacing = next((each for each in spacings if count * each.height <= room), spacings[-1])
-    rows = spacing.height
-    if run.has_ended:
-        rows = min(room // count, _NARROW_ENDING_HEIGHT if is_narrow else spacing.height)
+    status_y = height - 1
+    heights = _divide_rows(status_y, len(clusters), note_rows, is_narrow=is_narrow, has_ended=run.has_ended)
 
-    area = Region((width - own_width) // 2, max(0, room - count * rows) // 2, own_width, rows)
+    spare_rows = max(0, status_y - heights.note - len(clusters) * heights.cluster)
+    area = Region((width - content_width) // 2, spare_rows // 2, content_width, heights.cluster)
+    heading_height = 1 + heights.spacing.top
     for cluster in clusters:
         canvas.fill(area._replace(height=1), Tone.BLOCK)
         inner = area.shrink(left=margin, right=margin)
-        _draw_heading(canvas, inner._replace(height=1 + spacing.top), run, cluster)
-        _draw_cluster(canvas, inner.shrink(top=1 + spacing.top), run, cluster, spacing)
-        area = area.translate((0, rows))
-    if note_rows:
-        for y, line in enumerate(wrap_text(note, text_width, note_rows), area.y):
+        _draw_heading(canvas, inner._replace(height=heading_height), run, cluster)
+        _draw_cluster(canvas, inner.shrink(top=heading_height), run, cluster, heights.spacing)
+        area = area.translate((0, heights.cluster))
+    if heights.note:
+        for y, line in enumerate(wrap_text(note, text_width, heights.note), area.y):
             canvas.put(area.x + margin, y, line, Tone.HEAD if run.has_ended else Tone.DIM, bold=run.has_ended)
-    _draw_status(canvas, Region(0, height - 1, width, 1), area.x + margin, run, statuses)
+    _draw_status(canvas, Region(0, status_y, width, 1), area.x + margin, run, statuses)
     return canvas
+
+
+def _divide_rows(rows: int, cluster_count: int, note_rows: int, *, is_narrow: bool, has_ended: bool) -> _Heights:
+    """Divide the rows between the clusters and the note. During a run, omit a note that forces the tightest spacing."""
+    spacings = _NARROW_SPACINGS if is_narrow else _SPACINGS
+    fitting = [spacing for spacing in spacings if cluster_count * spacing.height + note_rows <= rows]
+    if note_rows and not fitting and not has_ended:
+        return _divide_rows(rows, cluster_count, note_rows=0, is_narrow=is_narrow, has_ended=has_ended)
+    spacing = fitting[0] if fitting else _TIGHTEST_SPACING
+    if not has_ended:
+        return _Heights(spacing, spacing.height, note_rows)
+    available_height = max(0, rows - note_rows) // cluster_count
+    wanted_height = _NARROW_ENDING_HEIGHT if is_narrow else spacing.height
+    return _Heights(spacing, min(available_height, wanted_height), note_rows)
 
 
 def _draw_heading(canvas: Canvas, area: Region, run: StallRun, cluster: StallCluster) -> None:
@@ -109,11 +129,12 @@ def _draw_heading(canvas: Canvas, area: Region, run: StallRun, cluster: StallClu
     setup = f"{cluster.model.value} model"
     if run.has_ha:
         setup += " with HA"
+    can_wrap_below_title = area.shrink(top=1).height > 1
     if area.width >= _MIN_WIDTH_FOR_ONE_LINE:
         canvas.put(area.x + _TITLE_WIDTH, area.y, sentence, Tone.HEAD)
         canvas.put(area.x, area.y + 1, setup, Tone.FAINT)
-    elif len(sentence) <= area.width or area.height > 2:
-        canvas.put_right(area.right, area.y, choose_label([setup], area.width - len(title) - 2), Tone.FAINT)
+    elif len(sentence) <= area.width or can_wrap_below_title:
+        canvas.put_right(area.right, area.y, choose_label([setup], area.width - len(title) - _GAP), Tone.FAINT)
         _draw_text(canvas, area.shrink(top=1), sentence)
     else:
         _draw_text(canvas, area, f"{title}: {sentence}")
@@ -135,34 +156,41 @@ def _draw_cluster(canvas: Canvas, area: Region, run: StallRun, cluster: StallClu
     draw_countdown(canvas, bar, cluster, is_faded=is_faded)
 
 
-def _draw_status(canvas: Canvas, row: Region, margin: int, run: StallRun, statuses: Sequence[Line]) -> None:
+def _draw_status(canvas: Canvas, row: Region, inset: int, run: StallRun, statuses: Sequence[Line]) -> None:
+    """Draw a status at the left and the clock at the right, each `inset` columns from its end of the row."""
     canvas.fill(row, Blend(Tone.PAGE, Tone.DATA, TINT))
     clock, is_prominent = _describe_clock(run)
-    if not is_prominent and measure_line(statuses[-1]) + len(clock) >= row.width - 2 * margin:
+    shortest_status = statuses[-1]
+    both_fit = measure_line(shortest_status) + len(clock) < row.width - 2 * inset
+    if not both_fit and not is_prominent:
         clock = ""
-    x = row.right - margin - len(clock)
+    clock_x = row.right - inset - len(clock)
+    padded_clock_x = clock_x - 1
     if is_prominent:
-        canvas.put_chip(x - 1, row.y, clock, Tone.DATA)
+        canvas.put_chip(padded_clock_x, row.y, clock, Tone.DATA)
     else:
-        canvas.put(x, row.y, clock, Tone.DIM)
-    status = next((each for each in statuses if margin + measure_line(each) < x), statuses[-1])
-    canvas.put_line(margin, row.y, status, end=x - 1 if clock else row.right)
-    if run.stalled_ns is not None and run.is_stalled and not run.has_ended:
-        stalled = f"stalled for {format_wait(run.now_ns - run.stalled_ns)}"
-        canvas.put_right(x - 3, row.y, choose_label([stalled], x - 5 - margin - measure_line(status)), Tone.TEXT)
+        canvas.put(clock_x, row.y, clock, Tone.DIM)
+    status = next((line for line in statuses if inset + measure_line(line) < clock_x), shortest_status)
+    canvas.put_line(inset, row.y, status, end=padded_clock_x if clock else row.right)
+    if run.is_stalled and not run.has_ended:
+        assert run.stalled_ns is not None
+        duration = f"stalled for {format_wait(run.now_ns - run.stalled_ns)}"
+        free = range(inset + measure_line(status) + _GAP, padded_clock_x - _GAP)
+        canvas.put_right(free.stop, row.y, choose_label([duration], len(free)), Tone.TEXT)
 
 
 def _describe_clock(run: StallRun) -> tuple[str, bool]:
     """Return the label of the clock, and whether it differs from real time in a way that the user must notice."""
-    fast_in_s = run.fast_in_s
+    until_fast_s = run.fast_in_s
+    is_fast = until_fast_s == 0
     if run.is_stopped:
         return "", False
     if run.is_paused:
         return "‖ paused", True
     if run.is_lagging:
         return "▶ slowed by a busy CPU", True
-    if fast_in_s == 0:
+    if is_fast:
         return f"▶▶ {FAST_SPEED}× speed", True
-    if fast_in_s is not None and fast_in_s <= _ANNOUNCEMENT_S:
-        return f"{FAST_SPEED}× speed in {ceil(fast_in_s)} s", True
+    if until_fast_s is not None and until_fast_s <= _ANNOUNCEMENT_S:
+        return f"{FAST_SPEED}× speed in {ceil(until_fast_s)} s", True
     return "▶ real time", False

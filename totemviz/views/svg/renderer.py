@@ -39,9 +39,10 @@ from totemviz.views.svg.glyph_paths import (
 FONT_FAMILY = "DejaVu Sans Mono,Menlo,Consolas,Liberation Mono,monospace"
 FONT_SIZE_PX = 15
 BASELINE_PX = 14
+_DIM_BACKGROUND_SHARE = 0.35
 
-_WORD = r"[!-~¡-ſ]+"
-_RUN = re.compile(rf"(?P<words>{_WORD}(?: {_WORD})*)|(?P<graphic>[─-▟⠀-⣿])(?P=graphic)*|\S")
+_WORD = r"[!-~¡-ſ]+"  # Printable ASCII, Latin-1, and Latin Extended-A.
+_TEXT_PIECE = re.compile(rf"(?P<words>{_WORD}(?: {_WORD})*)|(?P<graphic>[─-▟⠀-⣿])(?P=graphic)*|\S")
 """Matches Latin words, repetitions of a graphic character, or one other character, whose width depends on the font."""
 
 Rows: TypeAlias = Sequence[Iterable[Segment]]
@@ -105,23 +106,25 @@ def render_svg(
         still_index: The frame to show instead of the animation if the user prefers reduced motion.
         theme: The values of the ANSI colors and the default colors.
     """
-    screens = [list(_split_into_runs(frame.rows, theme)) for frame in frames]
-    width_px = CELL_WIDTH_PX * max(run.column + cell_len(run.text) for runs in screens for run in runs)
+    runs_by_frame = [list(_split_into_runs(frame.rows, theme)) for frame in frames]
+    width_px = CELL_WIDTH_PX * max(run.column + cell_len(run.text) for runs in runs_by_frame for run in runs)
     height_px = CELL_HEIGHT_PX * max(len(frame.rows) for frame in frames)
-    backgrounds = Counter(run.background for run in screens[0] for _ in run.text)
-    page = max(backgrounds, key=lambda color: backgrounds[color])
-    shapes_by_frame = [
-        dict.fromkeys((*_draw_runs(runs, page), *map(_draw_outline, frame.outlines)))
-        for frame, runs in zip(frames, screens, strict=True)
+    background_counts = Counter(run.background for run in runs_by_frame[0] for _ in run.text)
+    page_color = max(background_counts, key=lambda color: background_counts[color])
+    shapes_by_frame = [  # The dictionaries serve as ordered sets.
+        dict.fromkeys((*_draw_runs(runs, page_color), *map(_draw_outline, frame.outlines)))
+        for frame, runs in zip(frames, runs_by_frame, strict=True)
     ]
     groups = _group_by_lifetime(shapes_by_frame)
 
     still_index %= len(frames)
-    names = {frame_range: f"f{frame_range.start}-{frame_range.stop}" for _, frame_range in groups}
-    names.pop(range(len(frames)), None)
+    all_frames = range(len(frames))
+    class_names = {
+        group.frames: f"f{group.frames.start}-{group.frames.stop}" for group in groups if group.frames != all_frames
+    }
     body = []
     for (layer, frame_range), shapes in groups.items():
-        attributes = f' class="{names[frame_range]}"' if frame_range in names else ""
+        attributes = f' class="{class_names[frame_range]}"' if frame_range in class_names else ""
         if still_index not in frame_range:
             attributes += ' visibility="hidden"'
         body.append(f"<g{attributes}>{_write_shapes(layer, shapes)}</g>\n")
@@ -130,8 +133,8 @@ def render_svg(
         f'viewBox="0 0 {width_px} {height_px}" fill="none" font-family="{FONT_FAMILY}" font-size="{FONT_SIZE_PX}">\n'
         f"<title>{_escape_text(title)}</title>\n"
         "<style>path[fill]{shape-rendering:crispEdges}text{font-variant-ligatures:none}"
-        f"{_write_animations(names, [frame.duration_s for frame in frames])}</style>\n"
-        f'<rect width="{width_px}" height="{height_px}" fill="{page}"/>\n{"".join(body)}</svg>\n'
+        f"{_write_animations(class_names, [frame.duration_s for frame in frames])}</style>\n"
+        f'<rect width="{width_px}" height="{height_px}" fill="{page_color}"/>\n{"".join(body)}</svg>\n'
     )
 
 
@@ -151,11 +154,13 @@ def _split_into_runs(rows: Rows, theme: TerminalTheme) -> Iterator[_Run]:
         for text, optional_style, _ in Segment.simplify(Segment.filter_control(segments)):
             style = optional_style or Style()
             color = style.color.get_truecolor(theme) if style.color else theme.foreground_color
-            background = style.bgcolor.get_truecolor(theme, False) if style.bgcolor else theme.background_color
+            background = theme.background_color
+            if style.bgcolor:
+                background = style.bgcolor.get_truecolor(theme, foreground=False)
             if style.reverse:
                 color, background = background, color
             if style.dim:
-                color = blend_rgb(color, background, 0.35)
+                color = blend_rgb(color, background, _DIM_BACKGROUND_SHARE)
             yield _Run(column, row, text, color.hex, background.hex, _write_font(style))
             column += cell_len(text)
 
@@ -171,18 +176,19 @@ def _write_font(style: Style) -> str:
     return attributes
 
 
-def _draw_runs(runs: list[_Run], page: str) -> Iterator[_Shape]:
-    """Yield the shapes of one frame. `page` is the background color that needs no shapes."""
+def _draw_runs(runs: list[_Run], page_color: str) -> Iterator[_Shape]:
+    """Yield the shapes of one frame. `page_color` is the background color that needs no shapes."""
     for (row, background), group in groupby(runs, lambda run: (run.row, run.background)):
-        if background != page:
+        if background != page_color:
             adjacent = list(group)
             rectangle = build_rectangle_path(0, 0, sum(cell_len(run.text) for run in adjacent), 1)
             yield _place_path(_Layer.BACKGROUND, rectangle, adjacent[0].column, row, background)
     for run in runs:
-        for match in _RUN.finditer(run.text):
+        for match in _TEXT_PIECE.finditer(run.text):
             text = match[0]
             column = run.column + cell_len(run.text[: match.start()])
-            if (paths := build_glyph_paths(text[0], len(text))) is not None:
+            paths = build_glyph_paths(text[0], count=len(text))
+            if paths is not None:
                 yield from (_place_path(_Layer.GRAPHICS, path, column, run.row, run.color) for path in paths)
                 continue
             # The viewer's font might be wider or narrower than the grid.
@@ -206,13 +212,17 @@ def _place_path(layer: _Layer, path: GlyphPath, column: int, row: int, color: st
     return _Shape(layer, path.paint.format(color=color), start + path.commands)
 
 
-def _group_by_lifetime(screens: list[dict[_Shape, None]]) -> dict[_Group, list[_Shape]]:
+def _group_by_lifetime(shapes_by_frame: list[dict[_Shape, None]]) -> dict[_Group, list[_Shape]]:
     """Group the shapes by their layer and by the range of consecutive frames that show them, in drawing order."""
     groups: dict[_Group, list[_Shape]] = defaultdict(list)
     first_frames: dict[_Shape, int] = {}
-    for index, shapes in enumerate([*screens, {}]):
-        for shape in [shape for shape in first_frames if shape not in shapes]:
-            groups[_Group(shape.layer, range(first_frames.pop(shape), index))].append(shape)
+    for index, shapes in enumerate(
+        [*shapes_by_frame, {}]
+    ):  # The extra empty frame ends the lifetime of all remaining shapes.
+        vanished = [shape for shape in first_frames if shape not in shapes]
+        for shape in vanished:
+            lifetime = range(first_frames.pop(shape), index)
+            groups[_Group(shape.layer, lifetime)].append(shape)
         for shape in shapes:
             first_frames.setdefault(shape, index)
     return {group: groups[group] for group in sorted(groups, key=lambda group: group.layer)}
@@ -226,15 +236,15 @@ def _write_shapes(layer: _Layer, shapes: list[_Shape]) -> str:
     return "".join(template.format(paint, markup) for paint, markup in by_paint.items())
 
 
-def _write_animations(names: dict[range, str], durations_s: list[float]) -> str:
+def _write_animations(class_names: dict[range, str], durations_s: list[float]) -> str:
     """Return the CSS that shows each named class only during its range of frames."""
-    if not names:
+    if not class_names:
         return ""
     total_s = sum(durations_s)
     percents = [f"{100 * start_s / total_s:.5g}%" for start_s in accumulate(durations_s, initial=0.0)]
     rules = [f"g[class]{{visibility:hidden;animation-duration:{total_s:g}s;"]
     rules.append("animation-timing-function:step-end;animation-iteration-count:infinite}")
-    for frame_range, name in names.items():
+    for frame_range, name in class_names.items():
         hide = f"{percents[frame_range.stop]}{{visibility:hidden}}" if frame_range.stop < len(durations_s) else ""
         show = f"{percents[frame_range.start]}{{visibility:visible}}"
         rules.append(f"\n.{name}{{animation-name:{name}}}@keyframes {name}{{{show}{hide}}}")

@@ -1,4 +1,7 @@
-"""Export of the Timeline view as a still SVG image that is tall enough for all of its lanes."""
+"""Export of the Timeline view as a still SVG image that is tall enough for all of its rows.
+
+An incident is a fault together with its consequences.
+"""
 
 from __future__ import annotations
 
@@ -30,8 +33,8 @@ def build_incident_scene(
     runs = [DisplayedRun(history)]
     if comparison is not None:
         runs.append(DisplayedRun(comparison.history, comparison.offset_ns, comparison.label))
-    ends_ns = list_tile_times(TimelineScene(tuple(runs), start_ns))
-    return TimelineScene(tuple(runs), max(ends_ns, default=history.end_ns))
+    incident_times_ns = list_tile_times(TimelineScene(tuple(runs), cursor_ns=start_ns))
+    return TimelineScene(tuple(runs), cursor_ns=max(incident_times_ns, default=history.end_ns))
 
 
 def render_timeline_svg(scene: TimelineScene, width: int, palette: Palette, axis: TimeAxis | None = None) -> str:
@@ -39,5 +42,5 @@ def render_timeline_svg(scene: TimelineScene, width: int, palette: Palette, axis
 
     `axis` maps times to columns. By default, it is fitted to the incident.
     """
-    canvas = draw_timeline(replace(scene, scroll=0), width, None, flat=palette.flat, axis=axis).canvas
-    return render_canvas_svg(canvas, palette, f"Timeline: {scene.runs[0].history.start.display_title}")
+    canvas = draw_timeline(replace(scene, scroll=0), width, height=None, flat=palette.flat, axis=axis).canvas
+    return render_canvas_svg(canvas, palette, f"Timeline: {scene.main_run.history.start.display_title}")

@@ -1,4 +1,7 @@
-"""Draws the lines that connect each tile to its time on the axis and to its lane."""
+"""Draws the lines that connect the tiles of the Timeline view to their times in the lanes below.
+
+A tile is a numbered box for one step of an incident, and a lane is a row that shows a component's states over time.
+"""
 
 from __future__ import annotations
 
@@ -9,6 +12,13 @@ from totemviz.views.drawing.palette import Tone
 from totemviz.views.drawing.wires import Wire, draw_wires, trace_wire
 from totemviz.views.timeline.run_canvas import RunCanvas, tint
 
+_LINE_SHARE = 0.55
+_DOTTED_LINE_SHARE = 0.3
+"""The color intensities of the upper part of a line, and of its dotted part between the lanes."""
+
+_RIGHT = 1
+_LEFT = -1
+
 
 class Connector(NamedTuple):
     """A line from a tile down to its time on the axis. See `draw_connectors`.
@@ -16,13 +26,13 @@ class Connector(NamedTuple):
     Attributes:
         tile_x: The canvas column at which the line leaves the bottom of the tile.
         time_x: The canvas column of the tile's time, where the line continues downward.
-        badge_y: The canvas row in which the tile's number is drawn, where the line ends.
+        number_y: The canvas row in which the tile's number is drawn, where the line ends.
         tone: The color of the line.
     """
 
     tile_x: int
     time_x: int
-    badge_y: int
+    number_y: int
     tone: Tone
 
 
@@ -44,20 +54,30 @@ def draw_connectors(surface: RunCanvas, top: int, height: int, connectors: list[
     levels = _assign_levels(connectors, height)
     destinations: dict[tuple[int, int], int] = {}  # For each used cell, the column to which its line leads.
     for connector in connectors:
-        end = connector.time_x
-        paths = (_make_path(connector, top, height, level) for level in (levels[connector], *range(height)))
-        path = next((path for path in paths if all(destinations.get(cell, end) == end for cell in path)), None)
+        candidate_levels = (levels[connector], *range(height))
+        paths = (_make_path(connector, top, height, level) for level in candidate_levels)
+        path = next((path for path in paths if _is_unambiguous(path, connector.time_x, destinations)), None)
         if path is None:
             continue
-        destinations |= dict.fromkeys(path, end)
-        tones |= dict.fromkeys(path[1:-1], connector.tone)
+        destinations |= dict.fromkeys(path, connector.time_x)
+        tones |= dict.fromkeys(path[1:-1], connector.tone)  # The ends of a wire aren't drawn.
         wires.append(path)
-        for row in range(top + height, connector.badge_y):
-            if canvas.get_cell(end, row) == (" ", Tone.BOX) and surface.is_clear(end, row):
-                canvas.put(end, row, "┊", tint(connector.tone, 0.3))
+        _draw_dotted_part(surface, connector, top + height)
     draw_wires(canvas, tuple(wires), Tone.LINE)  # The lines are drawn together, so that they get junctions.
     for cell, tone in tones.items():
-        canvas.put(*cell, canvas.get_character(*cell), tint(tone, 0.55))
+        canvas.put(*cell, canvas.get_character(*cell), tint(tone, _LINE_SHARE))
+
+
+def _is_unambiguous(path: Wire, time_x: int, destinations: dict[tuple[int, int], int]) -> bool:
+    return all(destinations[cell] == time_x for cell in path if cell in destinations)
+
+
+def _draw_dotted_part(surface: RunCanvas, connector: Connector, top: int) -> None:
+    x = connector.time_x
+    for y in range(top, connector.number_y):
+        is_empty = surface.canvas.get_cell(x, y) == (" ", Tone.BOX)
+        if is_empty and surface.is_clear(x, y):
+            surface.canvas.put(x, y, "┊", tint(connector.tone, _DOTTED_LINE_SHARE))
 
 
 def _make_path(connector: Connector, top: int, height: int, level: int) -> Wire:
@@ -68,10 +88,10 @@ def _make_path(connector: Connector, top: int, height: int, level: int) -> Wire:
 def _assign_levels(connectors: list[Connector], height: int) -> dict[Connector, int]:
     """Choose the row in which each line runs sideways, so that lines don't cross if there are enough rows."""
     levels = dict.fromkeys(connectors, 0)
-    for direction in (1, -1):
+    for direction in (_RIGHT, _LEFT):
         # Of the lines that bend in this direction, the outermost one comes first and stays in the top row.
-        bent = [each for each in connectors if (each.time_x - each.tile_x) * direction > 0]
-        if direction > 0:
+        bent = [line for line in connectors if (line.time_x - line.tile_x) * direction > 0]
+        if direction == _RIGHT:
             bent.reverse()
         for previous, connector in pairwise(bent):
             reaches_previous = (connector.time_x - previous.tile_x) * direction >= 0

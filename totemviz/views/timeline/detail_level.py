@@ -1,4 +1,7 @@
-"""The level of detail, which grows in a fixed order while rows remain."""
+"""The level of detail of the Timeline view, which grows in a fixed order while rows remain.
+
+A tile is a box for one step of an incident, and a lane is a row that shows a component's states over time.
+"""
 
 from __future__ import annotations
 
@@ -10,7 +13,7 @@ class DetailLevel(NamedTuple):
     """How much of each run the Timeline view draws. The defaults give the smallest picture.
 
     Attributes:
-        tile_height: The height of a tile in rows, which is 2 or 3, or 5 in a `DominoRow`.
+        tile_height: The height of a tile in rows, which is 2 or 3, or 5 in a picture without lanes.
         arc_height: The number of rows for the arrows that pass over a tile, which is 0 or 1.
         connector_height: The number of rows for the lines from the tiles to the lanes.
         lane_count: The maximum number of lanes.
@@ -55,7 +58,10 @@ _UPGRADES = (
     ("token_height", 8),
     ("plot_height", 3),
 )
-"""The increases in detail, from most to least useful. Each one is applied as far as space allows."""
+"""The increases in detail, as (field of `DetailLevel`, target value) pairs from most to least useful.
+
+Each one is applied as far as space allows.
+"""
 
 FULL_DETAIL = DetailLevel(**dict(_UPGRADES))
 
@@ -72,7 +78,7 @@ _LEVELS_WITHOUT_LANES = (
 
 
 def choose_detail_without_lanes(measure: Callable[[DetailLevel], int], height: int) -> DetailLevel:
-    """Return the richest level of detail that fits and has only dominoes and the token plot. See `choose_detail`."""
+    """Return the richest level of detail that fits and has only tiles and the token plot. See `choose_detail`."""
     return next((detail for detail in reversed(_LEVELS_WITHOUT_LANES) if measure(detail) <= height), DetailLevel())
 
 
@@ -84,9 +90,9 @@ def choose_detail(measure: Callable[[DetailLevel], int], height: int) -> DetailL
         height: The available rows.
     """
     detail = DetailLevel()
-    for name, limit in (*_UPGRADES, *_FILLERS):
-        for value in range(getattr(detail, name) + 1, limit + 1):
-            candidate = detail._replace(**{name: value})
+    for field, target in (*_UPGRADES, *_FILLERS):
+        for value in range(getattr(detail, field) + 1, target + 1):
+            candidate = detail._replace(**{field: value})
             if measure(candidate) > height:
                 break
             detail = candidate

@@ -1,6 +1,7 @@
-"""The row of tiles in a comparison without lanes.
+"""The row of tiles for a comparison of two runs that shows only the steps of their incidents.
 
-A domino is a tile that is drawn as a solid block, as in a dial. It has fallen if its step has happened.
+A tile is a box for one such step. A domino is a tile that is drawn as a solid block, and it has fallen if its step has
+happened.
 """
 
 from __future__ import annotations
@@ -11,7 +12,7 @@ from totemviz.views.drawing.canvas import Canvas
 from totemviz.views.drawing.geometry import Region
 from totemviz.views.drawing.palette import Blend, Tone
 from totemviz.views.timeline.run_canvas import FADED_SHARE, tint
-from totemviz.views.timeline.tile_row import FULL_HEIGHT, TileBox, TileRow, add_hotspot, choose_tile_tone
+from totemviz.views.timeline.tile_row import FULL_HEIGHT, Spacing, TileBox, TileRow, add_hotspot, choose_tile_tone
 
 FALLEN_SHARE = 0.42
 """The intensity of a fallen domino's color, from 0 to 1."""
@@ -20,6 +21,7 @@ TALL_HEIGHT = 5
 """The height of a domino with its edges and its time."""
 
 _LABEL_HEIGHT = 2
+_EDGE_ROWS = 2
 _SELECTED_SHARE = 0.6
 
 
@@ -45,10 +47,10 @@ class _DominoBox(TileBox):
 
 
 class DominoRow(TileRow):
-    """A row of tiles with their times below them. They have no numbers, because there are no lanes to refer to."""
+    """A row of tiles with their times below them. They have no numbers, because nothing below refers to them."""
 
     box_type = _DominoBox
-    spacings = ((4, 3), (2, 3), (2, 1), (0, 1))
+    spacings = (Spacing(4, gap=3), Spacing(2, gap=3), Spacing(2, gap=1), Spacing(0, gap=1))
     margin = 1
 
     def _choose_left(self, spare: int) -> int:
@@ -64,9 +66,12 @@ class DominoRow(TileRow):
         share = _SELECTED_SHARE if is_selected else FALLEN_SHARE
         if tile.time_ns > surface.cursor_ns:
             share *= FADED_SHARE
-        block = Region(box.x, top, box.width, TALL_HEIGHT - 1 if self._height == TALL_HEIGHT else _LABEL_HEIGHT)
+        block = Region(box.x, top, box.width, _LABEL_HEIGHT)
+        if self._height == TALL_HEIGHT:
+            block = block.grow(bottom=_EDGE_ROWS)
         draw_fallen_domino(surface.canvas, block, box.lines[:_LABEL_HEIGHT], tint(choose_tile_tone(tile), share))
         if self._height >= FULL_HEIGHT:
-            time = f"{box.lines[-1]:^{box.width}}"
+            *_, time = box.lines
+            time = f"{time:^{box.width}}"
             surface.canvas.put(box.x, block.bottom, time, Tone.HEAD if is_selected else Tone.DIM, bold=is_selected)
         add_hotspot(surface, block, tile)

@@ -1,4 +1,8 @@
-"""The drawing of lanes. A label lies over the period that it describes, or points to that period."""
+"""Draws the lanes of the Timeline view. A lane is a row that shows a component's states over time.
+
+A span is a period in one state, and a segment is its columns in a lane. A problem is a bar, and a neutral (healthy or
+inactive) span is a line or a gray bar. A label lies over the period that it describes, or points to that period.
+"""
 
 from __future__ import annotations
 
@@ -21,23 +25,32 @@ _BAR_STYLES = {Severity.FAULT: (0.4, "█"), Severity.WARNING: (0.22, "▒")}
 _GRAY_STYLE = (0.16, "░")
 """The strength of a bar's color, and the character that replaces it if the terminal can't show shades."""
 
+# The strengths of other colors, from 0 to 1.
+_HEALTHY_LINE_SHARE = 0.4
+_HEALTHY_LABEL_SHARE = 0.8
+_TIMER_SHARE = 0.6
+_ODD_ROW_DIMMING = 0.05
+
 _MIN_TIMER_COLUMNS = 16
 """The minimum length of a labeled deadline line. For a shorter line, the remaining time appears on the bar."""
 
 _MAX_POINTER_GAP = 3
-"""The number of columns between a bar and a label that points to it, which leaves room for a tile's number."""
+"""The number of columns between a bar and a label that points to it, which leaves room for the number of a step."""
 
 
 def draw_lane(surface: RunCanvas, y: int, lane: Lane) -> None:
     """Draw the name and the states of a lane in the canvas row `y`, without their labels."""
-    surface.put_name(y, _get_title(lane), Tone.TEXT if lane.problems else Tone.DIM)
-    if _get_title(lane) in GLOSSARY:
-        surface.canvas.explain(0, y, surface.left, _get_title(lane))
+    title = _get_title(lane)
+    surface.put_name(y, title, Tone.TEXT if lane.problems else Tone.DIM)
+    if title in GLOSSARY:
+        surface.canvas.explain(0, y, surface.left, title)
     for segment in lane.segments:
+        is_before_startup = segment.span.is_neutral and segment is lane.segments[0]
         if segment.span.state is State.OK:
-            for part in _split_at_cursor(surface, segment.columns):
-                surface.put(part.start, y, "─" * len(part), surface.shade(Tone.SUCCESS, 0.4, part.start))
-        elif not segment.span.is_neutral or segment is not lane.segments[0]:  # A part is inactive until it starts.
+            for columns in _split_at_cursor(surface, segment.columns):
+                color = surface.shade(Tone.SUCCESS, _HEALTHY_LINE_SHARE, columns.start)
+                surface.put(columns.start, y, "─" * len(columns), color)
+        elif not is_before_startup:
             _draw_bar(surface, y, segment)
 
 
@@ -59,12 +72,13 @@ def _draw_bar(surface: RunCanvas, y: int, segment: Segment) -> None:
     if not span.is_neutral:
         tone = choose_tone(span)
         if y % 2 == 1:  # This tells adjacent bars apart.
-            share -= 0.05
+            share -= _ODD_ROW_DIMMING
     if not surface.canvas.flat:
         character = " "
     for part in _split_at_cursor(surface, columns):
         surface.put(part.start, y, character * len(part), tone, surface.shade(tone, share, part.start))
-    if not span.is_neutral and span.start_ns >= surface.edges_ns[0] and not surface.canvas.flat:
+    is_problem_start_visible = not span.is_neutral and span.start_ns >= surface.start_ns
+    if is_problem_start_visible and not surface.canvas.flat:
         surface.put(columns.start, y, "▏", surface.shade(tone, 1, columns.start))
     label, *_ = list_labels(span, surface.history.abbreviate_nodes, surface.cursor_ns) or [span.state]
     tooltip = f"{label} (began at {surface.format_time(span.start_ns)})\n{span.row.meaning}"
@@ -72,25 +86,29 @@ def _draw_bar(surface: RunCanvas, y: int, segment: Segment) -> None:
 
 
 def draw_lane_labels(surface: RunCanvas, y: int, lane: Lane) -> None:
-    """Label the states of a lane where there is room. Labels avoid other text, so draw the tiles' numbers first."""
-    unnamed = []
-    named: set[State] = set()
+    """Label the states of a lane where there is room. Labels avoid other text, so draw the steps' numbers first."""
+    unlabeled = []
+    labeled_states: set[State] = set()
     for segment in lane.problems:
         color = Tone.DIM if segment.columns.start > surface.cursor_column else Tone.HEAD
-        if _label_inside(surface, y, segment, _list_labels(surface, lane, segment.span), color):
-            named.add(segment.span.state)
+        was_drawn = _label_inside(surface, y, segment, _list_labels(surface, lane, segment.span), color)
+        if was_drawn:
+            labeled_states.add(segment.span.state)
         else:
-            unnamed.append(segment)
+            unlabeled.append(segment)
 
     pointer_ends = []
-    for segment in unnamed:
-        if segment.span.state not in named and (columns := _label_from_right(surface, y, lane, segment)):
-            named.add(segment.span.state)
-            pointer_ends.append(columns[-1])
+    for segment in unlabeled:
+        if segment.span.state in labeled_states:
+            continue
+        label_columns = _label_from_right(surface, y, lane, segment)
+        if label_columns:
+            labeled_states.add(segment.span.state)
+            pointer_ends.append(label_columns[-1])
 
     for segment in lane.segments:
         if segment.span.state is State.OK:
-            healthy_color = surface.shade(Tone.SUCCESS, 0.8, segment.columns.start)
+            healthy_color = surface.shade(Tone.SUCCESS, _HEALTHY_LABEL_SHARE, segment.columns.start)
             # A label that points to a bar ends with a line segment, which must remain to separate the two labels.
             start = max((end for end in pointer_ends if end in segment.columns), default=segment.columns.start)
             rest = segment._replace(columns=range(start, segment.columns.stop))
@@ -112,7 +130,7 @@ def _list_labels(surface: RunCanvas, lane: Lane, span: Span) -> list[str]:
 
 def _label_inside(surface: RunCanvas, y: int, segment: Segment, labels: list[str], color: Paint) -> bool:
     """Draw a label in the first part of a segment that has room for one, and return whether there was room."""
-    for room in surface.list_free_ranges(y, segment.columns[1:]):
+    for room in surface.list_free_ranges(y, segment.columns[1:]):  # The first column marks the start of the bar.
         if text := choose_label((f" {label} " for label in labels), len(room)):
             if surface.canvas.flat and not segment.span.is_neutral:  # Plain text would erase the start of the bar.
                 surface.put(room.start, y, text, Tone.INK, choose_tone(segment.span))
@@ -141,16 +159,20 @@ def _format_time_left(surface: RunCanvas, lane: Lane, span: Span) -> str:
 
     If the timers of the lane's nodes differ, the result is a range.
     """
-    if span.end_ns is not None or surface.cursor_ns < surface.history.end_ns or not span.row.timer:
+    has_running_timer = span.end_ns is None and span.row.timer
+    if not has_running_timer or surface.cursor_ns < surface.history.end_ns:
         return ""
-    spans = sorted((segment.span for segment in lane.latest), key=lambda each: each.status.deadline_ns or 0)
+    spans = [segment.span for segment in lane.last_problems]
+    spans.sort(key=lambda problem: problem.status.deadline_ns or 0)
     earliest = format_time_left(spans, surface.cursor_ns)
-    latest = format_time_left(spans[-1:], surface.cursor_ns)
+    latest = format_time_left([spans[-1]], surface.cursor_ns)
     return earliest if earliest == latest else f"{earliest} to {latest}"
 
 
 def _find_timer_columns(surface: RunCanvas, span: Span) -> range:
-    return range(len(surface.edges_ns) - 1, min(surface.to_column(span.status.deadline_ns or 0), surface.axis.width))
+    """Return the columns from the end of the run to a span's deadline."""
+    deadline_column = surface.to_column(span.status.deadline_ns or 0)
+    return range(surface.column_count, min(deadline_column, surface.axis.width))
 
 
 def _draw_timer(surface: RunCanvas, y: int, lane: Lane, span: Span) -> None:
@@ -161,6 +183,6 @@ def _draw_timer(surface: RunCanvas, y: int, lane: Lane, span: Span) -> None:
     columns = _find_timer_columns(surface, span)
     if rooms := surface.list_free_ranges(y, columns):
         room = rooms[-1]
-        surface.put(room.start + 1, y, "┄" * (len(room) - 1), tint(choose_tone(span), 0.6))
+        surface.put(room.start + 1, y, "┄" * (len(room) - 1), tint(choose_tone(span), _TIMER_SHARE))
     if len(columns) >= _MIN_TIMER_COLUMNS:
         surface.annotate(y, columns, [f"{time_left} left"], choose_tone(span))

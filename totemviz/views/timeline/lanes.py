@@ -1,4 +1,8 @@
-"""Lanes, which show the states of one part over time, and the choice of the lanes that are worth a row."""
+"""Lanes, which are the rows of the Timeline view that show the states of one part over time, and how they are chosen.
+
+A part is a component of a node, such as its disk, and a span is a period in which it has one state. A tile is a
+numbered box above the lanes for one step of an incident.
+"""
 
 from __future__ import annotations
 
@@ -44,13 +48,13 @@ class Segment(NamedTuple):
 class Lane:
     """A row that shows the states of a part or a guest. Several nodes or guests can share a row.
 
-    `segments` describes the first entry in `keys`. `latest` holds the last problem for each key, because the timers can
-    differ between keys.
+    `segments` describes the first entry in `keys`. `last_problems` holds the last problem for each key, because the
+    timers can differ between keys.
     """
 
     keys: list[LaneKey]
     segments: list[Segment]
-    latest: list[Segment] = field(default_factory=list)
+    last_problems: list[Segment] = field(default_factory=list)
 
     @property
     def part(self) -> Part:
@@ -95,13 +99,13 @@ def list_lanes(surface: RunCanvas, *, has_token_plot: bool) -> list[Lane]:
     lanes: list[Lane] = []
     for key in keys:
         lane = Lane([key], _list_segments(surface, spans[key]))
-        lane.latest = lane.problems[-1:]
-        shared = next((other for other in lanes if _look_alike(surface.history.spans, lane, other)), None)
-        if shared is None:
+        lane.last_problems = lane.problems[-1:]
+        twin = next((other for other in lanes if _look_alike(surface.history.spans, lane, other)), None)
+        if twin is None:
             lanes.append(lane)
         else:
-            shared.keys.append(key)
-            shared.latest += lane.latest
+            twin.keys.append(key)
+            twin.last_problems += lane.last_problems
     return lanes
 
 
@@ -114,8 +118,9 @@ def _collect_visible_spans(surface: RunCanvas) -> dict[LaneKey, list[Span]]:
     now_ns = surface.history.end_ns
     spans = defaultdict(list)
     for span in surface.history.spans:
-        is_over = span.end_ns is not None and span.end_ns < surface.edges_ns[0]
-        if is_over or span.start_ns >= surface.edges_ns[-1] or span.state in (State.ACTION, State.UNKNOWN):
+        is_over = span.end_ns is not None and span.end_ns < surface.start_ns
+        is_visible = not is_over and span.start_ns < surface.end_ns
+        if not is_visible or span.state in (State.ACTION, State.UNKNOWN):
             continue
         if span.is_neutral or span.is_notable(now_ns):
             spans[get_lane_key(span)].append(span)
@@ -141,9 +146,11 @@ def _rank_keys(surface: RunCanvas, spans: dict[LaneKey, list[Span]]) -> list[Lan
 
 def _list_segments(surface: RunCanvas, spans: list[Span]) -> list[Segment]:
     """Return the segments of a lane. Each column shows its worst state, so that a brief problem stays visible."""
-    width = len(surface.edges_ns) - 1
+    width = surface.column_count
     shown: list[Span | None] = [None] * width
-    for span in sorted(spans, key=lambda span: (-span.rank, span.id)):
+    for span in sorted(
+        spans, key=lambda span: (-span.rank, span.id)
+    ):  # Worse spans come later, and overwrite the others.
         start = surface.to_column(span.start_ns)
         if span.status.part is Part.CLIENT and span.status.since_ns is not None:  # A write is reported once it is slow.
             start = surface.to_column(span.status.since_ns)
@@ -163,9 +170,10 @@ def _look_alike(log: SpanLog, lane: Lane, other: Lane) -> bool:
 
 def _match_segments(log: SpanLog, one: Segment, other: Segment) -> bool:
     shift = max(abs(one.columns.start - other.columns.start), abs(one.columns.stop - other.columns.stop))
-    return shift <= MAX_COLUMN_SHIFT and _identify(log, one.span) == _identify(log, other.span)
+    return shift <= MAX_COLUMN_SHIFT and _get_bar_identity(log, one.span) == _get_bar_identity(log, other.span)
 
 
-def _identify(log: SpanLog, span: Span) -> object:
-    """Return a grouping key. Only spans with equal keys can share a bar."""
-    return span.fact, span.status.detail, span.next_state, {log[root].fact for root in span.roots}
+def _get_bar_identity(log: SpanLog, span: Span) -> object:
+    """Return what spans must have in common to share a bar: what happened, what followed, and the root causes."""
+    root_causes = {log[root_id].fact for root_id in span.roots}
+    return span.fact, span.status.detail, span.next_state, root_causes

@@ -1,4 +1,8 @@
-"""The panel of one run: its title, tiles, lanes, and plots, from top to bottom."""
+"""The panel of one run in the Timeline view: its title, tiles, lanes, and plots, from top to bottom.
+
+A tile is a numbered box for one step of an incident. A lane is a row that shows a component's states over time, and
+repeats the numbers of the tiles that concern it.
+"""
 
 from __future__ import annotations
 
@@ -31,6 +35,9 @@ MAX_NUMBER_SHIFT = 4
 _LOWER_PARTS = (Part.MEMBERSHIP, Part.GUEST)
 """The lanes that show consequences for the whole cluster, and are therefore below the plots."""
 
+_YIELDS_TO_CURSOR = " ─╌┊▏▁▂▒░"
+"""The characters that the cursor's line can cover."""
+
 
 class _Rows(NamedTuple):
     """The canvas rows at which the parts of a panel begin, and the row after its end."""
@@ -48,13 +55,15 @@ class Panel:
 
     def __init__(self, surface: RunCanvas) -> None:
         self.surface = surface
-        edges_ns = surface.edges_ns
-        is_visible = len(edges_ns) > 1
-        self._has_token_plot = is_visible and surface.history.series.token_waits.get_peak(edges_ns[0], edges_ns[-1]) > 0
+        is_visible = surface.column_count > 0
+        token_waits = surface.history.series.token_waits
+        self._has_token_plot = is_visible and token_waits.get_peak(surface.start_ns, surface.end_ns) > 0
         shows_lanes = surface.scene.shows_lanes
         self._plots = choose_plots(surface) if shows_lanes else []
         self._lanes = list_lanes(surface, has_token_plot=self._has_token_plot) if shows_lanes else []
-        self._get_tiles = cache(partial(TileRow if shows_lanes else DominoRow, surface))
+        # `measure` is called for many levels of detail, so the layouts are cached by tile height and by lane count.
+        row_type = TileRow if shows_lanes else DominoRow
+        self._get_tiles = cache(partial(row_type, surface))
         self._get_groups = cache(self._group_lanes)
 
     def measure(self, detail: DetailLevel) -> int:
@@ -64,16 +73,18 @@ class Panel:
     def _group_lanes(self, count: int) -> tuple[list[list[Lane]], list[Lane]]:
         """Return the most important lanes: those above the plots, grouped by their nodes, and those below."""
         lanes = sorted(self._lanes[:count], key=lambda lane: list(Part).index(lane.part))
-        owners = [lane.nodes for lane in lanes]
+        node_order = [lane.nodes for lane in lanes]
         upper = [lane for lane in lanes if lane.part not in _LOWER_PARTS]
-        upper.sort(key=lambda lane: owners.index(lane.nodes))
+        upper.sort(key=lambda lane: node_order.index(lane.nodes))
         groups = [list(group) for _, group in groupby(upper, lambda lane: lane.nodes)]
         return groups, [lane for lane in lanes if lane.part in _LOWER_PARTS]
 
     def _assign_rows(self, top: int, detail: DetailLevel) -> _Rows:
         tiles = self._get_tiles(detail.tile_height)
         arc_height = detail.arc_height if tiles.arcs else 0
-        tiles_y = y = top + 1 + max(detail.section_gap, arc_height)
+        below_title_y = top + 1
+        tiles_y = below_title_y + max(detail.section_gap, arc_height)
+        y = tiles_y
         if tiles.boxes:
             y += detail.tile_height + detail.connector_height
         body_y = y
@@ -153,7 +164,8 @@ class Panel:
             tile_x = min(max(time_x, box.x), box.right - 1)
             connectors.append(Connector(tile_x, time_x, y, choose_tile_tone(tile)))
             for x in range(time_x, time_x + MAX_NUMBER_SHIFT + 1):
-                if surface.is_clear(x, y) and surface.is_clear(x + len(str(tile.number)) - 1, y):
+                last_digit_x = x + len(str(tile.number)) - 1
+                if surface.is_clear(x, y) and surface.is_clear(last_digit_x, y):
                     draw_number(surface, x, y, tile)
                     break
         return connectors
@@ -165,7 +177,7 @@ class Panel:
             return
         x = surface.left + surface.cursor_column
         for y in range(rows.body, rows.end):
-            if surface.canvas.get_character(x, y) in " ─╌┊▏▁▂▒░" and surface.is_clear(x, y):
+            if surface.canvas.get_character(x, y) in _YIELDS_TO_CURSOR and surface.is_clear(x, y):
                 surface.canvas.put(x, y, "│", Tone.HEAD)
 
 
@@ -175,6 +187,8 @@ def _find_row(tile: Tile, rows: _Rows, token_plot: TokenPlot | None) -> int | No
     if not spans:
         return None
     key = get_lane_key(spans[0])
-    if key.part is Part.TOKEN and token_plot is not None and spans[0].state is not State.SERVICES_SYNCING:
+    # The token keeps circulating during a synchronization, so its plot doesn't show that wait.
+    is_token_wait = key.part is Part.TOKEN and spans[0].state is not State.SERVICES_SYNCING
+    if is_token_wait and token_plot is not None:
         return token_plot.find_y(tile.time_ns)
     return next((y for lane, y in rows.lanes.items() if key in lane.keys), None)

@@ -1,4 +1,7 @@
-"""The drawing of plots: the time since the last token, and the latencies, rates, and queues that matter."""
+"""The plots of the Timeline view: the time since the last token, and the latencies, rates, and queues that matter.
+
+A tile is a numbered box above the plots for one step of an incident.
+"""
 
 from __future__ import annotations
 
@@ -20,8 +23,21 @@ _EIGHTHS = " ▁▂▃▄▅▆▇█"
 TOKEN_SHARES = {Tone.SUCCESS: 0.3, Tone.TOKEN: 0.75, Tone.PROBLEM: 0.7}
 """The strengths of the colors of a normal wait, a long one, and one that exceeds the timeout."""
 
+TIMEOUT_LINE_SHARE = 0.55
+_BAR_SHARE = 0.5
+_CALM_LABEL_SHARE = 0.8
+
 _HOLD_MARGIN = 1.2
 """An idle ring causes waits of up to this multiple of the hold time."""
+
+_TIMEOUT_HEIGHT_SHARE = 0.45
+"""The timeout is a little below the middle of its plot, so that a longer wait has room above it."""
+
+_MIN_SCALE_NS = 4 * SECOND
+"""If the timeout is unknown, the token plot has room for the longest wait, or at least for this one."""
+
+_MAX_LABEL_DISTANCE = 3
+"""The columns from the peak to its label, which leaves room for a tile's number."""
 
 
 class Plot(NamedTuple):
@@ -50,27 +66,27 @@ def choose_plots(surface: RunCanvas) -> list[Plot]:
     # If only one run had the plots of normal activity, the runs would seem to differ.
     is_calm = not any(incident.tiles for incident in surface.scene.incidents.values())
     plots = [
-        Plot("fsync time", "fsync", series.fsync_waits, format_duration, 50 * MS),
-        Plot("write time", "client", series.write_waits, format_duration, 1 if is_calm else 20 * MS),
-        Plot("retransmits", "rtr", series.messages_resent, format_rate, 3),
-        Plot("send queue", "send queue", series.queue_depth, str, 50),
+        Plot("fsync time", "fsync", series.fsync_waits, format_duration, threshold=50 * MS),
+        Plot("write time", "client", series.write_waits, format_duration, threshold=1 if is_calm else 20 * MS),
+        Plot("retransmits", "rtr", series.messages_resent, format_rate, threshold=3),
+        Plot("send queue", "send queue", series.queue_depth, str, threshold=50),
     ]
     if is_calm:
-        plots.append(Plot("messages", "multicast", series.messages_sent, format_rate, 1))
+        plots.append(Plot("messages", "multicast", series.messages_sent, format_rate, threshold=1))
     # Nodes resend the token during every stall. That is worth showing only if it replaces lost packets.
     if any(tile.span.state is State.TOKEN_RESENT and tile.count > 1 for tile in surface.incident.tiles):
-        plots.append(Plot("token retry", "token", series.tokens_resent, format_rate, 1, Tone.TOKEN))
-    return [plot for plot in plots if plot.series.get_peak(surface.edges_ns[0], surface.edges_ns[-1]) >= plot.threshold]
+        plots.append(Plot("token retry", "token", series.tokens_resent, format_rate, threshold=1, tone=Tone.TOKEN))
+    return [plot for plot in plots if plot.series.get_peak(surface.start_ns, surface.end_ns) >= plot.threshold]
 
 
 def draw_plot(surface: RunCanvas, top: int, height: int, plot: Plot) -> None:
     """Draw a plot in the `height` canvas rows from `top`, scaled to the highest visible value."""
     values = _list_peaks(surface, plot.series)
     peak = max([1, *values])
-    colors = [surface.shade(plot.tone, 0.5, column) for column in range(len(values))]
+    colors = [surface.shade(plot.tone, _BAR_SHARE, column) for column in range(len(values))]
     heights = [value / peak * height for value in values]
     draw_bars(surface.canvas, surface.left, range(top, top + height), heights, colors)
-    name_y = top + max(0, height - 2)
+    name_y = top + max(0, height - 2)  # The last row is for the peak.
     surface.put_name(name_y, plot.name)
     surface.canvas.explain(0, name_y, surface.left, plot.term)
     label = f"max {plot.format_value(peak)}"
@@ -103,7 +119,8 @@ def judge_token_wait(wait_ns: int, timeout_ns: int, hold_ns: int) -> Tone:
     """Return the color of a wait for the token, given the token timeout and the hold time, which are 0 if unknown."""
     if 0 < timeout_ns <= wait_ns:
         return Tone.PROBLEM
-    return Tone.TOKEN if wait_ns > (hold_ns or SECOND) * _HOLD_MARGIN else Tone.SUCCESS
+    longest_normal_ns = (hold_ns or SECOND) * _HOLD_MARGIN
+    return Tone.TOKEN if wait_ns > longest_normal_ns else Tone.SUCCESS
 
 
 class TokenPlot:
@@ -122,10 +139,11 @@ class TokenPlot:
         self._waits_ns = _list_peaks(surface, series.token_waits)
         self._timeouts = [series.get_timeouts(edge + surface.run.origin_ns) for edge in surface.axis.edges_ns[:-1]]
         longest_timeout_ns = max(timeouts.token_ns for timeouts in self._timeouts)
-        scale_ns = longest_timeout_ns or max([4 * SECOND, *self._waits_ns]) / 2
-        # The timeout is a little below the middle, so that a longer wait has room above it.
-        timeout_level = max(int(height * 0.45 - 0.5), min(1, height - 1))
-        self._row_ns = scale_ns / (timeout_level + 0.5)
+        reference_ns = longest_timeout_ns or max([_MIN_SCALE_NS, *self._waits_ns]) / 2
+        rows_below_timeout = int(height * _TIMEOUT_HEIGHT_SHARE - 0.5)
+        if height > 1:
+            rows_below_timeout = max(1, rows_below_timeout)
+        self._row_ns = reference_ns / (rows_below_timeout + 0.5)  # The line is in the middle of its row.
         self._tones = [self._judge(column) for column in range(len(self._waits_ns))]
 
     def find_y(self, time_ns: int) -> int:
@@ -137,7 +155,7 @@ class TokenPlot:
 
     def _judge(self, column: int) -> Tone:
         wait_ns = self._waits_ns[column]
-        # A wait can begin before a reload and end after it.
+        # A wait can begin before a configuration reload and end after it.
         timeouts = self._surface.history.series.get_timeouts(self._surface.edges_ns[column] - wait_ns)
         return judge_token_wait(wait_ns, timeouts.token_ns, max(timeouts.hold_ns, self._timeouts[column].hold_ns))
 
@@ -151,7 +169,7 @@ class TokenPlot:
     def draw(self) -> None:
         """Draw the bars, the line of the timeout, and the name of the plot."""
         surface = self._surface
-        line_color = tint(Tone.PROBLEM if Tone.PROBLEM in self._tones else Tone.DIM, 0.55)
+        line_color = tint(Tone.PROBLEM if Tone.PROBLEM in self._tones else Tone.DIM, TIMEOUT_LINE_SHARE)
         for token_ns, columns in self._list_timeout_lines():
             surface.put(columns.start, self._to_y(token_ns), "╌" * (len(columns) - 1), line_color)
         colors = [surface.shade(tone, TOKEN_SHARES[tone], column) for column, tone in enumerate(self._tones)]
@@ -176,24 +194,27 @@ class TokenPlot:
         if self._tones[column] is Tone.SUCCESS:
             return
         y = self._to_y(peak_ns)
-        duration = format_duration(round(peak_ns, -8))
+        duration = format_duration(round(peak_ns, -8))  # To a tenth of a second.
         for room in surface.list_free_ranges(y, range(column + 1, surface.axis.width), " ╌▁▂"):
-            if room.start <= column + 3:  # A tile's number might be in between.
+            if room.start <= column + _MAX_LABEL_DISTANCE:
                 text = choose_label([f" no token for {duration} ", f" {duration} "], len(room))
                 surface.put(room.start, y, text, surface.shade(self._tones[column], 1, column))
 
     def _label_calm_period(self) -> None:
-        is_calm = (tone is Tone.SUCCESS and ns > 0 for tone, ns in zip(self._tones, self._waits_ns, strict=True))
+        is_calm = (tone is Tone.SUCCESS and wait > 0 for tone, wait in zip(self._tones, self._waits_ns, strict=True))
         periods = [columns for calm, columns in group_columns(is_calm) if calm]
         if not periods:
             return
         columns = max(periods, key=len)
-        is_new = Tone.PROBLEM in self._tones[: columns.start]
-        labels = ["a new token circulates" if is_new else "the token keeps circulating", "circulating"]
-        y = self._to_y(max(self._waits_ns[columns.start : columns.stop])) - 1
-        if y == self._to_y(self._timeouts[columns.start].token_ns):
+        follows_timeout = Tone.PROBLEM in self._tones[: columns.start]
+        labels = ["a new token circulates" if follows_timeout else "the token keeps circulating", "circulating"]
+        color = tint(Tone.SUCCESS, _CALM_LABEL_SHARE)
+        highest_bar_y = self._to_y(max(self._waits_ns[columns.start : columns.stop]))
+        timeout_y = self._to_y(self._timeouts[columns.start].token_ns)
+        y = highest_bar_y - 1
+        if y == timeout_y:
             y -= 1
         if y >= self._top:
-            self._surface.annotate(y, columns, labels, tint(Tone.SUCCESS, 0.8))
-        elif not is_new:  # A flat plot has room only on its bars.
-            self._surface.annotate(self._bottom, columns, labels, tint(Tone.SUCCESS, 0.8), over="▁▂▃")
+            self._surface.annotate(y, columns, labels, color)
+        elif not follows_timeout:  # A flat plot has room only on its bars.
+            self._surface.annotate(self._bottom, columns, labels, color, over="▁▂▃")

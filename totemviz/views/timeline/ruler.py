@@ -1,4 +1,7 @@
-"""The drawing of the ruler below the runs."""
+"""Draws the time scale at the bottom of the Timeline view.
+
+A compressed period is a long time without changes that takes up only a few columns.
+"""
 
 from __future__ import annotations
 
@@ -12,6 +15,9 @@ from totemviz.units import MS, SECOND
 from totemviz.views.drawing.palette import Tone
 from totemviz.views.timeline.run_canvas import RunCanvas
 
+_LABEL_GAP = 2
+_MIN_TICK_COLUMNS = 8
+_MIN_TICK_COLUMNS_WITH_DATE = 12
 _DAY_NS = 86_400 * SECOND
 _TICK_STEPS_NS = (
     *(step * MS for step in (100, 200, 500)),
@@ -26,16 +32,16 @@ def draw_ruler(surface: RunCanvas, y: int, height: int) -> None:
     """
     axis = surface.axis
     surface.put(0, y, "─" * axis.width, Tone.LINE)
-    periods = {
+    columns_by_period = {
         period: range(max(0, axis.to_column(period.start_ns)), min(axis.width, axis.to_column(period.end_ns)))
         for period in axis.compressed
     }
-    for columns in periods.values():
+    for columns in columns_by_period.values():
         surface.put(columns.start, y, "┄" * len(columns), Tone.DIM)
         surface.put_name(y, "┄ compressed", Tone.FAINT)
     if 0 <= surface.cursor_column < axis.width:
         _draw_cursor(surface, y, height)
-    for period, columns in periods.items():
+    for period, columns in columns_by_period.items():
         surface.annotate(y, columns, [f"({format_round_duration(period.end_ns - period.start_ns)})"], Tone.DIM)
     for column, label in _iter_ticks(surface):
         if height == 1:
@@ -57,7 +63,7 @@ def _draw_cursor(surface: RunCanvas, y: int, height: int) -> None:
 
 def _put_if_free(surface: RunCanvas, column: int, y: int, label: str) -> None:
     end = column + len(label)
-    needed = range(column - 2, end + 2)
+    needed = range(column - _LABEL_GAP, end + _LABEL_GAP)
     if end <= surface.axis.width and surface.list_free_ranges(y, needed) == [needed]:
         surface.put(column, y, label, Tone.DIM)
 
@@ -66,14 +72,16 @@ def _iter_ticks(surface: RunCanvas) -> Iterator[tuple[int, str]]:
     """Yield the column and label of each tick mark outside the compressed periods."""
     axis = surface.axis
     scene = surface.scene
-    min_tick_columns = 12 if scene.has_date else 8
+    min_tick_columns = _MIN_TICK_COLUMNS_WITH_DATE if scene.has_date else _MIN_TICK_COLUMNS
     spacing_ns = axis.column_ns * min_tick_columns
-    step_ns = next((step for step in _TICK_STEPS_NS if step >= spacing_ns), ceil(spacing_ns / _DAY_NS) * _DAY_NS)
+    whole_days_ns = ceil(spacing_ns / _DAY_NS) * _DAY_NS
+    step_ns = next((step for step in _TICK_STEPS_NS if step >= spacing_ns), whole_days_ns)
     for column, (start_ns, end_ns) in enumerate(pairwise(axis.edges_ns)):
         until_round_time_ns = -(start_ns + scene.clock_offset_ns) % step_ns
         tick_ns = start_ns + until_round_time_ns
         clock_ns = tick_ns + scene.clock_offset_ns
-        if tick_ns >= end_ns or clock_ns < 0 or axis.is_compressed(tick_ns):
+        has_tick = tick_ns < end_ns and clock_ns >= 0
+        if not has_tick or axis.is_compressed(tick_ns):
             continue
         if scene.has_date and step_ns >= _DAY_NS:
             yield column, f"{datetime.fromtimestamp(clock_ns // SECOND, UTC):%b %d}"

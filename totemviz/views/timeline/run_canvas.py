@@ -1,4 +1,7 @@
-"""The drawing surface of one run, with its colors and the helpers that all parts of the picture use."""
+"""The drawing surface of one run in the Timeline view, with its colors and the helpers that all its parts use.
+
+A span is a period in which a component has one state. An incident is a fault together with its consequences.
+"""
 
 from __future__ import annotations
 
@@ -22,7 +25,8 @@ from totemviz.views.timeline.time_axis import TimeAxis
 FADED_SHARE = 0.55
 """The relative color intensity of everything after the cursor."""
 
-_MAX_DELAY_IN_SECONDS_NS = 1000 * SECOND
+_LONG_DELAY_NS = 1000 * SECOND
+"""From this length on, a delay is shown in larger units than seconds."""
 
 _NON_TEXT = frozenset(" ─╌┄┊│▏▁▂▃▄▅▆▇█▒░")
 """The characters of lines and bars, which text can touch or cover."""
@@ -39,7 +43,7 @@ def tint(tone: Tone, share: float) -> Blend:
 
 
 def choose_tone(span: Span) -> Tone:
-    """Return the color for a span's tile and bar. The span must not be neutral."""
+    """Return the color for a span, which must not be healthy or inactive."""
     default = Tone.DIM if span.row.severity is Severity.INFO else Tone.PROBLEM
     return _STATE_TONES.get(span.state) or _PART_TONES.get(span.status.part, default)
 
@@ -62,6 +66,9 @@ class RunCanvas:
         left: The canvas column at which the axis begins.
         incident: The run's incident at the cursor.
         edges_ns: The time at the left edge of each column that the run has reached, and at the end of the last one.
+        column_count: The number of those columns.
+        start_ns: The first of `edges_ns`.
+        end_ns: The last of `edges_ns`.
         cursor_column: The column of the cursor, which can be outside the axis.
     """
 
@@ -77,12 +84,15 @@ class RunCanvas:
         self.cursor_column = axis.to_column(scene.cursor_ns)
         count = bisect_right(axis.edges_ns, run.end_ns, hi=axis.width)
         self.edges_ns = [edge_ns + run.origin_ns for edge_ns in axis.edges_ns[: count + 1]]
-        self.edges_ns[-1] = min(self.edges_ns[-1], run.history.end_ns + 1)
+        self.edges_ns[-1] = min(self.edges_ns[-1], run.history.end_ns + 1)  # The last event is still included.
+        self.column_count = len(self.edges_ns) - 1
+        self.start_ns = self.edges_ns[0]
+        self.end_ns = self.edges_ns[-1]
 
     @property
     def has_cursor(self) -> bool:
         """Whether this is the session's own run."""
-        return self.run is self.scene.runs[0]
+        return self.run is self.scene.main_run
 
     def to_column(self, time_ns: int) -> int:
         """Return the column of a time, which is negative or at least `axis.width` if the time isn't visible."""
@@ -99,7 +109,7 @@ class RunCanvas:
         fault_ns = self.incident.start_ns if self.run.fault is None else self.run.fault.time_ns
         first_ns = time_ns - fault_ns
         last_ns = first_ns + spread_ns
-        if first_ns >= _MAX_DELAY_IN_SECONDS_NS:
+        if first_ns >= _LONG_DELAY_NS:
             return "+" + _join_range(format_duration(first_ns), format_duration(last_ns))
         if spread_ns:
             return f"{first_ns / SECOND:+z.1f}–{last_ns / SECOND:z.1f} s"

@@ -1,4 +1,8 @@
-"""The description of what the Timeline view shows, independent of its size."""
+"""The description of what the Timeline view shows, independent of its size.
+
+An incident is a fault together with its consequences, and a tile is a numbered box for one of them. A lane is a row
+that shows a component's states over time.
+"""
 
 from __future__ import annotations
 
@@ -80,7 +84,7 @@ class TimelineScene:
         planned_end_ns: The time at which a scripted run ends, or 0 if no end is planned.
         explanation: If set, the first run shows the causes of one event instead of the whole incident.
         lists_all_steps: Whether all tiles of the first run's incident are listed below the axis.
-        shows_lanes: Whether the runs have lanes. Otherwise, they have only tiles and the token plot, as a dial does.
+        shows_lanes: Whether the runs have lanes. Otherwise, they have only tiles and the token plot.
         scroll: The number of rows by which the text below the axis is scrolled down.
         in_lesson: Whether a lesson is running. If so, the axis reserves less room for future events.
         is_behind: Whether the first run's history has yet to read some events, as after a long jump.
@@ -99,6 +103,11 @@ class TimelineScene:
     is_behind: bool = False
     step: Step | None = None
 
+    @property
+    def main_run(self) -> DisplayedRun:
+        """The first run, which is the session's own."""
+        return self.runs[0]
+
     @cached_property
     def incidents(self) -> dict[DisplayedRun, Incident]:
         """The incident at the cursor in each run."""
@@ -107,22 +116,24 @@ class TimelineScene:
     @cached_property
     def selected_tile(self) -> Tile | None:
         """The tile of the first run whose event is at the cursor, or None."""
-        for tile in self.incidents[self.runs[0]].tiles:
+        for tile in self.incidents[self.main_run].tiles:
             event_ids = (tile.edge.get_event_id(span) for span in tile.spans)
             if self.step is not None and any(map(self.step.is_about, event_ids)):
                 return tile
-            if Stop(tile.time_ns, tile.event_id) == (self.cursor_ns, self.cursor_event_id):
+            if tile.time_ns == self.cursor_ns and tile.event_id == self.cursor_event_id:
                 return tile
         return None
 
     def rank_tiles(self, run: DisplayedRun) -> list[Tile]:
         """Return the tiles that a run can show, starting with the most important one."""
         ranking = self.incidents[run].ranking
-        if self.explanation is None or run is not self.runs[0]:
+        if self.explanation is None or run is not self.main_run:
             return ranking
         event_ids = [reason.tile.event_id for reason in self.explanation.reasons if reason.tile is not None]
         explained = [tile for tile in ranking if tile.event_id in event_ids]
-        return sorted(explained, key=lambda tile: tile.event_id not in (event_ids[0], event_ids[-1]))
+        # The root cause and the explained event matter more than the steps between them.
+        ends = [tile for tile in explained if tile.event_id in (event_ids[0], event_ids[-1])]
+        return ends + [tile for tile in explained if tile not in ends]
 
     def list_stops(self) -> list[Stop]:
         """Return additional stops for the arrow keys.
@@ -150,12 +161,12 @@ class TimelineScene:
     @property
     def clock_offset_ns(self) -> int:
         """The value to add to a time on the axis to get the Unix time or the virtual time that the labels show."""
-        return self.runs[0].history.start.epoch_ns + self.runs[0].origin_ns
+        return self.main_run.history.start.epoch_ns + self.main_run.origin_ns
 
     @property
     def has_date(self) -> bool:
         """Whether the first run has a real date, so that times are shown as the time of day."""
-        return bool(self.runs[0].history.start.epoch_ns)
+        return bool(self.main_run.history.start.epoch_ns)
 
     def format_time(self, axis_ns: int, decimals: int = 1) -> str:
         """Format a time on the axis as `03:04:05.6` if the first run has a date, and otherwise as `12.5 s`.
@@ -164,4 +175,5 @@ class TimelineScene:
         """
         if not self.has_date:
             return f"{(axis_ns + self.clock_offset_ns) / SECOND:.{decimals}f} s"
-        return format_time_of_day(axis_ns + self.clock_offset_ns)[: len("03:04:05.") + decimals].removesuffix(".")
+        time_of_day = format_time_of_day(axis_ns + self.clock_offset_ns)
+        return time_of_day[: len("03:04:05.") + decimals].removesuffix(".")

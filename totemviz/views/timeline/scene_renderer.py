@@ -1,4 +1,7 @@
-"""The complete picture of one or more runs on a shared axis. Drawing it needs no running app."""
+"""The complete Timeline view: a panel for each run, a shared time scale (the ruler), and text below it.
+
+Drawing it needs no running app.
+"""
 
 from __future__ import annotations
 
@@ -21,6 +24,10 @@ TALL_ROWS = 26
 _DETAIL_ABOVE_TEXT = DetailLevel(tile_height=3, arc_height=1)
 """The minimum level of detail for the picture above a long explanation."""
 
+_MAX_NAMES_SHARE = 1 / 8
+_LOG_SHARE = 1 / 6
+"""The share of the width that node names can take, and the share of the height for a recording's log lines."""
+
 
 class RenderedTimeline(NamedTuple):
     """The result of `draw_timeline`.
@@ -40,10 +47,12 @@ class RenderedTimeline(NamedTuple):
 
 def _measure_margin(scene: TimelineScene, width: int) -> int:
     """Return the width of the left margin, which contains the node and lane names."""
-    names = max((run.history.names.values() for run in scene.runs), key=lambda names: cell_len(" ".join(names)))
-    longest = max(map(cell_len, names), default=0)
-    group_width = min(cell_len(" ".join(names)), len("pve1 pve2"))
-    return min(max(longest, group_width) + 1, width // 8) + NAME_WIDTH
+    names_by_run = (run.history.names.values() for run in scene.runs)
+    names = max(names_by_run, key=lambda run_names: cell_len(" ".join(run_names)))
+    longest_name_width = max(map(cell_len, names), default=0)
+    group_width = min(cell_len(" ".join(names)), len("pve1 pve2"))  # Nodes can share a row.
+    wanted_width = max(longest_name_width, group_width) + 1
+    return min(wanted_width, int(width * _MAX_NAMES_SHARE)) + NAME_WIDTH
 
 
 def measure_axis_width(scene: TimelineScene, width: int) -> int:
@@ -65,24 +74,28 @@ def draw_timeline(
     """
     left = _measure_margin(scene, width)
     axis = axis or fit_axis_to_incident(scene, measure_axis_width(scene, width))
-    panels = [Panel(RunCanvas(Canvas(width, 0), scene, run, axis, left)) for run in scene.runs]
-    surface = panels[0].surface
+    placeholder = Canvas(width, 0)  # The height of the real canvas can depend on the panels.
+    panels = [Panel(RunCanvas(placeholder, scene, run, axis, left)) for run in scene.runs]
+    main_surface = panels[0].surface
     # The article model's claim comes first, and the measured model answers it.
-    panels.sort(key=lambda panel: panel.surface.history.start.host_model != "article")
-    gap = 1 if height is None or height >= TALL_ROWS else 0
-    ruler_height = 1 + gap
+    claims = [panel for panel in panels if panel.surface.history.start.host_model == "article"]
+    panels = claims + [panel for panel in panels if panel not in claims]
+    is_tall = height is None or height >= TALL_ROWS
+    gap = 1 if is_tall else 0
+    ruler_height = 2 if is_tall else 1
 
     def measure(detail: DetailLevel) -> int:
         return sum(panel.measure(detail) + gap for panel in panels) - gap + ruler_height
 
     if height is None:
-        lines = list_step_lines(surface, None)
+        lines = list_step_lines(main_surface, max_rows=None)
         detail = FULL_DETAIL
         height = measure(detail) + len(lines)
     else:
         max_text_rows = max(0, height - measure(_DETAIL_ABOVE_TEXT))
-        lines = list_step_lines(surface, max_text_rows)
-        text_rows = min(len(lines) or _count_log_rows(scene, height), max_text_rows)
+        lines = list_step_lines(main_surface, max_text_rows)
+        wanted_text_rows = len(lines) if lines else _count_log_rows(scene, height)
+        text_rows = min(wanted_text_rows, max_text_rows)
         choose = choose_detail if scene.shows_lanes else choose_detail_without_lanes
         detail = choose(measure, height - text_rows)
 
@@ -92,12 +105,12 @@ def draw_timeline(
         panel.surface.canvas = canvas
         panel.draw(y, detail)
         y += panel.measure(detail) + gap
-    draw_ruler(surface, y - gap, ruler_height)
+    draw_ruler(main_surface, y - gap, ruler_height)
     rows = range(measure(detail), height)
-    scroll_range = draw_text_lines(surface, rows, lines or list_log_lines(surface, len(rows)))
+    scroll_range = draw_text_lines(main_surface, rows, lines or list_log_lines(main_surface, len(rows)))
     return RenderedTimeline(canvas, axis, left, scroll_range)
 
 
 def _count_log_rows(scene: TimelineScene, height: int) -> int:
-    has_log = len(scene.runs) == 1 and scene.runs[0].history.log_event_ids
-    return height // 6 if has_log and height >= TALL_ROWS else 0
+    has_log = len(scene.runs) == 1 and scene.main_run.history.log_event_ids
+    return int(height * _LOG_SHARE) if has_log and height >= TALL_ROWS else 0

@@ -1,4 +1,7 @@
-"""The text below the ruler: an explanation, the list of all steps, or the log lines of a recording."""
+"""The text at the bottom of the Timeline view: an explanation, the list of all steps, or a recording's log lines.
+
+A tile is the numbered box that stands for one step of an incident in the picture above the text.
+"""
 
 from __future__ import annotations
 
@@ -16,8 +19,9 @@ from totemviz.views.drawing.palette import Tone
 from totemviz.views.timeline.run_canvas import RunCanvas
 from totemviz.views.timeline.tile_row import draw_number, format_repeats
 
+_MIN_TEXT_WIDTH = 10
 _TIME_WIDTH = 15
-_TEXT_X = _TIME_WIDTH + 4
+_TEXT_X = _TIME_WIDTH + len(" 12 ")
 """The canvas column of the text, which follows the time and the number of a tile."""
 
 
@@ -51,8 +55,8 @@ def list_step_lines(surface: RunCanvas, max_rows: int | None) -> list[TextLine]:
     lines = [line for reason in reasons for line in _wrap(surface, reason)]
     if max_rows is None or len(lines) <= max_rows:
         return lines
-    current = lines[_find_current(surface, lines)].event
-    brief = [reason if reason.event is current else reason._replace(meaning="") for reason in reasons]
+    cursor_event = lines[_find_cursor_line(surface, lines)].event
+    brief = [reason if reason.event is cursor_event else reason._replace(meaning="") for reason in reasons]
     return [line for reason in brief for line in _wrap(surface, reason)]
 
 
@@ -67,16 +71,20 @@ def _describe_tile(surface: RunCanvas, tile: Tile) -> TextLine:
 
 
 def _wrap(surface: RunCanvas, reason: Reason) -> list[TextLine]:
+    """Wrap the text of a reason, followed by its meaning, which becomes the remarks of the lines."""
     lines = []
-    remaining = len(reason.text)
-    width = max(10, surface.canvas.width - _TEXT_X - 1)
+    remaining = len(reason.text)  # The characters that are left before the meaning starts.
+    width = max(_MIN_TEXT_WIDTH, surface.canvas.width - _TEXT_X - 1)
     for row in textwrap.wrap(f"{reason.text} {reason.meaning}", width, break_on_hyphens=False):
         lines.append(TextLine(row[:remaining], row[remaining:], reason.event))
         remaining = max(0, remaining - len(row) - 1)
     if lines and reason.event is not None:
         time_ns = reason.event.time_ns
         has_tiles = bool(surface.scene.rank_tiles(surface.run))
-        time = surface.format_delay(time_ns, reason.spread_ns) if has_tiles else surface.scene.format_time(time_ns, 3)
+        if has_tiles:
+            time = surface.format_delay(time_ns, reason.spread_ns)
+        else:
+            time = surface.scene.format_time(time_ns, decimals=3)
         lines[0] = lines[0]._replace(time=time, tile=reason.tile)
     return lines
 
@@ -94,7 +102,7 @@ def list_log_lines(surface: RunCanvas, count: int) -> list[TextLine]:
     return lines
 
 
-def _find_current(surface: RunCanvas, lines: list[TextLine]) -> int:
+def _find_cursor_line(surface: RunCanvas, lines: list[TextLine]) -> int:
     """Return the index of the last row of the latest event that the cursor has reached, or 0."""
     cursor_id = surface.scene.cursor_event_id
     reached = ((line.event.id, index) for index, line in enumerate(lines) if line.event and line.event.id <= cursor_id)
@@ -109,17 +117,18 @@ def draw_text_lines(surface: RunCanvas, rows: range, lines: list[TextLine]) -> r
     """
     if not lines or not rows:
         return range(1)
-    current = _find_current(surface, lines)
-    hidden = max(0, len(lines) - len(rows))
-    start = min(max(0, current + 2 - len(rows)), hidden)
-    first = min(max(0, start + surface.scene.scroll), hidden)
+    cursor_index = _find_cursor_line(surface, lines)
+    hidden_count = max(0, len(lines) - len(rows))
+    needed_count = cursor_index + 2  # The line after the cursor's is visible too.
+    default_first = min(max(0, needed_count - len(rows)), hidden_count)
+    first = min(max(0, default_first + surface.scene.scroll), hidden_count)
     for y, line in zip(rows, lines[first:], strict=False):
-        _draw_line(surface, y, line, Tone.HEAD if line.event is lines[current].event else Tone.TEXT)
+        _draw_line(surface, y, line, Tone.HEAD if line.event is lines[cursor_index].event else Tone.TEXT)
     if first > 0:
         surface.canvas.put(0, rows[0], "↑", Tone.HEAD)
-    if first < hidden:
+    if first < hidden_count:
         surface.canvas.put(0, rows[-1], "↓", Tone.HEAD)
-    return range(-start, hidden - start + 1)
+    return range(-default_first, hidden_count - default_first + 1)
 
 
 def _draw_line(surface: RunCanvas, y: int, line: TextLine, tone: Tone) -> None:

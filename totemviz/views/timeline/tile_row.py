@@ -1,4 +1,7 @@
-"""The row of numbered tiles, with arrows from causes to effects."""
+"""The row of tiles in the Timeline view, with arrows from causes to effects.
+
+A tile is a numbered box for one step of an incident. An arc is an arrow that passes over another tile.
+"""
 
 from __future__ import annotations
 
@@ -20,6 +23,19 @@ FULL_HEIGHT = 3
 MAX_TEXT_WIDTH = 28
 _ARROWS = {1: "▸", 2: "─▶", 3: " ▶"}
 """The arrow between two tiles, by the width of the gap."""
+
+# The color intensities of a tile's background, from 0 to 1.
+_TILE_SHARE = 0.26
+_ACTION_SHARE = 0.15
+_SELECTION_BOOST = 0.16
+_FUTURE_NUMBER_SHARE = 0.2
+
+
+class Spacing(NamedTuple):
+    """The empty columns inside a tile, and between two tiles."""
+
+    padding: int
+    gap: int
 
 
 @dataclass(eq=False)
@@ -63,7 +79,8 @@ def format_tile_time(surface: RunCanvas, tile: Tile, preposition: str = "") -> s
     If the times of the tile's nodes differ, the result is a range. `preposition` precedes the exact time of a fault.
     """
     mark = "≈ " if surface.history.timeline[tile.event_id].inferred else ""
-    if tile.number > 1 or surface.run.fault is not None:
+    is_first = tile.number <= 1
+    if not is_first or surface.run.fault is not None:
         return mark + surface.format_delay(tile.time_ns, tile.spread_ns)
     return (mark or preposition) + surface.format_time(tile.time_ns, tile.spread_ns)
 
@@ -77,7 +94,7 @@ def draw_number(surface: RunCanvas, x: int, y: int, tile: Tile) -> None:
     """Draw a tile's number at (`x`, `y`) in the tile's color. Clicking the number selects the tile."""
     tone = choose_tile_tone(tile)
     if tile.time_ns > surface.cursor_ns:
-        end = surface.canvas.put(x, y, str(tile.number), tone, tint(tone, 0.2), bold=True)
+        end = surface.canvas.put(x, y, str(tile.number), tone, tint(tone, _FUTURE_NUMBER_SHARE), bold=True)
     else:
         end = surface.canvas.put(x, y, str(tile.number), Tone.INK, tone, bold=True)
     add_hotspot(surface, Region(x, y, end - x, 1), tile)
@@ -102,8 +119,14 @@ class TileRow:
     """
 
     box_type = TileBox
-    spacings: tuple[tuple[int, int], ...] = ((2, 3), (2, 2), (2, 1), (1, 1), (0, 1))
-    """The possible (padding inside a tile, gap between tiles) pairs in columns, from widest to narrowest."""
+    spacings: tuple[Spacing, ...] = (
+        Spacing(2, gap=3),
+        Spacing(2, gap=2),
+        Spacing(2, gap=1),
+        Spacing(1, gap=1),
+        Spacing(0, gap=1),
+    )
+    """The possible spacings, from widest to narrowest."""
     margin = 0
     """The columns to keep free at the left edge."""
 
@@ -121,22 +144,23 @@ class TileRow:
     def _select(self) -> list[TileBox]:
         """Return as many tiles as fit. The tile at the cursor displaces the least important one if necessary."""
         ranking = self._surface.scene.rank_tiles(self._surface.run)
-        ranking = sorted(ranking, key=lambda tile: tile is not self._surface.scene.selected_tile)
+        selected = [tile for tile in ranking if tile is self._surface.scene.selected_tile]
+        ranking = selected + [tile for tile in ranking if tile is not self._surface.scene.selected_tile]
         boxes = [self._create_box(tile) for tile in ranking[:MAX_MAIN_TILES]]
-        while len(boxes) > 1 and _measure(boxes, gap=1) > self._room:
+        while len(boxes) > 1 and _measure_row(boxes, gap=1) > self._room:
             boxes.pop()
         return boxes
 
     def _create_box(self, tile: Tile) -> TileBox:
         history = self._surface.history
         subject, verb = tile.describe(history.abbreviate_nodes, history.end_ns)
-        if len(subject) == 1:
+        if len(subject) == 1:  # A node's letter alone would be unclear.
             subject = f"node {subject}"
         lines = [truncate(subject, MAX_TEXT_WIDTH), truncate(verb, MAX_TEXT_WIDTH) + format_repeats(tile)]
         if self._height >= FULL_HEIGHT:
-            lines.append(format_tile_time(self._surface, tile, "at "))
-        min_padding, _ = self.spacings[-1]
-        return self.box_type(tile, lines, padding=min_padding)
+            lines.append(format_tile_time(self._surface, tile, preposition="at "))
+        narrowest = self.spacings[-1]
+        return self.box_type(tile, lines, padding=narrowest.padding)
 
     def _arrange(self) -> None:
         """Place the tiles side by side with the widest spacing that fits."""
@@ -145,7 +169,7 @@ class TileRow:
         for padding, gap in self.spacings:
             for box in self.boxes:
                 box.padding = padding
-            spare = self._room - _measure(self.boxes, gap)
+            spare = self._room - _measure_row(self.boxes, gap)
             if spare >= 0:
                 break
         x = self._choose_left(spare)
@@ -160,6 +184,7 @@ class TileRow:
         return max(0, min(time_x - first.width // 2, spare - 1))
 
     def _get_arrow_row(self) -> int:
+        """Return the row of the arrows between neighbors, counted from the top of the tiles."""
         return self._height - 2
 
     def _are_adjacent(self, cause: TileBox, effect: TileBox) -> bool:
@@ -187,8 +212,9 @@ class TileRow:
 
     def draw_arcs(self, y: int) -> None:
         """Draw the arrows that pass over other tiles in the canvas row `y`."""
-        for cause, effect in sorted(self.arcs, key=lambda arc: arc.cause.x - arc.effect.x):
-            start = cause.right - 2
+        longest_first = sorted(self.arcs, key=lambda arc: arc.effect.x - arc.cause.x, reverse=True)
+        for cause, effect in longest_first:
+            start = cause.right - len("╭─")
             self._surface.canvas.put(start, y, f"╭{'─' * (effect.x - start)}▼", Tone.DIM)
 
     def _draw_tile(self, box: TileBox, top: int) -> None:
@@ -196,24 +222,24 @@ class TileRow:
         canvas = surface.canvas
         tile = box.tile
         tone = choose_tile_tone(tile)
-        is_ahead = tile.time_ns > surface.cursor_ns
+        is_future = tile.time_ns > surface.cursor_ns
         is_selected = tile is surface.scene.selected_tile
-        share = 0.15 if tile.is_action else 0.26
+        share = _ACTION_SHARE if tile.is_action else _TILE_SHARE
         if is_selected:
-            share += 0.16
+            share += _SELECTION_BOOST
         region = Region(box.x, top, box.width, self._height)
-        canvas.fill(region, tint(tone, share * FADED_SHARE if is_ahead else share))
+        canvas.fill(region, tint(tone, share * FADED_SHARE if is_future else share))
         add_hotspot(surface, region, tile)
 
         *upper, last = box.lines
         indent = min(1, box.padding)
         for y, line in enumerate(upper, top):
-            if canvas.flat:
+            if canvas.flat:  # Without a background color, a bar marks the left edge.
                 canvas.put(box.x + indent - 1, y, "█" if is_selected else "┃", tone)
-            canvas.put(box.x + indent, y, line, Tone.TEXT if is_ahead else Tone.HEAD, bold=not is_ahead)
+            canvas.put(box.x + indent, y, line, Tone.TEXT if is_future else Tone.HEAD, bold=not is_future)
         canvas.put_right(box.right - indent, region.bottom - 1, last, tone)
         draw_number(surface, box.x, region.bottom - 1, tile)
 
 
-def _measure(boxes: list[TileBox], gap: int) -> int:
+def _measure_row(boxes: list[TileBox], gap: int) -> int:
     return sum(box.width + gap for box in boxes) - gap

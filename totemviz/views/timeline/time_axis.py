@@ -1,4 +1,7 @@
-"""The time axis, which maps times to columns, and the choice of an axis that shows an incident well."""
+"""The time axis, which maps times to columns, and the choice of an axis that shows an incident well.
+
+An incident is a fault together with its consequences, and a tile is the box that stands for one of them.
+"""
 
 from __future__ import annotations
 
@@ -21,6 +24,8 @@ MIN_WAIT_NS = 40 * SECOND
 """The shortest time without any change that is compressed."""
 
 WAIT_MARGIN_NS = 2 * SECOND
+"""The time at each end of a long wait that isn't compressed."""
+
 COMPRESSED_NS = 20 * SECOND
 """The duration that a compressed period occupies on the axis."""
 
@@ -29,6 +34,15 @@ HA_OUTLOOK_NS = 96 * SECOND
 """The time after a fault that a growing run needs for its consequences. With HA, they include fencing."""
 
 LESSON_OUTLOOK_NS = 16 * SECOND
+
+_MAX_SCRIPT_NS = 2 * HA_OUTLOOK_NS
+_SCRIPT_STRETCH = 1.08
+"""A scripted run of up to `_MAX_SCRIPT_NS` is shown whole, on an axis that is longer by this factor."""
+
+_MIN_MARGIN_NS = 4 * SECOND
+_MAX_MARGIN_NS = 8 * SECOND
+"""The limits for the time before and after an incident, which is otherwise a tenth of its duration."""
+
 MAX_COLUMN_NS = 86_400 * SECOND
 CURSOR_MARGIN = 6
 """The number of columns that scrolling keeps between the cursor and the edge."""
@@ -76,15 +90,14 @@ class TimeAxis:
         time_ns = float(self.start_ns)
         remaining = column + self.offset
         for period in self.compressed:
-            before = (period.start_ns - time_ns) / self.column_ns
-            if remaining <= before:
+            columns_before = (period.start_ns - time_ns) / self.column_ns
+            if remaining <= columns_before:
                 break
-            if remaining <= before + period.columns:
-                return round(
-                    period.start_ns + (remaining - before) / period.columns * (period.end_ns - period.start_ns)
-                )
+            if remaining <= columns_before + period.columns:
+                share = (remaining - columns_before) / period.columns
+                return round(period.start_ns + share * (period.end_ns - period.start_ns))
             time_ns = period.end_ns
-            remaining -= before + period.columns
+            remaining -= columns_before + period.columns
         return round(time_ns + remaining * self.column_ns)
 
     def to_column(self, time_ns: int) -> int:
@@ -97,7 +110,8 @@ class TimeAxis:
         position = (time_ns - self.start_ns) / self.column_ns
         for period in self.compressed:
             covered_ns = min(max(time_ns, period.start_ns), period.end_ns) - period.start_ns
-            position += covered_ns * (period.columns / (period.end_ns - period.start_ns) - 1 / self.column_ns)
+            columns_per_ns = period.columns / (period.end_ns - period.start_ns)
+            position += covered_ns * (columns_per_ns - 1 / self.column_ns)  # This replaces the linear scale.
         return math.floor(position) - self.offset
 
     def contains(self, time_ns: int) -> bool:
@@ -157,15 +171,20 @@ def fit_axis_to_incident(scene: TimelineScene, width: int) -> TimeAxis:
     linear = TimeAxis(start_ns, (end_ns - start_ns) / width, width)
     if not times_ns or linear.column_ns <= MAX_LINEAR_COLUMN_NS:
         return linear
+    change_times_ns = sorted({start_ns, *times_ns, min(end_ns, scene.end_ns)})
     periods = [
-        (round(earlier + WAIT_MARGIN_NS, -9), round(later - WAIT_MARGIN_NS, -9))
-        for earlier, later in pairwise(sorted({start_ns, *times_ns, min(end_ns, scene.end_ns)}))
+        (_round_to_second(earlier + WAIT_MARGIN_NS), _round_to_second(later - WAIT_MARGIN_NS))
+        for earlier, later in pairwise(change_times_ns)
         if later - earlier > MIN_WAIT_NS
     ]
     saved_ns = sum(end - start - COMPRESSED_NS for start, end in periods)
     column_ns = (end_ns - start_ns - saved_ns) / width
     compressed = (CompressedPeriod(start, end, COMPRESSED_NS / column_ns) for start, end in periods)
     return TimeAxis(start_ns, column_ns, width, tuple(compressed))
+
+
+def _round_to_second(time_ns: int) -> int:
+    return round(time_ns, -9)
 
 
 def list_tile_times(scene: TimelineScene) -> list[int]:
@@ -180,16 +199,17 @@ def list_tile_times(scene: TimelineScene) -> list[int]:
 
 def _choose_period(scene: TimelineScene, times_ns: list[int]) -> tuple[int, int]:
     """Return the start and the end of the time that the axis covers. `times_ns` has the times of the tiles."""
-    is_scripted = max(1, scene.end_ns) <= scene.planned_end_ns <= 2 * HA_OUTLOOK_NS
-    if is_scripted and scene.explanation is None:
-        return scene.start_ns, round(scene.planned_end_ns * 1.08)
+    is_within_script = scene.planned_end_ns > 0 and scene.end_ns <= scene.planned_end_ns
+    shows_whole_script = is_within_script and scene.planned_end_ns <= _MAX_SCRIPT_NS
+    if shows_whole_script and scene.explanation is None:
+        return scene.start_ns, round(scene.planned_end_ns * _SCRIPT_STRETCH)
     outlook_ns = HA_OUTLOOK_NS if _has_watchdogs(scene) else OUTLOOK_NS
     if not times_ns:
         start_ns = max(scene.start_ns, scene.cursor_ns - outlook_ns // 4)
         return start_ns, start_ns + outlook_ns
     first_ns = min(times_ns)
     last_ns = max(times_ns)
-    margin_ns = min(8 * SECOND, max(4 * SECOND, (last_ns - first_ns) // 10))
+    margin_ns = min(_MAX_MARGIN_NS, max(_MIN_MARGIN_NS, (last_ns - first_ns) // 10))
     start_ns = max(scene.start_ns, min(first_ns - margin_ns, scene.cursor_ns - SECOND))
     end_ns = max(min(last_ns + margin_ns, scene.end_ns), scene.cursor_ns) + margin_ns
     if scene.can_grow and scene.explanation is None:
@@ -198,5 +218,5 @@ def _choose_period(scene: TimelineScene, times_ns: list[int]) -> tuple[int, int]
 
 
 def _has_watchdogs(scene: TimelineScene) -> bool:
-    spans = scene.runs[0].history.spans.list_current()
+    spans = scene.main_run.history.spans.list_current()
     return any(span.status.part in (Part.WATCHDOG, Part.GUEST) and span.state is not State.INACTIVE for span in spans)

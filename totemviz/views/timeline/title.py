@@ -1,4 +1,7 @@
-"""The title of a run, which names its source and its outcome."""
+"""The title of a run in the Timeline view, which names its source and its outcome.
+
+The title is above the tiles, each of which is a box for one step of an incident. The user sees them as "steps."
+"""
 
 from __future__ import annotations
 
@@ -17,7 +20,10 @@ from totemviz.views.drawing.text import choose_label, truncate
 from totemviz.views.timeline.run_canvas import RunCanvas
 from totemviz.views.timeline.tile_row import format_tile_time
 
-_RECORDING_CHIPS = {"capture": "REAL CAPTURE", "log": "REAL LOGS"}
+_RECORDING_LABELS = {"capture": "REAL CAPTURE", "log": "REAL LOGS"}
+
+_GAP = 2
+"""The minimum number of columns between the notes and the summary."""
 
 _FIRST_DATED_S = 366 * 86_400
 """Earlier Unix times come from logs whose timestamps have no date."""
@@ -29,19 +35,20 @@ def draw_title(surface: RunCanvas, y: int, shown: list[Tile]) -> None:
     history = surface.history
     canvas.fill(Region(0, y, canvas.width, 1), Tone.BLOCK)
     if history.is_simulation:
-        x = canvas.put_chip(0, y, f"{history.start.host_model.upper()} MODEL", Tone.DIM) + 1
+        source_end = canvas.put_chip(0, y, f"{history.start.host_model.upper()} MODEL", Tone.DIM)
     else:
-        x = canvas.put_chip(0, y, _RECORDING_CHIPS[detect_recording_source(history.timeline)], Tone.HEAD) + 1
+        source_end = canvas.put_chip(0, y, _RECORDING_LABELS[detect_recording_source(history.timeline)], Tone.HEAD)
 
-    room = canvas.width - x - 3
+    text_area = Region.from_corners(source_end + 1, y, canvas.width - 1, y + 1)
+    room = text_area.width - _GAP
     notes = _list_required_notes(surface)
     summary = choose_label(_list_summaries(surface), room - cell_len(" · ".join(notes)))
-    canvas.put_right(canvas.width - 1, y, summary, Tone.HEAD, bold=True)
+    canvas.put_right(text_area.right, y, summary, Tone.HEAD, bold=True)
     room -= cell_len(summary)
     for note in _list_optional_notes(surface, shown):
         if cell_len(" · ".join([*notes, note])) <= room:
             notes.append(note)
-    canvas.put(x, y, truncate(" · ".join(notes), room), Tone.DIM)
+    canvas.put(text_area.x, y, truncate(" · ".join(notes), room), Tone.DIM)
 
 
 def _list_required_notes(surface: RunCanvas) -> list[str]:
@@ -58,8 +65,10 @@ def _list_required_notes(surface: RunCanvas) -> list[str]:
 def _list_optional_notes(surface: RunCanvas, shown: list[Tile]) -> list[str]:
     history = surface.history
     notes = []
-    if {run.history.start.host_model for run in surface.scene.runs} == MODEL_EXPLANATIONS.keys():
-        notes.append(MODEL_EXPLANATIONS[history.start.host_model][0].capitalize())
+    shown_models = {run.history.start.host_model for run in surface.scene.runs}
+    compares_models = shown_models == set(MODEL_EXPLANATIONS)
+    if compares_models:
+        notes.append(MODEL_EXPLANATIONS[history.start.host_model].long.capitalize())
     if any(history.timeline[tile.event_id].inferred for tile in shown):
         notes.append("≈ inferred")
     if len(shown) < len(surface.incident.tiles) and surface.scene.explanation is None:
@@ -67,9 +76,9 @@ def _list_optional_notes(surface: RunCanvas, shown: list[Tile]) -> list[str]:
     incidents = history.incidents
     if len(incidents) > 1 and surface.incident in incidents:
         notes.append(f"incident {incidents.index(surface.incident) + 1} of {len(incidents)}")
-    shown_s = (history.start.epoch_ns + surface.cursor_ns) // SECOND
-    if shown_s > _FIRST_DATED_S:
-        notes.append(f"{datetime.fromtimestamp(shown_s, UTC):%b %d}")
+    cursor_unix_s = (history.start.epoch_ns + surface.cursor_ns) // SECOND
+    if cursor_unix_s > _FIRST_DATED_S:
+        notes.append(f"{datetime.fromtimestamp(cursor_unix_s, UTC):%b %d}")
     return notes
 
 
@@ -78,7 +87,9 @@ def _list_summaries(surface: RunCanvas) -> list[str]:
     scene = surface.scene
     if scene.is_behind:
         return ["Still reading the events…", "Reading…"]
-    if surface.history.end_ns < surface.cursor_ns - SECOND and not surface.has_cursor:
+    is_comparison_run = not surface.has_cursor
+    lags_behind_cursor = surface.history.end_ns < surface.cursor_ns - SECOND
+    if is_comparison_run and lags_behind_cursor:
         return ["Still simulating…"]
     if scene.explanation is not None:
         progress = scene.explanation.rerun_progress

@@ -8,6 +8,7 @@ from totemviz.views.timeline.time_axis import TimeAxis, fit_axis_to_incident, fi
 ZOOM_FACTOR = 4
 ZOOM_STEPS = 2
 """The zoom key magnifies this many times. Then it shows the whole run, and then the incident again."""
+_WHOLE_RUN_STEP = ZOOM_STEPS + 1
 
 
 class Viewport:
@@ -20,9 +21,9 @@ class Viewport:
 
     def __init__(self) -> None:
         self._axis: TimeAxis | None = None
-        self._is_manual = False
-        self._zoom_step = 0
-        self._cursor_ns = 0
+        self._is_manual = False  # Whether the user has zoomed or scrolled.
+        self._zoom_step = 0  # How often `cycle_zoom` has been called since the last reset.
+        self._previous_cursor_ns = 0
 
     def reset(self) -> None:
         """Forget any zooming and scrolling, so that the next `choose_axis` fits the axis to the incident."""
@@ -38,14 +39,17 @@ class Viewport:
         axis.
         """
         axis = self._axis
-        has_moved = scene.cursor_ns != self._cursor_ns
-        self._cursor_ns = scene.cursor_ns
+        has_moved = scene.cursor_ns != self._previous_cursor_ns
+        self._previous_cursor_ns = scene.cursor_ns
         if axis is None or axis.width != width:
             self.reset()
             axis = fit_axis_to_incident(scene, width)
-        elif is_playing or (self._is_manual and has_moved and not axis.contains(scene.cursor_ns)):
+        elif is_playing:
             axis = axis.follow(scene.cursor_ns)
-        elif not self._is_manual and not _shows_everything(axis, scene):
+        elif self._is_manual:
+            if has_moved and not axis.contains(scene.cursor_ns):
+                axis = axis.follow(scene.cursor_ns)
+        elif not _shows_everything(axis, scene):
             axis = fit_axis_to_incident(scene, width)
         self._axis = axis
         return axis
@@ -66,9 +70,10 @@ class Viewport:
         """
         if self._axis is None:
             return
-        least = min(0, self._axis.to_column(scene.start_ns))
-        most = max(0, self._axis.to_column(scene.end_ns) - (self._axis.width - 1))
-        if columns := min(max(columns, least), most):
+        min_columns = min(0, self._axis.to_column(scene.start_ns))
+        max_columns = max(0, self._axis.to_column(scene.end_ns) - (self._axis.width - 1))
+        columns = min(max(columns, min_columns), max_columns)
+        if columns != 0:
             self._axis = self._axis.scroll(columns)
             self._is_manual = True
 
@@ -77,12 +82,12 @@ class Viewport:
 
         The levels are 4× and 16× around the cursor, then the whole run, and then the incident.
         """
-        if self._axis is None or self._zoom_step > ZOOM_STEPS:
+        if self._axis is None or self._zoom_step == _WHOLE_RUN_STEP:
             self.reset()
             return "the incident"
         self._zoom_step += 1
         self._is_manual = True
-        if self._zoom_step > ZOOM_STEPS:
+        if self._zoom_step == _WHOLE_RUN_STEP:
             self._axis = fit_axis_to_whole_run(scene, self._axis.width)
             return "the whole run"
         axis = self._axis.zoom(ZOOM_FACTOR, scene.cursor_ns)
