@@ -16,7 +16,14 @@ from tests.conformance.reachability import load_complete_capture
 from tests.conformance.services import shadow_services
 from tests.conformance.table import RECORDINGS, TABLE, format_row, list_all_captures
 from tests.conformance.table import shadow_capture as both_shadowed
-from tests.recording.capture_files import read_frames, write_capture_tail, write_frames, write_node_capture
+from tests.recording.capture_files import (
+    get_node_ids,
+    get_udp_payload,
+    read_frames,
+    write_capture_tail,
+    write_frames,
+    write_node_capture,
+)
 from tests.recording.recordings import DATA
 from totemviz.events.timeline import Timeline
 from totemviz.protocols.corosync.cpg import CpgService
@@ -147,19 +154,14 @@ def test_one_line_mutation_of_totem_is_detected(damage: str, monkeypatch: pytest
     assert result.matched < result.outbound or result.off_time > 5
 
 
-SOURCE_HOST_OFFSET = 29
-"""The position of the last byte of the IPv4 source address in an Ethernet frame."""
-PAYLOAD_OFFSET = 42
-"""The position of the UDP payload in that frame."""
-
-
 @pytest.mark.slow
 def test_delayed_packets_of_busy_host_still_match(tmp_path: Path) -> None:
     """The host armed its next timer before the delay, so the next packet follows sooner than usual."""
     frames = []
     joins = 0
     for time_s, frame in read_frames(DATA / "delay-kill-pve1.pcap.gz"):
-        is_own_join = frame[SOURCE_HOST_OFFSET] == 1 and wire.peek_type(frame[PAYLOAD_OFFSET:]) == wire.JOIN
+        source, _ = get_node_ids(frame)
+        is_own_join = source == 1 and wire.peek_type(get_udp_payload(frame)) == wire.JOIN
         if is_own_join:
             joins += 1
         delay_s = 0.006 if is_own_join and joins % 20 > 16 else 0

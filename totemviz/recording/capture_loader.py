@@ -280,9 +280,8 @@ class CaptureLoader:
         end_ns = max(port.last_ns for port in ports.values())
         type_counts = Counter(collected.messages.types)
         memberships: dict[object, InstalledMembership] = {}
-        for membership in collect_memberships(
-            notable_events
-        ):  # After a gap, the timeline repeats the current membership.
+        # After a gap, the timeline repeats the current membership.
+        for membership in collect_memberships(notable_events):
             memberships.setdefault((membership.node, membership.ring_id, membership.members), membership)
         return CaptureSummary(
             frames=frames,
