@@ -180,11 +180,11 @@ def iter_ignored_files(read_file: FileReader) -> Iterator[str]:
     if read_file(COROSYNC_CONF) is None:
         yield "a missing /etc/pve/corosync.conf"
 
-    for kind, _, options in file_formats.parse_sections(read_file(file_formats.RULES_PATH)):
-        if kind == "resource-affinity" and "disable" not in options:
+    for rule in file_formats.parse_sections(read_file(file_formats.RULES_PATH)):
+        if rule.kind == "resource-affinity" and "disable" not in rule.options:
             yield "resource affinity rules"
-    for _, _, options in file_formats.parse_sections(read_file(file_formats.RESOURCES_PATH)):
-        if "group" in options:
+    for resource in file_formats.parse_sections(read_file(file_formats.RESOURCES_PATH)):
+        if "group" in resource.options:
             yield "HA groups"
 
     datacenter = read_file(file_formats.DATACENTER_PATH)

@@ -53,6 +53,7 @@ class CfgService(ServiceEngine):
         super().__init__(core)
         self.conf = conf
         self.interfaces = conf.format_interfaces()
+        """The addresses of each node as the log shows them, by node ID."""
         self._read_conf = read_conf
         self._cmap = cmap
         self._votequorum = votequorum

@@ -12,7 +12,12 @@ from totemviz.protocols.corosync.wire import CMAP, CmapItem, CmapMcast, ServiceM
 from totemviz.protocols.totem.effects import LogLevel, RingId
 
 CONFIG_VERSION = b"totem.config_version"
+
+# The type codes of a `CmapItem`.
+KIND_UNSET = 0
 KIND_U64 = 8
+
+# Why a node sends its version.
 REASON_SYNC = 0
 REASON_NEW_VERSION = 1
 
@@ -37,6 +42,7 @@ class CmapService(ServiceEngine):
         self._highest_version = config_version
         self._has_transitional_members = False
         self._first_sync = True
+        """Whether this daemon has yet to compare its version with those of other nodes."""
 
     def sync_init(self, transitional: tuple[int, ...], members: tuple[int, ...], ring_id: RingId) -> None:
         """Prepare for a new ring by forgetting the config versions that other nodes sent in earlier rings.
@@ -56,7 +62,7 @@ class CmapService(ServiceEngine):
 
         `reason` is `REASON_SYNC` after a membership change, or `REASON_NEW_VERSION` after a reload.
         """
-        item = CmapItem(CONFIG_VERSION, 0, b"")
+        item = CmapItem(CONFIG_VERSION, KIND_UNSET, b"")
         if self.config_version:
             item = CmapItem(CONFIG_VERSION, KIND_U64, self.config_version.to_bytes(8, "little"))
         self._core.multicast(*CmapMcast(reason, (item,)).encode_parts())

@@ -288,7 +288,9 @@ class _ConfValidator:
         has_quorum = quorum.get("provider") is not None
         votes = [node.votes for node in nodes]
         # Only the addresses on link 0 increase the token timeout (`totem_volatile_config_read`).
-        counted_nodes = len(nodes) + count_address_only_nodes(self.tree) if 0 in links else 0
+        counted_nodes = 0
+        if 0 in links:
+            counted_nodes = len(nodes) + count_address_only_nodes(self.tree)
         return CorosyncConf(
             path=self.path,
             cluster_name=totem.get_text("cluster_name"),
@@ -371,11 +373,11 @@ class _ConfValidator:
 
     def _read_links(self, sections: list[ConfSection], transport: Transport) -> tuple[int, ...]:
         """Return the numbers of the links in use, and check that all nodes have the same links."""
-        used = [_list_links(node) for node in sections]
-        all_links = {link for links in used for link in links}
-        for node, links in zip(sections, used, strict=True):
+        links_by_node = [_list_links(node) for node in sections]
+        all_links = {link for links in links_by_node for link in links}
+        for node, links in zip(sections, links_by_node, strict=True):
             self._check_node_links(node, links, all_links)
-        links = tuple(link for link in used[0] if all(link in others for others in used))
+        links = tuple(sorted(all_links.intersection(*links_by_node)))
         if not links:
             self.errors.fail(sections[0], "the nodes have no ringX_addr in common; give all nodes a ring0_addr")
         if transport is not Transport.KNET and len(links) > 1:
@@ -396,7 +398,7 @@ class _ConfValidator:
             self.errors.fail(node, f"{_describe_node(node)} has no ring0_addr; add 'ring0_addr: ADDRESS'")
         if missing_links := sorted(all_links - {*links}):
             other_keys = [entry.key for entry in node.entries if not entry.key.endswith("_addr")]
-            similar_keys = get_close_matches(f"ring{missing_links[0]}_addr", other_keys, 1, 0.8)
+            similar_keys = get_close_matches(f"ring{missing_links[0]}_addr", other_keys, n=1, cutoff=0.8)
             hint = f"fix the spelling of {similar_keys[0]}" if similar_keys else "add it, or remove it everywhere"
             problem = f"{_describe_node(node)} has no {_format_ring_keys(missing_links)}, which others have"
             self.errors.add_error(node, f"{problem}; {hint}")
@@ -421,7 +423,7 @@ class _ConfValidator:
         """
         add_error = self.errors.add_error
         totem = self.totem
-        multicast = transport is Transport.UDP
+        uses_multicast = transport is Transport.UDP
         interfaces: dict[int, ConfSection] = {}
         # If a link has several sections, later values override earlier ones.
         for section in totem.find_sections("interface"):
@@ -431,14 +433,14 @@ class _ConfValidator:
         for number, interface in interfaces.items():
             if number not in links:
                 keys = {entry.key for entry in interface.entries} - {"linknumber"}
-                defines_link = "bindnetaddr" in keys if multicast else bool(keys)
+                defines_link = "bindnetaddr" in keys if uses_multicast else bool(keys)
                 report = add_error if defines_link else self.errors.warn
                 report(interface, f"interface {number} has no ring{number}_addr in the nodelist; remove it")
             self._check_transport_keys(interface, transport)
         has_address_source = totem.get("cluster_name") or any(
             interface.get("mcastaddr") for interface in totem.find_sections("interface")
         )
-        if multicast and not has_address_source:
+        if uses_multicast and not has_address_source:
             add_error(totem, "udp needs a multicast address; add 'cluster_name: NAME' to derive one from the name")
 
     def _check_transport_keys(self, interface: ConfSection, transport: Transport) -> None:
@@ -458,7 +460,8 @@ class _ConfValidator:
 
     def _check_addresses(self, entries: list[ConfEntry], transport: Transport) -> None:
         """Check that the addresses of one link are valid and that all use the same, allowed IP version."""
-        allowed = IP_VERSIONS.get(self.totem.get_text("ip_version", "ipv4" if transport is Transport.UDP else ""))
+        default_setting = "ipv4" if transport is Transport.UDP else ""
+        allowed = IP_VERSIONS.get(self.totem.get_text("ip_version", default_setting))  # None allows both versions.
         first: ConfEntry | None = None
         for entry in entries:
             label = f"{entry.key}: {entry.value}"

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator
+from operator import itemgetter
 from typing import NoReturn
 
 import msgspec
@@ -20,15 +21,18 @@ LINE_BYTES_MAX = 510
 """The size of corosync's buffer for a line."""
 PATH_BYTES_MAX = 254
 """The size of corosync's buffer for the dotted path of a key or section."""
+
+# The mistakes that are typical of pasted text.
 _INVISIBLE_CHARACTER = re.compile(r"[^\S \t\r\n]|[\xad\u200b-\u200f\u2060\ufeff]")
 _COMMENT = re.compile(r"[ \t]+#|[ \t]+//|\A//[ \t]")
 _QUOTED = re.compile(r"(\A|:[ \t]*)\"([^\"]*)\"[ \t]*\Z")
 _CIDR_SUFFIX = re.compile(r"(_addr:[ \t]*[0-9a-fA-F.:]+)/[0-9]+")
 _WIDE_COLON = re.compile(r"([ \t]*\w+)\uff1a")
 _SHELL_PROMPT = re.compile(r"\[?[\w.-]+@[\w.-]+[: ][^#$]{0,80}[#$]( |\Z)|cat\b.*<<|EOF\Z")
-_STATEMENT_BOUNDARY = re.compile(r"(?<=\{)|(?=\})|(?<=\})|(?<=[^\s{:])[ \t]+(?=[a-z]\w*:[ \t])")
-_NAME = re.compile(r"[A-Za-z0-9._\-/:]+\Z")
 
+_STATEMENT_BOUNDARY = re.compile(r"(?<=\{)|(?=\})|(?<=\})|(?<=[^\s{:])[ \t]+(?=[a-z]\w*:[ \t])")
+"""Matches the places at which a line with several statements, such as `node { name: a }`, is split."""
+_NAME = re.compile(r"[A-Za-z0-9._\-/:]+\Z")
 
 MULTIPLE_STATEMENTS_ERROR = "too many items on one line; put each 'section {', each key, and each '}' on its own line"
 
@@ -146,19 +150,23 @@ class ConfSection(msgspec.Struct, frozen=True):
         empty value can also remove a section. Missing sections are created.
         """
         name, _, rest = key.partition(".")
-        if not rest:
-            entries = tuple(entry for entry in self.entries if entry.key != name)
-            if value:
-                return msgspec.structs.replace(self, entries=(*entries, ConfEntry(name, value, 0)))
-            sections = tuple(section for section in self.sections if section.name != name)
-            return msgspec.structs.replace(self, entries=entries, sections=sections)
+        if rest:
+            return self._with_nested_value(name, rest, value)
+        entries = tuple(entry for entry in self.entries if entry.key != name)
+        if value:
+            return msgspec.structs.replace(self, entries=(*entries, ConfEntry(name, value, 0)))
+        sections = tuple(section for section in self.sections if section.name != name)
+        return msgspec.structs.replace(self, entries=entries, sections=sections)
+
+    def _with_nested_value(self, name: str, rest: str, value: str) -> ConfSection:
+        """Do the work of `with_value` for the key `rest` within the subsections that are called `name`."""
         matching = [*self.find_sections(name)]
         others = [section for section in self.sections if section.name != name]
         number, _, inner = rest.partition(".")
         if number.isdecimal():
             index = int(number)
             rest = inner
-            if not rest:
+            if not rest:  # The key names a whole section, which is removed.
                 return msgspec.structs.replace(self, sections=(*others, *matching[:index], *matching[index + 1 :]))
         else:  # The last section wins, so remove the key from all of them and set it in the last one.
             matching = [section.with_value(rest, "") for section in matching]
@@ -337,6 +345,6 @@ def _format_section(section: ConfSection, indent: str, sort_nodes: bool) -> Iter
     for child in section.sections:
         text = "".join(_format_section(child, inner, sort_nodes))
         parts.append((_section_sort_key(child, sort_nodes), text))
-    for _, text in sorted(parts, key=lambda part: part[0]):
+    for _, text in sorted(parts, key=itemgetter(0)):  # Parts with the same sort key keep their order.
         yield text
     yield f"{indent}}}\n"

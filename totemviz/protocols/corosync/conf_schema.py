@@ -12,7 +12,7 @@ import tomllib
 from collections.abc import Mapping, Sequence
 from difflib import get_close_matches
 from pathlib import Path
-from typing import Any, TypeAlias
+from typing import Any, NamedTuple, TypeAlias
 
 import msgspec
 
@@ -24,6 +24,8 @@ FIXED_KEYS: tuple[str, ...] = tuple(_RAW_SCHEMA.pop("fixed"))
 """The keys that can't change while corosync is running."""
 
 _INTEGER = re.compile(r"[+-]?[0-9]+\Z")
+_MAX_DIGITS = 30
+"""A longer number is out of every range, so it isn't converted."""
 
 
 class IntegerRange(msgspec.Struct, frozen=True):
@@ -58,6 +60,7 @@ _INTEGER_RANGES["i32"] = IntegerRange(-(2**31), 2**31 - 1)
 
 
 def _parse_rule(definition: Any) -> ValueRule:
+    """Convert a key's definition in `conf_schema.toml`: a type name, a list of keywords, or a table."""
     if isinstance(definition, str):
         return _INTEGER_RANGES.get(definition)
     if isinstance(definition, list):
@@ -74,6 +77,7 @@ def _load_schema() -> dict[str, dict[str, ValueRule]]:
         for section, keys in _RAW_SCHEMA.items()
     }
     schema["totem"] |= dict.fromkeys(TOTEM_KEYS, _INTEGER_RANGES["u32"])
+    # The `logging` section accepts the same keys as a subsystem's section, except for the subsystem's name.
     schema["logging"] |= schema["logging.logger_subsys"]
     del schema["logging"]["subsys"]
     return schema
@@ -102,28 +106,32 @@ ALLOWED_KEYS = {"uidgid": ("uid", "gid")}
 """The only keys that corosync accepts in each of these sections."""
 
 
-def check_value(value: str, rule: ValueRule) -> tuple[bool, str]:
-    """Check the `value` of a key in corosync.conf against its `rule` from `CONF_SCHEMA`. None accepts any text.
+class ValueCheck(NamedTuple):
+    """Whether corosync rejects a value, and an error or warning `message`, which is "" for a valid value."""
 
-    Returns:
-        (True, error message) if corosync rejects the value, (False, warning) if corosync treats it as another value, or
-        (False, "") if it is valid.
-    """
+    is_rejected: bool
+    message: str = ""
+
+
+def check_value(value: str, rule: ValueRule) -> ValueCheck:
+    """Check the `value` of a key in corosync.conf against its `rule` from `CONF_SCHEMA`. None accepts any text."""
     if isinstance(rule, IntegerRange):
         hint = f"use {rule.low} to {rule.high}"
         if not _INTEGER.match(value):
-            return True, f"{value!r} is not a whole number; {hint}"
-        if len(value) > 30 or not rule.low <= int(value) <= rule.high:
-            return True, f"{value[:30]} is out of range; {hint}"
+            return ValueCheck(is_rejected=True, message=f"{value!r} is not a whole number; {hint}")
+        if len(value) > _MAX_DIGITS or not rule.low <= int(value) <= rule.high:
+            return ValueCheck(is_rejected=True, message=f"{value[:_MAX_DIGITS]} is out of range; {hint}")
     elif isinstance(rule, KeywordChoice):
-        if value not in rule.keywords and not (rule.allows_integer and _INTEGER.match(value)):
+        is_allowed_integer = rule.allows_integer and _INTEGER.match(value)
+        if value not in rule.keywords and not is_allowed_integer:
             choices = (*rule.keywords, "a whole number") if rule.allows_integer else rule.keywords
-            if value == "none":
+            if value == "none":  # The user probably wants to turn the feature off.
                 choices += ("no such line",)
-            return True, f"{value!r} is not allowed; use {format_alternatives(choices)}"
+            return ValueCheck(is_rejected=True, message=f"{value!r} is not allowed; use {format_alternatives(choices)}")
     elif isinstance(rule, LenientKeywordChoice) and value not in rule.keywords:
-        return False, f"{value!r} is not {format_alternatives(rule.keywords)}; corosync treats it as {rule.fallback}"
-    return False, ""
+        warning = f"{value!r} is not {format_alternatives(rule.keywords)}; corosync treats it as {rule.fallback}"
+        return ValueCheck(is_rejected=False, message=warning)
+    return ValueCheck(is_rejected=False)
 
 
 def correct_keyword_in_line(line: str) -> str:
@@ -137,13 +145,15 @@ def correct_keyword_in_line(line: str) -> str:
     choice = next((rule for rule in rules if isinstance(rule, KeywordChoice)), None)
     if choice is None or "{" in line:
         return line
-    is_rejected, _ = check_value(value.strip(), choice)
-    if not is_rejected:
+    if not check_value(value.strip(), choice).is_rejected:
         return line
-    matches = get_close_matches(value.strip(), choice.keywords, 1)
+    matches = get_close_matches(value.strip(), choice.keywords, n=1)
     return f"{key}: {matches[0]}" if matches else ""
 
 
 def format_alternatives(choices: Sequence[str]) -> str:
     """Join `choices` in the form `a, b or c`."""
-    return f"{', '.join(choices[:-1])} or {choices[-1]}" if len(choices) > 1 else "".join(choices)
+    if len(choices) <= 1:
+        return "".join(choices)
+    *leading, last = choices
+    return f"{', '.join(leading)} or {last}"

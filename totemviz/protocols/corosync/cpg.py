@@ -71,10 +71,25 @@ FRAGMENT_LAST = 3
 
 RECEIVING_STATES = (ConnectionState.JOIN_COMPLETED, ConnectionState.LEAVE_STARTED)
 
-JOIN_RESULTS = (CpgError.OK, CpgError.BUSY, CpgError.EXIST, CpgError.EXIST)
-LEAVE_RESULTS = (CpgError.NOT_EXIST, CpgError.NOT_EXIST, CpgError.BUSY, CpgError.OK)
-MCAST_RESULTS = (CpgError.NOT_EXIST, CpgError.NOT_EXIST, CpgError.OK, CpgError.OK)
-"""The result of each type of request, indexed by `ConnectionState`."""
+# The result of each type of request, by the state of the connection.
+JOIN_RESULTS = {
+    ConnectionState.UNJOINED: CpgError.OK,
+    ConnectionState.LEAVE_STARTED: CpgError.BUSY,
+    ConnectionState.JOIN_STARTED: CpgError.EXIST,
+    ConnectionState.JOIN_COMPLETED: CpgError.EXIST,
+}
+LEAVE_RESULTS = {
+    ConnectionState.UNJOINED: CpgError.NOT_EXIST,
+    ConnectionState.LEAVE_STARTED: CpgError.NOT_EXIST,
+    ConnectionState.JOIN_STARTED: CpgError.BUSY,
+    ConnectionState.JOIN_COMPLETED: CpgError.OK,
+}
+MCAST_RESULTS = {
+    ConnectionState.UNJOINED: CpgError.NOT_EXIST,
+    ConnectionState.LEAVE_STARTED: CpgError.NOT_EXIST,
+    ConnectionState.JOIN_STARTED: CpgError.OK,
+    ConnectionState.JOIN_COMPLETED: CpgError.OK,
+}
 
 
 class CpgService(ServiceEngine):
@@ -98,12 +113,14 @@ class CpgService(ServiceEngine):
         self._quirks = quirks
         self.connections: dict[int, ClientConnection] = {}
         self.processes: list[GroupMember] = []
-        self._activated: tuple[int, ...] = ()
+        self._synced_members: tuple[int, ...] = ()
         """The members of the last ring whose sync was completed."""
-        self._members: tuple[int, ...] = ()
-        self._left: tuple[int, ...] = ()
+        self._new_members: tuple[int, ...] = ()
+        self._left_nodes: tuple[int, ...] = ()
         self._down_list: list[int] = []
+        """The buffer for `DownList` messages. As in corosync, it keeps leftovers from earlier, longer lists."""
         self._join_lists: list[GroupMember] = []
+        """The group members that the nodes have announced during the current sync."""
 
     # Client requests
 
@@ -245,19 +262,20 @@ class CpgService(ServiceEngine):
         receivers = [connection for connection in self._newest_first() if self._is_receiving(connection, group)]
         if not receivers:
             return []
-        for known in self.processes:
-            if known.nodeid == source and known.group == group:
+        for member in self.processes:
+            if member.nodeid == source and member.group == group:
                 return receivers
         self._log("Unknown node -> we will not deliver message", LogLevel.WARNING)
         return []
 
     def _proc_join(self, process: GroupMember) -> None:
-        if self._add_process(process):
+        is_new = self._add_process(process)
+        if is_new:
             self._send_confchg(process.group, joined=[_to_cpg_member(process, ConfchgReason.JOIN)])
 
     def _proc_leave(self, process: GroupMember, reason: int) -> None:
         self._send_confchg(process.group, left=[_to_cpg_member(process, ConfchgReason(reason))])
-        self.processes = [known for known in self.processes if known != process]
+        self.processes = [member for member in self.processes if member != process]
         if not self._quirks.join_list_outlives_leave:
             self._join_lists = [listed for listed in self._join_lists if listed != process]
 
@@ -265,7 +283,9 @@ class CpgService(ServiceEngine):
         """Insert a process, sorted by node ID and PID, and return False if it is already listed."""
         if process in self.processes:
             return False
-        index = bisect_right(self.processes, (process.nodeid, process.pid), key=lambda known: (known.nodeid, known.pid))
+        index = bisect_right(
+            self.processes, (process.nodeid, process.pid), key=lambda member: (member.nodeid, member.pid)
+        )
         self.processes.insert(index, process)
         return True
 
@@ -297,14 +317,14 @@ class CpgService(ServiceEngine):
         `members` holds the node IDs of the new ring, and `transitional` holds those that were also in this node's
         previous ring.
         """
-        self._members = members
-        self._left = tuple(node for node in self._activated if node not in transitional)
-        self._down_list[: len(self._left)] = self._left
+        self._new_members = members
+        self._left_nodes = tuple(node for node in self._synced_members if node not in transitional)
+        self._down_list[: len(self._left_nodes)] = self._left_nodes
 
     def sync_process(self) -> bool:
         """Tell the other members which nodes have left, and which local processes are in groups. Always return True."""
         nodeids = tuple(self._down_list)
-        self._core.multicast(wire.DownList(len(self._activated), len(self._left), nodeids).encode())
+        self._core.multicast(wire.DownList(len(self._synced_members), len(self._left_nodes), nodeids).encode())
         local = [process for process in self.processes if process.nodeid == self._core.nodeid]
         if local:
             entries = tuple(wire.JoinEntry(process.group, process.pid) for process in local)
@@ -317,8 +337,8 @@ class CpgService(ServiceEngine):
         The processes of departed nodes are removed. Those of the other nodes are added or removed to match the lists
         that these nodes sent during the sync.
         """
-        self._log(f"my downlist: members(old:{len(self._activated)} left:{len(self._left)})")
-        self._activated = self._members
+        self._log(f"my downlist: members(old:{len(self._synced_members)} left:{len(self._left_nodes)})")
+        self._synced_members = self._new_members
         self._remove_left_nodes()
         self._add_joined_processes()
         self._remove_zombies()
@@ -329,8 +349,8 @@ class CpgService(ServiceEngine):
         self._join_lists.clear()
 
     def _remove_left_nodes(self) -> None:
-        down = [process for process in self.processes if process.nodeid in self._left]
-        self.processes = [process for process in self.processes if process.nodeid not in self._left]
+        down = [process for process in self.processes if process.nodeid in self._left_nodes]
+        self.processes = [process for process in self.processes if process.nodeid not in self._left_nodes]
         for group in sorted({process.group for process in down}):
             left = [process for process in down if process.group == group]
             self._log(f"left_list_entries:{len(left)}")
@@ -348,6 +368,7 @@ class CpgService(ServiceEngine):
             self._send_confchg(group, joined=up[group])
 
     def _remove_zombies(self) -> None:
+        """Remove the processes of other nodes that their nodes haven't announced during this sync."""
         for process in list(self.processes):
             if process.nodeid != self._core.nodeid and process not in self._join_lists:
                 self._proc_leave(process, ConfchgReason.PROCDOWN)

@@ -36,8 +36,8 @@ from totemviz.units import MS
 
 # The group address is passed to totempg as two buffers: the group count and lengths, and then the names. Buffer
 # boundaries affect how packets are split.
-GROUP_SERVICES_PARTS = (wire.PREFIX_SERVICES[:4], wire.GROUP_SERVICES)
-GROUP_SYNC_PARTS = (wire.PREFIX_SYNC[:4], wire.GROUP_SYNC)
+GROUP_SERVICES_PARTS = (wire.PREFIX_SERVICES.removesuffix(wire.GROUP_SERVICES), wire.GROUP_SERVICES)
+GROUP_SYNC_PARTS = (wire.PREFIX_SYNC.removesuffix(wire.GROUP_SYNC), wire.GROUP_SYNC)
 
 # The sizes of CPG client requests in bytes, excluding the message payload (`ipc_cpg.h`).
 JOIN_REQUEST_SIZE = 168
@@ -86,9 +86,10 @@ class CorosyncDaemon:
         self.reassembler = Reassembler()
         self._now_ns = 0
         self._out: list[totem.Output] = []
-        self._loaded = False
+        self._are_services_loaded = False
         self._pending_exit: DaemonExited | None = None
         self._leaving = False
+        """Whether the daemon has announced its shutdown, and exits when it has sent the next token."""
         self._scheduler_monitor = SchedulingDelayMonitor(self, lambda: self.conf.totem.token_ms, wall_ms)
         self._gather_monitor = GatherStallMonitor(self)
         self.cmap = CmapService(self, conf.config_version)
@@ -103,14 +104,14 @@ class CorosyncDaemon:
         self.sync = SyncService(self, services, self._handle_sync_completed, conf.totem.quirks)
         self._services: Mapping[int, ServiceEngine] = {service.service_id: service for service in (self.cfg, *services)}
         self.flow = FlowControl(self, conf.totem.net_mtu)
-        self._own_timers: Mapping[str, Callable[[], None]] = {
+        self._timer_handlers: Mapping[str, Callable[[], None]] = {
             SCHEDULER_MONITOR_TIMER: lambda: self._scheduler_monitor.expire(self._now_ns),
             GATHER_MONITOR_TIMER: self._gather_monitor.expire,
             RECHECK_TIMER: self.flow.recheck,
             LAST_MAN_STANDING_TIMER: self.votequorum.handle_last_man_standing_timeout,
             QDEVICE_TIMER: self.votequorum.device.expire,
         }
-        self._consumers: Mapping[type, Callable[..., None]] = {
+        self._output_handlers: Mapping[type, Callable[..., None]] = {
             totem.DeliverPacket: self._deliver,
             totem.TokenSent: self._handle_token_sent,
             totem.ConfigurationChange: self._handle_configuration_change,
@@ -154,12 +155,12 @@ class CorosyncDaemon:
         if self.exited:
             return []
         self._now_ns = now_ns
-        handle = self._own_timers.get(timer)
+        handle = self._timer_handlers.get(timer)
         if handle is not None:
             handle()
             return self._finish()
         outputs = self.totem.expire(now_ns, timer)
-        if timer == totem.TotemTimer.STARTUP and not self._loaded:
+        if timer == totem.TotemTimer.STARTUP and not self._are_services_loaded:
             self._load_services(outputs)
         else:
             self._process_totem_outputs(outputs)
@@ -176,7 +177,7 @@ class CorosyncDaemon:
             return []
         self._now_ns = now_ns
         self._out.append(log_messages.SHUT_DOWN_BY_SIGNAL)
-        self._leaving = self._loaded and self.conf.has_quorum and self.votequorum.leave()
+        self._leaving = self._are_services_loaded and self.conf.has_quorum and self.votequorum.leave()
         if not self._leaving:
             self._pending_exit = DaemonExited("signal")
         return self._finish()
@@ -193,7 +194,7 @@ class CorosyncDaemon:
             The result of `request` and the effects for the host. The result is LIBRARY if votequorum isn't running.
         """
         self._now_ns = now_ns
-        if self.exited or not self._loaded or not self.conf.has_quorum:
+        if self.exited or not self._are_services_loaded or not self.conf.has_quorum:
             return CpgError.LIBRARY, []
         return request(self.votequorum), self._finish()
 
@@ -284,7 +285,8 @@ class CorosyncDaemon:
         self._now_ns = now_ns
         error = self._check_request_allowed(client)
         if error is CpgError.OK:
-            if self.flow.reserve(MCAST_REQUEST_SIZE + len(payload)):
+            has_room = self.flow.reserve(MCAST_REQUEST_SIZE + len(payload))
+            if has_room:
                 self.cpg.mcast(client, payload)
             else:
                 self.log(
@@ -307,7 +309,7 @@ class CorosyncDaemon:
         return CpgError.OK, self._finish()
 
     def _check_ready(self) -> CpgError:
-        if self.exited or not self._loaded:
+        if self.exited or not self._are_services_loaded:
             return CpgError.LIBRARY
         if not self.connections_allowed:
             self.log(totem.LogLevel.DEBUG, "MAIN", "Denied connection, corosync is not ready")
@@ -319,7 +321,7 @@ class CorosyncDaemon:
 
         The client library makes the same check before it sends a request.
         """
-        is_running = self._loaded and not self.exited
+        is_running = self._are_services_loaded and not self.exited
         if is_running and client is not None and client not in self.cpg.connections:
             return CpgError.BAD_HANDLE
         error = self._check_ready()
@@ -382,15 +384,16 @@ class CorosyncDaemon:
     def _process_totem_outputs(self, outputs: Iterable[totem.Output]) -> None:
         """Pass each output of Totem to its handler, or forward it to the host if it has none."""
         out = self._out
-        consumers = self._consumers
+        handlers = self._output_handlers
         for output in outputs:
-            consumer = consumers.get(type(output))
-            if consumer is None:
+            handler = handlers.get(type(output))
+            if handler is None:
                 out.append(output)
             else:
-                consumer(output)
+                handler(output)
 
     def _finish(self) -> list[totem.Output]:
+        """Exit if a service has asked for that, and return the outputs that the current input has produced."""
         if self._pending_exit is not None and not self.exited:
             self._exit(self._pending_exit)
         out = self._out
@@ -424,7 +427,7 @@ class CorosyncDaemon:
             self.votequorum.start()
             self._out.extend(log_messages.make_service_loaded_messages("votequorum"))
         self._out.extend(log_messages.make_service_loaded_messages("quorum"))
-        self._loaded = True
+        self._are_services_loaded = True
         self._out.extend(log_messages.make_links_configured_messages(self.conf, self.nodeid))
         self._process_totem_outputs(gather_outputs)
 
@@ -459,12 +462,12 @@ class CorosyncDaemon:
         if not change.transitional:  # The ring has already logged this change of waiting_trans_ack.
             self.reassembler.waiting_trans_ack = True
         self.reassembler.discard_partial_messages(change.left)
-        aborting = self.flow.in_sync
+        is_sync_interrupted = self.flow.in_sync
         self.flow.in_sync = True
         for title, nodes in (("left", change.left), ("joined", change.joined)):
             for nodeid in nodes:
                 self.log(totem.LogLevel.DEBUG, "MAIN", f"Member {title}: {self.format_interfaces(nodeid)}")
-        if aborting:
+        if is_sync_interrupted:
             self.sync.abort()
         if change.transitional:
             self.sync.save_transitional(change.members)

@@ -13,9 +13,12 @@ from enum import IntEnum
 from totemviz.protocols.corosync.core_api import CoreApi
 from totemviz.protocols.corosync.effects import QueueLevelChanged
 
+# The send queue consists of slots, each of which holds one packet.
 RESERVED_SLOTS = 1
 SLOT_OVERHEAD = 8 + 16
+"""The bytes of a packet that a request can't use: the totempg header, and a margin that corosync leaves."""
 GROUP_NAME_LENGTH = 1
+"""The length of `a`, the totempg group name that precedes each message."""
 
 RECHECK_TIMER = "send_queue_recheck"
 """The timer that polls a CRITICAL send queue (`main.c: corosync_recheck_the_q_level`)."""
@@ -87,7 +90,8 @@ class FlowControl:
         """
         free = self._core.totem.send_queue_free - RESERVED_SLOTS - reserved
         old_level = self.level
-        percent = 100 - free * 100 // self._core.totem.send_queue_size
+        free_percent = free * 100 // self._core.totem.send_queue_size
+        percent = 100 - free_percent
         if percent >= 75:
             self.level = QueueLevel.CRITICAL
         elif percent < 30:

@@ -65,14 +65,14 @@ WATCHDOG_MESSAGES = (
 
 def make_service_loaded_messages(name: str) -> Iterator[Log]:
     """Yield the log messages for loading the service engine `name`, such as `cpg`, and starting its IPC server."""
-    number = list(SERVICE_DESCRIPTIONS).index(name)
+    service_id = list(SERVICE_DESCRIPTIONS).index(name)
     if name == "wd":
         yield from WATCHDOG_MESSAGES
-    yield Log(LogLevel.NOTICE, "SERV", f"Service engine loaded: {SERVICE_DESCRIPTIONS[name]} [{number}]")
+    yield Log(LogLevel.NOTICE, "SERV", f"Service engine loaded: {SERVICE_DESCRIPTIONS[name]} [{service_id}]")
     if name in SERVICES_WITHOUT_IPC:
-        yield Log(LogLevel.DEBUG, "MAIN", f"NOT Initializing IPC on {name} [{number}]")
+        yield Log(LogLevel.DEBUG, "MAIN", f"NOT Initializing IPC on {name} [{service_id}]")
         return
-    yield Log(LogLevel.DEBUG, "MAIN", f"Initializing IPC on {name} [{number}]")
+    yield Log(LogLevel.DEBUG, "MAIN", f"Initializing IPC on {name} [{service_id}]")
     yield Log(LogLevel.DEBUG, "MAIN", "No configured system.qb_ipc_type. Using native ipc")
     yield Log(LogLevel.INFO, "QB", f"server name: {name}")
 
@@ -90,13 +90,13 @@ def make_conf_reloaded_messages(old: CorosyncConf, new: CorosyncConf, nodeid: in
         yield Log(LogLevel.DEBUG, "TOTEM", text)
     for index, link in enumerate(new.links):
         yield from _link_configured_messages(new, nodeid, index)
-        before = [node.addresses[index] for node in old.nodes if index < len(node.addresses)]
-        after = [node.addresses[index] for node in new.nodes]
-        for address in before:
-            if address not in after:
+        old_addresses = [node.addresses[index] for node in old.nodes if index < len(node.addresses)]
+        new_addresses = [node.addresses[index] for node in new.nodes]
+        for address in old_addresses:
+            if address not in new_addresses:
                 yield Log(LogLevel.DEBUG, "TOTEM", f"removing dynamic member {address} for ring {link}")
-        for address in after:
-            if address not in before:
+        for address in new_addresses:
+            if address not in old_addresses:
                 yield Log(LogLevel.DEBUG, "TOTEM", f"adding dynamic member {address} for ring {link}")
 
 

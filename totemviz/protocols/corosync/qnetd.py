@@ -71,7 +71,7 @@ class Qnetd:
         self._send_vote = send_vote
         self._schedule_retry = schedule_retry
         self.clients: dict[int, QnetdClient] = {}
-        self._partition: frozenset[int] = frozenset()
+        self._winning_partition: frozenset[int] = frozenset()
         """The members of the partition that last got the vote from `ffsplit`."""
 
     def handle_membership(
@@ -122,7 +122,8 @@ class Qnetd:
 
         Nothing happens if the node has never reported a membership.
         """
-        if self.clients.pop(nodeid, None) is not None and not self._is_lms:
+        client = self.clients.pop(nodeid, None)
+        if client is not None and not self._is_lms:
             self._decide_ffsplit()
 
     def _decide_ffsplit(self) -> None:
@@ -133,9 +134,9 @@ class Qnetd:
         for client in clients:
             if self._is_better_partition(client, best):
                 best = client
-        self._partition = best.members if best is not None else frozenset()
+        self._winning_partition = best.members if best is not None else frozenset()
         for client in clients:
-            client.vote = client.nodeid in self._partition
+            client.vote = client.nodeid in self._winning_partition
             client.vote_sent = False
         if losers := [client for client in clients if not client.vote]:
             for client in losers:
@@ -165,19 +166,20 @@ class Qnetd:
 
         Source: `qnetd-algo-ffsplit.c: qnetd_algo_ffsplit_partition_cmp`.
         """
-        if 2 * len(client.members) != len(client.nodelist):
+        is_exactly_half = 2 * len(client.members) == len(client.nodelist)
+        if not is_exactly_half:
             return 2 * len(client.members) > len(client.nodelist)
         connected = len(client.members & self.clients.keys())
         best_connected = 0 if best is None else len(best.members & self.clients.keys())
         if connected != best_connected:
             return connected > best_connected
-        had_vote = client.nodeid in self._partition
-        best_had_vote = best is not None and best.nodeid in self._partition
+        had_vote = client.nodeid in self._winning_partition
+        best_had_vote = best is not None and best.nodeid in self._winning_partition
         if had_vote != best_had_vote:
             return had_vote
-        return self._tie_breaker_node(client.nodelist) in client.members
+        return self._get_tie_breaker_node(client.nodelist) in client.members
 
-    def _tie_breaker_node(self, nodes: frozenset[int]) -> int:
+    def _get_tie_breaker_node(self, nodes: frozenset[int]) -> int:
         """Return the ID of the tie-breaker node, choosing the lowest or highest from `nodes`."""
         if self._tie_breaker == "lowest":
             return min(nodes)
@@ -198,7 +200,8 @@ class Qnetd:
             self._send_vote(client.nodeid, None)
             self._schedule_retry(client.nodeid)
             return
-        if is_new and any(peer.vote and peer.ring_id != client.ring_id for peer in self.clients.values()):
+        has_other_partition_won = any(peer.vote and peer.ring_id != client.ring_id for peer in self.clients.values())
+        if is_new and has_other_partition_won:
             # A newly connected node can't take the votes from a partition that already has them.
             client.vote_sent = False
             self._send_vote(client.nodeid, False)
@@ -211,10 +214,11 @@ class Qnetd:
         partition_sizes = Counter(rings.values())
         if len(partition_sizes) == 1:
             return True
-        largest = [ring_id for ring_id, size in partition_sizes.items() if size == max(partition_sizes.values())]
+        largest_size = max(partition_sizes.values())
+        largest = [ring_id for ring_id, size in partition_sizes.items() if size == largest_size]
         if len(largest) == 1:
             return client.ring_id in largest
-        tie_breaker_node = self._tie_breaker_node(frozenset(rings))
+        tie_breaker_node = self._get_tie_breaker_node(frozenset(rings))
         if client.nodeid == tie_breaker_node:
             return True
         # As in qnetd, a tie-breaker that is configured by ID gets the votes only for itself.

@@ -15,7 +15,8 @@ VIEW_BUFFER_SIZE = 64
 
 # The sizes in bytes of the notifications for clients, without their node IDs. They appear only in debug messages.
 NODELIST_EVENT_SIZE = 64
-QUORUM_EVENT_SIZES = 48, 56
+QUORUM_EVENT_SIZES = 48, 56  # There are two versions of this notification.
+NODEID_SIZE = 4
 
 
 class QuorumService(ServiceEngine):
@@ -30,9 +31,11 @@ class QuorumService(ServiceEngine):
 
     def __init__(self, core: CoreApi) -> None:
         super().__init__(core)
-        self._activated: tuple[int, ...] = ()
-        self._members: tuple[int, ...] = ()
-        self._changes = 0
+        self._synced_members: tuple[int, ...] = ()
+        """The members of the last ring whose sync was completed."""
+        self._new_members: tuple[int, ...] = ()
+        self._change_count = 0
+        """The number of nodes that have joined or left since then."""
         self.quorate = False
 
     def sync_init(self, transitional: tuple[int, ...], members: tuple[int, ...], ring_id: RingId) -> None:
@@ -41,10 +44,10 @@ class QuorumService(ServiceEngine):
         `transitional` holds the members that were also in this node's previous ring. A node that left and came back is
         listed as both left and joined.
         """
-        left = [node for node in self._activated if node not in transitional or node not in members]
-        joined = [node for node in members if node not in self._activated or node in left]
-        self._members = members
-        self._changes = len(left) + len(joined)
+        left = [node for node in self._synced_members if node not in transitional or node not in members]
+        joined = [node for node in members if node not in self._synced_members or node in left]
+        self._new_members = members
+        self._change_count = len(left) + len(joined)
         self._log_view("Sync members", members)
         if joined:
             self._log_view("Sync joined", joined)
@@ -53,8 +56,8 @@ class QuorumService(ServiceEngine):
 
     def sync_activate(self) -> None:
         """Make the new ring's members the current ones, and log the notification that clients would get."""
-        self._activated = self._members
-        size = NODELIST_EVENT_SIZE + 4 * (len(self._members) + self._changes)
+        self._synced_members = self._new_members
+        size = NODELIST_EVENT_SIZE + NODEID_SIZE * (len(self._new_members) + self._change_count)
         self._log(f"sending nodelist notification to (nil), length = {size}")
 
     def set_quorum(self, change: QuorumChanged) -> None:
@@ -65,7 +68,7 @@ class QuorumService(ServiceEngine):
             self._notice("This node is within the non-primary component and will NOT provide any services.")
         self.quorate = change.quorate
         self._log_view("Members", change.members)
-        sizes = "/".join(str(size + 4 * len(change.members)) for size in QUORUM_EVENT_SIZES)
+        sizes = "/".join(str(size + NODEID_SIZE * len(change.members)) for size in QUORUM_EVENT_SIZES)
         self._log(f"sending quorum notification to (nil), length = {sizes}")
         self._core.emit(change)
 

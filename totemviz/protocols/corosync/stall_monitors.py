@@ -46,26 +46,27 @@ class SchedulingDelayMonitor:
 
     def __init__(self, core: CoreApi, token_ms: Callable[[], int], wall_ms: Callable[[int], int]) -> None:
         self._core = core
-        self._token_ms = token_ms
-        self._wall_ms = wall_ms
-        self._last_ns = 0
+        self._get_token_ms = token_ms
+        self._to_wall_ms = wall_ms
+        self._last_check_ns = 0
 
     def start(self, now_ns: int) -> None:
         """Remember the virtual time `now_ns` as the time of the last check, and start the timer for the next check."""
-        self._last_ns = now_ns
-        self._core.set_timer(SCHEDULER_MONITOR_TIMER, get_scheduler_check_interval_ms(self._token_ms()))
+        self._last_check_ns = now_ns
+        self._core.set_timer(SCHEDULER_MONITOR_TIMER, get_scheduler_check_interval_ms(self._get_token_ms()))
 
     def expire(self, now_ns: int) -> None:
         """Log a warning if over 80% of the token timeout has passed since the last check, and restart the timer.
 
         Call this with the current virtual time when `SCHEDULER_MONITOR_TIMER` expires.
         """
-        token_ns = self._token_ms() * MS
-        passed_ns = now_ns - self._last_ns
+        token_ns = self._get_token_ms() * MS
+        passed_ns = now_ns - self._last_check_ns
         threshold_ns = token_ns * 4 // 5
         if passed_ns > threshold_ns:
-            text = f"(@{self._wall_ms(now_ns)}) for {passed_ns / MS:.4f} ms (threshold is {threshold_ns / MS:.4f} ms)"
-            text = f"Corosync main process was not scheduled {text}. Consider token timeout increase."
+            delay = f"for {passed_ns / MS:.4f} ms (threshold is {threshold_ns / MS:.4f} ms)"
+            wall_ms = self._to_wall_ms(now_ns)
+            text = f"Corosync main process was not scheduled (@{wall_ms}) {delay}. Consider token timeout increase."
             self._core.log(LogLevel.WARNING, "MAIN", text)
         self.start(now_ns)
 
@@ -101,8 +102,9 @@ class GatherStallMonitor:
             self._failed_gathers += 1
             if self._failed_gathers > MAX_FAILED_GATHERS and not self._timer_running:
                 self._timer_running = True
-                passed_ms = (now_ns - self._start_ns) // MS % GATHER_MONITOR_INTERVAL_MS
-                self._core.set_timer(GATHER_MONITOR_TIMER, GATHER_MONITOR_INTERVAL_MS - passed_ms)
+                since_start_ms = (now_ns - self._start_ns) // MS
+                since_tick_ms = since_start_ms % GATHER_MONITOR_INTERVAL_MS
+                self._core.set_timer(GATHER_MONITOR_TIMER, GATHER_MONITOR_INTERVAL_MS - since_tick_ms)
 
     def expire(self) -> None:
         """Handle the timer: if the ring still can't form, log the warning and restart the timer."""

@@ -57,12 +57,14 @@ class SyncService:
     ) -> None:
         self._core = core
         self._quirks = quirks
-        self._local = {service.service_id: service for service in services}
-        self._completed = completed
+        self._local_services = {service.service_id: service for service in services}
+        self._on_completed = completed
         self._transitional: tuple[int, ...] = ()
-        self._waiting: set[int] = set()
+        self._awaited_members: set[int] = set()
         self._service_ids: list[int] = []
+        """The services that any member has, in the order in which they synchronize."""
         self._index = 0
+        """The index in `_service_ids` of the service that is synchronizing."""
         self.state = SyncState.BARRIER
         self.ring_id = NO_RING
         self.members: tuple[int, ...] = ()
@@ -84,14 +86,14 @@ class SyncService:
         self.ring_id = ring_id
         self.members = members
         self.state = SyncState.BUILD
-        self._waiting = set(members)
-        self._service_ids = sorted(self._local)
+        self._awaited_members = set(members)
+        self._service_ids = sorted(self._local_services)
         self._index = 0
         self._core.multicast_sync(SyncServiceBuild(ring_id, tuple(self._service_ids)).encode())
         self._log("call init for locally known services")
         self._transitional = tuple(node for node in self._transitional if node in members)
         for service_id in self._service_ids:
-            self._local[service_id].sync_init(self._transitional, members, ring_id)
+            self._local_services[service_id].sync_init(self._transitional, members, ring_id)
 
     def abort(self) -> None:
         """Abort the sync because the ring failed, and ignore any further messages from that ring.
@@ -99,11 +101,12 @@ class SyncService:
         The current service's `sync_abort` is called if it is still sending its state. If it is waiting for the other
         members, the call is made only if `Quirks.barrier_abort_keeps_joinlists` is off.
         """
-        notify_service = self.state is SyncState.PROCESS
-        if not self._quirks.barrier_abort_keeps_joinlists:
+        if self._quirks.barrier_abort_keeps_joinlists:
+            notify_service = self.state is SyncState.PROCESS
+        else:
             notify_service = self.state is not SyncState.BUILD and self._index < len(self._service_ids)
         if notify_service:
-            service = self._local.get(self._service_ids[self._index])
+            service = self._local_services.get(self._service_ids[self._index])
             if service is not None:
                 service.sync_abort()
         if self.state is SyncState.PROCESS:
@@ -126,8 +129,9 @@ class SyncService:
 
         Call this after the node has sent the token, and only while `has_pending_work` is true.
         """
-        service = self._local.get(self._service_ids[self._index])
-        if service is None or service.sync_process():
+        service = self._local_services.get(self._service_ids[self._index])
+        is_done = service is None or service.sync_process()  # A service that this node lacks has nothing to send.
+        if is_done:
             self.state = SyncState.BARRIER
             self._core.multicast_sync(SyncBarrier(self.ring_id).encode())
 
@@ -136,8 +140,8 @@ class SyncService:
             self._log("service build for old ring - discarding")
             return
         self._service_ids = sorted({*self._service_ids, *message.services})
-        self._waiting.discard(source)
-        if not self._waiting:
+        self._awaited_members.discard(source)
+        if not self._awaited_members:
             self._log("enter sync process")
             self._enter_process()
 
@@ -149,11 +153,11 @@ class SyncService:
             # An extra barrier arrives only if the messages of two rings were mixed up. Corosync would read past the end
             # of its service list (sync.c: sync_barrier_handler).
             return
-        self._waiting.discard(source)
-        if self._waiting:
+        self._awaited_members.discard(source)
+        if self._awaited_members:
             return
         service_id = self._service_ids[self._index]
-        service = self._local.get(service_id)
+        service = self._local_services.get(service_id)
         names = list(SERVICE_DESCRIPTIONS.values())
         name = names[service_id] if service else f"Unknown External Service (id = {service_id})\n"
         self._log(f"Committing synchronization for {name}")
@@ -161,13 +165,13 @@ class SyncService:
             service.sync_activate()
         self._index += 1
         if self._index == len(self._service_ids):
-            self._completed()
+            self._on_completed()
         else:
             self._enter_process()
 
     def _enter_process(self) -> None:
         self.state = SyncState.PROCESS
-        self._waiting = set(self.members)
+        self._awaited_members = set(self.members)
 
     def _log(self, text: str) -> None:
         self._core.log(LogLevel.DEBUG, "SYNC", text)

@@ -69,7 +69,7 @@ class VoteNode(msgspec.Struct):
 
 def compute_majority(votes: int) -> int:
     """Return the smallest number that is more than half of `votes`."""
-    return (votes + 2) // 2
+    return votes // 2 + 1
 
 
 class VoteTable:
@@ -85,6 +85,8 @@ class VoteTable:
     Attributes:
         nodes: The rows of all known nodes, including this one.
         qdevice: The row of the QDevice.
+        lowest: The lowest node ID of the last quorate partition, for `auto_tie_breaker`.
+        highest: Its highest node ID.
     """
 
     def __init__(self, us: VoteNode, device_votes: int, log: Callable[[str], None]) -> None:
@@ -119,8 +121,9 @@ class VoteTable:
 
     def set_expected_votes(self, votes: int) -> None:
         """Set the expected votes of all members. A value of 0 changes nothing."""
-        for node in self.members():
-            node.expected_votes = votes or node.expected_votes
+        if votes:
+            for node in self.members():
+                node.expected_votes = votes
 
     def count_present_votes(self) -> tuple[int, int]:
         """Return (total votes, number of voters) for the members and the QDevice, even if it isn't casting its vote.
@@ -179,12 +182,12 @@ class VoteTable:
             decision = self.is_member(self.lowest if choice == "lowest" else self.highest)
             self._log(f"ATB_{choice.upper()} decision: {decision:d}")
             return decision
-        earlier: list[int] = []
+        absent_nodes: list[int] = []
         for nodeid in map(int, choice.split()):
             if nodeid not in members:
-                earlier.append(nodeid)
+                absent_nodes.append(nodeid)
                 continue
-            for other in earlier:
+            for other in absent_nodes:
                 if other in previous:
                     self._log(f"ATB_LIST found node {other} in previous partition but not here, quorum denied")
                     return False

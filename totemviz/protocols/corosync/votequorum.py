@@ -87,6 +87,7 @@ class Votequorum(ServiceEngine):
         self.table = VoteTable(self.us, options.device or 0, self._log)
         self.device = QdeviceState(core, self.table, options, self._send_nodeinfo)
         self._expected_votes_barrier = expected_votes
+        """The value below which `allow_downscale` doesn't lower the expected votes."""
         self._tracked_expected_votes = 0
         """The highest expected votes so far, which override a reloaded file, or 0 if they aren't tracked."""
         self.quorum = 0
@@ -174,14 +175,15 @@ class Votequorum(ServiceEngine):
         self.ring_id = ring_id
         self.device.sync_init()
 
-    def _needs_last_man_standing_timer(self, members: int, lost: bool) -> bool:
+    def _needs_last_man_standing_timer(self, member_count: int, has_lost_node: bool) -> bool:
         """Return whether to recalculate the quorum after the last man standing window.
 
         The check always uses the lowest node ID, regardless of `auto_tie_breaker_node`.
         """
-        if members >= self.quorum and lost:
+        if member_count >= self.quorum and has_lost_node:
             return True
-        return members <= self.quorum and self.options.auto_tie_breaker and self.table.is_member(self.table.lowest)
+        has_tie_breaker = self.options.auto_tie_breaker and self.table.is_member(self.table.lowest)
+        return member_count <= self.quorum and has_tie_breaker
 
     def sync_process(self) -> bool:
         """Announce the votes of this node and the QDevice on the first call, and return whether the service is done.
@@ -268,7 +270,7 @@ class Votequorum(ServiceEngine):
             return
         self._log_flags(info.flags)
         node = self.table.find(info.nodeid)
-        known = node is not None
+        is_new = node is None
         if node is None:
             node = self.table.add(info.nodeid)
         before = node.snapshot()
@@ -283,10 +285,11 @@ class Votequorum(ServiceEngine):
         node.expected_votes = info.expected_votes if sender_quorate else self.us.expected_votes
         if self._last_man_standing and node.votes > 1:
             self._stop_last_man_standing()
-        has_changed = not known or before != node.snapshot()
+        has_changed = is_new or before != node.snapshot()
         if has_changed or node is self.us or node.flags & NodeFlag.FIRST:
             self._recalculate(allow_decrease=adopts_expected_votes or leaving, by_node_count=leaving)
-        if self.options.wait_for_all and sender_quorate and not node.flags & NodeFlag.WFA_STATUS:
+        has_sender_stopped_waiting = sender_quorate and not node.flags & NodeFlag.WFA_STATUS
+        if self.options.wait_for_all and has_sender_stopped_waiting:
             self._set_waiting_for_all(False)
 
     def _stop_last_man_standing(self) -> None:
@@ -334,8 +337,8 @@ class Votequorum(ServiceEngine):
 
         Source: `votequorum.c: recalculate_quorum`.
         """
-        total, present = self.table.count_present_votes()
-        forced_expected = present if by_node_count else 0
+        total, voter_count = self.table.count_present_votes()
+        forced_expected = voter_count if by_node_count else 0  # With 0, the members' own values apply.
         self._log(f"total_votes={total}, expected_votes={self.us.expected_votes}")
         if total > self.us.expected_votes:
             self.us.expected_votes = total
@@ -412,7 +415,8 @@ class Votequorum(ServiceEngine):
     def _report_votes(self) -> None:
         """Emit the counts if they have changed since the last report. A sync ends with a notification instead."""
         votes = VotesChanged(self.us.votes, self.total_votes, self.us.expected_votes, self.quorum)
-        if self._reported_votes not in (None, votes) and not self._syncing:
+        has_changed = self._reported_votes is not None and self._reported_votes != votes
+        if has_changed and not self._syncing:
             self._reported_votes = votes
             self._core.emit(votes)
 

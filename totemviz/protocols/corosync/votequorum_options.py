@@ -17,6 +17,10 @@ BOOLEAN_OPTIONS = (
     "allow_downscale",
 )
 
+_DEFAULT_WINDOW_MS = 10_000
+_DEFAULT_DEVICE_TIMEOUT_MS = 10_000
+_DEFAULT_DEVICE_SYNC_TIMEOUT_MS = 30_000
+
 
 class QuorumOptions(msgspec.Struct, frozen=True):
     """The effective options of the `quorum` section, after resolving implications and conflicts.
@@ -44,15 +48,15 @@ class QuorumOptions(msgspec.Struct, frozen=True):
     auto_tie_breaker_requested: bool = False
     auto_tie_breaker_node: str = "lowest"
     last_man_standing: bool = False
-    last_man_standing_window_ms: int = 10000
+    last_man_standing_window_ms: int = _DEFAULT_WINDOW_MS
     allow_downscale: bool = False
     tracks_expected_votes: bool = False
     device: int | None = None
     device_votes_explicit: bool = False
     device_algorithm: str = "ffsplit"
     device_tie_breaker: str = "lowest"
-    device_timeout_ms: int = 10000
-    device_sync_timeout_ms: int = 30000
+    device_timeout_ms: int = _DEFAULT_DEVICE_TIMEOUT_MS
+    device_sync_timeout_ms: int = _DEFAULT_DEVICE_SYNC_TIMEOUT_MS
 
     def get_expected_votes(self, node_votes: int) -> int:
         """Return `expected_votes` if it is in effect, or else `node_votes`, the sum of the votes in the nodelist.
@@ -128,13 +132,13 @@ def read_quorum_options(section: ConfSection, votes: list[int], errors: ErrorCol
         wait_for_all_implied=implied,
         tracks_expected_votes=flags["allow_downscale"] or bool(section.get_int("expected_votes_tracking")),
         auto_tie_breaker_node=tie_breaker_node,
-        last_man_standing_window_ms=section.get_int("last_man_standing_window", 10000),
+        last_man_standing_window_ms=section.get_int("last_man_standing_window", _DEFAULT_WINDOW_MS),
         device=_read_device_votes(section, device, votes, errors) if has_device else None,
         device_votes_explicit=has_device and device.get("votes") is not None,
         device_algorithm=device.merged("net").get_text("algorithm", "ffsplit"),
         device_tie_breaker=device.merged("net").get_text("tie_breaker", "lowest"),
-        device_timeout_ms=device.get_int("timeout", 10000),
-        device_sync_timeout_ms=device.get_int("sync_timeout", 30000),
+        device_timeout_ms=device.get_int("timeout", _DEFAULT_DEVICE_TIMEOUT_MS),
+        device_sync_timeout_ms=device.get_int("sync_timeout", _DEFAULT_DEVICE_SYNC_TIMEOUT_MS),
         **flags,
     )
 
@@ -142,7 +146,8 @@ def read_quorum_options(section: ConfSection, votes: list[int], errors: ErrorCol
 def _read_tie_breaker_node(section: ConfSection, flags: dict[str, bool], errors: ErrorCollector) -> str:
     """Return the effective `auto_tie_breaker_node` (`parse_atb_string`).
 
-    A list of node IDs ends at the first word that isn't a number.
+    A list of node IDs ends at the first word that isn't a positive number. If it is empty, this function turns off
+    `auto_tie_breaker` in `flags`.
     """
     entry = section.get("auto_tie_breaker_node")
     if entry is None:
@@ -166,13 +171,15 @@ def _read_tie_breaker_node(section: ConfSection, flags: dict[str, bool], errors:
 def _resolve_tie_breaker_conflicts(
     section: ConfSection, flags: dict[str, bool], votes: int, errors: ErrorCollector
 ) -> None:
+    """Change the `flags` that conflict with `auto_tie_breaker`, and report them. `votes` is the sum for all nodes."""
     if flags["two_node"]:
         flags["two_node"] = False
         errors.warn(
             section.get("two_node") or section,
             "two_node is ignored, because auto_tie_breaker is set; remove one of them",
         )
-    if votes % 2 and not flags["wait_for_all"]:
+    is_odd = votes % 2 == 1
+    if is_odd and not flags["wait_for_all"]:
         location = section.get("auto_tie_breaker") or section
         if flags["last_man_standing"]:
             errors.add_error(location, "auto_tie_breaker can't be used with an odd vote count; add 'wait_for_all: 1'")
@@ -183,6 +190,7 @@ def _resolve_tie_breaker_conflicts(
 
 
 def _read_device_votes(section: ConfSection, device: ConfSection, node_votes: list[int], errors: ErrorCollector) -> int:
+    """Return the QDevice's votes, which by default are one fewer than the number of nodes."""
     expected = section.get_int("expected_votes")
     entry = device.get("votes")
     if entry is None:
@@ -192,7 +200,8 @@ def _read_device_votes(section: ConfSection, device: ConfSection, node_votes: li
             errors.fail(device, "not every node has exactly one vote; add 'votes: N' to the device")
         return len(node_votes) - 1
     votes = int(entry.value)
-    if expected and votes and expected - votes < 2:
+    leaves_nodes_too_few = expected - votes < 2
+    if expected and votes and leaves_nodes_too_few:
         max_votes = max(expected - 2, 0)
         errors.fail(entry, f"the QDevice can't have {votes} of the {expected} expected votes; use 0 to {max_votes}")
     return votes

@@ -19,6 +19,7 @@ from totemviz.protocols.totem.effects import LogLevel
 
 QDEVICE_TIMER = "qdevice"
 NAME_SIZE = 255
+"""The size in bytes of the name field of a `QdeviceRegister` message, including the terminating NUL."""
 
 # The operations of a `QdeviceRegister` message.
 _UNREGISTER = 0
@@ -90,8 +91,8 @@ class QdeviceState:
 
         There is no wait unless the QDevice is registered and alive.
         """
-        active_flags = NodeFlag.QDEVICE_REGISTERED | NodeFlag.QDEVICE_ALIVE
-        self.waiting_for_poll = self._us.flags & active_flags == active_flags
+        is_alive = bool(self._us.flags & NodeFlag.QDEVICE_ALIVE)
+        self.waiting_for_poll = self.registered and is_alive
         if self.waiting_for_poll:
             self._core.set_timer(QDEVICE_TIMER, self._sync_timeout_ms)
             text = f"waiting for quorum device {self.name} poll (but maximum for {self._sync_timeout_ms} ms)"
@@ -145,4 +146,5 @@ class QdeviceState:
 
 def _decode_name(field: bytes) -> str:
     """Decode a NUL-terminated name as Latin-1."""
-    return field.partition(b"\0")[0].decode("latin-1")
+    name, _, _ = field.partition(b"\0")
+    return name.decode("latin-1")

@@ -21,15 +21,17 @@ from totemviz.protocols.totem.effects import RingId
 
 GROUP_SERVICES = b"a"
 GROUP_SYNC = b"sync"
+# A group address consists of the number of groups, the length of the group's name, and the name.
 PREFIX_SERVICES = b"\x01\x00\x01\x00a"
 PREFIX_SYNC = b"\x01\x00\x04\x00sync"
 
+# The service IDs.
 CMAP, CFG, CPG, QUORUM, PLOAD, VOTEQUORUM, MON, WD = range(8)
 
 GROUP_NAME_MAX = 128
 SERVICES_MAX = 128
-_HEADER = struct.Struct("<i4xi4x")
-_NAME = f"I4x{GROUP_NAME_MAX}s"
+_HEADER = struct.Struct("<i4xi4x")  # Fields: message ID and size.
+_NAME = f"I4x{GROUP_NAME_MAX}s"  # Fields: the length of a group name, and the buffer that holds it.
 
 
 def make_message_id(service: int, function: int) -> int:
@@ -394,11 +396,11 @@ class CmapMcast(KnownServiceMessage, frozen=True, tag="cmap_mcast"):
         return self.reason, len(self.items)
 
     def _tail(self) -> bytes:
-        return b"".join(
-            _CMAP_ITEM.pack(len(item.key), item.key, item.kind, len(item.value))
-            + item.value.ljust(align_to_8(len(item.value)), b"\0")
-            for item in self.items
-        )
+        tail = b""
+        for item in self.items:
+            tail += _CMAP_ITEM.pack(len(item.key), item.key, item.kind, len(item.value))
+            tail += item.value.ljust(align_to_8(len(item.value)), b"\0")
+        return tail
 
     @classmethod
     def from_fields(cls, rest: bytes, reason: int, count: int) -> Self:
@@ -505,8 +507,8 @@ def read_message_size(start: bytes) -> int:
 def _decode(body: bytes, kinds: Mapping[int, type[KnownServiceMessage]]) -> ServiceMessage:
     if len(body) < _HEADER.size:
         return OpaqueMessage(body)
-    number, size = _HEADER.unpack_from(body)
-    kind = kinds.get(number)
+    message_id, size = _HEADER.unpack_from(body)
+    kind = kinds.get(message_id)
     if kind is None or size != len(body) or size < kind.layout.size:
         return OpaqueMessage(body)
     try:

@@ -23,6 +23,7 @@ from totemviz.protocols.ha.syscalls import (
 )
 
 LOCK_LIFETIME_S = 120
+"""How long after its last renewal a lock can still be renewed. After that, pmxcfs lets other nodes remove it."""
 LOCK_DIRECTORY = "priv/lock"
 
 
@@ -63,7 +64,8 @@ class ClusterFs:
 
     def can_renew_lock(self, name: str) -> bool:
         """Return whether this daemon has held the lock `name` recently enough to renew it without waiting."""
-        return self._host.now_s - self._locks.get(name, _LockState()).renewed_s < LOCK_LIFETIME_S
+        lock = self._locks.get(name, _LockState())
+        return self._host.now_s - lock.renewed_s < LOCK_LIFETIME_S
 
     def acquire_lock(self, name: str) -> HaCoroutine[bool]:
         """Make one attempt to acquire or renew the lock `name` in /etc/pve/priv/lock, and return whether it succeeded.
@@ -87,7 +89,7 @@ class ClusterFs:
             except SyscallError:
                 error_text = "can't get cfs lock"
                 with suppress(SyscallError):  # This call always fails, but it still sends the unlock request.
-                    yield FileOperationCall("utime", path)
+                    yield FileOperationCall("utime", path, time_s=0)
         acquired = not error_text
         self._locks[name] = _LockState(now_s if acquired else previous.renewed_s, acquired)
         if acquired and not previous.held:
@@ -115,9 +117,8 @@ class ClusterFs:
         Raises:
             SyscallError: pmxcfs isn't running, or the content is invalid.
         """
-        return file_formats.decode_json(
-            (yield ReadFileCall(file_formats.MANAGER_STATUS_PATH)), file_formats.ManagerStatus
-        )
+        content = yield ReadFileCall(file_formats.MANAGER_STATUS_PATH)
+        return file_formats.decode_json(content, file_formats.ManagerStatus)
 
     def read_lrm_status(self, node: str) -> HaCoroutine[file_formats.LrmStatus]:
         """Read the `lrm_status` file of the node with the name `node`. If the file is missing, the mode is "unknown".
@@ -140,7 +141,8 @@ class ClusterFs:
         Raises:
             SyscallError: `ha/resources.cfg` can't be read.
         """
-        resources = file_formats.parse_resources((yield ReadFileCall(file_formats.RESOURCES_PATH)))
+        content = yield ReadFileCall(file_formats.RESOURCES_PATH)
+        resources = file_formats.parse_resources(content)
         for sid, resource in resources.items():
             if sid in self.cluster.guests:
                 resource.node = self.cluster.guests[sid].node

@@ -2,6 +2,9 @@
 
 One CRM in the cluster is the master and makes the decisions, and the others stand by. There is no election. The first
 CRM to acquire `ha_manager_lock` becomes the master, and the others keep trying.
+
+A round is one iteration of the main loop, and a service is an HA-managed guest. Each state in `STATES` has a `_decide_`
+method, which can change the state, and a `_work_` method, which returns whether the daemon keeps running.
 """
 
 from __future__ import annotations
@@ -55,7 +58,7 @@ class ClusterResourceManager(HaDaemon):
         if not self._shutdown_requested:
             self.host.log("info", "server received shutdown request")
         self._shutdown_requested = True
-        yield from ()
+        yield from ()  # This makes the method a generator, although it never blocks.
 
     def enter_state(self, state: str) -> None:
         super().enter_state(state)
@@ -110,15 +113,13 @@ class ClusterResourceManager(HaDaemon):
         if resources:
             return True
         master = status.master_node
-        if master and master != self.host.name and status.node_status.get(master) is HaNodeState.ONLINE:
+        has_other_master = master and master != self.host.name
+        if has_other_master and status.node_status.get(master) is HaNodeState.ONLINE:
             return False
-        leaves_maintenance = any(
-            state is HaNodeState.MAINTENANCE
-            and not status.node_request.get(node, file_formats.NodeMaintenanceRequest()).maintenance
-            for node, state in status.node_status.items()
-        )
-        if leaves_maintenance:
-            return True
+        for node, state in status.node_status.items():
+            request = status.node_request.get(node, file_formats.NodeMaintenanceRequest())
+            if state is HaNodeState.MAINTENANCE and not request.maintenance:
+                return True  # Only a master can end the node's maintenance mode.
         commands = yield ReadFileCall(file_formats.CRM_COMMANDS_PATH)
         return bool(commands or status.service_status or status.disarm)
 
@@ -133,7 +134,8 @@ class ClusterResourceManager(HaDaemon):
         if not (yield from self.acquire_lock()):
             return False
         self.enter_state(MASTER)
-        self.manager = HaManager(self.host, self.fs, (yield from self.fs.read_manager_status()))
+        status = yield from self.fs.read_manager_status()
+        self.manager = HaManager(self.host, self.fs, status)
         return True
 
     def _decide_waiting(self) -> HaCoroutine[None]:
@@ -170,7 +172,7 @@ class ClusterResourceManager(HaDaemon):
 
     def _work_slave(self) -> HaCoroutine[bool]:
         """Return without sleeping, so that the next round immediately tries to get the manager lock."""
-        yield from ()
+        yield from ()  # This makes the method a generator, although it never blocks.
         return not self._shutdown_requested
 
     def _work_lost(self) -> HaCoroutine[bool]:

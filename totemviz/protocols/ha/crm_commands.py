@@ -1,4 +1,8 @@
-"""The commands that administrators queue in `ha/crm_commands` (`Manager.pm: update_crm_commands`)."""
+"""The commands that administrators queue in `ha/crm_commands` (`Manager.pm: update_crm_commands`).
+
+The HA master executes them. A service is an HA-managed guest, which is identified by a service ID such as `vm:100`.
+Disarming HA turns off fencing and recovery in the whole cluster.
+"""
 
 from __future__ import annotations
 
@@ -17,19 +21,11 @@ def execute_crm_command(manager: ManagerApi, command: str, resources: dict[str, 
         case ["migrate" | "relocate" as task, sid, node]:
             _request_move(manager, command, task, sid, node)
         case ["stop", sid, timeout_s] if timeout_s.isdecimal():
-            if sid in manager.services:
-                manager.host.log("info", f"got crm command: {command}")
-                manager.services[sid].cmd = ["stop", int(timeout_s)]
-            else:
-                manager.host.log("err", f"crm command error - no such service: {command}")
-                manager.host.report_ignored_command(command, "unknown_service")
+            _request_stop(manager, command, sid, int(timeout_s))
         case ["enable-node-maintenance", node]:
             _enable_maintenance(manager, command, node)
         case ["disable-node-maintenance", node]:
-            if (state := manager.nodes[node]) is not HaNodeState.MAINTENANCE:
-                detail = f"requested, but it's in state {state}"
-                manager.host.log("warning", f"clearing maintenance of node {node} {detail}")
-            manager.status.node_request[node] = NodeMaintenanceRequest()
+            _disable_maintenance(manager, node)
         case ["disarm-ha", "freeze" | "ignore" as mode]:
             _disarm(manager, mode)
         case ["arm-ha"]:
@@ -37,6 +33,15 @@ def execute_crm_command(manager: ManagerApi, command: str, resources: dict[str, 
         case _:
             manager.host.log("err", f"unable to parse crm command: {command}")
             manager.host.report_ignored_command(command, "invalid")
+
+
+def _request_stop(manager: ManagerApi, command: str, sid: str, timeout_s: int) -> None:
+    if sid in manager.services:
+        manager.host.log("info", f"got crm command: {command}")
+        manager.services[sid].cmd = ["stop", timeout_s]
+    else:
+        manager.host.log("err", f"crm command error - no such service: {command}")
+        manager.host.report_ignored_command(command, "unknown_service")
 
 
 def _request_move(manager: ManagerApi, command: str, task: str, sid: str, node: str) -> None:
@@ -70,6 +75,13 @@ def _enable_maintenance(manager: ManagerApi, command: str, node: str) -> None:
     else:
         log("err", f"crm command error - node not online: {command}")
         manager.host.report_ignored_command(command, "node_not_online")
+
+
+def _disable_maintenance(manager: ManagerApi, node: str) -> None:
+    state = manager.nodes[node]
+    if state is not HaNodeState.MAINTENANCE:
+        manager.host.log("warning", f"clearing maintenance of node {node} requested, but it's in state {state}")
+    manager.status.node_request[node] = NodeMaintenanceRequest()
 
 
 def _disarm(manager: ManagerApi, mode: str) -> None:

@@ -9,9 +9,13 @@ from totemviz.protocols.ha.cluster_fs import ClusterFs
 from totemviz.protocols.ha.syscalls import DaemonProcessApi, HaCoroutine, SleepCall, SyscallError, WatchdogCall
 
 STARTUP = "startup"
+
+# A round is one iteration of the main loop. These are its normal duration, its duration while the daemon is idle, and
+# the duration above which a warning is logged.
 ROUND_S = 10
 IDLE_ROUND_S = 5
 SLOW_ROUND_S = 30
+
 LOCK_RETRIES = 5
 LOCK_RETRY_TIMEOUT_S = 5
 
@@ -52,6 +56,7 @@ class HaDaemon:
         self.fs = ClusterFs(host)
         self.state = STARTUP
         self.entered_s = 0
+        """The Unix time at which the daemon entered `state`."""
         self.pmxcfs_responded = False
         """Whether pmxcfs responded at the start of the current round."""
         self._lock = lock
@@ -98,7 +103,8 @@ class HaDaemon:
         start_s = self.host.now_s
         self.pmxcfs_responded = yield from self.fs.refresh()
         keep_running = yield from self.work()
-        if (duration_s := self.host.now_s - start_s) > SLOW_ROUND_S:
+        duration_s = self.host.now_s - start_s
+        if duration_s > SLOW_ROUND_S:
             self.host.log("warning", f"loop took too long ({duration_s} seconds)")
         return keep_running
 
@@ -119,13 +125,13 @@ class HaDaemon:
         Nothing happens if it is the current state. Otherwise, `STATES` must list it as a successor of the current
         state.
         """
-        old = self.state
+        old_state = self.state
         self.state = state
-        if state != old:
+        if state != old_state:
             self.entered_s = self.host.now_s
-            assert old == STARTUP or state in self.STATES[old].to, f"{old} does not lead to {state}"
-            self.host.log("info", f"status change {old} => {state}")
-            self.host.report_state_change("daemon", "", old, state)
+            assert old_state == STARTUP or state in self.STATES[old_state].to, f"{old_state} does not lead to {state}"
+            self.host.log("info", f"status change {old_state} => {state}")
+            self.host.report_state_change("daemon", "", old_state, state)
 
     def acquire_lock(self) -> HaCoroutine[bool]:
         """Acquire or renew the daemon's lock, and return whether that succeeded.

@@ -171,13 +171,21 @@ class NodeAffinityRule(NamedTuple):
     strict: bool
 
 
-def parse_sections(content: bytes | None) -> list[tuple[str, str, dict[str, str]]]:
-    """Return (type, name, options) for each section of a Proxmox VE file such as `ha/resources.cfg`.
+class Section(NamedTuple):
+    """A section of a configuration file, which starts with a line such as `vm: 100` and ends at an empty line."""
+
+    kind: str
+    name: str
+    options: dict[str, str]
+
+
+def parse_sections(content: bytes | None) -> list[Section]:
+    """Return the sections of a Proxmox VE file such as `ha/resources.cfg`.
 
     `content` is None if the file is missing.
     """
     sections = []
-    options: dict[str, str] | None = None
+    options: dict[str, str] | None = None  # The options of the current section, or None between sections.
     for line in (content or b"").decode(errors="replace").splitlines():
         if line.lstrip().startswith("#"):
             continue
@@ -188,7 +196,7 @@ def parse_sections(content: bytes | None) -> list[tuple[str, str, dict[str, str]
                 options.setdefault(option["key"], option["value"] or "")
         elif header := _HEADER.fullmatch(line):
             options = {}
-            sections.append((header["type"].lower(), header["name"], options))
+            sections.append(Section(header["type"].lower(), header["name"], options))
     return sections
 
 
@@ -200,7 +208,7 @@ def parse_resources(content: bytes | None) -> dict[str, HaResource]:
             continue
         resource = HaResource(f"{kind}:{name}")
         state = options.get("state", "started")
-        resource.state = "started" if state == "enabled" else state
+        resource.state = "started" if state == "enabled" else state  # `enabled` is an alias.
         resource.failback = _is_true(options.get("failback", "1"))
         resource.max_restart = _parse_retry_limit(options.get("max_restart"))
         resource.max_relocate = _parse_retry_limit(options.get("max_relocate"))
@@ -229,12 +237,14 @@ def parse_rules(content: bytes | None) -> list[NodeAffinityRule]:
     """Return the valid, enabled node affinity rules in the content of `ha/rules.cfg`."""
     rules = []
     for kind, name, options in parse_sections(content):
-        if kind == "node-affinity" and "disable" not in options and _RULE_NAME.fullmatch(name):
-            matches = map(_NODE.fullmatch, _split_list(options.get("nodes", "")))
-            priorities = {match["name"]: int(match["priority"] or 0) for match in matches if match is not None}
-            resources = tuple(dict.fromkeys(_split_list(options.get("resources", ""))))
-            if priorities and resources:
-                rules.append(NodeAffinityRule(name, resources, priorities, _is_true(options.get("strict", "0"))))
+        is_enabled = kind == "node-affinity" and "disable" not in options
+        if not is_enabled or not _RULE_NAME.fullmatch(name):
+            continue
+        matches = map(_NODE.fullmatch, _split_list(options.get("nodes", "")))
+        priorities = {match["name"]: int(match["priority"] or 0) for match in matches if match is not None}
+        resources = tuple(dict.fromkeys(_split_list(options.get("resources", ""))))
+        if priorities and resources:
+            rules.append(NodeAffinityRule(name, resources, priorities, _is_true(options.get("strict", "0"))))
     return rules
 
 

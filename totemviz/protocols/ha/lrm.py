@@ -3,6 +3,9 @@
 While the LRM has active services, it holds the node's agent lock and feeds the watchdog each time it renews the lock.
 If the master later acquires that lock, the watchdog must already have reset the node, so the guests can safely start on
 other nodes.
+
+A service is an HA-managed guest, and a round is one iteration of the main loop. Each state in `STATES` has a method
+that can change the state, and a `_work_` method, which returns whether the daemon keeps running.
 """
 
 from __future__ import annotations
@@ -94,8 +97,11 @@ class LocalResourceManager(HaDaemon):
         self._services: dict[str, ServiceStatus] = {}
         self._node_state = HaNodeState.UNKNOWN
         self._workers: dict[str, LrmWorker] = {}
+        """The queued or running command of each service, by service ID."""
         self._results: dict[str, CommandResult] = {}
+        """The results to report to the master, by command ID."""
         self._restarts: dict[str, int] = {}
+        """How often the start of each service has been retried."""
 
     def work(self) -> HaCoroutine[bool]:
         if not self.status_written:
@@ -268,7 +274,7 @@ class LocalResourceManager(HaDaemon):
         """Remove a finished worker, and record its result for the master unless it will be retried."""
         command = worker.command
         del self._workers[command.sid]
-        if not worker.uid:
+        if not worker.uid:  # The LRM has stopped the guest for a shutdown, so the master expects no result.
             if code != AgentExitCode.SUCCESS:
                 self._shutdown_errors += 1
             return
@@ -276,8 +282,8 @@ class LocalResourceManager(HaDaemon):
             code = yield from self._apply_restart_policy(command.sid, code)
         if code != AgentExitCode.TRY_AGAIN:
             self._results[worker.uid] = CommandResult(command.sid, command.state, code)
-            valid = {service.uid for service in self._services.values()}
-            self._results = {uid: result for uid, result in self._results.items() if uid in valid}
+            current_uids = {service.uid for service in self._services.values()}
+            self._results = {uid: result for uid, result in self._results.items() if uid in current_uids}
 
     def _apply_restart_policy(self, sid: str, code: int) -> HaCoroutine[int]:
         """Return TRY_AGAIN for a failed start that has retries left (`max_restart`), or else `code`."""
@@ -357,11 +363,11 @@ class LocalResourceManager(HaDaemon):
 
     def _work_active(self) -> HaCoroutine[bool]:
         start_s = self.host.now_s
-        ended = False
+        has_finished = False
         try:
             if (yield from self._read_manager_status()):
                 if self._shutdown_requested:
-                    ended = yield from self._try_finish_shutdown()
+                    has_finished = yield from self._try_finish_shutdown()
                 elif self.pmxcfs_responded:
                     yield from self._manage_guests()
                 else:
@@ -369,9 +375,9 @@ class LocalResourceManager(HaDaemon):
         except SyscallError as error:
             self.host.log("err", f"got unexpected error - {error}")
         yield from self._write_status()
-        if not ended:
+        if not has_finished:
             yield SleepUntilCall(start_s + ROUND_S)
-        return not ended
+        return not has_finished
 
     def _try_finish_shutdown(self) -> HaCoroutine[bool]:
         """Run the remaining commands, and return True when all guests are frozen or stopped.
@@ -379,7 +385,8 @@ class LocalResourceManager(HaDaemon):
         If a guest failed to stop, the LRM exits without releasing its lock or closing the watchdog.
         """
         unfinished = yield from self._run_workers()
-        if unfinished or (self.mode == "restart" and self._active_service_count):
+        awaits_freeze = self.mode == "restart" and self._active_service_count > 0
+        if unfinished or awaits_freeze:
             return False
         if self.mode == "restart" or not self._shutdown_errors:
             yield from self.close_watchdog()
@@ -406,17 +413,17 @@ class LocalResourceManager(HaDaemon):
         start_s = self.host.now_s
         if not (yield from self._read_manager_status()):
             return False  # Because of a bug, pve-ha-lrm also exits here.
-        ended = False
+        has_finished = False
         if not self._active_service_count and not (yield from self._run_workers()):
             yield from self.close_watchdog()
             yield from self.release_lock()
-            ended = self._shutdown_requested
-        if not ended:
+            has_finished = self._shutdown_requested
+        if not has_finished:
             yield from self._manage_guests()
         yield from self._write_status()
-        if not ended:
+        if not has_finished:
             yield SleepUntilCall(start_s + IDLE_ROUND_S)
-        return not ended
+        return not has_finished
 
     STATES: ClassVar[Mapping[str, DaemonStateSpec]] = {
         WAITING: DaemonStateSpec(

@@ -1,6 +1,7 @@
 """The HA master's main loop, which updates nodes, runs commands, and advances services.
 
-Source: `Manager.pm`.
+A service is an HA-managed guest, identified by a service ID such as `vm:100`. The LRM (local resource manager) of each
+node runs the commands that the master assigns to it. Source: `Manager.pm`.
 """
 
 from __future__ import annotations
@@ -21,7 +22,8 @@ from totemviz.protocols.ha.states import HaNodeState, ServiceState
 from totemviz.protocols.ha.syscalls import DaemonProcessApi, HaCoroutine, ReadFileCall, WriteFileCall
 
 _FREEZABLE_STATES = (ServiceState.STARTED, ServiceState.STOPPED, ServiceState.REQUEST_STOP)
-_TRANSIENT_STATES = (ServiceState.FENCE, ServiceState.RECOVERY, ServiceState.MIGRATE, ServiceState.RELOCATE)
+_FENCING_STATES = (ServiceState.FENCE, ServiceState.RECOVERY)
+_TRANSIENT_STATES = (*_FENCING_STATES, ServiceState.MIGRATE, ServiceState.RELOCATE)
 
 
 class HaManager:
@@ -48,6 +50,7 @@ class HaManager:
         self.disarmed = False
         self._rules: list[file_formats.NodeAffinityRule] = []
         self._rule_inputs: object = None
+        """The file contents and node names from which `_rules` was last read."""
         self._uid_counter = 0
 
     def run_round(self) -> HaCoroutine[None]:
@@ -184,14 +187,15 @@ class HaManager:
                 continue
             old_state = service.state
             resource = resources.get(sid) or file_formats.HaResource(sid, service.node, "disabled")
-            step = SERVICE_STATES[old_state].handler
-            if step is not None:
-                calls = step(self, ServiceContext(sid, service, resource, results.get(service.uid)))
-                if calls is not None:
+            handler = SERVICE_STATES[old_state].handler
+            if handler is not None:
+                calls = handler(self, ServiceContext(sid, service, resource, results.get(service.uid)))
+                if calls is not None:  # Only the handlers that make system calls return a generator.
                     yield from calls
             if self.lrm_modes.get(service.node) == "restart" and service.state in _FREEZABLE_STATES:
                 self.change_service_state(sid, ServiceState.FREEZE)
-            changed |= service.state is not old_state
+            if service.state is not old_state:
+                changed = True
         return changed
 
     def _fence_nodes(self) -> HaCoroutine[bool]:
@@ -208,23 +212,23 @@ class HaManager:
                     fenced[service.node] = yield from self.nodes.fence(service.node)
                 if fenced[service.node]:
                     self.change_service_state(sid, ServiceState.RECOVERY)
-        repeat = any(fenced.values())
+        has_fenced = any(fenced.values())
         for node in sorted(self.nodes.states):
             if self.nodes[node] is HaNodeState.FENCE and node not in fenced:
                 reason = "in fence state but no services to-fence! admin interference?!"
                 self.host.log("notice", f"node '{node}' {reason}")
-                repeat |= yield from self.nodes.fence(node)
-        return repeat
+                has_fenced |= yield from self.nodes.fence(node)
+        return has_fenced
 
     def _services_blocking_disarm(self) -> list[str]:
         """Log and return the IDs of the services whose fencing, recovery, or migration delays a disarm."""
-        blocking = [
-            (sid, service.state) for sid, service in sorted(self.services.items()) if service.state in _TRANSIENT_STATES
-        ]
-        for sid, state in blocking:
-            fencing = state in (ServiceState.FENCE, ServiceState.RECOVERY)
-            self.host.log("warning" if fencing else "info", f"deferring disarm - service '{sid}' is in '{state}' state")
-        return [sid for sid, _ in blocking]
+        blocking = []
+        for sid, service in sorted(self.services.items()):
+            if service.state in _TRANSIENT_STATES:
+                blocking.append(sid)
+                text = f"deferring disarm - service '{sid}' is in '{service.state}' state"
+                self.host.log("warning" if service.state in _FENCING_STATES else "info", text)
+        return blocking
 
     def _disarm(self, disarm: file_formats.DisarmStatus) -> HaCoroutine[None]:
         """Freeze or ignore all services, and finish disarming once every online LRM is in disarm mode.
@@ -232,15 +236,15 @@ class HaManager:
         Source: `Manager.pm: handle_disarm`.
         """
         for sid, service in sorted(self.services.items()):
-            old = service.state
+            old_state = service.state
             reset_status = file_formats.ServiceStatus(
-                old, service.node, service.uid, maintenance_node=service.maintenance_node
+                old_state, service.node, service.uid, maintenance_node=service.maintenance_node
             )
             if disarm.mode == "freeze":
-                if old in (ServiceState.FREEZE, ServiceState.ERROR):
+                if old_state in (ServiceState.FREEZE, ServiceState.ERROR):
                     continue
-                self.host.log("info", f"disarm: freezing service '{sid}' (was '{old}')")
-                self.host.report_state_change("service", sid, old, ServiceState.FREEZE)
+                self.host.log("info", f"disarm: freezing service '{sid}' (was '{old_state}')")
+                self.host.report_state_change("service", sid, old_state, ServiceState.FREEZE)
                 reset_status.state = ServiceState.FREEZE
                 reset_status.uid = self.make_uid(ServiceState.FREEZE)
             self.services[sid] = reset_status

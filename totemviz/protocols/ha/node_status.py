@@ -9,7 +9,9 @@ from totemviz.protocols.ha.states import NODE_STATES, HaNodeState, NodePresence
 from totemviz.protocols.ha.syscalls import DaemonProcessApi, HaCoroutine
 
 FENCE_DELAY_S = 60
+"""How long a node must be offline before the master tries to fence it."""
 FORGET_AFTER_S = 3600
+"""How long the master keeps listing a node that was removed from the cluster."""
 
 
 class NodeStatusTracker:
@@ -68,11 +70,11 @@ class NodeStatusTracker:
         self._set_state(node, NODE_STATES[state].next.get(presence, state))
 
     def _set_state(self, node: str, state: HaNodeState) -> None:
-        old = self[node]
-        if state is not old:
+        old_state = self[node]
+        if state is not old_state:
             self.states[node] = state
-            self._host.log("info", f"node '{node}': state changed from '{old}' => '{state}'")
-            self._host.report_state_change("node", node, old, state)
+            self._host.log("info", f"node '{node}': state changed from '{old_state}' => '{state}'")
+            self._host.report_state_change("node", node, old_state, state)
 
     def is_offline_delayed(self, node: str, delay_s: int = FENCE_DELAY_S) -> bool:
         """Return whether the node with the name `node` has been offline for at least `delay_s` seconds.
@@ -82,7 +84,8 @@ class NodeStatusTracker:
         """
         if self[node] is HaNodeState.ONLINE:
             return False
-        return self._host.now_s - self._last_online_s.setdefault(node, self._host.now_s) >= delay_s
+        last_online_s = self._last_online_s.setdefault(node, self._host.now_s)
+        return self._host.now_s - last_online_s >= delay_s
 
     def fence(self, node: str) -> HaCoroutine[bool]:
         """Mark the node named `node` for fencing, and try once to take its agent lock.

@@ -60,7 +60,7 @@ class PlacementScheduler:
             resource: The guest's HA configuration. With `STAY`, a guest without `failback` stays on any allowed node.
             preference: Whether to favor the current node, or to avoid the nodes on which the guest has failed.
         """
-        allowed, best = self._candidate_nodes(resource.sid)
+        allowed, best = self._find_candidate_nodes(resource.sid)
         if not best:
             return None
         if preference is NodePreference.STAY and not resource.failback and service.node in allowed:
@@ -72,11 +72,12 @@ class PlacementScheduler:
         if preference is NodePreference.STAY and service.node in best:
             return service.node
         ranked = sorted(best, key=lambda node: (len(self._guests_by_node[node]), node))
-        if preference is NodePreference.NEXT and service.node in ranked[:-1]:
+        has_successor = service.node in ranked[:-1]
+        if preference is NodePreference.NEXT and has_successor:
             return ranked[ranked.index(service.node) + 1]
         return ranked[0] if ranked else None
 
-    def _candidate_nodes(self, sid: str) -> tuple[set[str], set[str]]:
+    def _find_candidate_nodes(self, sid: str) -> tuple[set[str], set[str]]:
         """Return (allowed online nodes, those among them with the highest priority) for service `sid`."""
         rule = self._rule_by_sid.get(sid)
         if rule is None:
@@ -93,14 +94,17 @@ def drop_conflicting_rules(rules: Sequence[NodeAffinityRule]) -> tuple[list[Node
     Returns:
         A tuple (remaining rules, a log message for each conflict).
     """
-    uses: dict[str, list[str]] = {}
+    rule_names_by_sid: dict[str, list[str]] = {}
     for rule in rules:
         for sid in rule.resources:
-            uses.setdefault(sid, []).append(rule.name)
-    dropped = sorted({(name, sid) for sid, names in uses.items() if len(names) > 1 for name in names})
+            rule_names_by_sid.setdefault(sid, []).append(rule.name)
+    conflicts = set()
+    for sid, names in rule_names_by_sid.items():
+        if len(names) > 1:
+            conflicts |= {(name, sid) for name in names}
     reasons = [
         f"Drop rule '{name}', because resource '{sid}' is already used in another node affinity rule."
-        for name, sid in dropped
+        for name, sid in sorted(conflicts)
     ]
-    dropped_names = {name for name, _ in dropped}
+    dropped_names = {name for name, _ in conflicts}
     return [rule for rule in rules if rule.name not in dropped_names], reasons

@@ -1,4 +1,7 @@
-"""The LRM worker that executes one command for one guest (`LRM.pm: exec_resource_agent`)."""
+"""The LRM worker that executes one command for one guest (`LRM.pm: exec_resource_agent`).
+
+The LRM is the local resource manager, pve-ha-lrm. Its commands come from the HA master.
+"""
 
 from __future__ import annotations
 
@@ -59,13 +62,18 @@ def _execute(host: DaemonProcessApi, command: ServiceCommand, resource: HaResour
         return AgentExitCode.WRONG_NODE
     is_running: bool = yield GuestOperationCall("running", sid)
     if state == "started":
-        return AgentExitCode.SUCCESS if is_running else (yield from _start(host, sid))
-    if state in ("request_stop", "stopped"):
-        return (yield from _stop(host, command)) if is_running else AgentExitCode.SUCCESS
-    if state in ("migrate", "relocate"):
-        return AgentExitCode.SUCCESS if command.target == host.name else (yield from _move(host, command))
-    host.log("err", f"implement me (cmd '{state}')")
-    return AgentExitCode.UNKNOWN_COMMAND
+        if not is_running:
+            return (yield from _start(host, sid))
+    elif state in ("request_stop", "stopped"):
+        if is_running:
+            return (yield from _stop(host, command))
+    elif state in ("migrate", "relocate"):
+        if command.target != host.name:
+            return (yield from _move(host, command))
+    else:
+        host.log("err", f"implement me (cmd '{state}')")
+        return AgentExitCode.UNKNOWN_COMMAND
+    return AgentExitCode.SUCCESS  # The guest is already in the requested state.
 
 
 def _start(host: DaemonProcessApi, sid: str) -> HaCoroutine[int]:

@@ -1,4 +1,8 @@
-"""The HA master's state machine for services (`Manager.pm: next_state_*`)."""
+"""The HA master's state machine for services (`Manager.pm: next_state_*`).
+
+A service is an HA-managed guest. In each round, the master calls the handler that `SERVICE_STATES` lists for the
+service's state. The LRM (local resource manager) on the guest's node then acts on that state, and reports a result.
+"""
 
 from __future__ import annotations
 
@@ -114,7 +118,7 @@ def _next_state_stopped(manager: ManagerApi, context: ServiceContext) -> None:
         log("info", f"fixup service '{sid}' location ({service.node} => {resource.node})")
         service.node = resource.node
     if service.cmd:
-        task, target = map(str, service.cmd[:2])
+        task, target, *_ = map(str, service.cmd)
         if task == "stop":
             log("info", f"ignore service '{sid}' {task} request - service already stopped")
         elif _can_move(manager, context, target):
@@ -133,7 +137,7 @@ def _can_move(manager: ManagerApi, context: ServiceContext, target: str) -> bool
     """Return whether `target` is online and isn't the service's current node. If not, log the reason."""
     sid = context.sid
     service = context.service
-    task = service.cmd[0]
+    task, *_ = service.cmd
     if manager.nodes[target] is not HaNodeState.ONLINE:
         manager.host.log("err", f"ignore service '{sid}' {task} request - node '{target}' not online")
         return False
@@ -231,7 +235,8 @@ def _place_service(manager: ManagerApi, context: ServiceContext, preference: Nod
     if preference is NodePreference.NEXT and node is None:
         tried = f"retry start on current node. Tried nodes: {', '.join(service.failed_nodes)}"
         log("warning", f"Start Error Recovery: Tried all available nodes for service '{sid}', {tried}")
-    if maintenance_node and maintenance_node == service.node and manager.nodes[maintenance_node] is HaNodeState.ONLINE:
+    is_on_maintenance_node = maintenance_node and maintenance_node == service.node
+    if is_on_maintenance_node and manager.nodes[maintenance_node] is HaNodeState.ONLINE:
         log("info", f"service '{sid}': clearing stale maintenance node '{maintenance_node}' setting (is current node)")
         service.maintenance_node = ""
     if result is not None:  # A new UID makes the LRM check again whether the guest is running.

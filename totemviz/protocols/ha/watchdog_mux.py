@@ -108,7 +108,8 @@ class WatchdogMux:
         if kind == "connect":
             self._host.log("info", f"added new client (PID {pid}) to watch")
         if kind in ("connect", "alive"):
-            self._clients.setdefault(pid, _WatchdogClient(0)).last_keepalive_s = self._host.now_s
+            client = self._clients.setdefault(pid, _WatchdogClient(self._host.now_s))
+            client.last_keepalive_s = self._host.now_s
         elif kind == "hangup":
             self.feeding = False
             self._host.report_state_change("client", str(pid), "heard", "gone")

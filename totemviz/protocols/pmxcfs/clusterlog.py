@@ -22,7 +22,7 @@ BUFFER_BYTES = 131_072
 ENTRY_BYTES_MAX = 4096
 _NAME_BYTES_MAX = 255
 
-_BUFFER_HEADER = struct.Struct("<II")
+_BUFFER_HEADER = struct.Struct("<II")  # The fields of `_BufferHeader`.
 _NEIGHBORS = struct.Struct("<II")  # Offsets of the previous and next entry.
 # Fields: prev, next, uid, time, two digests, pid, priority, and four lengths.
 _ENTRY = struct.Struct("<IIIIQQIBBBBI")
@@ -194,13 +194,16 @@ class ClusterLog:
         sources = [self._buffer if number == local else buffer for number, buffer in enumerate(buffers)]
         merged: list[_StoredEntry] = []
         self._newest = {}
-        used = 0
-        for stored in heapq.merge(*map(_iter_entries, filter(None, sources)), key=lambda stored: -stored.time_s):
-            if used >= _MERGE_BYTES_MAX or not stored.time_s:
+        used_bytes = 0
+        logs = [_iter_entries(buffer) for buffer in sources if buffer]
+        newest_first = heapq.merge(*logs, key=lambda stored: -stored.time_s)
+        for stored in newest_first:
+            if used_bytes >= _MERGE_BYTES_MAX or not stored.time_s:
                 break
-            if _insert_sorted(merged, stored):
+            is_new = _insert_sorted(merged, stored)
+            if is_new:
                 _record_if_newer(self._newest, stored)
-                used += align_to_8(len(stored.data))
+                used_bytes += align_to_8(len(stored.data))
         self._buffer = _new_buffer(merged)
 
     def get_state(self) -> bytes:
@@ -249,13 +252,16 @@ def _iter_positions(buffer: bytes | bytearray) -> Iterator[int]:
     newest = _read_header(buffer).newest
     position = newest
     steps = 0
-    while position and (position <= newest or position > newest + ENTRY_BYTES_MAX):
+    while position:
+        might_be_overwritten = newest < position <= newest + ENTRY_BYTES_MAX
+        if might_be_overwritten:
+            return
         steps += 1
         if position + _ENTRY.size > len(buffer) or steps > BUFFER_BYTES // _ENTRY.size:
             return
         previous, _ = _NEIGHBORS.unpack_from(buffer, position)
         yield position
-        if position < previous <= newest:
+        if position < previous <= newest:  # The previous entry's place has been reused.
             return
         position = previous
 
@@ -280,8 +286,8 @@ def _record_if_newer(newest: dict[int, tuple[int, int]], entry: _StoredEntry) ->
     Source: `logger.c: dedup_lookup`.
     """
     stamp = entry.time_s, entry.uid
-    known = newest.get(entry.node_digest)
-    if known is not None and stamp <= known:
+    newest_stamp = newest.get(entry.node_digest)
+    if newest_stamp is not None and stamp <= newest_stamp:
         return False
     newest[entry.node_digest] = stamp
     return True

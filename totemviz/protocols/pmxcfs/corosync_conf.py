@@ -57,10 +57,10 @@ def copy_to_host(process: ProcessContext, memdb: Memdb, host: LocalCorosyncConfF
     if not version:
         process.critical(DOMAIN, "unable to parse cluster config_version")
         return False
-    old = host.content
-    if content == old:
+    old_content = host.content
+    if content == old_content:
         return False
-    old_version = parse_config_version(old) if old else 0
+    old_version = parse_config_version(old_content) if old_content else 0
     if version < old_version:
         process.critical(DOMAIN, "local corosync.conf is newer")
         return False
@@ -78,6 +78,7 @@ def sync_corosync_conf(
     If this replaces an existing file and `notify` is true, the calling thread sleeps for one second and then makes
     corosync reload the file on all nodes (`dcdb_sync_corosync_conf`).
     """
-    if copy_to_host(process, memdb, host) and notify:
+    needs_reload = copy_to_host(process, memdb, host)
+    if needs_reload and notify:
         yield ThreadSleep(SECOND)
         process.emit(CorosyncReload())

@@ -49,7 +49,8 @@ class CorosyncConnection:
     @property
     def has_failed_permanently(self) -> bool:
         """Whether further attempts to connect are useless, because `dfsm` has stopped and an attempt has failed."""
-        return self.dfsm is not None and self.dfsm.mode in (DfsmMode.VERSION_ERROR, DfsmMode.ERROR) and self.errors > 0
+        has_stopped = self.dfsm is not None and self.dfsm.mode in (DfsmMode.VERSION_ERROR, DfsmMode.ERROR)
+        return has_stopped and self.errors > 0
 
     def get_retry_delay_s(self, wall_s: int) -> int:
         """Return the seconds from Unix time `wall_s` until the next attempt. If 0 or less, it is due."""
@@ -90,34 +91,36 @@ class CorosyncConnectionManager:
         self._in_order = (self.quorum, self.confdb, self.dcdb, self.status)
         self._by_client = {dcdb.connection.client: self.dcdb, status.connection.client: self.status}
         self._first_ns = first_ns
-        self._armed_ns: int | None = None
-        self._starting = False
+        self._timer_due_ns: int | None = None
+        self._is_starting = False
 
     def schedule_start(self) -> None:
         """Set `SERVICE_TIMER` for the next attempt to connect to corosync, if any connection is waiting for one."""
         waiting = [
             service for service in self._in_order if not service.initialized and not service.has_failed_permanently
         ]
-        if not waiting or self._starting:
+        if not waiting or self._is_starting:
             return
         now_ns = self._process.now_ns
         left_s = min(service.get_retry_delay_s(self._process.wall_s) for service in waiting)
-        ticks = (now_ns - self._first_ns) // TICK_NS + 1 + max(left_s - 1, 0)
-        due_ns = max(self._first_ns, self._first_ns + ticks * TICK_NS)
-        if self._armed_ns is None or due_ns < self._armed_ns:
-            self._armed_ns = due_ns
+        # pmxcfs checks once per tick whether an attempt is due.
+        past_ticks = (now_ns - self._first_ns) // TICK_NS
+        due_tick = past_ticks + max(left_s, 1)
+        due_ns = self._first_ns + max(due_tick, 0) * TICK_NS
+        if self._timer_due_ns is None or due_ns < self._timer_due_ns:
+            self._timer_due_ns = due_ns
             self._process.emit(SetTimer(SERVICE_TIMER, max(due_ns - now_ns, 0)))
 
     def handle_clock_change(self) -> None:
         """Reschedule the next attempt to connect, if one is scheduled, after the wall clock was set."""
-        if self._armed_ns is not None:
-            self._armed_ns = None
+        if self._timer_due_ns is not None:
+            self._timer_due_ns = None
             self.schedule_start()
 
     def handle_timer(self) -> None:
         """Note that `SERVICE_TIMER` has expired. No further attempt is scheduled until the caller has run `start`."""
-        self._armed_ns = None
-        self._starting = True
+        self._timer_due_ns = None
+        self._is_starting = True
 
     def start(self) -> Blocking[bool]:
         """Try to open each connection whose next attempt is due, and return whether the quorum connection was opened.
@@ -137,7 +140,7 @@ class CorosyncConnectionManager:
             if service.errors == 0:
                 self._process.critical(service.name, "can't initialize service")
             service.errors += 1
-        self._starting = False
+        self._is_starting = False
         return self.quorum.initialized and not quorum_was_connected
 
     def dispatch(self, event: CpgConfchg | CpgDelivered) -> Blocking[None]:
@@ -148,8 +151,10 @@ class CorosyncConnectionManager:
         """
         service = self._by_client[event.client]
         assert service.dfsm is not None
-        if service.initialized and not (yield from service.dfsm.dispatch(event)):
-            service.mark_disconnected()
+        if service.initialized:
+            is_still_member = yield from service.dfsm.dispatch(event)
+            if not is_still_member:
+                service.mark_disconnected()
 
     def finalize(self) -> Blocking[None]:
         """Leave the dcdb and status groups, and mark all connections as closed, because pmxcfs is stopping.
@@ -179,7 +184,7 @@ class CorosyncConnectionManager:
             service.mark_disconnected()
 
     def _initialize_quorum(self) -> Blocking[bool]:
-        yield from ()
+        yield from ()  # This makes the method a generator, although it never blocks.
         if not self._check_corosync_running("quorum", "quorum_initialize"):
             return False
         if not self._process.has_quorum_provider:
@@ -187,7 +192,7 @@ class CorosyncConnectionManager:
         return self._process.has_quorum_provider
 
     def _initialize_confdb(self) -> Blocking[bool]:
-        yield from ()
+        yield from ()  # This makes the method a generator, although it never blocks.
         if not self._check_corosync_running("confdb", "cmap_initialize"):
             return False
         self._read_cluster()

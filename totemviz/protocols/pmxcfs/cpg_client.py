@@ -115,7 +115,9 @@ class CpgHandle:
         while True:
             if not self.open:
                 return CpgError.BAD_HANDLE, retries
-            error = (yield call) if self._process.corosync_running else CpgError.LIBRARY
+            if not self._process.corosync_running:
+                return CpgError.LIBRARY, retries
+            error = yield call
             if error is not CpgError.TRY_AGAIN:
                 return error, retries
             yield ThreadSleep(RETRY_NS)

@@ -113,7 +113,8 @@ class Database:
             connection.execute(f"PRAGMA synchronous={self.synchronous}").fetchall()
             connection.execute(_SCHEMA)
             entries = self._load()
-            if entries[ROOT_INODE].version:
+            has_version_row = entries[ROOT_INODE].version != 0
+            if has_version_row:
                 return entries, False
             root = msgspec.structs.replace(entries[ROOT_INODE], version=1)
             connection.execute(_REPLACE, _version_row(make_root_entry(mtime=wall_s)))
@@ -283,7 +284,7 @@ def _changed_entry_to_row(entry: TreeEntry) -> _Row:
     `database.c: backend_write_inode` passes SQLite a non-null pointer with length 0.
     """
     row = _entry_to_row(entry)
-    was_changed = entry.version != entry.inode
+    was_changed = entry.version != entry.inode  # An inode is the version at which its entry was created.
     if entry.is_directory and was_changed:
         return (*row[:-1], b"")  # The last column is `data`.
     return row
@@ -325,10 +326,12 @@ def convert_row_to_entry(
     version = version & _MASK_64
     if not raw_name:
         raise TreeLoadError(f"inode has no name (inode = {inode:016X})")
-    name = decode_name(raw_name.partition(b"\0")[0])
-    if type_ & 0xFF not in (EntryType.DIRECTORY, EntryType.FILE):
+    c_name, _, _ = raw_name.partition(b"\0")
+    name = decode_name(c_name)
+    type_byte = type_ & 0xFF  # pmxcfs stores the type in one byte.
+    if type_byte not in (EntryType.DIRECTORY, EntryType.FILE):
         raise TreeLoadError(f"inode has unknown type (inode = {inode:016X}, type = {to_signed(type_, 8)})")
-    kind = EntryType(type_ & 0xFF)
+    kind = EntryType(type_byte)
     if kind is EntryType.DIRECTORY and data:
         raise TreeLoadError(f"directory inode contains data (inode = {inode:016X})")
     if inode == ROOT_INODE:

@@ -161,7 +161,9 @@ class LockExpired(Observation, frozen=True, gc=False, tag="lock_expired"):
 
     @property
     def lock_name(self) -> str:
-        return self.path.rpartition("/")[2]
+        """The last part of `path`, such as `ha_manager_lock`."""
+        _, _, name = self.path.rpartition("/")
+        return name
 
     @property
     def agent_host(self) -> str:

@@ -108,4 +108,5 @@ class LockTimers:
 
 def is_lock_path(path: str) -> bool:
     """Return whether `path`, which is relative to /etc/pve, is a direct child of `priv/lock`."""
-    return path.startswith(LOCK_DIRECTORY + "/") and "/" not in path[len(LOCK_DIRECTORY) + 1 :]
+    directory, _, _ = path.rpartition("/")
+    return directory == LOCK_DIRECTORY

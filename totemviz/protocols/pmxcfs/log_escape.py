@@ -14,7 +14,8 @@ def escape_to_ascii(text: str, *, quote: bool) -> str:
     Unicode escapes, and characters outside the Basic Multilingual Plane are dropped. If `quote` is true, double quotes
     are escaped with a backslash. If the text isn't valid UTF-8, every non-ASCII byte becomes a question mark.
     """
-    if text.isascii() and text.isprintable() and not (quote and '"' in text):
+    has_quote_to_escape = quote and '"' in text
+    if text.isascii() and text.isprintable() and not has_quote_to_escape:
         return text
     try:
         text.encode()

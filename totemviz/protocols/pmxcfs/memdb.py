@@ -115,6 +115,7 @@ class Memdb:
         self.errors = False
         self.entries: dict[int, TreeEntry] = {}
         self._children: dict[int, dict[str, int]] = {}
+        """The inode of each name in a directory, by the directory's inode."""
         self.replace_tree(entries if entries is not None else {ROOT_INODE: make_root_entry()})
 
     # Reading
@@ -242,9 +243,11 @@ class Memdb:
         if existing.is_directory:
             raise _ErrnoError(Errno.ENOTDIR)
         end = offset + len(data)
-        content = b""
-        hole = offset
-        if existing.data or data or not self._quirks.truncate_makes_size_without_data:
+        stays_without_data = not existing.data and not data
+        if stays_without_data and self._quirks.truncate_makes_size_without_data:
+            content = b""
+            hole = offset
+        else:
             tail = b"" if truncate else existing.data[end:]
             content = existing.data[:offset].ljust(offset, b"\0") + data + tail
             hole = 0
@@ -273,7 +276,8 @@ class Memdb:
         if entry is None:
             raise _ErrnoError(Errno.ENOENT)
         # Only the node that holds a lock can renew it, and the time can't decrease.
-        is_lock = entry.is_directory and split_path(path)[0] == LOCK_DIRECTORY
+        directory, _ = split_path(path)
+        is_lock = entry.is_directory and directory == LOCK_DIRECTORY
         if is_lock and (mtime < entry.mtime or writer != entry.writer):
             raise _ErrnoError(Errno.EACCES)
         change = self._update_entry(entry, writer, mtime)
@@ -306,11 +310,13 @@ class Memdb:
         parent, name, replaced = self._find_rename_target(to)
         if parent.inode == entry.inode:
             raise _ErrnoError(Errno.EINVAL)  # The kernel never passes on a request to move a directory into itself.
-        if replaced is not None and replaced.inode != entry.inode and self._quirks.rename_forgets_target_early:
+        if replaced is not None and replaced.inode == entry.inode:
+            replaced = None  # An entry that is renamed to itself replaces nothing.
+        if replaced is not None and self._quirks.rename_forgets_target_early:
             self._remove_entry(replaced)
         self._check_empty(entry)
         replaced_inode = None
-        if replaced is not None and replaced.inode != entry.inode:
+        if replaced is not None:
             replaced_inode = replaced.inode
             if replaced_inode in self.entries:
                 self._remove_entry(replaced)

@@ -90,6 +90,8 @@ class ProcessContext:
     Attributes:
         now_ns: The virtual time of the input that is being handled.
         quorate: Whether the process considers the node quorate, and therefore allows writes.
+        corosync_running: Whether corosync accepts connections.
+        has_quorum_provider: Whether corosync runs votequorum. Without it, pmxcfs never becomes quorate.
         out: The effects and observations that haven't been returned to the host yet.
     """
 

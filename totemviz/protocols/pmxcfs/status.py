@@ -101,8 +101,8 @@ class ClusterStatusData(DfsmCallbacks):
         Nothing happens until `set_cluster` has supplied a nodelist.
         """
         if self.cluster is not None and self.cluster.nodes:
-            known = {node.nodeid for node in self.cluster.nodes}
-            self._online = frozenset(member.nodeid for member in members if member.nodeid in known)
+            configured = {node.nodeid for node in self.cluster.nodes}
+            self._online = frozenset(member.nodeid for member in members if member.nodeid in configured)
 
     def add_log(self, ident: str, tag: str, pid: int, priority: int, message: str) -> None:
         """Add a local client's entry to the cluster log, and multicast it (`status.c: cfs_cluster_log`).
@@ -153,11 +153,11 @@ class ClusterStatusData(DfsmCallbacks):
                 self._process.critical(DOMAIN, str(error))
                 buffers.append(None)
         local = sync.members.index(sync.local)
-        for number, usable in enumerate(buffers):
-            if usable is None and number != local:
+        for index, valid_buffer in enumerate(buffers):
+            if valid_buffer is None and index != local:
                 self._process.critical("main", "log pointer is NULL!")
         self.log.merge(buffers, local)
-        yield from ()
+        yield from ()  # This makes the method a generator, although it never blocks.
 
     def deliver(self, sender: ProcessId, message: NormalMessage) -> Blocking[int]:
         """Handle a delivered status message, by adding a log entry to the cluster log or validating an update.
@@ -167,7 +167,7 @@ class ClusterStatusData(DfsmCallbacks):
         Returns:
             0, or `-EACCES` if the type of the message is unknown.
         """
-        yield from ()
+        yield from ()  # This makes the method a generator, although it never blocks.
         if sender == self._process.identity:
             return 0
         try:
@@ -198,7 +198,8 @@ class ClusterStatusData(DfsmCallbacks):
         self._post(StatusMessageType.UPDATE, encode_status_update(key, value))
 
     def _insert(self, data: bytes) -> None:
-        if not self.log.insert(data):
+        was_inserted = self.log.insert(data)
+        if not was_inserted:
             self._process.notice("main", "ignore insert of duplicate cluster log")
 
 

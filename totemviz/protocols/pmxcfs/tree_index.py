@@ -80,7 +80,8 @@ def encode_index(entries: Mapping[int, TreeEntry]) -> bytes:
     root = entries[ROOT_INODE]
     inodes = sorted(entries)
     length = _INDEX_HEADER.size + _INDEX_ENTRY.size * len(inodes)
-    header = _INDEX_HEADER.pack(root.version, inodes[-1], root.writer, root.mtime, len(inodes), length)
+    last_inode = inodes[-1]
+    header = _INDEX_HEADER.pack(root.version, last_inode, root.writer, root.mtime, len(inodes), length)
     return header + b"".join(_INDEX_ENTRY.pack(inode, compute_index_digest(entries[inode])) for inode in inodes)
 
 
@@ -88,8 +89,8 @@ def decode_index(data: bytes) -> TreeIndex:
     """Decode a tree index that `encode_index` produced, or raise `MalformedIndexError` if its size is wrong."""
     if len(data) < _INDEX_HEADER.size:
         raise MalformedIndexError("received short memdb index (len < sizeof(memdb_index_t))")
-    version, last_inode, writer, mtime, size, length = _INDEX_HEADER.unpack_from(data)
-    if length != len(data) or length != _INDEX_HEADER.size + _INDEX_ENTRY.size * size:
-        raise MalformedIndexError("received mailformed memdb index (len != idx->bytes)")
+    version, last_inode, writer, mtime, entry_count, length = _INDEX_HEADER.unpack_from(data)
+    if length != len(data) or length != _INDEX_HEADER.size + _INDEX_ENTRY.size * entry_count:
+        raise MalformedIndexError("received mailformed memdb index (len != idx->bytes)")  # The typo is in pmxcfs.
     digests = dict(_INDEX_ENTRY.iter_unpack(data[_INDEX_HEADER.size :]))
     return TreeIndex(version, last_inode, writer, mtime, digests)

@@ -13,8 +13,10 @@ _GUEST_PATH = re.compile(
 _GUEST_DIRECTORY = re.compile(r"nodes/[A-Za-z0-9](?:[A-Za-z0-9-]*[A-Za-z0-9])?/(?:qemu-server|openvz|lxc)")
 _TYPE_BY_DIRECTORY = {"qemu-server": "qemu", "openvz": "openvz", "lxc": "lxc"}
 _VMID_MAX = 2**32 - 1
+_NOT_A_DIRECTORY = "vmlist_add_dir: assertion 'subdir->type == DT_DIR' failed"
+"""What pmxcfs logs if a file has the path of a guest directory, such as `nodes/pve1/lxc`."""
 
-DIRECTORY_BY_GUEST_TYPE = {type_: folder for folder, type_ in _TYPE_BY_DIRECTORY.items()}
+DIRECTORY_BY_GUEST_TYPE = {type_: directory for directory, type_ in _TYPE_BY_DIRECTORY.items()}
 """The subdirectory of `nodes/NODE` that holds the configurations of each type of guest."""
 
 
@@ -63,8 +65,8 @@ class GuestList:
 
     def exists_elsewhere(self, guest: GuestPath) -> bool:
         """Return whether the guest's VMID is already used on another node or by another type of guest."""
-        known = self.guests.get(guest.vmid)
-        return known is not None and (known.type, known.node) != (guest.type, guest.node)
+        location = self.guests.get(guest.vmid)
+        return location is not None and (location.type, location.node) != (guest.type, guest.node)
 
     def register(self, guest: GuestPath) -> None:
         """Add a guest, or update its type and node if its VMID is already listed."""
@@ -87,9 +89,9 @@ class GuestList:
                 duplicates.append(guest.vmid)
             else:
                 self.register(guest)
-        misplaced = [path for path in paths if _GUEST_DIRECTORY.fullmatch(path)]
         errors = [DuplicateVmidError(f"detected duplicate VMID {vmid}") for vmid in duplicates]
-        errors += [DuplicateVmidError("vmlist_add_dir: assertion 'subdir->type == DT_DIR' failed") for _ in misplaced]
+        errors += [DuplicateVmidError(_NOT_A_DIRECTORY) for path in paths if _GUEST_DIRECTORY.fullmatch(path)]
         if errors:
-            errors[0].additional_errors = errors[1:]
-            raise errors[0]
+            first, *others = errors
+            first.additional_errors = others
+            raise first

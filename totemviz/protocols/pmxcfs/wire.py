@@ -1,7 +1,11 @@
 """The wire format of pmxcfs messages: DFSM headers (`dfsm.c`) and dcdb payloads (`dcdb.c`).
 
+The DFSM (distributed finite state machine) keeps data identical on all nodes. The dcdb (distributed configuration
+database) uses it to replicate /etc/pve.
+
 Integers are little-endian and have fixed widths. String lengths include the terminating NUL. For invalid input, the
 decoding functions raise `MalformedMessageError` with the text that pmxcfs logs before it leaves the group.
+The typos in these texts are in pmxcfs.
 """
 
 from __future__ import annotations
@@ -179,7 +183,10 @@ def read_change_count(data: bytes) -> int | None:
         return None
     type_, subtype, *_ = _BASE.unpack_from(data)
     is_change = type_ == _NORMAL and subtype != DcdbMessageType.UNLOCK_REQUEST
-    return _COUNT.unpack_from(data, _BASE.size)[0] if is_change else None
+    if not is_change:
+        return None
+    (count,) = _COUNT.unpack_from(data, _BASE.size)
+    return int(count)
 
 
 def decode_message(data: bytes) -> DfsmMessage:

@@ -367,9 +367,10 @@ class TotemConfig(msgspec.Struct, frozen=True, kw_only=True):
             ValueError: Corosync would reject a value. The message names the key, the value, and the allowed range.
         """
         configured = dict(settings or {})
-        overflow = ""
+        overflow = ""  # The error message if the token timeout has wrapped around.
 
         def resolve(name: str, default: int | None = None, added: int = 0) -> int:
+            """Return a key's checked value. `default` is a computed default, and `added` counts toward the minimum."""
             key = TOTEM_KEYS[name]
             fallback = default if key.default is None else key.default
             assert fallback is not None
@@ -394,14 +395,15 @@ class TotemConfig(msgspec.Struct, frozen=True, kw_only=True):
             )
             if token_ms < (TOTEM_KEYS["token"].minimum or 0):
                 raise ValueError(overflow)
-        if (warning := resolve("token_warning")) > 100:
+        warning = resolve("token_warning")
+        if warning > 100:
             raise ValueError(f"totem.token_warning: {warning} is not a percentage; use 0 to 100")
         retransmit_ms = resolve("token_retransmit", _cast_to_int(token_ms / (retransmits + 0.2)))
         join_ms = resolve("join")
         consensus_ms = resolve("consensus", get_default_consensus_ms(token_ms))
         if consensus_ms < join_ms:
             raise ValueError(f"totem.consensus: {consensus_ms} is below totem.join {join_ms}; use {join_ms} or more")
-        counts: dict[str, Any] = {name: resolve(name) for name in COUNTER_KEYS if name in TOTEM_KEYS}
+        counters: dict[str, Any] = {name: resolve(name) for name in COUNTER_KEYS if name in TOTEM_KEYS}
         return cls(
             transport=transport,
             node_count=node_count,
@@ -421,5 +423,5 @@ class TotemConfig(msgspec.Struct, frozen=True, kw_only=True):
             heartbeat_failures_allowed=resolve("heartbeat_failures_allowed"),
             cancel_token_hold_on_retransmit=cancel_token_hold_on_retransmit,
             netmtu=netmtu,
-            **counts,
+            **counters,
         )

@@ -45,7 +45,8 @@ class RingId(msgspec.Struct, frozen=True, array_like=True, gc=False, order=True)
 
         corosync 2 logs an address and a decimal number instead, as in `10.0.0.1:240`, which gives `…:240`.
         """
-        return f"{self.rep:x}.{self.seq:x}" if self.rep or not self.seq else f"…:{self.seq}"
+        is_rep_unknown = self.rep == 0 and self.seq != 0
+        return f"…:{self.seq}" if is_rep_unknown else f"{self.rep:x}.{self.seq:x}"
 
 
 class TotemTimer(StrEnum):

@@ -166,7 +166,10 @@ def advance_recovery(node: TotemInstance, token: Token) -> None:
         f"token retrans flag is {token.retrans_flg} my set retrans flag{int(node.set_retrans_flg)} "
         f"retrans queue empty {int(not pending)} count {node.retrans_flg_count}, aru {token.aru:x}",
     )
-    node.retrans_flg_count = 0 if token.retrans_flg else node.retrans_flg_count + 1
+    if token.retrans_flg:
+        node.retrans_flg_count = 0
+    else:
+        node.retrans_flg_count += 1
     if node.retrans_flg_count == 2:
         node.install_seq = token.seq
     node.log(

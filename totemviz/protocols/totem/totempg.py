@@ -101,9 +101,10 @@ class Packer:
     def __init__(self, net_mtu: int) -> None:
         self._packet_size = net_mtu - HEADER_SIZE
         self._pieces: list[bytearray] = []
-        self._staged = 0
+        self._staged_bytes = 0
         self._numbers: list[int] = []
         self._continuation = 0
+        """The fragment ID of the last packet if its last message continues in the next packet, and otherwise 0."""
         self._next_fragment = 1
 
     @property
@@ -127,27 +128,27 @@ class Packer:
         piece = bytearray()
         self._pieces.append(piece)
         for index, part in enumerate(parts):
-            base = 0
+            offset = 0
             while True:
                 capacity = self._packet_size - _LENGTH_SIZE * len(self._pieces)
                 # Corosync compares the length of the whole part, even if some of it was already sent. So the remainder
                 # of a part that is longer than a packet is sent immediately and is never staged.
-                if len(part) + self._staged < capacity - _LENGTH_SIZE:
-                    piece += part[base:]
-                    self._staged += len(part) - base
+                if len(part) + self._staged_bytes < capacity - _LENGTH_SIZE:
+                    piece += part[offset:]
+                    self._staged_bytes += len(part) - offset
                     self._next_fragment = 1
                     break
-                chunk = part[base : base + capacity - self._staged]
+                chunk = part[offset : offset + capacity - self._staged_bytes]
                 piece += chunk
-                base += len(chunk)
-                is_message_end = index == len(parts) - 1 and base == len(part)
+                offset += len(chunk)
+                is_message_end = index == len(parts) - 1 and offset == len(part)
                 if is_message_end:
                     self._numbers.append(number)
                 fragment_id = 0 if is_message_end else self._next_fragment_id()
                 full_packets.append(self._emit(fragment_id))
                 piece = bytearray()
                 self._pieces.append(piece)
-                if base == len(part):
+                if offset == len(part):
                     break
         if piece:
             self._numbers.append(number)
@@ -157,10 +158,10 @@ class Packer:
 
     def flush(self) -> QueuedPacket | None:
         """Remove the waiting messages and return them as one packet, or return None if no message is waiting."""
-        return self._emit(0) if self._pieces else None
+        return self._emit(fragmented=0) if self._pieces else None
 
     def _next_fragment_id(self) -> int:
-        fragment = self._next_fragment or 1
+        fragment = self._next_fragment or 1  # The ID has 8 bits, and skips 0, which means "not fragmented".
         self._next_fragment = (fragment + 1) & 0xFF
         return fragment
 
@@ -170,7 +171,7 @@ class Packer:
         self._continuation = fragmented
         self._pieces.clear()
         self._numbers.clear()
-        self._staged = 0
+        self._staged_bytes = 0
         return packed
 
 
@@ -180,7 +181,11 @@ def _concatenate(head: bytes, tail: bytes) -> bytes:
 
 
 class _Assembly:
-    """The partially received message of one sender."""
+    """The partially received message of one sender.
+
+    `last_fragment` is the fragment ID of the sender's last packet. After a missing fragment, `throw_away` is true until
+    the broken message ends or a new series of fragments begins.
+    """
 
     __slots__ = ("data", "last_fragment", "throw_away")
 

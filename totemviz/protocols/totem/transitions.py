@@ -1,7 +1,8 @@
 """The transition table of the Totem membership state machine.
 
 The table defines what each input does in each state. It drives `TotemStateMachine`, and the state panel, the
-documentation, and the tests also read it.
+documentation, and the tests also read it. In its texts, a number in parentheses is the `GatherReason` code that
+corosync logs.
 """
 
 from __future__ import annotations

@@ -22,6 +22,7 @@ VERSION = 3
 ORF_TOKEN, MCAST, MERGE_DETECT, JOIN, COMMIT_TOKEN, HOLD_CANCEL = range(6)
 TYPE_NAMES = ("orf_token", "mcast", "memb_merge_detect", "memb_join", "memb_commit_token", "token_hold_cancel")
 
+# The values of a header's `encapsulated` field. A multicast is `ORDINARY`, unless it wraps a message of an old ring.
 NOT_ENCAPSULATED = 0
 ENCAPSULATED = 1
 ORDINARY = 2
@@ -235,6 +236,7 @@ _COMMIT = struct.Struct("<5sIIIIQIii")
 _HOLD = struct.Struct("<5sIIIQ")
 _RTR = struct.Struct("<IQI")
 _ENTRY = struct.Struct("<IQIII")
+_NODE_ID_SIZE = 4
 HEADER_SIZE = 13
 _VERSION_OFFSET = 2
 _TYPE_OFFSET = 3
@@ -245,7 +247,7 @@ _TOKEN_HEAD = _HEADERS[ORF_TOKEN]
 PREFIX_SIZE = _TYPE_OFFSET + 1
 """The size of the magic number, the version, and the type, which are the same in all packets of one type."""
 _MCAST_HEAD = _HEADERS[MCAST][:PREFIX_SIZE]
-_TOKEN_IDENTITY = struct.Struct("<17xI8x12s")
+_TOKEN_IDENTITY = struct.Struct("<17xI8x12s")  # Only the `token_seq` and the ring ID of a token.
 
 IMMUTABLE_PREFIXES = (_MCAST_HEAD, _HEADERS[JOIN][:PREFIX_SIZE])
 """The prefixes of the packets that decode to an immutable message. A token is modified by its receiver."""
@@ -327,10 +329,10 @@ def decode_token(data: bytes) -> Token:
 
 
 def _decode_mcast(data: bytes) -> Mcast:
-    _, encapsulated, nodeid, target, system_from, seq, this_seqno, rep, ring_seq, *last = _MCAST.unpack_from(data)
+    _, encapsulated, nodeid, target, system_from, seq, this_seqno, rep, ring_seq, *unused = _MCAST.unpack_from(data)
     ring_id = RingId(rep, ring_seq)
     payload = data[_MCAST.size :]
-    return Mcast(nodeid, target, system_from, seq, this_seqno, ring_id, payload, encapsulated, *last)
+    return Mcast(nodeid, target, system_from, seq, this_seqno, ring_id, payload, encapsulated, *unused)
 
 
 def _decode_merge(data: bytes) -> MergeDetect:
@@ -339,13 +341,13 @@ def _decode_merge(data: bytes) -> MergeDetect:
 
 
 def _decode_join(data: bytes) -> Join:
-    _, nodeid, target, system_from, n_proc, n_failed, ring_seq = _JOIN.unpack_from(data)
-    if n_proc > PROCESSOR_COUNT_MAX or n_failed > PROCESSOR_COUNT_MAX:
+    _, nodeid, target, system_from, proc_count, failed_count, ring_seq = _JOIN.unpack_from(data)
+    if proc_count > PROCESSOR_COUNT_MAX or failed_count > PROCESSOR_COUNT_MAX:
         raise WireError(
             f"Received {TYPE_NAMES[JOIN]} message list_entries exceeds the maximum allowed value...  ignoring."
         )
-    ids = struct.unpack_from(f"<{n_proc + n_failed}I", data, _JOIN.size)
-    return Join(nodeid, target, system_from, ring_seq, ids[:n_proc], ids[n_proc:])
+    ids = struct.unpack_from(f"<{proc_count + failed_count}I", data, _JOIN.size)
+    return Join(nodeid, target, system_from, ring_seq, ids[:proc_count], ids[proc_count:])
 
 
 def _decode_commit(data: bytes) -> CommitToken:
@@ -353,7 +355,8 @@ def _decode_commit(data: bytes) -> CommitToken:
     if not 0 <= count <= PROCESSOR_COUNT_MAX:
         raise WireError(f"Received {TYPE_NAMES[COMMIT_TOKEN]} message is too short...  ignoring.")
     addr = struct.unpack_from(f"<{count}I", data, _COMMIT.size)
-    raw_entries = [_ENTRY.unpack_from(data, _COMMIT.size + 4 * count + _ENTRY.size * i) for i in range(count)]
+    entries_offset = _COMMIT.size + _NODE_ID_SIZE * count
+    raw_entries = [_ENTRY.unpack_from(data, entries_offset + _ENTRY.size * i) for i in range(count)]
     entries = tuple(CommitEntry(RingId(rep, seq), *rest) for rep, seq, *rest in raw_entries)
     return CommitToken(nodeid, target, token_seq, RingId(rep, ring_seq), index, addr, entries, flag)
 
