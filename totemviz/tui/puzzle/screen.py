@@ -49,7 +49,7 @@ from totemviz.views.drawing.context import RenderContext
 from totemviz.views.drawing.palette import Palette, create_palette
 from totemviz.views.drawing.theme import DARK
 
-# The real time over which the consequences of a move are shown, and the limits for command_id of their moments.
+# The real time over which the consequences of a move are shown, and the limits for each of their moments.
 PLAYBACK_S = 4.0
 MIN_MOMENT_S = 0.6
 MAX_MOMENT_S = 1.0
@@ -57,7 +57,7 @@ MAX_MOMENT_S = 1.0
 MIN_WIDTH_FOR_TRACK_TITLE = 110
 
 _LAYER_BY_RULE = {"second_aru_reading": "copies", "state_transfer": "sync"}
-"""The Cluster view layer to show for command_id rule that the order table doesn't illustrate well."""
+"""The Cluster view layer to show for each rule that the order table doesn't illustrate well."""
 
 _PAST_TENSE = {Verb.DROP: "dropped", Verb.DELAY: "delayed", Verb.DUPLICATE: "duplicated"}
 

@@ -142,7 +142,7 @@ class StallScreen(LessonHostScreen[Destination]):
         raise NotImplementedError
 
     def format_prompt(self, wording: str) -> Line:
-        """Return an instruction in which cluster command ID in braces is replaced with its key."""
+        """Return an instruction in which each command ID in braces is replaced with its key."""
         line = []
         for part in re.split(r"(\{.*?\})", self.keymap.reword_clicks(wording)):
             if part.startswith("{"):
