@@ -17,9 +17,6 @@ class UserError(ValueError):
     """
 
 
-"""Maximum number of valid names that an error message lists in full."""
-
-
 class SimulationLimitError(UserError):
     """A simulation has stopped early because it produced too many events. Its results until then are valid."""
 

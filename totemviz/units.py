@@ -13,6 +13,7 @@ MS = 1_000_000
 SECOND = 1_000_000_000
 MINUTE = 60 * SECOND
 HOUR = 60 * MINUTE
+DAY = 24 * HOUR
 
 UNITS_NS = {"ns": 1, "us": US, "µs": US, "ms": MS, "s": SECOND, "min": MINUTE, "m": MINUTE, "h": HOUR}
 _DURATION_PATTERN = re.compile(

@@ -28,7 +28,7 @@ from totemviz.events.status import Status as Status  # noqa: PLC0414
 from totemviz.protocols.pmxcfs.process_context import EPOCH_S
 from totemviz.protocols.totem.config import ProtocolRule
 from totemviz.protocols.totem.effects import Observation
-from totemviz.units import SECOND, US
+from totemviz.units import DAY, SECOND, US
 
 EventId: TypeAlias = int
 """The ID of an event, which is its index in the timeline."""
@@ -39,8 +39,6 @@ UNNAMED_NODE = "this node"
 """The name of the node whose log has no host name."""
 WORLD = 0
 """The `node` of an event that doesn't belong to any node."""
-
-_DAY_NS = 86_400 * SECOND
 
 
 class NodeInfo(msgspec.Struct, frozen=True):
@@ -124,7 +122,7 @@ class RunStarted(Observation, frozen=True, tag="run_started"):
 
         The result is the first occurrence of that time of day, so it is less than 24 hours.
         """
-        return (clock_ns - self.effective_epoch_ns) % _DAY_NS
+        return (clock_ns - self.effective_epoch_ns) % DAY
 
 
 class RulesSwitchedOff(Observation, frozen=True, tag="rules_switched_off"):

@@ -199,20 +199,15 @@ def read_content(start: bytes) -> MessageContent:
     except ValueError:
         return _UNREADABLE
     if isinstance(body, services.CpgMcast):
-        content = read_cpg_content(decode_group_name(body.group), body.payload)
+        content = read_cpg_content(services.decode_group_name(body.group), body.payload)
         if missing_bytes > 0:  # Remove the padding from the data.
             content = msgspec.structs.replace(content, data=content.data[:-missing_bytes])
         return content
     if isinstance(body, services.CpgPartialMcast):  # Of all messages, only the states of pmxcfs can be this large.
-        group = decode_group_name(body.group)
+        group = services.decode_group_name(body.group)
         purposes = {pmxcfs.DCDB_GROUP: Purpose.SYNC_STATE, pmxcfs.STATUS_GROUP: Purpose.STATUS_SYNC}
         return MessageContent(purposes.get(group, Purpose.OTHER_PROGRAM))
     return MessageContent(_SERVICE_PURPOSES.get(type(body), Purpose.UNREADABLE))
-
-
-def decode_group_name(group: bytes) -> str:
-    """Return the name of a CPG group without its terminating NUL."""
-    return group.rstrip(b"\0").decode("latin-1")
 
 
 def read_cpg_content(group: str, payload: bytes) -> MessageContent:

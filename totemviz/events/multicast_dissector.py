@@ -14,7 +14,6 @@ from typing import NamedTuple
 
 import msgspec
 
-from totemviz.events.message_contents import decode_group_name
 from totemviz.protocols.corosync import wire as services
 from totemviz.protocols.pmxcfs import wire as pmxcfs
 from totemviz.protocols.totem import wire
@@ -184,7 +183,7 @@ def _dissect_service_message(piece: bytes) -> Iterator[ProtocolLayer]:
         _SERVICE_DEPTH, f"{body.__struct_config__.tag} to group {group.decode()}", len(piece), format_fields(body)
     )
     if isinstance(body, services.CpgMcast):
-        yield from _dissect_pmxcfs_message(body.payload, decode_group_name(body.group))
+        yield from _dissect_pmxcfs_message(body.payload, services.decode_group_name(body.group))
 
 
 def _dissect_pmxcfs_message(payload: bytes, group: str) -> Iterator[ProtocolLayer]:

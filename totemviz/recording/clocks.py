@@ -17,8 +17,8 @@ from totemviz.recording.capture_loader import Recording
 from totemviz.recording.logs.hosts import Logs
 from totemviz.recording.logs.memberships import UNKNOWN_RING, parse_ring_id
 from totemviz.recording.logs.parser import LogLine
-from totemviz.recording.logs.timestamps import DAY_NS, has_date
-from totemviz.units import SECOND
+from totemviz.recording.logs.timestamps import has_date
+from totemviz.units import DAY, SECOND
 
 _TOLERANCE_NS = 2 * SECOND
 """A smaller difference isn't corrected, because many logs have only whole seconds."""
@@ -58,7 +58,7 @@ def find_capture_shift_ns(capture: Recording, logs: Logs) -> int:
         return shift_ns
     if lines and not has_date(lines[0].time_ns):
         # Lines without a date are placed on January 1, 1970, so move the capture to that day.
-        time_of_day_ns = epoch_ns % DAY_NS
+        time_of_day_ns = epoch_ns % DAY
         return time_of_day_ns - epoch_ns
     return logs.utc_offset_ns or 0
 

@@ -233,7 +233,7 @@ class CpgService(ServiceEngine):
 
     def _deliver_mcast(self, source: int, message: wire.CpgMcast, seq: int) -> None:
         """Pass a message to the local members of its group (`message_handler_req_exec_cpg_mcast`)."""
-        group = _decode_group_name(message.group)
+        group = wire.decode_group_name(message.group)
         for connection in self._receivers(source, message.group):
             self._core.emit(CpgDelivered(connection.client, group, source, message.pid, message.payload, seq))
 
@@ -249,7 +249,7 @@ class CpgService(ServiceEngine):
                 continue
             payload = received + message.fragment
             if message.part == FRAGMENT_LAST:
-                group = _decode_group_name(message.group)
+                group = wire.decode_group_name(message.group)
                 self._core.emit(CpgDelivered(connection.client, group, source, message.pid, payload, seq))
             else:
                 connection.partial_messages[sender] = payload
@@ -307,7 +307,7 @@ class CpgService(ServiceEngine):
             if self._is_receiving(connection, group):
                 for nodeid, pid in departed:
                     connection.partial_messages.pop((nodeid, pid), None)
-                self._core.emit(CpgConfchg(connection.client, _decode_group_name(group), members, left, joined))
+                self._core.emit(CpgConfchg(connection.client, wire.decode_group_name(group), members, left, joined))
 
     # Synchronization
 
@@ -392,11 +392,6 @@ class CpgService(ServiceEngine):
 
 def _to_cpg_member(process: GroupMember, reason: ConfchgReason) -> CpgMember:
     return CpgMember(process.nodeid, process.pid, reason)
-
-
-def _decode_group_name(group: bytes) -> str:
-    """Decode a group name for use in an event, without the trailing NUL that pmxcfs includes."""
-    return group.rstrip(b"\0").decode("latin-1")
 
 
 def _escape_group_name(group: bytes) -> str:

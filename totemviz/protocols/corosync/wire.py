@@ -44,6 +44,11 @@ def peek_service_id(body: bytes) -> int:
     return int.from_bytes(body[2:4], "little")
 
 
+def decode_group_name(group: bytes) -> str:
+    """Return the name of a CPG group without its terminating NUL."""
+    return group.rstrip(b"\0").decode("latin-1")
+
+
 def _make_layout(fields: str) -> struct.Struct:
     """Return the layout of a message's fixed-size part: the ID and size, followed by `fields`."""
     return struct.Struct(_HEADER.format + fields)

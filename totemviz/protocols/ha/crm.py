@@ -3,8 +3,8 @@
 One CRM in the cluster is the master and makes the decisions, and the others stand by. There is no election. The first
 CRM to acquire `ha_manager_lock` becomes the master, and the others keep trying.
 
-A round is one iteration of the main loop, and a service is an HA-managed guest. Each state in `STATES` has a `_decide_`
-method, which can change the state, and a `_work_` method, which returns whether the daemon keeps running.
+A round is one iteration of the main loop, and a service is an HA-managed guest. Each state in `STATES` has a `_work_`
+method, which returns whether the daemon keeps running. Most also have a `_decide_` method, which can change the state.
 """
 
 from __future__ import annotations

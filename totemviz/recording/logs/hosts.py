@@ -17,8 +17,8 @@ from totemviz.fileio.input_streams import InputSource, InputWarning
 from totemviz.grouping import group_by
 from totemviz.recording.logs.line_reader import LogError
 from totemviz.recording.logs.parser import LogLine, parse_log
-from totemviz.recording.logs.timestamps import DAY_NS, NO_TIME, has_date
-from totemviz.units import SECOND, US
+from totemviz.recording.logs.timestamps import NO_TIME, has_date
+from totemviz.units import DAY, SECOND, US
 
 MAX_NODES = 128
 """The most nodes that the logs of one cluster can mention."""
@@ -172,9 +172,9 @@ def _add_missing_dates(files: list[list[LogLine]]) -> None:
     for lines in files:
         undated = [line for line in _select_timed(lines) if not has_date(line.time_ns)]
         if undated:
-            days = round((middle_ns - undated[0].time_ns) / DAY_NS)
+            days = round((middle_ns - undated[0].time_ns) / DAY)
             for line in undated:
-                line.time_ns += days * DAY_NS
+                line.time_ns += days * DAY
 
 
 def _shorten_host_names(lines: list[LogLine]) -> None:

@@ -12,12 +12,11 @@ import tomllib
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
-from totemviz.units import SECOND, US
+from totemviz.units import DAY, SECOND, US
 
 NO_TIME = -1
 """The time of a line whose timestamp is missing or invalid."""
 
-DAY_NS = 86400 * SECOND
 
 _ZONE = r"(?:Z|[+-]\d\d:?\d\d)"
 _LETTER = r"[^\W\d_]"  # This matches a letter of any language.
@@ -158,10 +157,10 @@ class TimestampParser:
         """Parse a time of day, starting on day 0 and advancing a day when the time falls by over 12 hours."""
         match = _TIME_OF_DAY.match(stamp)
         assert match is not None
-        days = self._last_clock_ns // DAY_NS
-        time_ns = days * DAY_NS + _to_time_of_day_ns(match)
-        if time_ns < self._last_clock_ns - DAY_NS // 2:
-            time_ns += DAY_NS
+        days = self._last_clock_ns // DAY
+        time_ns = days * DAY + _to_time_of_day_ns(match)
+        if time_ns < self._last_clock_ns - DAY // 2:
+            time_ns += DAY
         self._last_clock_ns = time_ns
         return time_ns
 
@@ -194,4 +193,4 @@ def _to_time_of_day_ns(match: re.Match[str]) -> int:
 
 def has_date(time_ns: int) -> bool:
     """Return whether a time comes from a timestamp with a date. The other times fall in the year 1970."""
-    return time_ns > 366 * DAY_NS
+    return time_ns > 366 * DAY

@@ -28,7 +28,7 @@ MAX_FUSE_WRITE_BYTES = 128 * 1024
 DEFAULT_GUEST_CONFIG = b"cores: 2\nmemory: 2048\n"
 LOCK_TIMEOUT_S = 10
 _LOCK_SLEEP_DIVISOR = 10
-"""Between two tries, `$cfs_lock` sleeps for this fraction of the remaining time."""
+"""Between two tries, `$cfs_lock` sleeps for the remaining time divided by this number."""
 _OPEN_TRIES = 3
 _JIFFY_NS = 10 * MS
 """The unit of a process's start time in a task ID."""

@@ -107,7 +107,7 @@ class MasterReporter(Reporter):
     def __init__(self, board: StatusBoard) -> None:
         super().__init__(board)
         self._last_master = _NO_MASTER
-        """The ID of the node that most recently became the master, or `_NO_MASTER` before the first election."""
+        """The ID of the node that most recently became the master, or `_NO_MASTER` if none has."""
         self._node_states: dict[int, dict[str, State]] = {_NO_MASTER: {}}
         """The state of each node, by master ID and node name. A forced quorum can lead to a second master."""
         board.watch_cluster(self._report_master, ev.HaStateChanged, ev.ClockSet, ev.WatchdogFed, DfsmModeChanged)

@@ -50,7 +50,7 @@ class NetworkReporter(Reporter):
                 self._board.report(node, self._read_quality(node, lossy[node], slow[node]))
 
     def _find_faulty_peers(self, is_faulty: Callable[[Link], bool]) -> dict[int, tuple[int, ...]]:
-        """Return the peers to which each node has a link that is faulty in either direction."""
+        """Return the peers of the faulty links that are attributed to each node. Either direction can be faulty."""
         links = self._world.network.links
 
         def has_faulty_link(node: int, peer: int) -> bool:

@@ -11,14 +11,13 @@ from itertools import pairwise
 from math import ceil
 
 from totemviz.formatting import format_round_duration
-from totemviz.units import MS, SECOND
+from totemviz.units import DAY, MS, SECOND
 from totemviz.views.drawing.palette import Tone
 from totemviz.views.timeline.run_canvas import RunCanvas
 
 _LABEL_GAP = 2
 _MIN_TICK_COLUMNS = 8
 _MIN_TICK_COLUMNS_WITH_DATE = 12
-_DAY_NS = 86_400 * SECOND
 _TICK_STEPS_NS = (
     *(step * MS for step in (100, 200, 500)),
     *(step * SECOND for step in (1, 2, 5, 10, 20, 30, 60, 120, 300, 600, 1800, 3600, 7200, 21_600)),
@@ -74,7 +73,7 @@ def _iter_ticks(surface: RunCanvas) -> Iterator[tuple[int, str]]:
     scene = surface.scene
     min_tick_columns = _MIN_TICK_COLUMNS_WITH_DATE if scene.has_date else _MIN_TICK_COLUMNS
     spacing_ns = axis.column_ns * min_tick_columns
-    whole_days_ns = ceil(spacing_ns / _DAY_NS) * _DAY_NS
+    whole_days_ns = ceil(spacing_ns / DAY) * DAY
     step_ns = next((step for step in _TICK_STEPS_NS if step >= spacing_ns), whole_days_ns)
     for column, (start_ns, end_ns) in enumerate(pairwise(axis.edges_ns)):
         until_round_time_ns = -(start_ns + scene.clock_offset_ns) % step_ns
@@ -83,7 +82,7 @@ def _iter_ticks(surface: RunCanvas) -> Iterator[tuple[int, str]]:
         has_tick = tick_ns < end_ns and clock_ns >= 0
         if not has_tick or axis.is_compressed(tick_ns):
             continue
-        if scene.has_date and step_ns >= _DAY_NS:
+        if scene.has_date and step_ns >= DAY:
             yield column, f"{datetime.fromtimestamp(clock_ns // SECOND, UTC):%b %d}"
         else:
             yield column, scene.format_time(tick_ns, decimals=1 if step_ns < SECOND else 0)
