@@ -1,7 +1,7 @@
 """The objects that the learner's code works with in the programming exercises.
 
 `lessons/exercises/starter.py` describes them. In Totem, `seq` is the last sequence number used, `aru` is the number up
-to which all messages have been received, and `rtr` lists the requests for retransmission.
+to which all messages have been received, and `rtr` lists the retransmission requests.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ from totemviz.sanitize import escape_controls
 NODE_FIELDS = ("name", "members", "queue", "copies", "aru")
 _MAX_SEQ = 2**31
 _UNSTABLE_REPR = re.compile(r"<[^<>]* 0x\w+>|<[^<>]*\.\.\.[^<>]*>")
-"""Matches a default `repr` with a memory address, and one that `reprlib` has abbreviated."""
+"""Matches a default `repr` with a memory address, including one that `reprlib` has abbreviated."""
 
 
 @dataclass(slots=True)
@@ -126,7 +126,7 @@ def iter_invalid_fields(node: Node, token: Token, members: str) -> Iterator[tupl
     token_aru = getattr(token, "aru", None)
     if not is_seq(token_aru):
         yield "token.aru", "a sequence number", token_aru
-    lowered_by = getattr(token, "lowered_by", "")  # None is valid here, so it can't stand for a deleted field.
+    lowered_by = getattr(token, "lowered_by", "")  # None is a valid value, so it can't mean a deleted field.
     if lowered_by not in (None, *members):
         yield "token.lowered_by", "a member's name or None", lowered_by
     rtr = getattr(token, "rtr", None)

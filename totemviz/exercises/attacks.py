@@ -160,7 +160,7 @@ def _iter_earlier_sends(attack: Attack) -> Iterator[Attack]:
 
 
 def _iter_shorter_faults(attack: Attack) -> Iterator[Attack]:
-    """Yield variants in which one fault lasts half as long, or one visit less."""
+    """Yield variants in which one fault lasts half as long, or is one visit shorter."""
     faults = attack.faults
     for index, fault in enumerate(faults):
         for visits in sorted({fault.visits // 2, fault.visits - 1} - {0}):
@@ -189,7 +189,7 @@ def _remove_member(attack: Attack, name: str) -> Attack:
     size = len(attack.members)
     first_visit = attack.members.index(name)
     names = dict(zip(attack.members.replace(name, ""), "ABCD", strict=False))
-    # Each message moves forward by the number of earlier visits to the removed node.
+    # Send each message earlier by the number of preceding visits to the removed node.
     sends = tuple(visit - len(range(first_visit, visit, size)) for visit in attack.sends)
     faults = tuple(replace(fault, target=names[fault.target]) for fault in attack.faults if fault.target != name)
     return replace(attack, members="".join(names.values()), sends=sends, faults=faults)

@@ -1,4 +1,4 @@
-"""The six programming exercises and the finale, whose texts are in `lessons/exercises/exercises.toml`.
+"""The six programming exercises and the finale, whose text is in `lessons/exercises/exercises.toml`.
 
 In the finale, the learner's code runs in the full simulator, with pmxcfs on top of it.
 """
@@ -54,9 +54,10 @@ class Caption(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
 
 class FinaleTexts(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """The texts of the finale. `captions` has an entry for each of its steps.
+    """The text of the finale. `captions` contains one entry per step.
 
-    For each of `STAGES`, `additions` is the text beside the comparison of the learner's function with the built-in one.
+    `additions` maps each of the `STAGES` to the text that is shown when the learner's function is compared with the
+    built-in function.
     """
 
     title: str

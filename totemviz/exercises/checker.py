@@ -1,4 +1,4 @@
-"""Finds the first exercise that the learner's code fails, and a small test case, or attack, that shows the mistake.
+"""Finds the first exercise that the learner's code fails, and a small test case (attack) that exposes the mistake.
 
 The quick tests run first, so that the learner gets an early result. The exercises are numbered in order, from `PASS`
 to `DISCARD`, and the finale then runs the code in the full simulator.
@@ -53,7 +53,7 @@ def _iter_quick_attacks(exercise: int) -> Iterator[Attack]:
     yield from attacks.iter_small_attacks(kinds)
     yield from attacks.iter_rings(sends=(0, 1))
     yield from attacks.iter_random_attacks(kinds, _QUICK_SEEDS)
-    # Long tests are slow, so only one kind of fault gets them here.
+    # Long tests are slow, so run them for only one kind of fault here.
     yield from attacks.iter_long_attacks(kinds[:1], members="ABC", target="C", burst_size=20)
 
 
@@ -189,7 +189,7 @@ class Checker:
 
 
 def _find_earliest_failing_exercise(code: CodeType, attack: Attack, first: int, failed: int) -> int:
-    """Return the exercise to blame for an attack that fails in the exercise `failed`. It is at least `first`."""
+    """Return the earliest exercise, from `first` to `failed`, to blame for an attack that fails in `failed`."""
     while failed > first and _belongs_to(failed - 1, attack):
         mistake = AttackTrial(code, failed - 1, attack).run()
         if mistake is None:

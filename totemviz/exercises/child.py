@@ -64,7 +64,7 @@ def _watch(checker: Checker, channel: _Channel, thread_id: int) -> None:
     while True:
         time.sleep(SAMPLE_INTERVAL_S)
         line = find_line(sys._current_frames().get(thread_id))
-        if line:  # Only the time in the learner's code counts.
+        if line:  # Count only the time spent in the learner's code.
             samples_by_test[checker.run_count] += 1
         if samples_by_test[checker.run_count] * SAMPLE_INTERVAL_S >= MAX_TEST_S:
             text = f"Your code has spent {MAX_TEST_S} s on one test. Look for a sleep or an endless loop."

@@ -151,7 +151,7 @@ class Course:
             self._apply_report(update, SourceFile(self.path.name, source, tuple(update.definitions)))
 
     def _apply_report(self, report: Report, file: SourceFile) -> None:
-        """Show the success if the learner has just completed an exercise, and otherwise the next open exercise."""
+        """Show a success slide if the learner has just completed an exercise. Otherwise, open the next exercise."""
         is_attempt = self.phase is Phase.FAILED or file.checksums != self._file.checksums
         self._file = file
         previous = self.report
@@ -171,7 +171,7 @@ class Course:
             self._open_next_exercise(is_attempt=is_attempt and is_same_exercise)
 
     def _open_next_exercise(self, *, is_attempt: bool) -> None:
-        """Show the first exercise that hasn't passed. After an attempt at it, show the failure instead of the goal."""
+        """Show the goal of the first unfinished exercise, or the failure if the learner has attempted it."""
         report = self.report
         assert report is not None
         if self.exercise != report.passed + 1:

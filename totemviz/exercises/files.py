@@ -107,7 +107,7 @@ def build_editor_command(path: Path, line: int) -> list[str]:
     default = next(filter(shutil.which, _DEFAULT_EDITORS), "nano")
     editor = os.environ.get("VISUAL") or os.environ.get("EDITOR") or default
     with suppress(ValueError):  # The variable is blank, or has an unclosed quotation mark.
-        is_plain_path = shutil.which(editor) is not None  # It can contain spaces, so it must not be split.
+        is_plain_path = shutil.which(editor) is not None  # A path can contain spaces, so don't split it.
         name, *options = [editor] if is_plain_path else shlex.split(editor, posix=os.name == "posix")
         program = shutil.which(name.strip('"'))  # On Windows, `shlex` keeps the quotation marks.
         if program:

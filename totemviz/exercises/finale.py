@@ -1,7 +1,7 @@
 """The finale of the programming exercises, which simulates pmxcfs on top of the learner's Totem code.
 
-The scenario includes a lost packet, a power failure on one node, and that node's restart. Only a fixed set of moments,
-the highlights, is shown, so the number of steps doesn't depend on how the code works. A frame is the data for drawing
+The scenario includes a lost packet, a power failure on one node, and that node's restart. Only a fixed set of moments
+(the highlights) is shown, so the number of steps doesn't depend on how the code works. A frame is the data for drawing
 one call to the learner's code.
 """
 
@@ -39,7 +39,7 @@ _MAX_CALLS = 60_000
 _LATEST_PACKET = 0
 _FIRST_MEMORY_MIB = 4096
 _SECOND_MEMORY_MIB = 6144
-"""The values that the two writes give to the guest's `memory` setting."""
+"""The values that the two writes assign to the guest's `memory` setting."""
 
 
 class _RecordedCall(NamedTuple):
@@ -55,7 +55,7 @@ class _Cluster(World):
 
     Attributes:
         storyboard: The recorder of the frames for the current membership.
-        calls: The calls so far.
+        calls: The calls to the learner's code that have been recorded so far.
     """
 
     def __init__(self, code: CodeType) -> None:

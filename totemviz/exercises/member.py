@@ -2,7 +2,7 @@
 
 A member keeps its own record of what it has received and delivered, so the rules don't rely on the learner's variables.
 Invalid actions are rejected before they reach the network or the application. A visit is one node's turn with the
-token, and a stage is one of the four functions that the learner writes for it.
+token, and a stage is one of the four functions that the learner writes to handle a visit.
 """
 
 from __future__ import annotations
@@ -112,9 +112,9 @@ class Member:
         self._delivered_words: deque[str] = deque(maxlen=_MAX_SHOWN_WORDS)
         self._is_recorded = is_recorded
         self._program = Program(code, max_steps, self._note_line if is_recorded else None)
-        self._call = Call(name, "")  # The running or the latest call.
-        self._fields: dict[str, object] = {}  # The values after the previous line, for finding what a line changes.
-        self._passed_fields: dict[str, object] = {}  # The token's values at the moment when it was passed.
+        self._call = Call(name, "")  # The current or most recent call.
+        self._fields: dict[str, object] = {}  # The values after the previous line, used to detect changes.
+        self._passed_fields: dict[str, object] = {}  # The token's values when it was passed.
         self.take_token(TokenState(start_seq, start_seq))
 
     def has_received(self, seq: int) -> bool:
@@ -204,7 +204,7 @@ class Member:
 
     def multicast(self, seq: int, message: Message) -> None:
         """Record a call to `node.multicast`. If the call breaks a rule, stop the learner's function instead."""
-        if message in self._seqs:  # It has been sent before.
+        if message in self._seqs:
             self._resend(seq, message)
             return
         self._require_function("multicast", "send a new message")
@@ -232,7 +232,7 @@ class Member:
     def deliver(self, message: Message) -> None:
         """Record a call to `node.deliver`. If the call breaks a rule, stop the learner's function instead."""
         seq = self._seqs.get(message)
-        self._call.refused_word = message.text  # This stays set only if one of the checks stops the call.
+        self._call.refused_word = message.text  # This is cleared if all the checks pass.
         if seq is None:
             self._refuse(f"deliver “{message.text},” which hasn't been sent yet")
         if seq <= self.delivered_seq:

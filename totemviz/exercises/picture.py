@@ -1,4 +1,4 @@
-"""Draws one step, or frame, of a test of the learner's code: the nodes on the ring, the token, and the packets.
+"""Draws one step (frame) of a test of the learner's code: the nodes on the ring, the token, and the packets.
 
 The exercises are numbered in order (`NUMBER`, `ORDER`, `RESEND`, `ARU`), and each one adds fields to the picture. A
 node's place is its index on the circle.
@@ -29,13 +29,13 @@ _MAX_NODE_WIDTH = 26
 _MAX_HEIGHT = 30
 _MAX_WIDTH = 84
 _PACKET_SHARE = 0.6
-"""How far along its route a packet is drawn."""
+"""The position at which a packet is drawn, as a fraction of its route."""
 _NODE_WIDTH_PERCENT = 45
 _RADIUS_SHARE = 0.42
 """The width of a node's box and the horizontal radius of the ring, relative to the width of the picture."""
 _MAX_LISTED_SEQS = 3
 _LABEL_PADDING = 2
-"""The width of the spaces on both sides of a label."""
+"""The total width of the padding around a label."""
 _SHIFTS = sorted(
     starmap(Offset, product(range(-12, 13), range(-3, 4))), key=lambda shift: abs(shift.x) + 3 * abs(shift.y)
 )
@@ -65,7 +65,7 @@ class RingPicture:
         height = min(_MAX_HEIGHT, canvas.height) - 1  # The token's fields take one row.
         self._area = Region((canvas.width - width) // 2, (canvas.height - height + 1) // 2, width, height)
         variable_count = max(len(node.variables) for other in run.frames for node in other.nodes)
-        fixed_row_count = 3 if run.exercise >= ORDER else 2  # The name, and the rows of `_list_rows`.
+        fixed_row_count = 3 if run.exercise >= ORDER else 2  # The name plus the rows from `_list_rows`.
         self._lay_out(fixed_row_count + variable_count)
 
     def _lay_out(self, row_count: int) -> None:
@@ -242,7 +242,7 @@ class RingPicture:
         is_summary = self._frame is frames[-1] and not self._is_faulty  # A summary omits the packets in flight.
         if since != self._index - 1 or is_summary:
             return {}
-        # A packet that has just been lost or delayed has disappeared too, but hasn't arrived.
+        # A packet that was just lost or delayed also disappears, but it doesn't count as having arrived.
         packets = self._frame.packets
         without_faults = {replace(packet, fault=None) for packet in packets if packet.fault is not FaultKind.DUPLICATE}
         arrived = set(frames[since].packets).difference(without_faults, packets)

@@ -45,7 +45,7 @@ async def check_in_child(request: Request) -> AsyncGenerator[Update]:
 
 
 async def _start_child() -> Process:
-    package_parent = Path(totemviz.__file__).parent.parent  # The child must import this same copy of totemviz.
+    package_parent = Path(totemviz.__file__).parent.parent  # The child must import the same copy of totemviz.
     search_path = filter(None, (str(package_parent), os.environ.get("PYTHONPATH")))
     # With a fixed hash seed, the order of the learner's sets is the same in every run.
     environment = os.environ | {"PYTHONHASHSEED": "0", "PYTHONPATH": os.pathsep.join(search_path)}

@@ -44,7 +44,7 @@ def compile_source(source: str) -> CodeType:
             case ast.comprehension():
                 node.ifs.insert(0, _create_step(node.target))
             case ast.FunctionDef() | ast.AsyncFunctionDef():
-                # The counter goes after the declarations. It takes the line of the next statement, so one must remain.
+                # Insert the counter after the declarations, but before a statement whose line number it can use.
                 start = len(list(takewhile(_is_declaration, node.body[:-1])))
                 node.body.insert(start, ast.Expr(_create_step(node.body[start])))
             case ast.Lambda():
@@ -113,7 +113,7 @@ class Program:
         self._globals["breakpoint"] = _CONSOLE.readline  # The real debugger would stop on the next line.
         self._mistake: Mistake | None = None
         self._steps_left = math.inf
-        self._line = 0  # The line that is running, which is reported once it has finished, or 0.
+        self._line = 0  # The current line number, or 0. A line is reported after it has run.
 
     @property
     def printed(self) -> str:
@@ -152,7 +152,7 @@ class Program:
         raise _Stop
 
     def _find_function(self, name: str) -> Any:
-        """Return one of the learner's functions. The optional `start` comes first, so it also executes the file."""
+        """Return one of the learner's functions. Looking up `start`, which is called first, also executes the file."""
         if name == "start":
             self._globals["start"] = lambda _: None  # The file can override this default.
             exec(self._code, self._globals)

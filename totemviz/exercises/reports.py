@@ -1,4 +1,4 @@
-"""The plain data that the app and the process that checks the learner's code exchange as lines of JSON.
+"""The data that the app exchanges, as lines of JSON, with the process that checks the learner's code.
 
 An attack is a test case. The finale follows the last exercise, and runs the learner's code in the full simulator.
 """
@@ -80,7 +80,7 @@ class Packet(Struct, frozen=True):
 
 
 class FrameValue(NamedTuple):
-    """An argument, a changed value, or a printed line of a call. `old` is the value before the call, or ""."""
+    """A call's argument, changed value, or line of output. `old` is the value before the call, or ""."""
 
     name: str
     new: str
@@ -97,7 +97,7 @@ class Frame(Struct, frozen=True, omit_defaults=True):
         node: The node whose code runs in this step, or "" if no code runs.
         function: The function that is called, or "".
         lines: The numbers of the lines that ran.
-        values: What is shown below the code.
+        values: The values to show below the code.
         refused_word: The text of a message whose delivery was rejected, or "".
     """
 

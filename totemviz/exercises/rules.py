@@ -4,7 +4,7 @@ A safety rule forbids an action and is checked after each call. A duty is a live
 happen eventually. Each duty has its own deadline, so new messages can't postpone it.
 
 The exercises are numbered in order (`ORDER`, `RESEND`, `ARU`, `DISCARD`), and each one adds rules. On the token, `rtr`
-lists the requests for retransmission, and `aru` is the number up to which all nodes have received all messages.
+lists the retransmission requests, and `aru` is the number up to which all nodes have received all messages.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ from totemviz.exercises.member import Call, Member
 from totemviz.exercises.reports import Mistake, TokenState
 
 _MAX_LEFTOVERS = 10
-"""The number of old messages that the learner's own variables can keep without breaking the rule to discard them."""
+"""The number of old messages that the learner's own variables can retain without violating the discard rule."""
 
 
 class Duty(NamedTuple):
@@ -40,7 +40,7 @@ class Duty(NamedTuple):
 
 
 class _Gap(NamedTuple):
-    """A message that a node lacks."""
+    """A message that a node is missing."""
 
     node: str
     seq: int
@@ -86,7 +86,7 @@ class Referee:
         if call.function == "retransmit":
             self._answered.update(call.resent)
             self._answered.intersection_update(self._members[call.node].token.rtr)
-        if call.node in self._lacking.get(call.seq, ()):  # The call has received a message that the node lacked.
+        if call.node in self._lacking.get(call.seq, ()):  # The node has received a missing message.
             self._lacking[call.seq].remove(call.node)
             if not self._lacking[call.seq]:
                 del self._lacking[call.seq]

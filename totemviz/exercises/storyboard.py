@@ -1,4 +1,4 @@
-"""Converts the calls to the learner's code in a test run to frames, which are the steps that the learner sees.
+"""Records a test run of the learner's code as frames, which are the steps that the learner sees.
 
 Each frame's headline describes what the code did without guessing why.
 """
@@ -23,7 +23,7 @@ _MAX_LISTED = 4
 _MAX_PRINTED_LINES = 5
 _MAX_PRINTED_CHARS = 120
 _MAX_PERIOD_LAPS = 3
-"""A lap counts as a repetition if it equals one of this many previous laps."""
+"""The number of previous laps that a lap is compared with to detect a repetition."""
 _SHOWN_WAITING_LAPS = 2
 _MAX_COMPLETE_FRAMES = 20
 """The number of frames above which a failed run omits those that only pass the token or ignore a duplicate."""
@@ -125,7 +125,7 @@ class Storyboard:
         for kind, verb in _FAULT_VERBS.items():
             for target in self._nodes:
                 affected = [packet for packet in packets if (packet.fault, packet.target) == (kind, target)]
-                if kind is not FaultKind.DUPLICATE:  # A faulty packet replaces the original, but a duplicate joins it.
+                if kind is not FaultKind.DUPLICATE:  # A lost or delayed packet replaces the original.
                     self._remove_packets(replace(packet, fault=None) for packet in affected)
                 self._remove_packets(affected)  # A packet can be lost more than once.
                 self.packets += affected
@@ -295,7 +295,7 @@ def _merge_repeated_laps(entries: Sequence[_Entry]) -> Iterator[Frame]:
 
 
 def _merge_bursts(frames: Sequence[Frame]) -> Iterator[Frame]:
-    """Yield the frames. If a node handles several messages in the same way, all but the first become one frame."""
+    """Yield the frames. If a node handles several messages identically, merge the frames after the first."""
     for _, group in groupby(frames, _get_repetition_key):
         first, *others = group
         yield first

@@ -53,7 +53,7 @@ class _LearnerTotem(TotemStateMachine):
     """A state machine that passes the tokens and messages of an operational ring to the learner's `code`."""
 
     code: ClassVar[CodeType]
-    _member: Member  # The learner's running code.
+    _member: Member  # The node that runs the learner's code.
     _member_ring_id: totem.RingId | None = None  # The membership for which `_member` was started.
 
     def _dispatch_message(self, message: wire.TotemMessage, datagram: bytes) -> None:

@@ -23,7 +23,7 @@ from totemviz.exercises.storyboard import Storyboard
 
 _BASE_STEPS = 10_000
 _STEPS_PER_MESSAGE = 5_000
-"""The limit on loop iterations and calls in one call to the learner's code, which grows with the size of the test."""
+"""The extra steps (loop iterations and function calls) that each call is allowed for each message in the test."""
 _QUIET_LAPS = 2
 """The number of consecutive laps with no pending duties or messages after which a test ends."""
 
@@ -62,7 +62,7 @@ class AttackTrial:
         """The number of messages that have yet to be queued, by visit."""
         first_seq = attack.start_seq + 1
         self._faults = {(fault.kind, first_seq + fault.message, fault.target): fault.visits for fault in attack.faults}
-        """The length of each fault in visits, by its kind, the message's sequence number, and the target."""
+        """The duration of each fault in visits, keyed by fault kind, sequence number, and target."""
         self._origins: dict[int, tuple[str, int]] = {}
         """The original sender of each message and the visit in which it was sent, by sequence number."""
         self._arrivals: dict[int, list[Packet]] = {}

@@ -2,7 +2,7 @@
 
 A token visit has four stages, and the cursor can stop at each. However, corosync processes the whole visit as soon as
 the token arrives. If the user sends a test message from the node that holds the token, the message is therefore
-backdated to just before the arrival, and the cursor then returns to the stage at which it was (the *held stage*).
+backdated to just before the arrival, and the cursor then returns to its previous stage (the *held stage*).
 """
 
 from __future__ import annotations
@@ -31,7 +31,7 @@ class AppliedActions(NamedTuple):
         interventions: The interventions that were possible.
         start: The moment just before the first of them.
         held_stage: The current stage of the token visit if a test message can still be sent in that visit, or 0.
-        passed_steps: The steps for earlier faults that were skipped, which lie between the cursor and `start`.
+        passed_steps: The skipped steps between the cursor and `start`, which belong to earlier faults.
     """
 
     interventions: list[AnyIntervention]
@@ -66,7 +66,7 @@ def apply_actions_job(session: Simulation, interventions: Sequence[AnyInterventi
 
 
 def _get_lead_ns(intervention: AnyIntervention) -> int:
-    """Return how long before the token's arrival a message must be sent, so that it is in the send queue in time."""
+    """Return how long before the token's arrival a message must be sent to reach the send queue in time."""
     return intervention.settle_ns + 1
 
 

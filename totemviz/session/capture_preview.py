@@ -98,7 +98,7 @@ class CapturePreviewSession(Session):
 
 
 def _find_first_problem(capture: Recording) -> int:
-    """Return the ID of the event that begins the worst incident's first problem, or 0 if there is no problem."""
+    """Return the event ID at which the first problem of the worst incident starts, or 0 if there is none."""
     return RecordedIncidents(MergedRecording(capture.timeline, capture.notable_events, [])).first_problem_id
 
 

@@ -23,7 +23,7 @@ MAX_SEARCHED_MESSAGES = 2000
 
 
 class _Multicast(NamedTuple):
-    """The bytes of a multicast, and the event or the compact series of token visits in which it is stored."""
+    """The bytes of a multicast, and the event or `CompactTokenRun` that stores it."""
 
     item: Event | CompactTokenRun
     data: bytes

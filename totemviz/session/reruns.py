@@ -27,7 +27,7 @@ def find_action_effects_job(session: Simulation, topic: Topic) -> Job[dict[ev.Ev
 
     The topic is what the user wants explained, such as a change of state or a packet.
 
-    The job returns the effects by event ID, and omits the actions whose rerun allows no conclusion. Nothing is rerun
+    The job returns the effects by event ID, and omits actions whose rerun is inconclusive. Nothing is rerun
     for a packet, for a run with only one fault, or for a run that is too long to repeat. The session isn't changed.
 
     Yields:
@@ -50,7 +50,7 @@ def find_action_effects_job(session: Simulation, topic: Topic) -> Job[dict[ev.Ev
         effect = yield from _scale_progress(rerun, index, len(actions))
         if effect is None:
             continue
-        # Any action changes which packets another fault loses at random, so a different outcome can be luck.
+        # Any action changes which packets a random fault drops, so a different outcome might be due to chance.
         might_be_luck = effect.matters and bool(random_ids - {action})
         if not might_be_luck:
             effects[action] = effect
@@ -96,7 +96,7 @@ def _rerun_job(
 
 
 def _compare_job(world: World, problem: Problem) -> Job[ActionEffect | None]:
-    """Return a job that runs `world` until the problem occurs again, or until the last time to check for it."""
+    """Return a job that runs `world` until the problem occurs again, or until the last check time."""
     history = History(world.timeline)
     times_ns = problem.check_times_ns
     effect = None

@@ -1,4 +1,4 @@
-"""Decides when a simulation that runs without a user can end, because the outcome of its faults is known."""
+"""Decides when an unattended simulation can end because the outcome of its faults is known."""
 
 from __future__ import annotations
 
@@ -17,8 +17,8 @@ if TYPE_CHECKING:
 def iter_durations_until_settled(session: Simulation) -> Iterator[int]:
     """Yield how many nanoseconds to simulate next, until the cluster has settled or `MAX_RUN_NS` is reached.
 
-    The caller must simulate each duration, and move the cursor to the end, before it asks for the next one. A scenario
-    that has a stop time or has no interventions runs until `stop_after` instead.
+    The caller must simulate each duration, and move the cursor to the end, before requesting the next duration. A
+    scenario that has a stop time or has no interventions runs until `stop_after` instead.
     """
     world = session.world
     has_interventions = bool(world.script or world.applied)

@@ -1,7 +1,8 @@
 """Trials, which are simulations that run only for their result.
 
 They are used to repeat a scenario with other seeds, and to compare the values of a setting. Each *repetition* also
-shifts the faults within the 10-second cycle of the HA daemons (an *HA round*), because the result can depend on that.
+shifts the faults within the 10-second cycle of the HA daemons (an *HA round*), because the result can depend on their
+timing.
 """
 
 from __future__ import annotations
@@ -33,7 +34,7 @@ The number is small to keep the interface responsive, because a trial also has t
 """
 
 _SEED_LIMIT = 2**63
-"""Seeds must fit into a TOML integer."""
+"""Seeds must fit in a TOML integer."""
 
 SHIFT_STEP_MS = 6181
 """An HA round divided by the golden ratio. Its multiples cover the round evenly, however many runs there are."""

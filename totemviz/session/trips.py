@@ -49,7 +49,7 @@ class Trips:
         """Record the completed trip to the step at `moment`. The steps depend on the visible `layers`."""
         self._interrupted_at = None
         if moment.time_ns > self._start_ns:
-            laps = max(self._visits.values(), default=1) - 1  # A lap lies between two visits at the same node.
+            laps = max(self._visits.values(), default=1) - 1  # Each lap is bounded by two visits to the same node.
             self._finished[moment, layers] = _Trip(moment.time_ns - self._start_ns, laps)
 
     def annotate(self, step: Step, layers: frozenset[Layer]) -> Step:

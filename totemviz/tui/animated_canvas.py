@@ -45,7 +45,7 @@ class AnimatedCanvas(CanvasWidget):
         self.still = Still(Canvas(0, 0))
         self.transition: Transition | None = None
         self._is_still_current = False
-        self._stepped_at_s = 0.0  # The real time of the user's last step.
+        self._stepped_at_s = 0.0  # The wall-clock time of the user's last step.
 
     def draw_still(self, width: int, height: int) -> Still:
         """Return the finished picture, which must have `width` × `height` cells. Subclasses must implement this."""
@@ -59,7 +59,7 @@ class AnimatedCanvas(CanvasWidget):
         self.still = Still(Canvas(0, 0))
 
     def request_redraw(self) -> None:
-        """Draw a new finished picture, because what the widget shows has changed."""
+        """Request a new finished picture because the widget's content has changed."""
         self._is_still_current = False
         super().request_redraw()
 
@@ -103,7 +103,7 @@ class AnimatedCanvas(CanvasWidget):
         if is_same_step or self.app.animation_level != "full":
             return
         if after.is_time_lapse and self.transition:
-            return  # A time lapse changes the picture all the time, so each animation is allowed to finish.
+            return  # A time lapse changes the picture constantly, so let the current animation finish.
 
         now_s = monotonic()
         since_last_step_s = now_s - self._stepped_at_s
@@ -117,7 +117,7 @@ class AnimatedCanvas(CanvasWidget):
 
     def _start_transition(self, transition: Transition, duration_s: float) -> None:
         self.transition = transition
-        if transition:  # It is false if no sprite has moved.
+        if transition:  # A transition is falsy if no sprite has moved.
             self.frame = 0
             self.app.throttle.measure_round_trip()
             self.animate("frame", TRANSITION_FRAMES, duration=duration_s, easing="linear")

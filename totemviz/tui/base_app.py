@@ -79,7 +79,7 @@ class BaseApp(App[None]):
         await super().run_async(**options)
 
     def adapt_to_terminal(self) -> None:
-        """Use only the colors and the glyphs that the terminal has. Call this before the app starts."""
+        """Use only the colors and the glyphs that the terminal supports. Call this before the app starts."""
         self.color_depth = _COLOR_DEPTHS.get(str(self.console.color_system), ColorDepth.TRUECOLOR)
         if is_linux_console():
             self.color_depth = ColorDepth.ANSI  # The console has 16 colors, even if COLORTERM claims more.
@@ -213,7 +213,7 @@ class BaseApp(App[None]):
             with suppress(SuspendNotSupported), self.suspend():
                 old_sigtstp = signal.signal(signal.SIGTSTP, signal.SIG_DFL)
                 old_sigcont = signal.signal(signal.SIGCONT, lambda number, _: resume_signals.append(number))
-                os.kill(0, signal.SIGTSTP)  # This returns when the process is continued.
+                os.kill(0, signal.SIGTSTP)  # This call returns when the process resumes.
                 signal.signal(signal.SIGTSTP, old_sigtstp)
                 signal.signal(signal.SIGCONT, old_sigcont)
         if not resume_signals:

@@ -55,7 +55,7 @@ MIN_TEXT_WIDTH = 8
 TERM_GAP = 2
 MAX_WIDTH = 84
 CHROME_WIDTH = 7
-"""The columns of the dialog that its text can't use."""
+"""The number of columns in the dialog that aren't available for text."""
 
 
 class HelpSection(NamedTuple):
@@ -66,7 +66,7 @@ class HelpSection(NamedTuple):
 
 
 def describe_screen(screen: Screen[Any]) -> HelpSection | None:
-    """Return the help of a screen that has its own, with the keys that work on it now. Otherwise, return None."""
+    """Return a screen's own help section, including its active keys, or None if the screen doesn't define one."""
     if not screen.HELP:
         return None
     own_bindings = [active.binding for active in screen.active_bindings.values() if active.node is screen]
@@ -109,9 +109,9 @@ def _draw_sections(sections: Sequence[HelpSection], width: int) -> list[Content]
 
 
 def _draw_two_columns(key_sections: Sequence[HelpSection]) -> list[Content]:
-    """Return the lines of the key sections in two columns, which begin with the first two sections."""
+    """Lay out the key sections in two columns, with the first two sections side by side at the top."""
     first, second, *others = key_sections
-    more_on_left = 2  # This gives the columns about the same length.
+    more_on_left = 2  # This makes the columns roughly equal in length.
     left_lines = _draw_sections([first, *others[:more_on_left]], KEY_COLUMN_WIDTH)
     right_lines = _draw_sections([second, *others[more_on_left:]], KEY_COLUMN_WIDTH)
     pairs = zip_longest(left_lines, right_lines, fillvalue=Content())
@@ -125,7 +125,7 @@ class HelpDialog(Dialog[None]):
         keymap: The commands and their keys.
         view_help: The name and the description of the current view, or None.
         search: The initial search text.
-        screen_help: The description and the keys of a screen to which the simulator's keys don't apply, or None.
+        screen_help: The description and keys of a screen that doesn't use the simulator's keys, or None.
     """
 
     AUTO_FOCUS = "Input"
@@ -180,7 +180,7 @@ class HelpDialog(Dialog[None]):
         return found
 
     def _rank_entry(self, entry: tuple[str, str]) -> int:
-        """Return a sort key that puts the exact term first, and then the terms that contain the search text."""
+        """Return a sort key that puts an exact match first, followed by the terms that contain the search text."""
         term, _ = entry
         if term.lower() == self._search:
             return 0

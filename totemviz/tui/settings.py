@@ -33,7 +33,7 @@ class _SettingsError(UserError):
 
 
 class _Assignment(NamedTuple):
-    """An unchecked value of a setting. `source` says where it comes from, for a warning."""
+    """An unvalidated value of a setting. `source` identifies its origin in warnings."""
 
     source: str
     name: str
@@ -92,7 +92,7 @@ def load_settings(path: Path | None = None, environment: Mapping[str, str] = os.
 
 
 def _iter_assignments(file: dict[str, Any], path: Path, environment: Mapping[str, str]) -> Iterator[_Assignment]:
-    """Yield the settings in the file, and then those in the environment, which therefore override them."""
+    """Yield the settings in the file, and then the environment variables, which take precedence."""
     for name, value in file.items():
         if name != "keys":
             yield _Assignment(f"{path}: {name}", name, value)

@@ -50,7 +50,7 @@ BOOT_PAUSE_S = 0.002
 ANIMATION_STEPS = 12
 
 LAYERS = resolve_layers([Layer.SLOTS])
-"""The parts of the Cluster view that the animation shows besides the ring: only the messages on each node."""
+"""The layers that the animation shows in addition to the ring, which are just the messages on each node."""
 
 
 def _draw_logo(rows: Sequence[tuple[str, str]]) -> Content:

@@ -64,7 +64,7 @@ def read_palette(theme: TextualTheme, *, flat: bool = False, monochrome: bool = 
     text = read_color("foreground")
 
     def read_gray(name: str, text_share: float) -> Color:
-        """Return the theme's own gray, or else a mix of the background with this fraction of the text color."""
+        """Return the theme's own gray, or else the background blended with `text_share` of the text color."""
         if name in theme.variables:
             return Color.parse(theme.variables[name])
         return text if theme.ansi else page.blend(text, text_share)

@@ -1,7 +1,8 @@
 """Draws conclusions from combinations of log lines.
 
-The catalog of log messages explains one line at a time, so some of its meanings have a condition, such as "If the same
-numbers keep appearing". If the other lines show whether that condition holds, a report states the conclusion instead.
+The catalog of log messages explains one line at a time, so some of its explanations are conditional, as in "If the
+same numbers keep appearing". If the other lines show whether that condition holds, a report states the conclusion
+instead.
 """
 
 from __future__ import annotations
@@ -24,7 +25,7 @@ from totemviz.units import MS, SECOND
 _MIN_STUCK_LISTS = 5
 """The number of consecutive retransmit lists that indicate a stuck message. Random loss can account for fewer."""
 _MIN_CHANGING_LISTS = 3
-"""The number of different retransmit lists that indicate that the resent messages arrive."""
+"""The number of distinct retransmit lists needed to conclude that the retransmitted messages are arriving."""
 _MAX_INCIDENT_NS = 3600 * SECOND
 _START_EVENTS = (LogEvent.BOOTED, LogEvent.DAEMON_STARTED)
 
@@ -81,7 +82,7 @@ def _conclude_retransmissions(line: LogLine, logs: Logs) -> str:
 
 
 def _count_lists(series: Sequence[LogLine]) -> int:
-    """Count the lists in a series. A line can stand for several repeats, which count only if they are identical."""
+    """Count the lists in a series. The repeats that a line represents count only if they are identical."""
     return sum(1 if line.has_other_values else line.count for line in series)
 
 
@@ -146,7 +147,7 @@ def describe_same_members(timeouts: Sequence[LogLine], logs: Logs) -> str:
         waits_ns.append(wait_ns)
         # The consensus timeout starts over with each attempt, so a long wait can also end with the same members.
         consensus_ns = int(timeout.values.get("consensus_ms", 0)) * MS
-        if wait_ns >= consensus_ns + SECOND:  # Timestamps can be in whole seconds.
+        if wait_ns >= consensus_ns + SECOND:  # Timestamps might have only one-second resolution.
             is_in_time = False
     if not waits_ns:
         return ""

@@ -1,8 +1,8 @@
 """The parts of a report that describe incidents, which are groups of related problems in a recording.
 
 An incident consists of *tiles*, the numbered boxes of the Timeline view. A tile is the start or the end of one state,
-and has a *span* for each node that was in that state. The report lists the main tiles as *steps*. A *period* joins the
-consecutive spans of a state on one node.
+and has a *span* for each node that was in that state. The report lists the main tiles as *steps*. A *period* merges
+consecutive spans of the same state on one node.
 """
 
 from __future__ import annotations
@@ -97,7 +97,7 @@ class RecordedIncidents:
         start_ns = self._epoch_ns + first.start_ns
         subject = "The worst incident" if len(self.ranked) > 1 else "The events"
         is_logged_restart = first.state is State.RESTARTED and not first.is_inferred
-        if is_logged_restart and first.end_ns is not None:  # The node went down between its last line and its boot.
+        if is_logged_restart and first.end_ns is not None:  # The node went down between its last log line and the boot.
             boot = format_time(self._epoch_ns + first.end_ns, format_day(start_ns))
             return f"{subject} began between {format_time(start_ns)} and {boot}."
         return f"{subject} began {describe_time(start_ns)}."
@@ -126,7 +126,7 @@ class RecordedIncidents:
         return " ".join(sentences)
 
     def _summarize_periods(self, periods: list[Span], worst: Tile) -> list[str]:
-        """Return the sentences that a simulation would have, or else a sentence about the worst step alone."""
+        """Summarize the periods as for a simulation, or fall back to describing only the worst step."""
         periods = self._drop_brief_periods(periods, worst)
         if worst.span.state is State.PMXCFS_BLOCKED:  # It matters more that the other nodes have to wait.
             stalls = [period for period in select_spans(periods, State.PMXCFS_SYNCING) if period.status.peers]
@@ -172,7 +172,7 @@ class RecordedIncidents:
         isolated = {tile.span.node for tile in origins if tile.span.state is State.ISOLATED}
         # The log of an isolated node has already shown why it was silent.
         origins = [tile for tile in origins if not (tile.span.state is State.SILENT and tile.span.node in isolated)]
-        hints: dict[str, str] = {}  # The keys are the templates, so that each hint appears only once.
+        hints: dict[str, str] = {}  # Keyed by template, so that each hint appears only once.
         for tile in _select_steps(incident):
             hint = self._choose_hint(tile)
             # Include a stall even if its cause is known, because that cause might be a harmless restart.

@@ -44,11 +44,11 @@ _EVENT_STATES: dict[LogEvent | None, State] = {
 """Maps each event to a state of equal severity, for the messages that don't report a state themselves."""
 
 _DEFAULT_STATE = State.TOKEN_RESENT
-"""The state with which all other messages rank, which is just below all warnings."""
+"""The state that is used to rank all other messages. It ranks just below the warnings."""
 
 
 class _Rank(NamedTuple):
-    """A sort key for log lines. The lines that the catalog marks as serious come first, and then the worst states."""
+    """A sort key for log lines. Lines that the catalog marks as serious come first, and the rest sort by severity."""
 
     is_ordinary: bool
     state_rank: int = 0
@@ -139,7 +139,7 @@ def build_errors_section(lines: Iterable[LogLine], focus_ns: int) -> ReportSecti
 
 
 def _select_examples(groups: Iterable[list[LogLine]], focus_ns: int, limit: int) -> list[_Example]:
-    """Return the nearest line of each of the groups that are closest to a time, in time order.
+    """Select the groups closest to `focus_ns`, and return the closest line from each, in chronological order.
 
     Routine messages are included only if there is room left.
     """

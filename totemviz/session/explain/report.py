@@ -2,7 +2,7 @@
 
 A recording can be incomplete, so the report never says that something didn't happen, or that a cluster is healthy.
 
-The report lists the *steps* of the worst incident, and explains the other notable log lines. Those are grouped by
+The report lists the *steps* of the worst incident, and explains the other notable log lines. These lines are grouped by
 *message*, which is an entry in the catalog of known log messages.
 """
 
@@ -101,7 +101,7 @@ def _describe_incidents(inputs: Inputs, incidents: RecordedIncidents) -> tuple[s
 
 
 def _is_serious_without_step(line: LogLine) -> bool:
-    """Return whether a line can give the reason for a failure, although no step shows it."""
+    """Return whether a line might explain a failure but doesn't appear in any step."""
     return line.is_serious and not line.statuses and not line.event
 
 

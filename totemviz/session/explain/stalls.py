@@ -1,6 +1,6 @@
 """Describes a stalled membership change, which also blocks the healthy nodes.
 
-An incident's *spans* are the periods in which a part of the cluster was in one state.
+An incident's *spans* are the intervals during which a part of the cluster was in one state.
 """
 
 from __future__ import annotations

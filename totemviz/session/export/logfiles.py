@@ -39,7 +39,7 @@ MAX_NODE_NAME_LENGTH = 200
 LEVEL_WIDTH = 7
 TAG_WIDTH = 6
 MONTHS = ("Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec")
-"""The names of the months in logs. `strftime` would translate them for the locale."""
+"""The month names used in logs. `strftime` would localize them."""
 
 _RELEVANT_TYPES = frozenset((Log, ProcessStarted, ClockSet, NodeAdded, RunStarted))
 """The events that affect the logs. One lookup skips the others, which make up nearly all of a run."""

@@ -13,7 +13,7 @@ from textual.content import Content
 
 
 class MatchQuality(IntEnum):
-    """Where an entry contains the terms of a search, from the worst match to the best.
+    """How well an entry matches the search terms, from worst to best.
 
     Whole words outrank parts of words, so that "HA" doesn't find "Change" and "Share" first.
     """
@@ -39,7 +39,7 @@ class PaletteEntry(NamedTuple):
         run: Called when the user selects the row.
         description: The dimmed text after the title, which is also searched.
         key: The label of the command's key, or "".
-        keywords: More words that find the entry, separated by spaces.
+        keywords: Additional search terms, separated by spaces.
     """
 
     title: str
@@ -49,7 +49,7 @@ class PaletteEntry(NamedTuple):
     keywords: str = ""
 
     def rank(self, query: str) -> MatchQuality | None:
-        """Return how well the entry matches what the user has typed, or None if one of the words doesn't occur."""
+        """Return how well the entry matches what the user has typed, or None if any word is missing."""
         terms = query.lower().split()
         title = self.title.lower()
         text = f"{title} {self.description} {self.keywords}".lower()

@@ -40,7 +40,7 @@ class DialController:
     def open(self, name: str, on_back: Callable[[], None] | None = None) -> None:
         """Show a bundled dial, or a file if `name` ends with `.toml`. A dialog shows any error.
 
-        `on_back` is as for `show`.
+        For `on_back`, see `show`.
         """
         try:
             dial = find_dial(name)
@@ -55,7 +55,7 @@ class DialController:
     def show(self, experiment: DialExperiment, on_back: Callable[[], None] | None = None) -> None:
         """Show a dial. Escape calls `on_back`, if it is given.
 
-        A dial that compares disks begins with a race, which animates the same backup on all of them.
+        A dial that compares disks begins with a race, which animates the same backup on each disk.
         """
         if experiment.dial.file.disk_verdicts:
             experiment.race_ns = 0

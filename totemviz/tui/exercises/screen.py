@@ -1,7 +1,7 @@
 """The screen for the "Write your own Totem" exercises, which watches the learner's file and shows the test results.
 
 The results are a series of slides. Each slide has a code listing, and can add a picture of the ring, a second listing
-to compare with, or the rack, which draws the parts of each node as boxes.
+for comparison, or the rack, which draws the parts of each node as boxes.
 """
 
 from __future__ import annotations
@@ -53,7 +53,7 @@ _OWN_COMMANDS = (Command("build.edit", "Edit", "", "e"), Command("build.lesson",
 
 
 class _FileReading(NamedTuple):
-    """The result of reading the learner's file: either its `source`, or the `problem` that prevented the read."""
+    """The result of reading the learner's file: either its `source`, or the `problem` that occurred."""
 
     source: str = ""
     problem: str = ""

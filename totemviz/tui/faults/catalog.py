@@ -116,7 +116,7 @@ class FaultMenuEntry(NamedTuple):
 
     @property
     def search_text(self) -> str:
-        """The words that find this entry in the menu. The article "a" is left out, because it would name node A."""
+        """The words that find this entry in the menu. The article "a" is left out, because it would match node A."""
         return " ".join(word for word in self.label.split() if "{node}" not in word and word != "a")
 
     @property
@@ -184,7 +184,7 @@ class FaultMenuEntry(NamedTuple):
         return self._name_values(kind, words)
 
     def _name_values(self, kind: type[Intervention], words: list[str]) -> dict[str, object]:
-        """Assign each word to a field: the one that the word names, or else the next unanswered field in `asks`."""
+        """Assign each word to a field: the field that the word names, or else the next unanswered field in `asks`."""
         fields: dict[str, object] = {}
         for word in words:
             name, equals, value = word.partition("=")
@@ -293,7 +293,7 @@ QDEVICE_GROUP = "QDevice"
 
 
 def _load_fault_groups() -> dict[str, tuple[FaultMenuEntry, ...]]:
-    """Return the entries in `catalog.toml` by the name of their group."""
+    """Return the entries in `catalog.toml`, keyed by group name."""
     groups = tomllib.loads(Path(__file__).with_suffix(".toml").read_text(encoding="utf-8"))
     for rows in groups.values():
         for row in rows:

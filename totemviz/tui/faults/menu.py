@@ -32,7 +32,7 @@ class NodeButton(Static):
 
     @dataclass
     class Pressed(Message):
-        """A message that the user clicked the button of the node with the ID `nodeid`, which can be `ALL_NODES`."""
+        """Posted when the user clicks a node's button. `nodeid` can be `ALL_NODES`."""
 
         nodeid: int
 
@@ -129,7 +129,7 @@ class FaultMenu(Dialog[tuple[Intervention, ...] | None]):
         terms = [word for word in words if word not in names]
         self._filter_items(terms)
         named_nodeid = next((names[word] for word in reversed(words) if word in names), None)
-        # If the text still names the same node, the user might have chosen another one with the buttons since.
+        # If the text still names the same node, keep any selection that the user has since made with the buttons.
         if named_nodeid is None or named_nodeid != self._named_nodeid:
             self.nodeid = named_nodeid or self._chosen_nodeid
             self._named_nodeid = named_nodeid

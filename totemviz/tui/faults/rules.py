@@ -1,6 +1,6 @@
 """The menu that switches a rule of the protocols off or on in a simulation.
 
-A rule is a safety mechanism, such as quorum or recovery. Running without one shows why it is needed.
+A rule is a safety mechanism, such as quorum or recovery. Turning a rule off shows why it is needed.
 """
 
 from __future__ import annotations

@@ -15,7 +15,7 @@ from totemviz.protocols.pmxcfs.vmlist import parse_guest_path
 from totemviz.sim.interventions import WriteFile, WriteInPlace
 
 MAX_CONTENT_BYTES = 200
-"""The size of the largest file that is changed."""
+"""The maximum size of a file that the default write can change."""
 
 FIRST_VMID = 100
 
@@ -29,7 +29,7 @@ def suggest_write(state: ClusterState, nodeid: int) -> WriteInPlace | WriteFile:
     If the watched file has no such value, another guest's file is changed. If no guest exists, the write creates one.
     If `nodeid` is 0, the first node on which pmxcfs is running is used.
     """
-    replicas = state.files.replicas  # Only the nodes on which pmxcfs is running have one.
+    replicas = state.files.replicas  # Only the nodes that are running pmxcfs have a replica.
     nodeid = nodeid or min(replicas or state.nodes)
     if not replicas:
         return _create_guest(state, nodeid, guest_paths=[])
@@ -66,7 +66,7 @@ def _increase_setting(state: ClusterState, content: str) -> str | None:
 
 
 def _create_guest(state: ClusterState, nodeid: int, guest_paths: list[str]) -> WriteFile:
-    """Return a write that creates a VM with the lowest VMID that no guest and no earlier write has used."""
+    """Return a write that creates a VM with the lowest VMID that isn't used by a guest or an earlier write."""
     written_paths = [write.path for write in state.writes.values()]
     used_names = {basename(path) for path in guest_paths + written_paths}
     vmid = next(vmid for vmid in count(FIRST_VMID) if f"{vmid}.conf" not in used_names)

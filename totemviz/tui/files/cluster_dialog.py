@@ -80,10 +80,10 @@ class ClusterDialog(Dialog[Simulation | None]):
             self.dismiss(Simulation(scenario, conf))
 
     def _read_options(self, default: Scenario, default_conf: CorosyncConf) -> ClusterOptions:
-        """Return the options that differ from the default cluster, as a user would give them to `totemviz run`."""
+        """Return the options that differ from the default cluster, as a user would pass them to `totemviz run`."""
         options = ClusterOptions(qdevice=self._read_choice("qdevice") == "on")
         if nodes := self._read_text("node-count"):
-            # Text that isn't a number is passed on, so that `build_scenario` reports it.
+            # Pass nonnumeric text through, so that `build_scenario` reports the error.
             options = options._replace(nodes=int(nodes) if nodes.isdecimal() else nodes)
         if self._read_choice("ha") == "off":
             options = options._replace(ha=False)

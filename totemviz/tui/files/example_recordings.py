@@ -1,4 +1,4 @@
-"""The menu of the bundled example recordings, and the texts that introduce them."""
+"""The menu of the bundled example recordings, and their introductions."""
 
 from __future__ import annotations
 
@@ -34,7 +34,7 @@ def _load_recording(workspace: Workspace, recording: ExampleRecording, open_sess
 
     message = TextDialog(recording.title, ["Reading the recording…"])
     workspace.show_dialog(message)
-    # Loading blocks the app, so it waits until the message is on the screen.
+    # Loading blocks the app, so wait until the message is on the screen.
     message.call_after_refresh(message.app.call_later, load)
 
 

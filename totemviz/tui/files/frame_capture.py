@@ -74,7 +74,7 @@ def choose_keyframes(stepper: Stepper, events: range) -> list[Keyframe]:
     last = Keyframe(Moment(timeline[events[-1]].time_ns, events[-1]), FINAL_DURATION_S)
     if len(events) == 1:
         return [last]
-    max_steps = MAX_FRAMES - 2  # The first and the last frame are always included.
+    max_steps = MAX_FRAMES - 2  # The first and last frames are always included.
     steps = _choose_steps(stepper, first.moment, last.moment, max_steps)
     keyframes = [first, *steps, last]
     waits = [frame for pair in pairwise(keyframes) for frame in _list_wait_frames(timeline, *pair)]
@@ -83,7 +83,7 @@ def choose_keyframes(stepper: Stepper, events: range) -> list[Keyframe]:
 
 
 def _choose_steps(stepper: Stepper, start: Moment, end: Moment, max_steps: int) -> list[Keyframe]:
-    steps = list(islice(_iter_steps(stepper, start, end), max_steps + 1))  # One more reveals that there are too many.
+    steps = list(islice(_iter_steps(stepper, start, end), max_steps + 1))  # Take one extra step to detect an overflow.
     if len(steps) <= max_steps:
         return steps
     busy_steps = list(_iter_steps(replace(stepper, skips_idle_ring=True), start, end))

@@ -97,7 +97,7 @@ class LessonController:
             start_name = self.run.lesson.name
         else:
             latest_name = next(reversed(progress.records), "")
-            start_name = MERGED_LESSONS.get(latest_name, latest_name)  # Old progress can name a former lesson.
+            start_name = MERGED_LESSONS.get(latest_name, latest_name)  # Old progress can refer to a merged lesson.
             if start_name in progress.finished_names and (track := find_track(start_name)):
                 start_name = track.lessons[0]  # A lesson might have moved since it was finished.
         start = COURSE_ORDER.index(start_name) if start_name in COURSE_ORDER else 0
@@ -375,7 +375,7 @@ class LessonController:
             workspace.refresh()
         else:
             workspace.playback.pause()
-            clear_notice = partial(workspace.show_notice, "")  # Even a canceled job has changed the run.
+            clear_notice = partial(workspace.show_notice, "")  # Even a canceled job changes the run.
             job = solve_task_job(run)
             report = partial(self._report_solution, run.index)
             workspace.run_job(job, lambda _: report(), "Completing the task", on_cancel=clear_notice)

@@ -1,8 +1,8 @@
 """Checks that all lesson text fits in the lesson panel of an 80×24 terminal.
 
-What the panel shows at one time is called a screen here. A step has several: its text with a prediction
-(`step.predict`), with its tasks, with the feedback on a likely mistake (`step.near`), or with a question about what
-happened (`step.saw`), and finally its explanation.
+In this module, a screen is what the panel shows at one time. A step has several screens. Its text appears with a
+prediction (`step.predict`), with the tasks, with feedback on a likely mistake (`step.near`), or with a question about
+what happened (`step.saw`). The last screen is the explanation.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
 """The base class of the screens that can show a lesson's step instead of the simulator.
 
-There are two: the stall screen, on which a disk hangs while the clock runs, and the dial screen, which simulates one
-fault with several values of a setting. Both also work outside a lesson.
+The stall screen shows a disk that hangs while the clock runs. The dial screen simulates one fault with several values
+of a setting. Both also work outside a lesson.
 """
 
 from __future__ import annotations
@@ -81,11 +81,11 @@ class LessonHostScreen(Screen[_Result]):
 
     @property
     def is_in_control(self) -> bool:
-        """Whether the user can change the experiment. A lesson prevents that while it asks or explains something."""
+        """Whether the user can change the experiment. A lesson locks it during a question or an explanation."""
         return self.lesson_run is None or not self.lesson_run.is_paused
 
     def list_own_hints(self) -> list[KeyHint]:
-        """Return the keys for the footer while the user is in control."""
+        """Return the key hints that the footer shows while the user is in control."""
         raise NotImplementedError
 
     def redraw(self) -> None:
@@ -119,7 +119,7 @@ class LessonHostScreen(Screen[_Result]):
         return [KeyHint("lesson.hint")] if run.phase is Phase.TASK else []
 
     def require_control(self) -> bool:
-        """Return `is_in_control`. If it is false, show how to continue the lesson."""
+        """Return `is_in_control`. If it is False, show how to continue the lesson."""
         if self.lesson_controller and not self.is_in_control:
             self.lesson_controller.workspace.show_notice(self.lesson_controller.get_freeze_reason())
         return self.is_in_control

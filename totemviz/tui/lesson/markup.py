@@ -65,7 +65,7 @@ def _render_span(match: re.Match[str]) -> Content:
 
 
 def list_colored_spans(content: Content) -> list[ColoredSpan]:
-    """Return the colored terms in a result of `render_inline_markup`."""
+    """Return the colored terms in the output of `render_inline_markup`."""
     return [
         ColoredSpan(start, end, Tone(style.meta["tone"]))
         for start, end, style in content.spans

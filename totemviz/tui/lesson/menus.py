@@ -1,4 +1,4 @@
-"""The menus of lessons, puzzle levels, and challenges, which are exercises in diagnosing an outage."""
+"""The menus of lessons, puzzle levels, and challenges (exercises in diagnosing an outage)."""
 
 from __future__ import annotations
 

@@ -49,7 +49,7 @@ def wrap_paragraph(paragraph: Paragraph, width: int, palette: Palette = _DEFAULT
 
 
 class _WrappedLine(NamedTuple):
-    """A line on the screen, and the paragraph that it belongs to, which is None for a blank line."""
+    """A line on the screen, and the paragraph that it belongs to (None for a blank line)."""
 
     content: Content
     paragraph: Paragraph | None = None
@@ -195,7 +195,7 @@ class LessonPanel(Container):
         self.screen.set_focus(self.time_input if text.asks_for_time else None)
 
     def _show_body(self, body: tuple[Paragraph, ...]) -> None:
-        """Show a new text from its beginning or, if it has hints, from its end, where the latest hint is."""
+        """Show new text, scrolled to the top. If the text contains hints, scroll to the latest hint at the bottom."""
         self._body.paragraphs = body
         self._prompt_box.display = True
         # The previous text's scrollbar would narrow this text, which could then need a scrollbar for that reason.

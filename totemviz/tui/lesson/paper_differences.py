@@ -1,6 +1,7 @@
 """The menu of the differences between corosync and the Totem paper.
 
-Each difference is called a quirk. It has a scenario that can run with corosync's behavior or with the paper's.
+Each difference is called a quirk. Each quirk has a scenario that can run with either corosync's behavior or the
+paper's.
 """
 
 from __future__ import annotations

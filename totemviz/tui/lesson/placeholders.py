@@ -32,7 +32,7 @@ class StepKey(NamedTuple):
 
 
 class _Problem(NamedTuple):
-    """An invalid reference: the `message` for the author, and the `excerpt` of the lesson that it is about."""
+    """An invalid reference, with a `message` for the author and the `excerpt` of the lesson that contains it."""
 
     message: str
     excerpt: str

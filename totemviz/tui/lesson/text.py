@@ -1,7 +1,7 @@
 """The content of the lesson panel, which the terminal and the web page both display.
 
-A lesson is a series of steps. Each step has a text, can ask for a prediction, sets a task, can ask what the learner saw
-(`step.saw`), and ends with an explanation. A challenge is a lesson in which the learner diagnoses an outage.
+A lesson is a series of steps. Each step consists of text, an optional prediction, a task, an optional question about
+what the learner saw (`step.saw`), and an explanation. A challenge is a lesson in which the learner diagnoses an outage.
 """
 
 from __future__ import annotations
@@ -72,7 +72,7 @@ class LessonText(NamedTuple):
 
 
 class TextInputs(NamedTuple):
-    """The parts of a lesson's state that its text depends on. While they stay equal, the text can be reused."""
+    """The parts of a lesson's state that its text depends on. The text can be reused until they change."""
 
     run: LessonRun
     progress: object
@@ -85,7 +85,7 @@ class TextInputs(NamedTuple):
 
     @classmethod
     def read(cls, run: LessonRun) -> TextInputs:
-        """Return the current values of a lesson in progress."""
+        """Return the current inputs from a running lesson."""
         return cls(
             run=run,
             progress=run.progress_key,

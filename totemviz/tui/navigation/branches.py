@@ -32,7 +32,7 @@ DELETE_KEY = "d"
 MAX_LABEL_WIDTH = 28
 MAX_CELL_ROWS = 4
 SEPARATORS_WIDTH = 6
-"""The cells in a table row that the mark, the spaces, and the vertical line take."""
+"""The combined width of the mark, the spaces, and the vertical line in a table row."""
 
 
 class BranchController:

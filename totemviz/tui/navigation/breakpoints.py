@@ -29,7 +29,7 @@ def show_breakpoints(workspace: Workspace) -> None:
 
 
 def _edit_breakpoint(workspace: Workspace, choice: MenuChoice[str]) -> None:
-    """Delete the chosen breakpoint, or ask for a new one, with the chosen condition (or "") as the initial text."""
+    """Delete the chosen breakpoint, or prompt for a new one. The prompt is prefilled with the chosen condition."""
     session = workspace.session
 
     def add(condition: str) -> str:

@@ -1,7 +1,7 @@
 """The controller for the second run in the Timeline view.
 
 The second run is a simulation that shares the session's time axis. It can be another branch, the run without its fault,
-or the run in the other host model, which makes other assumptions about how daemons wait for the disk.
+or the run in the other host model, which makes different assumptions about how daemons wait for the disk.
 """
 
 from __future__ import annotations
@@ -60,7 +60,7 @@ class ComparisonRunController:
         self.workspace = workspace
         self._option: _Option | None = None
         self._comparison: compare.ComparisonRun | None = None
-        # What the second run was started for, to detect that it is out of date.
+        # The session and scenario that the second run is based on, which are used to detect a stale run.
         self._session: Session | None = None
         self._scenario: Scenario | None = None
         self._notice = ""

@@ -1,7 +1,7 @@
 """The widgets that show the text and the buttons of a level of the "Break the protocol" puzzles.
 
 From top to bottom, the screen has captions about earlier moments, a headline, the Cluster view, and a panel. A mood is
-the color of a text. The app gives the screen the class `-short` or `-tall`, depending on its height.
+a text color. The app gives the screen the class `-short` or `-tall`, depending on its height.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ from totemviz.tui.puzzle.text import Button, Mood, PuzzleText
 LABEL_WIDTH = 11
 MIN_TEXT_WIDTH = 4
 MAX_ROWS_ON_SHORT_SCREEN = 2
-"""How many of the last rows are kept if a hint would otherwise shrink the picture."""
+"""The number of rows to keep, counted from the end, when a hint is shown on a short screen."""
 
 _MOOD_STYLES: dict[Mood, str] = {"plain": "", "dim": "$frame-title", "damage": "$error", "safe": "$success"}
 
@@ -101,7 +101,7 @@ class PuzzleRows(_PuzzleWidget):
 
 
 class PuzzlePrompt(_PuzzleWidget):
-    """The prompt and its buttons. On a short screen, a turn has only the buttons, without the prompt or empty lines."""
+    """The prompt and its buttons. On a short screen, only the buttons are shown during a turn."""
 
     def draw_lines(self, width: int) -> Iterator[Content]:
         text = self.text

@@ -87,7 +87,7 @@ def _mark_packet(target: Target) -> MarkedPacket:
 
 
 def _cut_line(line: str, width: int) -> list[str]:
-    """Cut a line into pieces of `width` characters. Unlike word wrapping, this keeps every character of a link."""
+    """Split a line into pieces of `width` characters. Unlike word wrapping, this keeps every character of a link."""
     return [line[start : start + width] for start in range(0, len(line), width)] or [""]
 
 
@@ -155,7 +155,7 @@ class PuzzleScreen(Screen[None]):
 
     @property
     def _is_bundled_level(self) -> bool:
-        """Whether the level comes with totemviz. Only those levels have a number."""
+        """Whether the level comes with totemviz. Only bundled levels are numbered."""
         return self.game.level.number > 0
 
     def list_useful_commands(self) -> list[str]:
@@ -174,7 +174,7 @@ class PuzzleScreen(Screen[None]):
     def _find_next_level(self) -> Level | None:
         number = self.game.level.number
         names = PUZZLE_TRACK.lessons
-        return find_level(names[number]) if 0 < number < len(names) else None  # The numbers count from 1.
+        return find_level(names[number]) if 0 < number < len(names) else None  # Level numbers start at 1.
 
     def _redraw(self) -> None:
         game = self.game
@@ -218,7 +218,8 @@ class PuzzleScreen(Screen[None]):
             for move, target in zip(attack.moves, attack.targets, strict=True)
             if target.cue.is_packet and target.sent_event <= position
         }
-        is_choosing_packet = bool(self.text.targets) and game.targets[0].cue.is_packet  # All are of the same kind.
+        # All targets are of the same kind.
+        is_choosing_packet = bool(self.text.targets) and game.targets[0].cue.is_packet
         if is_choosing_packet:
             return tuple(
                 _mark_packet(target)._replace(
@@ -297,7 +298,7 @@ class PuzzleScreen(Screen[None]):
             case "step.back":
                 review.go_to(review.index - 1)
             case "play":
-                first = review.index + 1 if review.moment else 0  # From the end, playback starts over.
+                first = review.index + 1 if review.moment else 0  # If the review is at the end, start over.
                 self._play(first, len(review.attack.moments))
             case "up":
                 game.select_next(-1)

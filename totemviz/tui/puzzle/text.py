@@ -1,7 +1,7 @@
-"""Everything that a level of "Break the protocol" says and offers, which the terminal and the web page both display.
+"""The text and buttons of a "Break the protocol" level, which the terminal and the web page both display.
 
 The learner attacks a cluster that lacks one rule. At each turn, the learner can apply a verb, such as "drop," to a
-target, which is a packet or a node. A target's cue is the occasion of the turn, such as a message in flight. The attack
+target, which is a packet or a node. A target's cue is what triggered the turn, such as a message in flight. The attack
 is shown as a list of moments, and `game.review` is a cursor in that list. `game.damage` is the moment at which the
 cluster broke. After a win, the same moves are replayed with the rule on.
 """
@@ -22,7 +22,7 @@ from totemviz.model.narration.formatting import format_sentence
 from totemviz.tui.commands.table import Keymap
 
 Mood: TypeAlias = Literal["plain", "dim", "damage", "safe"]
-"""The meaning of a text, which determines its color."""
+"""The meaning of a piece of text, which determines its color."""
 
 SHARE_KEY = "s"
 SANDBOX_KEY = "f"
@@ -170,7 +170,7 @@ class _TextBuilder:
         return text if moment is None else self._show_moment(text, moment)
 
     def _show_moment(self, text: PuzzleText, moment: NotableMoment) -> PuzzleText:
-        """Return the text of the phase with the headline of an earlier moment, which the learner is looking at."""
+        """Return the text for the current phase, but with the headline of the earlier moment that is being viewed."""
         game = self._game
         if game.phase is Phase.WON:
             text = text._replace(prompt="The run is paused.", actions=(self._enter("see the result"),))
@@ -202,7 +202,7 @@ class _TextBuilder:
         return Row("Goal", f"{mark}**{self._level.task}**")
 
     def _build_moves_row(self) -> Row:
-        """Return the row with a full dot for each move that is left, and the moves so far."""
+        """Return the row that shows a filled dot for each remaining move, followed by the moves made so far."""
         moves = self._game.attack.moves
         dots = " ".join("●" * (MAX_MOVES - len(moves)) + "○" * len(moves))
         summary = self._describe_moves() if moves else f"You have {MAX_MOVES} moves."

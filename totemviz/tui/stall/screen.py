@@ -39,11 +39,11 @@ Destination: TypeAlias = StallCluster | Literal["dial"] | None
 """Where the user wants to go: to one cluster's run in the simulator, to the dial, or back."""
 
 _MAX_SHORT_HEIGHT = 24
-"""Up to this height, the heading of a lesson's step is in the status line."""
+"""The maximum screen height at which the heading of a lesson step moves to the status line."""
 
 
 class StallView(CanvasWidget):
-    """A widget that draws a run. `describe` returns the wordings of the status line, longest first, and the note."""
+    """A widget that draws a run. `describe` returns the variants of the status line (longest first) and the note."""
 
     def __init__(self, run: StallRun, describe: Callable[[], tuple[list[Line], str]]) -> None:
         super().__init__()
@@ -56,7 +56,7 @@ class StallView(CanvasWidget):
 
 
 class StallScreen(LessonHostScreen[Destination]):
-    """Plays a run, with the keys for its disk and its clock. Without animations, the clock starts paused.
+    """Plays a run, with keys that control its disk and clock. If animations are off, the clock starts paused.
 
     Args:
         run: The run to show.
@@ -77,7 +77,7 @@ class StallScreen(LessonHostScreen[Destination]):
     def __init__(self, run: StallRun, workspace: Workspace, lessons: LessonController | None = None) -> None:
         super().__init__(StallView(run, self.describe), workspace.keymap.with_buttons(BUTTONS), lessons)
         self.workspace = workspace
-        self._last_frame_s: float | None = None  # The real time of the last frame, or None while the clock is stopped.
+        self._last_frame_s: float | None = None  # The wall-clock time of the last frame, or None if stopped.
         self._is_frame_scheduled = False
 
     @property
@@ -126,8 +126,8 @@ class StallScreen(LessonHostScreen[Destination]):
         self.app.throttle.draw_when_ready(self.play_frame)
 
     def play_frame(self) -> None:
-        """Advance the run by the real time since the last frame, and draw it."""
-        if not self.is_attached:  # The screen has closed while it waited for the terminal.
+        """Advance the run by the wall-clock time since the last frame, and draw it."""
+        if not self.is_attached:  # The screen closed while it was waiting for the terminal.
             return
         if self._is_running and self._last_frame_s is not None:
             elapsed_s = monotonic() - self._last_frame_s
@@ -138,7 +138,7 @@ class StallScreen(LessonHostScreen[Destination]):
     # Text
 
     def describe(self) -> tuple[list[Line], str]:
-        """Return the wordings of the status line, from the longest to the shortest, and the note."""
+        """Return the variants of the status line (longest first) and the note."""
         raise NotImplementedError
 
     def format_prompt(self, wording: str) -> Line:
@@ -152,7 +152,7 @@ class StallScreen(LessonHostScreen[Destination]):
         return line
 
     def list_own_hints(self) -> list[KeyHint]:
-        """Return the keys that do something now, except those that the toolbar of a touch screen has."""
+        """Return hints for the available keys. On a touch screen, omit the keys that are on the toolbar."""
         run = self.run
         hints = []
         if not self.keymap.is_touch_screen:
@@ -172,7 +172,7 @@ class StallScreen(LessonHostScreen[Destination]):
         if self.require_control() and self.run.can_toggle:
             self.run.toggle_disk()
             if self.run.is_paused and not self.run.is_stalled:
-                self.run.tick()  # Otherwise, the daemons would still be waiting for a disk that is ok.
+                self.run.tick()  # Otherwise, the daemons would still be waiting for a disk that has recovered.
             self.finish_command()
 
     def action_toggle_pause(self) -> None:
@@ -202,7 +202,7 @@ class FreeStallScreen(StallScreen):
     """The stall screen outside a lesson. It suggests the next action, explains its terms, and gives the verdict."""
 
     def describe(self) -> tuple[list[Line], str]:
-        """Return the wordings of the most useful next action, and the note."""
+        """Return the variants of the prompt for the suggested next action, and the note."""
         run = self.run
         if run.has_ended and run.has_ha:
             prompts = ["Now try it without HA."]
@@ -220,7 +220,7 @@ class FreeStallScreen(StallScreen):
         return [[("▸ ", Tone.DATA), *self.format_prompt(prompt)] for prompt in prompts], choose_note(run)
 
     def list_own_hints(self) -> list[KeyHint]:
-        """Return the keys that do something now."""
+        """Return hints for the available keys."""
         run = self.run
         hints = super().list_own_hints()
         hints.append(KeyHint("lesson.hint", "HA off" if run.has_ha else "HA on"))
@@ -278,7 +278,7 @@ class LessonStallScreen(StallScreen):
         self.lesson_panel.set_class(self.size.height <= _MAX_SHORT_HEIGHT, "-untitled")
 
     def redraw(self) -> None:
-        """Show the task's run. A task that begins with a countdown begins paused, so that there is time to read."""
+        """Show the task's run. If a countdown is already running, start paused so that the user has time to read."""
         run = self.view.run = self.step_task.run
         run.should_stop = self._is_held_by_lesson
         if self._started_task != self.step_task or self._started_run != run:
@@ -292,13 +292,13 @@ class LessonStallScreen(StallScreen):
         super().redraw()
 
     def _is_held_by_lesson(self) -> bool:
-        """Return whether the task is done, or the lesson asks or explains something while a cluster is in trouble."""
+        """Return whether the task is done, or a question or explanation is shown while a cluster is unhealthy."""
         if self.lesson_run.finished:
             return False
         return self.step_task.is_done if self.is_in_control else not self.run.is_healthy
 
     def describe(self) -> tuple[list[Line], str]:
-        """Return a notice, or a heading that can say how to continue from a pause. There is no note."""
+        """Return a notice, or a heading that might explain how to resume. The note is always empty."""
         if self.workspace.notice:
             return [[(self.workspace.notice, Tone.HEAD)]], ""
         heading = [(self.lesson_run.lesson.title, Tone.DIM)]

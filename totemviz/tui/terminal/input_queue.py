@@ -44,7 +44,7 @@ class InputQueue:
     def __init__(self, app: App[Any]) -> None:
         self._app = app
         self._pending: deque[events.Event] = deque()
-        self._released: events.Event | None = None  # The event that was last posted again, which may now pass.
+        self._released: events.Event | None = None  # The last reposted event, which is allowed through.
         self._latest_keys: deque[events.Key] = deque(maxlen=HELD_KEY_COUNT)
         self.is_open = False
         self._drain_task: asyncio.Task[None] | None = None

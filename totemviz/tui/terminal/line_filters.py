@@ -4,9 +4,9 @@ Textual draws text as it is, so `SanitizingFilter` escapes control characters (s
 the width of each line by truncating the end.
 
 `LinuxConsoleFilter` is for the Linux virtual console, which is the screen of a Proxmox VE node. The console draws all
-glyphs that its font lacks as the same symbol, so the filter uses only those that both the kernel's font
-(`drivers/tty/vt/cp437.uni`) and Debian's fonts have. The console also has no bright backgrounds, and it shows bold,
-dim, italic, and underlined text by changing the text's color (`drivers/tty/vt/vt.c: build_attr`).
+glyphs that its font lacks as the same symbol, so the filter uses only glyphs that are in both the kernel's font
+(`drivers/tty/vt/cp437.uni`) and Debian's fonts. The console also has no bright backgrounds, and it shows bold, dim,
+italic, and underlined text by changing the text's color (`drivers/tty/vt/vt.c: build_attr`).
 
 `NearestColorFilter` is for terminals with 256 colors, which is the default in tmux and over SSH. The built-in themes
 define colors for such terminals, but Textual creates more colors by blending, such as those behind a dialog. Rich's own
@@ -72,7 +72,7 @@ _GLYPH_FALLBACKS = {
     **dict(zip("①②③④⑤⑥⑦⑧⑨", "123456789", strict=True)),
     **dict(zip("╭╮╰╯┯", "┌┐└┘┬", strict=True)),
     **dict(zip("┄┈╌┆┊┇", "---:::", strict=True)),
-    # Debian's fonts draw double lines as single lines, so those can't mark the box of the current step.
+    # Debian's fonts draw double lines as single lines, so double lines can't mark the box of the current step.
     **dict(zip("━┃╿┏┓┗┛┣┫┳┻╋╂┿", "=║║###########", strict=True)),
     "⏳": "zz",
     "🔎": "/ ",
@@ -123,14 +123,14 @@ _GREEN = 2
 _CYAN = 6
 _GRAY = 7
 _BRIGHT = 8
-"""The difference between the numbers of a bright color and of its plain version."""
+"""The offset from a normal color's number to the number of its bright variant."""
 _WHITE = _GRAY + _BRIGHT
 
 CONSOLE_THEME = TerminalTheme(_TRIPLETS[_BLACK], _TRIPLETS[_GRAY], _TRIPLETS[:_BRIGHT], _TRIPLETS[_BRIGHT:])
-"""The console's colors. Behind a menu, Textual converts filtered colors back to RGB, which must not change them."""
+"""The console's colors. Textual converts the colors behind a menu back to RGB, and that must be lossless."""
 
 _LIGHT_BACKGROUNDS = (_GREEN, _CYAN, _GRAY)
-"""The backgrounds that need black text. The others need white text, including yellow, which is brown."""
+"""The backgrounds that need black text. The others, including yellow (which appears brown), need white text."""
 
 
 def _find_standard_number(color: RichColor | None, default: int) -> int:
@@ -140,7 +140,7 @@ def _find_standard_number(color: RichColor | None, default: int) -> int:
 
 @lru_cache(maxsize=1024)
 def _use_console_colors(style: Style) -> Style:
-    """Return a style that has no attributes and a plain background, with text that is readable on it."""
+    """Return a style with no attributes, a background that isn't bright, and a contrasting text color."""
     text = _find_standard_number(style.color, _GRAY)
     background = _find_standard_number(style.bgcolor, _BLACK)
     if style.reverse:
@@ -151,7 +151,7 @@ def _use_console_colors(style: Style) -> Style:
     elif style.bold and _BLACK < text < _BRIGHT:
         text += _BRIGHT
     colors = Style.from_color(RichColor.from_ansi(text), RichColor.from_ansi(background))
-    return colors + Style.from_meta(style.meta)  # Textual finds the target of a click in the metadata.
+    return colors + Style.from_meta(style.meta)  # Textual uses the metadata to find the target of a click.
 
 
 class LinuxConsoleFilter(LineFilter):

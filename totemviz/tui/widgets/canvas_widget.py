@@ -1,6 +1,6 @@
 """The base class of the widgets that draw the session on a canvas.
 
-A canvas is a grid of character cells. Its hotspots are the regions that react to the mouse.
+A canvas is a grid of character cells. Its hotspots are the regions that respond to the mouse.
 """
 
 from __future__ import annotations
@@ -72,7 +72,7 @@ class CanvasWidget(Widget):
         self._strips: dict[int, Strip] = {}
         """The rendered rows that are still up to date, by row number."""
         self._changed_rows: set[int] = set()
-        """The rows to repaint. Their strips might be up to date, because Textual renders more than it paints."""
+        """The rows to repaint. They can include cached rows, because Textual doesn't paint every row it renders."""
 
     def draw(self, context: RenderContext, width: int, height: int) -> Canvas:
         """Return the widget's picture, which must have `width` × `height` cells. Subclasses must implement this."""

@@ -1,6 +1,7 @@
 """A one-line field that cycles through a few choices.
 
-Textual's `Select` would take Enter and the vertical arrows, which submit a dialog and move between its fields.
+Textual's `Select` would capture Enter and the up and down arrow keys, which submit a dialog and move between its
+fields.
 """
 
 from __future__ import annotations
@@ -22,8 +23,8 @@ class ChoiceField(Widget, can_focus=True):
     """Shows one choice between two arrows. The arrow keys, Space, and clicks select another choice.
 
     Args:
-        choices: The label of each choice, by its value.
-        value: The value that is selected at first.
+        choices: The label of each choice, keyed by value.
+        value: The initially selected value.
         id: The ID of the widget.
     """
 

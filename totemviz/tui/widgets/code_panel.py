@@ -34,7 +34,7 @@ class CodePanel(ScrollingPage):
         canvas.shade(0, 0, width, heading_height, Tone.BLOCK)
 
         rows = list_rows(listing.excerpts, end)
-        # The values get up to a third of the height, or more if the code leaves it.
+        # The values get up to a third of the height, or more if the code doesn't need the space.
         max_value_rows = max(height // 3, height - heading_height - len(rows))
         values = list_value_rows(listing.values, end - 1)[:max_value_rows]
         code_height = max(1, height - heading_height - len(values))
@@ -53,6 +53,6 @@ def _choose_top_row(listing: Listing, rows: list[Row], height: int) -> int:
     if listing.starts_at_end:
         return len(rows) - height
     line_number = listing.faulty_line or max(listing.executed_lines, default=None)
-    # A wrapped line has several rows. Its last one goes at the bottom of the window.
+    # A wrapped line has several rows. Put its last row at the bottom of the window.
     bottom_row = max((index for index, row in enumerate(rows) if row.number == line_number), default=0)
     return bottom_row + 1 - height

@@ -147,7 +147,7 @@ class PromptDialog(Dialog[T | None]):
     def compose_content(self) -> ComposeResult:
         for index, field in enumerate(self._fields):
             yield Label(Content(field.label))
-            # A later field can hold a file's content. For the first one, 0 leaves the app's limit on pasted text.
+            # A later field can hold a file's content. For the first field, only the app's paste limit applies.
             max_length = MAX_FIELD_CHARS if index > 0 else 0
             yield Input(field.value, id=f"input-{index}", compact=True, max_length=max_length)
         yield Label(id="error")

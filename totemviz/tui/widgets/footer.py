@@ -55,7 +55,7 @@ class KeyHint(NamedTuple):
 
 
 class _Part(NamedTuple):
-    """A piece of the footer, and the ID of the command that a click on it runs, or ""."""
+    """A piece of the footer, and the ID of the command to run when it is clicked, or ""."""
 
     text: Content
     command_id: str = ""
@@ -89,7 +89,8 @@ class KeyFooter(Widget):
     def _draw_hint(self, hint: KeyHint, gap: int) -> Iterator[_Part]:
         """Yield the keys of a hint and its caption, which is followed by `gap` spaces."""
         caption = f" {self.get_caption(hint)}{' ' * gap}"
-        if self._keymap.is_touch_screen and len(hint.command_ids) == 1:  # Only a pair needs its symbols there.
+        # On a touch screen, only paired commands need key symbols.
+        if self._keymap.is_touch_screen and len(hint.command_ids) == 1:
             yield _Part(Content.styled(caption, "bold $foreground"), hint.command_id)
             return
         for command_id in hint.command_ids:

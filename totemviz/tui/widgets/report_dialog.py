@@ -28,7 +28,7 @@ _CLOSING_COMMAND_IDS = ("step.next", "step.back", *(f"view.{view}" for view in V
 
 
 class ReportDialog(Dialog[None]):
-    """A dialog with the report of `totemviz explain`. The keys that step or switch views close it, and then act.
+    """A dialog with the `totemviz explain` report. Stepping or switching to another view closes it.
 
     Args:
         report: The report to show.

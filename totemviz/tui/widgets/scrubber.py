@@ -34,7 +34,7 @@ MARK_TONES = {
     RECOVERY_MARK: Tone.SUCCESS,
     MEMBERSHIP_MARK: Tone.MEMBERSHIP,
 }
-"""The marks on the time bar, from the most to the least important. `LEGEND` says what they mean."""
+"""The marks on the time bar, from the most to the least important. `LEGEND` explains them."""
 
 MIN_PROBLEM_GAP_NS = SECOND
 LEFT_MARGIN = 1
@@ -120,7 +120,7 @@ class MarkIndex(IncrementalIndex):
 
 
 class _MarkInputs(NamedTuple):
-    """What the marks of the columns depend on. While these values stay the same, the marks can be reused."""
+    """The values that the column marks depend on. The marks can be reused until these values change."""
 
     bar_width: int
     end_ns: int
@@ -184,7 +184,7 @@ class Scrubber(CanvasWidget):
         return times[:1] + later_times
 
     def _get_column_marks(self) -> list[str]:
-        """Return the mark of each column, cached until the index or the scale change."""
+        """Return the mark of each column, cached until the index or the scale changes."""
         mark_count = sum(map(len, self.mark_index.times.values()))
         cache_key = _MarkInputs(self._bar_width, self._end_ns, mark_count)
         if cache_key != self._cache_key:

@@ -32,7 +32,7 @@ NAME_COLUMN = TIME_WIDTH + 3
 """The number of cells in front of the node name in each row: a marker, the time, and a gap."""
 
 FULL_TEXT_ROWS = 2
-"""The rows below the list for the text of a highlighted event that is too long for its own row."""
+"""The number of rows below the list that show the highlighted event's text if it doesn't fit in one row."""
 
 
 class FilteredEventIndex(IncrementalIndex):
@@ -52,7 +52,7 @@ class FilteredEventIndex(IncrementalIndex):
         self._ids: list[int] = []
 
     def sync(self, timeline: Timeline, budget: int = MAX_EVENTS_PER_SYNC) -> bool:
-        """Index up to `budget` new events, and return whether that was all. Without a predicate, there is no limit."""
+        """Index up to `budget` new events (all if there is no predicate), and return whether the index is complete."""
         return super().sync(timeline, budget if self.predicate is not None else len(timeline))
 
     def _add_range(self, timeline: Timeline, first: int, end: int) -> None:
@@ -172,7 +172,7 @@ class EventListPage(ScrollingPage):
             for y, line in enumerate(footer, height):
                 canvas.put_line(0, y, line, width)
         subject = index, highlighted, is_indexed
-        rows_above = height * 2 // 3  # The past gets more room than the future.
+        rows_above = height * 2 // 3  # Show more earlier events than later ones.
         visible_rows = self.place_window(len(index), height, subject, highlighted - rows_above)
         for y, row in enumerate(visible_rows):
             self._draw_row(canvas, y, timeline[index.get_event_id(row)], context, is_browsed=row == highlighted)

@@ -192,7 +192,7 @@ def _decode_lines(entry: TreeEntry | None) -> list[str]:
 
 
 def _draw_diff(own_entry: TreeEntry | None, peer_entry: TreeEntry | None) -> list[Line]:
-    """Draw a line diff of two entries, with `+` for lines only in `own_entry` and `−` for those in `peer_entry`."""
+    """Draw a line diff of two entries, marking lines unique to `own_entry` with `+` and to `peer_entry` with `−`."""
     lines: list[Line] = []
     if own_entry is not None and peer_entry is not None:
         sides = f"{ONLY_ON_PEER} other node (v{peer_entry.version}), {ONLY_LOCAL} this node (v{own_entry.version})"
@@ -207,7 +207,7 @@ def _draw_diff(own_entry: TreeEntry | None, peer_entry: TreeEntry | None) -> lis
     if not hunks:  # The compared lines are equal.
         return lines + _draw_diff_lines(SAME, own_lines)
     for hunk in hunks:
-        _, _, _, hunk_start, _ = hunk[0]  # This is its first line in `own_lines`.
+        _, _, _, hunk_start, _ = hunk[0]  # The index of the hunk's first line in `own_lines`.
         if hunk_start > 0:
             lines.append([(f"⋮ from line {hunk_start + 1}", Tone.FAINT)])
         for tag, peer_start, peer_end, own_start, own_end in hunk:

@@ -57,7 +57,7 @@ class LogPage(EventListPage):
 
     @property
     def _shows_outage(self) -> bool:
-        """Whether the log begins at an outage to diagnose. It stays there while the lesson explains the cause."""
+        """Whether the log shows an outage to diagnose. This remains true while the lesson explains the cause."""
         context = self.render_context
         return context is not None and context.in_lesson and context.timeline is self._outage_timeline
 
@@ -70,7 +70,7 @@ class LogPage(EventListPage):
         return f" {format_wall_time(context.state, event.time_ns + self._get_clock_offset_ns(event, context))}"
 
     def choose_initial_row(self, context: RenderContext) -> int | None:
-        """Return the row to highlight: 0 for an outage that the user diagnoses, or else None for the cursor's."""
+        """Return 0 to highlight the first row of an outage to diagnose, or None to follow the cursor."""
         return 0 if self._shows_outage else None
 
     def _is_listed(self, event: Event) -> bool:
@@ -85,7 +85,7 @@ class LogPage(EventListPage):
         context = self.render_context
         assert context is not None
         name = format_node(context.state, context.selected_node) if context.selected_node else ""
-        if context.hides_cause:  # The user is diagnosing an outage, in which silence is a clue.
+        if context.hides_cause:  # The user is diagnosing an outage, so an empty log is a clue.
             return f"{name} logged nothing." if name else "No node logged anything."
         if context.is_recording and name:
             return f"The recording has no log messages from {name}."

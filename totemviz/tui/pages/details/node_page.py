@@ -161,7 +161,7 @@ def _draw_timers(node: NodeSnapshot, context: RenderContext) -> list[Line]:
     for timer in list_running_timers(node, context.state, context.timeline):
         has_expired = timer.deadline_ns < context.now_ns
         if has_expired and not find_stall(context.state.spans, node.info.nodeid, Part.COROSYNC):
-            continue  # The timer wasn't restarted. In a stalled corosync, it would still be due.
+            continue  # The timer fired and wasn't restarted. It stays due only if corosync is stalled.
         left_ns = max(0, timer.deadline_ns - context.now_ns)
         fraction_left = left_ns / timer.length_ns
         text = f" {format_countdown(left_ns)} left of {format_duration(timer.length_ns)}" if left_ns else " due"
