@@ -1,8 +1,8 @@
 """How a problem differs in a rerun without one of the user's actions.
 
-A problem is a *span*, which is a period in which a component is in one state, such as a node without quorum. The table
-of possible causes finds a path from an action to a problem, but it can't tell whether another action was needed too. A
-simulation can answer that by running again. `session/reruns.py` does the reruns.
+A problem is a *span*, which is an interval during which a component is in one state, such as a node without quorum. The
+table of possible causes finds a path from an action to a problem, but it can't tell whether another action was needed
+too. A simulation can answer that by running again. `session/reruns.py` does the reruns.
 """
 
 from __future__ import annotations
@@ -66,9 +66,9 @@ class Problem:
         return self._describe_difference(f"doesn't {verb} in a rerun up to {format_seconds(rerun.end_ns)}")
 
     def _find_earliest_end_ns(self, earlier: list[Span]) -> int:
-        """Return how early an occurrence in the rerun can end, and still count as this problem.
+        """Return the earliest time at which an occurrence in the rerun can end and still count as this problem.
 
-        It can end slightly before this problem began, but it must outlast the `earlier` occurrences.
+        The occurrence can end slightly before this problem began, but it must outlast the `earlier` occurrences.
         """
         earliest_ns = self.span.start_ns - MARGIN_NS
         for span in earlier:
@@ -91,7 +91,7 @@ class Problem:
             return self._describe_difference(f"occurs {format_seconds(delay_ns)} later")
         own_ns = self.span.get_duration_ns(self.now_ns)
         other_ns = other.get_duration_ns(now_ns)
-        # Each of the two HA daemons can shift the end by a round. For a short problem, a third less is significant.
+        # Each of the two HA daemons can shift the end by one round. A short problem only needs to shrink by a third.
         tolerance_ns = min(2 * MARGIN_NS, own_ns // 3)
         if other.has_recovered and other_ns < own_ns - tolerance_ns:
             return self._describe_difference(f"lasts only {format_duration(other_ns)}")

@@ -1,6 +1,6 @@
 """Side-by-side comparison of two runs or two nodes.
 
-Faults and downtimes are read from the *spans*, each of which is a period in which a component was in one state.
+Faults and downtimes are read from *spans*, which are intervals during which a component was in one state.
 """
 
 from __future__ import annotations
@@ -64,7 +64,7 @@ def find_first_difference(first: Timeline, second: Timeline) -> int | None:
     Event 0 is skipped, because it only holds the settings.
     """
     for index in range(1, min(len(first), len(second))):
-        is_shared = first[index] is second[index]  # A branch shares events with its parent, and this test is faster.
+        is_shared = first[index] is second[index]  # A branch shares event objects with its parent.
         if not is_shared and first[index] != second[index]:
             return index
     return None
@@ -181,7 +181,7 @@ def _format_membership_count(state: ClusterState, timeline: Timeline, now_ns: in
             continue
         if body.left or event.time_ns >= STARTUP_NS:
             is_starting = False
-        membership = (body.ring_id, body.members)  # Every member reports it.
+        membership = (body.ring_id, body.members)  # Every member reports the same membership.
         all_memberships.add(membership)
         if is_starting:
             startup_memberships.add(membership)
@@ -203,7 +203,7 @@ def _format_write_counts(state: ClusterState, timeline: Timeline, now_ns: int) -
     text = f"{done} of {len(state.writes)} done"
     if failed:
         text += f", {failed} failed"
-    if lost := state.files.lost_writes:  # Only the latest ones are remembered, so they can't be counted.
+    if lost := state.files.lost_writes:  # Only recent losses are stored, so the total is unknown.
         text += f", but {pluralize(lost, 'a write was', 'writes were')} lost"
     return text
 

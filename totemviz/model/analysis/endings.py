@@ -1,4 +1,4 @@
-"""Classifies how runs have ended, so that the outcomes of several runs can be ranked, grouped, and described."""
+"""Classifies how runs ended, so that the outcomes of several runs can be ranked, grouped, and described."""
 
 from __future__ import annotations
 
@@ -17,8 +17,8 @@ class Ending(NamedTuple):
         fenced: The number of nodes that were fenced.
         counting_down: The number of nodes whose watchdog is still counting down.
         inquorate: The number of nodes that end without quorum.
-        lost_quorum: The number of nodes that lacked quorum at some time.
-        removed: The number of nodes that were out of the membership at some time.
+        lost_quorum: The number of nodes that lacked quorum at any point.
+        removed: The number of nodes that were out of the membership at any point.
     """
 
     broken_guarantees: tuple[str, ...]
@@ -36,7 +36,7 @@ def classify_ending(outcome: Outcome) -> Ending:
     is_split_brain = "split_brain" in outcome.states_s
     if outcome.fenced:
         return Ending(broken, is_split_brain, fenced=len(outcome.fenced))
-    # Partitions can merge in any order, so after a loss of quorum, the number of removals is a matter of chance.
+    # Partitions can merge in any order, so after a loss of quorum, the number of removals is arbitrary.
     removed = 0 if outcome.without_quorum_s else len(outcome.removed)
     return Ending(
         broken,
@@ -67,7 +67,7 @@ def describe_ending(outcomes: Sequence[Outcome], label: Callable[[str], str] = s
         names = [label(name) for name in get_nodes(first)]
         node_count = len(first.letters)  # Every node has a letter.
         are_always_same_nodes = all(list(map(label, get_nodes(outcome))) == names for outcome in outcomes)
-        if len(names) == node_count and node_count > 2:  # Two nodes are named, because "all 2 nodes" reads badly.
+        if len(names) == node_count and node_count > 2:  # "All 2 nodes" reads badly, so list their names.
             subject = f"all {node_count} nodes"
         elif are_always_same_nodes:
             subject = name_nodes(names)

@@ -51,7 +51,7 @@ def measure_watchdog_margins_s(events: Iterable[ev.Event], now_ns: int) -> dict[
     expiries_ns: dict[int, int] = {}
     margins_ns: dict[int, list[int]] = {}
     for event in events:
-        # Each of these events ends the running countdown, and an update of the watchdog begins the next one.
+        # Each of these events ends the running countdown, and a watchdog update starts the next one.
         if isinstance(event.body, _WATCHDOG_EVENTS) and event.node in expiries_ns:
             expiry_ns = expiries_ns.pop(event.node)
             margins_ns[event.node].append(expiry_ns - event.time_ns)
@@ -71,12 +71,12 @@ def _is_counting_down(watchdog: ev.WatchdogChanged) -> bool:
 
 
 def measure_writes(events: Sequence[ev.Event], since_ns: int, now_ns: int, *, has_ha: bool) -> WriteTimes | None:
-    """Return the statistics of the requested writes, or else of HA's writes, or None if there are neither.
+    """Return statistics for the requested writes, falling back to HA's writes. Return None if there are neither.
 
-    `since_ns` is the time of the first fault. HA's earlier writes only provide the usual duration.
+    `since_ns` is the time of the first fault. HA's writes before that time serve only as the baseline.
     """
     finished = {event.body.write: event.body for event in events if isinstance(event.body, ev.WriteFinished)}
-    # Each of these maps the number of a write to its start time.
+    # Each dict maps a write's number to its start time.
     requested: dict[int, int] = {}
     ha_before_fault: dict[int, int] = {}
     ha_after_fault: dict[int, int] = {}

@@ -1,8 +1,8 @@
 """Builds the `Outcome` of a simulation or a recording from its spans.
 
-A *span* is a time in which a component is in one state, and its *owner* is the node or guest that it belongs to. A
-*period* joins consecutive spans of the same state. `totemviz.session.outcome` adds the figures that only a simulation
-can measure.
+A *span* is an interval during which a component is in one state, and its *owner* is the node or guest that it belongs
+to. A *period* joins consecutive spans of the same state. `totemviz.session.outcome` adds the figures that only a
+simulation can measure.
 """
 
 from __future__ import annotations
@@ -101,7 +101,7 @@ def list_chain(state: ClusterState, now_ns: int, *, since_ns: int = 0) -> tuple[
     """Return the steps of all incidents from `since_ns` to `now_ns`, oldest first."""
     tiles = [tile for incident in list_incidents(state.spans, now_ns) for tile in incident.tiles]
     tiles.sort(key=lambda tile: tile.time_ns)
-    # A step counts if its latest occurrence began after the startup.
+    # A step is included if its latest occurrence began after the startup.
     return tuple(_create_chain_step(state, tile, now_ns) for tile in tiles if tile.spans[-1].start_ns >= since_ns)
 
 

@@ -23,7 +23,7 @@ MAX_CAUSES = 4_000
 """The maximum length of a path of causes."""
 
 MIN_ROUND_NS = 4 * SECOND
-"""An event that follows its cause by more than this is taken for the next periodic round of a daemon."""
+"""An event that follows its cause by more than this is assumed to belong to a daemon's next periodic round."""
 
 MAX_SEARCHED_EVENTS = 20_000
 """How far back to look for an earlier stage of a message."""
@@ -68,7 +68,7 @@ def _is_previous_round(cause: ev.Event, event: ev.Event) -> bool:
 
 
 def _is_idle(body: ev.Body) -> bool:
-    """Return whether an event shows that HA was healthy or the ring was idle, so nothing earlier is to blame."""
+    """Return whether an event shows that HA was healthy or the ring was idle, which rules out earlier causes."""
     if isinstance(body, totem.TokenReleased):
         return body.reason == totem.HOLD_TIME_OVER
     return isinstance(body, ev.WatchdogFed)
@@ -79,7 +79,7 @@ def _find_cause(timeline: Timeline, event: ev.Event) -> int:
         return stage.id
     if event.cause != ev.NO_CAUSE:
         return event.cause
-    return getattr(event.body, "sent", ev.NO_CAUSE)  # The arrival or drop of a packet names the event that sent it.
+    return getattr(event.body, "sent", ev.NO_CAUSE)  # An arrival or a drop refers to the packet's send event.
 
 
 def _iter_earlier_stages(timeline: Timeline, event: ev.Event) -> Iterator[ev.Event]:

@@ -1,6 +1,6 @@
 """The time series of the Timeline view's plots, such as how long the nodes wait for the token.
 
-An *open* wait is one that has begun and hasn't ended yet.
+An *open* wait is one that is still in progress.
 """
 
 from __future__ import annotations
@@ -63,8 +63,8 @@ class PlotSeries:
         """The serial number of the latest message that has entered each node's send queue."""
         self._last_sent_number: dict[int, int] = {}
         """The serial number of the latest message that has left each node's send queue."""
-        # In a simulation, a new membership begins the wait for its first token. A recording might never show that
-        # token, so no wait begins there.
+        # In a simulation, the wait for the first token starts when a membership is installed. A recording might never
+        # show that token, so no wait is started for recordings.
         end_token_wait = self.token_waits.restart if includes_open_waits else self.token_waits.stop
         self.handlers: dict[type, Callable[[ev.Event, Any], object]] = {
             Status: self._on_status,
@@ -91,7 +91,7 @@ class PlotSeries:
         return self._timeouts[count - 1]
 
     def _on_run_started(self, event: ev.Event, body: ev.RunStarted) -> None:
-        timeouts_ms = {} if event.inferred else body.timeouts_ms  # Timeouts that are only assumed count as unknown.
+        timeouts_ms = {} if event.inferred else body.timeouts_ms  # Assumed timeouts are treated as unknown.
         self._timeouts_ms_by_node = {node.nodeid: timeouts_ms for node in body.nodes}
         self._record_timeouts(0)
 
@@ -115,7 +115,7 @@ class PlotSeries:
             case Status(Part.COROSYNC, State.UNKNOWN):
                 self._stopped_nodes.discard(node)
                 self.token_waits.open_waits.pop(node, None)
-            case Status(Part.COROSYNC) if not get_row(status.state).is_moment:  # This is a lasting problem.
+            case Status(Part.COROSYNC) if not get_row(status.state).is_moment:  # The problem is ongoing.
                 self._stopped_nodes.add(node)
                 self.token_waits.stop(node, event.time_ns)
             case Status(Part.TOKEN, State.TOKEN_TIMEOUT):

@@ -1,8 +1,8 @@
 """Tiles, which group the notable spans into the numbered steps of an incident.
 
-A *span* is a period in which a component is in one state, or an action by the user. It is *notable* if the state is
-abnormal and lasts longer than is routine. A *tile* is a box in the Timeline view, such as "C disk hangs", and stands
-for the start or the end of equivalent spans on one or more nodes.
+A *span* is an interval during which a component is in one state, or an action by the user. It is *notable* if the state
+is abnormal and lasts longer than usual. A *tile* is a box in the Timeline view, such as "C disk hangs", and represents
+the start or the end of equivalent spans on one or more nodes.
 
 A tile is numbered when it first becomes notable, so later events never change its number. Everything that is specific
 to a state comes from its entry in `states.toml`, which is `Span.row`.
@@ -68,7 +68,7 @@ class Tile:
 
     Attributes:
         edge: Whether the tile is about the start of its spans or about their end.
-        spans: The spans for all affected nodes and all occurrences. They record the same fact, apart from the node.
+        spans: The spans for all affected nodes and all occurrences. They all record the same fact.
         causes: The earlier tiles that led directly to its first occurrence.
         origin: The tiles for the root causes that all its spans share. It is empty for a root or a recovery.
         number: Its position in the incident, from 1.
@@ -132,7 +132,7 @@ class Tile:
 
         For an instantaneous state that recurs, this is the total number of occurrences instead.
         """
-        continuation_ids = {span.end_id for span in self.spans}  # A span that directly follows another isn't new.
+        continuation_ids = {span.end_id for span in self.spans}  # Back-to-back spans count as one occurrence.
         counts = Counter(_get_owner(span) for span in self.spans if span.id not in continuation_ids)
         highest_count = max(counts.values())
         if highest_count > 1 and self.span.row.is_moment:
@@ -223,7 +223,7 @@ class Incident:
         last_action = actions[-1:]
         steps_between = sorted([*ancestors, *self._list_resolved_problems(roots)], key=lambda tile: tile.number)
         worst_first = sorted(self.tiles, key=lambda tile: tile.span.rank)
-        tiers = (  # A tile can be in several tiers, and the first one counts.
+        tiers = (  # A tile can be in several tiers, but the first one wins.
             worst_outcome,
             first_root,
             [tile for tile in outcomes if tile not in writes],
@@ -276,7 +276,7 @@ def _select_faults(tiles: list[Tile]) -> list[Tile]:
 
 
 def _rank_problem(tile: Tile) -> tuple[int, bool]:
-    """Return a sort key that puts the worst state first, and a lasting problem before one that has recovered."""
+    """Return a sort key that puts the worst state first, and an ongoing problem before a resolved one."""
     return tile.span.rank, tile.spans[-1].has_recovered
 
 
@@ -311,7 +311,7 @@ def measure_spread_ns(spans: Iterable[Span], edge: Edge) -> int:
 
 
 class _NotableEdge(NamedTuple):
-    """The moment at which a span became notable, or its component recovered. These sort in time order."""
+    """The moment at which a span became notable, or its component recovered. Instances sort by time."""
 
     time_ns: int
     event_id: EventId

@@ -53,8 +53,8 @@ class PeakSeries:
         end = bisect_left(self._times_ns, end_ns)
         peak = 0
         for level in self._levels:
-            # The next level covers the whole blocks, so only the samples before and after them are read here.
-            first_block = (first + _BLOCK_SIZE - 1) // _BLOCK_SIZE  # This rounds up.
+            # The next level covers the complete blocks, so only the samples before and after them are read here.
+            first_block = (first + _BLOCK_SIZE - 1) // _BLOCK_SIZE  # Round up.
             end_block = end // _BLOCK_SIZE
             if first_block >= end_block or level is self._levels[-1]:
                 return max(peak, max(level[first:end], default=0))
@@ -75,7 +75,7 @@ class LevelSeries(PeakSeries):
     def __init__(self) -> None:
         super().__init__()
         self._last_values: list[int] = []
-        """The final value of each sample. If several values were merged into a sample, it differs from their peak."""
+        """The final value of each sample. It can differ from the peak if the sample merges several values."""
 
     def add(self, time_ns: int, value: int) -> None:
         if self._times_ns and time_ns - self._times_ns[-1] < RESOLUTION_NS:
@@ -115,7 +115,7 @@ class LongestWaitSeries(PeakSeries):
         self._sample_end_ns = -1
         """A wait that ends before this time is merged into the latest sample."""
         self._negligible_ns = -1
-        """Merging a wait that is at most this long changes nothing."""
+        """A wait of this length or less doesn't change the latest sample."""
 
     def restart(self, node: int, time_ns: int) -> None:
         """Begin a wait for the node with the ID `node` at the virtual time `time_ns`, and end its previous wait."""
@@ -139,7 +139,7 @@ class LongestWaitSeries(PeakSeries):
         self._sample_end_ns = self._times_ns[-1] + RESOLUTION_NS
         self._negligible_ns = min(self._samples[-1], RESOLUTION_NS)
         if end_ns - start_ns > RESOLUTION_NS:
-            while self._starts_ns and self._starts_ns[-1] >= start_ns:  # The new wait contains this one.
+            while self._starts_ns and self._starts_ns[-1] >= start_ns:  # The new wait contains the previous one.
                 self._starts_ns.pop()
                 self._ends_ns.pop()
             self._starts_ns.append(start_ns)

@@ -1,6 +1,6 @@
 """The "Explain why" command: what to explain, and its causes as lines of text.
 
-The *topic* of an explanation is a change of a state, or any other event. A *span* is a period in which a component is
+The *topic* of an explanation is a state change, or any other event. A *span* is an interval during which a component is
 in one state, and a change is explained by the spans that led to it. Any other event is explained by `packet_causes`. A
 *tile* is one numbered step of an incident in the Timeline view.
 """
@@ -120,8 +120,8 @@ def choose_topic(
 ) -> Topic:
     """Return the topic to explain when the user asks "why?" at the event `cursor_id` and the time `now_ns`.
 
-    The narrated `step` that is on the screen, or the event `picked_id` that the user has selected, has priority. Next
-    is the worst outcome of the latest incident, and then the result of the latest action. `history` must be up to date.
+    The displayed `step` or the selected event `picked_id` takes priority, followed by the worst outcome of the latest
+    incident and then the result of the latest action. `history` must be up to date.
     """
     if step is not None and step.spans:
         first, *others = history.spans.refresh(step.spans)
@@ -202,7 +202,7 @@ def _find_result(history: History, tiles: list[Tile], current_event: ev.Event, n
 
 
 def _find_worst_change(tiles: list[Tile], ongoing: list[Span], now_ns: int) -> Change:
-    """Return the worst result among an incident's tiles, together with the `ongoing` problems that are related."""
+    """Return the worst result among an incident's tiles, together with the related `ongoing` problems."""
     countdowns = select_spans(ongoing, State.WATCHDOG_OVERDUE)
     worst, *others = _rank_results(tiles, countdowns)
     writes = [tile for tile in others if tile.span.status.part is Part.CLIENT]
@@ -217,7 +217,7 @@ def _find_worst_change(tiles: list[Tile], ongoing: list[Span], now_ns: int) -> C
 
 
 def _rank_results(tiles: list[Tile], countdowns: list[Span]) -> list[Tile]:
-    """Return the tiles of the outcomes and of the latest pending reset, worst first, or else just the last tile."""
+    """Return the tiles for the outcomes and the latest pending reset, worst first. Fall back to the last tile."""
     results = list_outcomes(tiles)
     resets = [tile for tile in tiles if tile.is_problem and any(span in countdowns for span in tile.spans)]
     if resets:

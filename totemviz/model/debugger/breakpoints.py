@@ -77,7 +77,7 @@ def _find_event_trigger(
         became_true = is_true and not was_true[text]
         if became_true and triggered is None:
             triggered = text
-        # A condition on the event itself is over after that event, so the next such event triggers it again.
+        # An event condition is false again after its event, so the next matching event triggers it again.
         was_true[text] = is_true and condition.is_true(cursor.state, event=None, now_ns=now_ns)
     return triggered
 
@@ -85,7 +85,7 @@ def _find_event_trigger(
 def _find_timed_trigger(
     cursor: Cursor, conditions: list[Condition], was_true: dict[str, bool], begin_ns: int, end_ns: int
 ) -> PauseReason | None:
-    """Return the first condition that the passage of time alone makes true before `end_ns`, or None."""
+    """Return the first condition that becomes true before `end_ns` only because time passes, or None."""
     last_ns = end_ns - 1
     if last_ns < begin_ns:
         return None
@@ -98,7 +98,7 @@ def _find_timed_trigger(
 
 
 def _find_first_true_ns(condition: Condition, cursor: Cursor, low_ns: int, high_ns: int) -> int:
-    """Find the time at which a condition becomes true, by bisection. The condition must be true at `high_ns`."""
+    """Use binary search to find when a condition becomes true. The condition must be true at `high_ns`."""
     while low_ns < high_ns:
         middle_ns = (low_ns + high_ns) // 2
         if condition.is_true(cursor.state, event=None, now_ns=middle_ns):

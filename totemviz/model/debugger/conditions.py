@@ -59,7 +59,7 @@ _TIME = rf"(?:{_DURATION}|(?P<time_of_day>{TIME_OF_DAY_PATTERN}))"
 _STRING_OR_TIME_LITERAL = re.compile(rf"{_STRING}|(?<![\w.]){_TIME}(?![\w:])")
 _BARE_TIME = re.compile(rf"\s*{_TIME}\s*")
 _PLACEHOLDER_LETTERS = "abcdefghijklmnopqrstuvwxyz"
-"""Each time literal is replaced by a name with the next of these letters."""
+"""The letters used, in order, to name the placeholders that replace time literals."""
 _MAX_QUOTED_LENGTH = 40
 
 _COMPARISONS: dict[type, Callable[[Any, Any], bool]] = {
@@ -133,7 +133,7 @@ class CompiledExpression(NamedTuple):
 class _Compiler:
     """A type checker and compiler for one condition.
 
-    A `syntax` parameter is a part of the syntax tree. Errors point to its column. A node is always a cluster node.
+    A `syntax` parameter is an AST element, and errors point to its column. "Node" always means a cluster node.
 
     Attributes:
         timed: Whether the expressions compiled so far depend on the current time.
@@ -145,7 +145,7 @@ class _Compiler:
         self.timed = False
         self._indent = 0
         """The number of leading spaces, which the parser doesn't see."""
-        # Python can't parse time literals, so they are replaced by names. These map the names to nanoseconds.
+        # Python can't parse time literals, so they are replaced by names. These dicts map the names to nanoseconds.
         self._durations: dict[str, int] = {}
         self._times_of_day: dict[str, int] = {}
         self._in_quantifier = False
@@ -358,7 +358,7 @@ class _Compiler:
     def _compile_event_test(
         self, kind: str, node_args: Sequence[ast.expr] = (), test_body: Callable[[Any], bool] | None = None
     ) -> CompiledExpression:
-        """Compile a test for an event of one kind. `node_args` can name the event's node."""
+        """Compile a test for an event of one kind. `node_args` optionally specifies the event's node."""
         body_type = BODY_BY_KIND[kind]
         nodeid = self._resolve_node(node_args[0]) if node_args else None
 
@@ -378,7 +378,7 @@ def _make_constant(kind: str, value: Any) -> CompiledExpression:
 
 
 def _make_comparison(left: Evaluator, test: Callable[[Any, Any], bool], right: Evaluator) -> Evaluator:
-    """Return an evaluator that compares two values, and is false if either is unknown."""
+    """Return an evaluator that compares two values. The comparison is false if either value is unknown."""
     unknown = (None, UNKNOWN)
 
     def evaluate(context: EvaluationContext) -> bool:

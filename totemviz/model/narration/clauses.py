@@ -1,7 +1,7 @@
 """Clauses and sentences about the states of the cluster, such as `pmxcfs on C was blocked for 20 s`.
 
-A *span* is a period in which a part of the cluster is in one state. Its `row` is the entry of that state in
-`events/states.toml`, which has the templates (*wordings*) for the text.
+A *span* is an interval during which a part of the cluster is in one state. Its `row` is the state's entry in
+`events/states.toml`, which contains the text templates (*wordings*).
 """
 
 from __future__ import annotations

@@ -25,7 +25,7 @@ MAX_LISTED_NODES = 5
 
 _MIN_RANGE_LENGTH = 3
 _MAX_LABEL_DIGITS = 20
-"""The number of digits to read from a node's name. Names are untrusted, and `int` rejects very long numbers."""
+"""The maximum number of digits to read from a node's name. Names are untrusted, and `int` rejects very long numbers."""
 
 MAX_UNSHORTENED_SEQ = 999
 
@@ -59,7 +59,7 @@ def format_wall_time(state: ClusterState, time_ns: int) -> str:
 
 def format_clock(state: ClusterState, time_ns: int) -> str:
     """Format a time as the clock on the screen does, but to a tenth of a second, as in `13.0 s` or `03:04:05.6`."""
-    if state.epoch_ns:  # Only a run with a known start date has times of day.
+    if state.epoch_ns:  # The time of day requires a known start date.
         time_of_day, milliseconds = format_wall_time(state, time_ns).split(".")
         return f"{time_of_day}.{milliseconds[0]}"
     return f"{time_ns / SECOND:.1f} s"
@@ -175,9 +175,9 @@ def format_votes(status: NodeSnapshot | QuorumChanged) -> str:
     has_enough_votes = status.votes >= status.quorum
     if status.quorate == has_enough_votes:
         needed = str(status.quorum)
-    elif status.quorate:  # A tie breaker has decided.
+    elif status.quorate:  # A tie breaker granted quorum.
         needed = "half"
-    else:  # `wait_for_all` has decided.
+    else:  # `wait_for_all` is withholding quorum.
         needed = "all"
     return f"{format_count(status.votes, 'vote')}, {needed} needed"
 

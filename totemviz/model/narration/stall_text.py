@@ -1,4 +1,4 @@
-"""Describes how close a recorded ring came to a token timeout. A *stall* is a time in which the token didn't move."""
+"""Describes how close a recorded ring came to a token timeout. A *stall* is an interval without token movement."""
 
 from __future__ import annotations
 

@@ -1,7 +1,7 @@
 """Fills in the text templates ("wordings") in `events/states.toml`.
 
-The values come from *spans*. A span is a period in which a part of the cluster is in one state, and its *peers* are the
-other nodes that the state concerns. The top of `states.toml` explains the placeholders.
+The values come from *spans*. A span is an interval during which a part of the cluster is in one state, and its *peers*
+are the other nodes involved in that state. The top of `states.toml` explains the placeholders.
 """
 
 from __future__ import annotations
@@ -54,7 +54,7 @@ def fill_wording(
         "minimum": lambda: _format_range([min(durations_ns)]),
         "margin": lambda: _format_range([span.margin_ns for span in spans]),
     }
-    used = {name: read() for name, read in values.items() if name in wording}  # Formatting is slow, so skip the others.
+    used = {name: read() for name, read in values.items() if name in wording}  # Formatting unused values is slow.
     return fill(wording, used | overrides, is_plural=len(nodes or names) > 1)
 
 

@@ -50,7 +50,7 @@ def load_templates() -> dict[str, dict[str, Any]]:
 
 
 def _format_endpoint(cluster: ClusterState, nodeid: int | str) -> str:
-    if isinstance(nodeid, str) or not nodeid:  # The QDevice is either named or has the node ID 0.
+    if isinstance(nodeid, str) or not nodeid:  # The QDevice is identified by a name or by node ID 0.
         return "the QDevice"
     return formatting.format_node(cluster, nodeid)
 

@@ -1,6 +1,6 @@
-"""Describes what became of the writes in an *experiment*, which lasts from an action until it has had all its effects.
+"""Describes the results of the writes in an *experiment*, which lasts from an action until its last effect.
 
-The outcomes on the screen and in the shell share these clauses.
+The on-screen and command-line outcome summaries share these clauses.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ SLOWDOWN_FACTOR = 10
 def describe_slowdown(experiment: Experiment, periods: Iterable[Span]) -> str:
     """Return a clause about the slowest write of an experiment.
 
-    Return "" if writes were about as fast as before, or if one of `periods` is a serious effect, which matters more.
+    Return "" if writes were about as fast as before, or if one of `periods` is a serious effect that takes priority.
     """
     usual_ns = experiment.usual_write_ns
     slowest_ns = experiment.slowest_write_ns
@@ -40,7 +40,7 @@ def describe_slowdown(experiment: Experiment, periods: Iterable[Span]) -> str:
 
 
 def describe_competing_writes(state: ClusterState, experiment: Experiment, phraser: Phraser) -> list[str]:
-    """Return clauses about the first file that several nodes wrote during an experiment, and whose content remains."""
+    """Return clauses about the first file that several nodes wrote during an experiment, and about which write won."""
     if ActionTopic.WRITE not in experiment.topics or state.missing_rules:  # A disabled rule can break the order.
         return []
     writes = (write for write in state.writes.values() if write.started_ns >= experiment.start_ns)
@@ -52,10 +52,10 @@ def describe_competing_writes(state: ClusterState, experiment: Experiment, phras
 
 
 def _describe_winner(state: ClusterState, writes: Sequence[WriteProgress], phraser: Phraser) -> list[str]:
-    """Return clauses about successful writes to one file, or [] unless the last one has replaced another node's."""
+    """Return clauses about successful writes to one file, or [] unless the last write overwrote another node's."""
     last = max(writes, key=WriteProgress.get_version)
     change = last.find_final_change()
-    if change is None or change.operation != "rename":  # A write in place can leave parts of the earlier content.
+    if change is None or change.operation != "rename":  # An in-place write can leave some of the old content.
         return []
     nodes_with_file = {nodeid for nodeid, replica in state.files.replicas.items() if last.path in replica.entries}
     updated = sorted(nodes_with_file & change.applied.keys())

@@ -1,6 +1,6 @@
 """The sentences that follow a write to /etc/pve from the client to the disks.
 
-Each stage has a main sentence that says what happened, and usually a second one that says why it matters.
+Each stage has a main sentence that describes what happened, and usually a second sentence that explains why it matters.
 """
 
 from __future__ import annotations
@@ -198,7 +198,7 @@ def describe_failed_write(state: ClusterState, write: WriteProgress) -> list[str
 
 
 def describe_pending_write(state: ClusterState, write: WriteProgress) -> str:
-    """Return a sentence that says that a write is in progress."""
+    """Return a sentence stating that a write is in progress."""
     return f"{_name_write(write)} on {format_node(state, write.node)} hasn't returned yet."
 
 

@@ -1,7 +1,7 @@
 """Determines which copies of a packet have arrived, and which are still in flight.
 
 A multicast has one copy for each recipient. A simulation reports the arrival of every copy. A capture doesn't, so its
-arrivals are inferred from each node's aru, the sequence number up to which the node has all messages.
+arrivals are inferred from each node's aru, the sequence number up to which the node has received all messages.
 """
 
 from __future__ import annotations
@@ -52,7 +52,7 @@ def _iter_recorded_arrivals(state: ClusterState) -> Iterator[tuple[int, int]]:
 def find_awaiting_nodes(state: ClusterState, message: MulticastProgress, now_ns: int) -> NodeSet:
     """Return the nodes whose copy of a message is still in flight.
 
-    On a real network, a message often arrives before its sender has passed the token on. The program presents the
+    On a real network, a message often arrives before its sender has passed the token on. totemviz shows the
     sender's token visit first and the arrival afterward, so the copy counts as in flight until that visit ends.
     """
     has_token_moved_on = state.multicasts.count_hops_since_sent(message) != 0

@@ -1,7 +1,8 @@
-"""Follows the causes of a span: back to its root causes, or through the spans that currently keep it open.
+"""Traces the causes of a span, either back to its root causes or through the spans that currently keep it open.
 
-A span is a period in which a component, such as a node's disk, is in one state. The states are reported, so they are
-facts. The causes come from a table of possible causes, so with several faults, they are only likely.
+A span is an interval during which a component, such as a node's disk, is in one state. The states are known for
+certain, because the components report them. The causes are inferred from a table of possible causes, so they are
+uncertain if there are several faults.
 """
 
 from __future__ import annotations
@@ -11,7 +12,7 @@ from totemviz.model.state.spans import Span, SpanLog
 
 
 def list_ancestors(spans: SpanLog, span: Span) -> list[Span]:
-    """Return all spans that lie between `span` and its root causes, including those, oldest first."""
+    """Return the root causes and the intermediate causes of `span`, oldest first."""
     found: set[EventId] = set()
     pending = set(span.causes)
     while pending:

@@ -62,7 +62,7 @@ def read_commit_table(state: ClusterData, nodeids: Collection[int]) -> CommitTab
 
 
 def _list_filled_entries(token: CommitToken) -> dict[int, CommitEntry]:
-    """Return the entries that the members have filled in, by node ID. An empty entry names no representative."""
+    """Return the entries that the members have filled in, by node ID. An empty entry has no representative."""
     return {nodeid: entry for nodeid, entry in zip(token.addr, token.entries, strict=True) if entry.ring_id.rep}
 
 

@@ -2,10 +2,10 @@
 
 `ClusterState` calls these handlers after those in the other modules, so they see the effects of the same event.
 
-The *delivery log* lists what Totem has delivered on each node: messages, and the membership changes (*configurations*)
-between them. A packet capture doesn't show deliveries, so they are inferred from each node's aru, the sequence number
-up to which it has all messages. A *replica* is one node's copy of /etc/pve. The *watched line* is the line of a file
-that the views display for every node.
+The *delivery log* lists the messages that Totem has delivered on each node, and the membership changes
+(*configurations*) between them. A packet capture doesn't show deliveries, so they are inferred from each node's aru,
+the sequence number up to which the node has received all messages. A *replica* is one node's copy of /etc/pve. The
+*watched line* is the line of a file that the views display for every node.
 """
 
 from __future__ import annotations
@@ -106,7 +106,7 @@ def on_token_passed(state: ClusterData, event: ev.Event, body: totem.TokenPassed
 
 
 def _infer_deliveries(state: ClusterData) -> None:
-    """Add to each node's log what a capture shows it to have, and update `has_uninferred_deliveries`."""
+    """Log the deliveries that a capture implies for each node, and update `has_uninferred_deliveries`."""
     latest_sent = state.deliveries.latest_sent
     state.has_uninferred_deliveries = False
     for nodeid in state.nodes:
@@ -172,7 +172,7 @@ def on_process_killed(state: ClusterData, event: ev.Event, body: ev.ProcessKille
 
 
 def on_line_watched(state: ClusterData, event: ev.Event, body: ev.LineWatched) -> None:
-    """Watch the line that the scenario names, for the whole run. It can name two lines."""
+    """Watch the line that the scenario specifies for the rest of the run. A scenario can specify up to two lines."""
     line = WatchedLine(body.path, body.key, is_pinned=True)
     if state.files.watched is None:
         state.files.watched = line

@@ -1,11 +1,11 @@
 """What each node has delivered, in the order in which it did so: messages, and the configurations between them.
 
 A *configuration* is Totem's term for a membership change. The order comes from the `PacketDelivered` events, never from
-sequence numbers, because a simulation can switch the ordering rule off. A capture has no such events. Real corosync
-delivers every message up to its aru ("all received up to"), so the deliveries in a capture are inferred from that.
+sequence numbers, because a simulation can disable the ordering rule. A capture has no such events. Real corosync
+delivers every message up to its aru ("all received up to"), so the deliveries in a capture are inferred from the aru.
 
-Memory is bounded. Each node keeps its latest deliveries. File changes and configurations are called *notable*, and are
-also kept in a second list, because a burst of internal messages would otherwise push them out.
+To limit memory use, only each node's latest deliveries are kept. File changes and configurations are called *notable*,
+and are also kept in a second list, because a burst of internal messages would otherwise push them out.
 """
 
 from __future__ import annotations
@@ -110,7 +110,7 @@ class _NodeLog(msgspec.Struct):
     """The deliveries of one node.
 
     Attributes:
-        count: The number of deliveries so far, including the forgotten ones.
+        count: The number of deliveries so far, including those that are no longer stored.
         highest_seq: The highest sequence number that the node has delivered in `membership`.
         last_received: The `Delivery.number` of the latest message that reached the node's pmxcfs.
         membership: The node's current membership, or None if its corosync has none.
@@ -158,7 +158,7 @@ class DeliveryLog:
         """The messages by ring and sequence number. If a ring has two tokens, two messages can share a number."""
         self._reader = ContentReader()
         self._is_order_irregular = False
-        """Whether a sequence number has been delivered out of order or used twice, so that conflicts are possible."""
+        """Whether conflicts are possible, because a sequence number has been delivered out of order or used twice."""
 
     def copy(self) -> DeliveryLog:
         """Return an independent copy of the log."""
@@ -228,7 +228,7 @@ class DeliveryLog:
     def record_delivered(self, nodeid: int, body: PacketDelivered, *, has_receiver: bool) -> None:
         """Append a message to a node's log, and check its place against the logs of the other nodes.
 
-        `has_receiver` says whether the node's pmxcfs is in its CPG group, and so receives the message.
+        `has_receiver` indicates whether the node's pmxcfs is in its CPG group, and so receives the message.
         """
         message = self.find_message(body.ring_id, body.seq, body.source)
         if message is None:
@@ -263,7 +263,7 @@ class DeliveryLog:
         return [item for item in items if isinstance(item, Message) and item.has_file_operation]
 
     def _find_conflict(self, nodeid: int, message: Message) -> OrderConflict | None:
-        """Return the first disagreement with another node that results if a node delivers `message` next, or None."""
+        """Return the first ordering conflict that would result if the node delivered `message` next, or None."""
         earlier = set(self._list_messages(nodeid))
         for other_node in self._logs.keys() - {nodeid}:
             is_after_message = False
@@ -313,7 +313,7 @@ class DeliveryLog:
         log = self._logs[nodeid]
         if log.membership is None or log.membership.ring_id != ring_id or aru <= log.highest_seq:
             return []
-        forgotten_seq = aru - MAX_SENT_MESSAGES  # No message up to this number can still be remembered.
+        forgotten_seq = aru - MAX_SENT_MESSAGES  # Messages up to this number are no longer stored.
         seqs = range(max(log.highest_seq, forgotten_seq) + 1, aru + 1)
         messages = [message for seq in seqs if (message := self.find_message(ring_id, seq))]
         for message in messages:

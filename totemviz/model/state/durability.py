@@ -1,4 +1,4 @@
-"""Whether a change to /etc/pve has reached the disks, is still on its way there, or has been overwritten."""
+"""Determines whether a change to /etc/pve has reached the disks, is still pending, or has been overwritten."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ def is_only_cached(change: FileOperationProgress, node: NodeSnapshot) -> bool:
 
 
 def is_flush_pending(change: FileOperationProgress, node: NodeSnapshot) -> bool:
-    """Return whether a change can still reach the disk of a node, which must be in the writer's membership."""
+    """Return whether a change can still reach a node's disk. The node must be in the writer's membership."""
     if node.info.nodeid in change.durable:
         return False
     # Linux flushes the page cache even if pmxcfs has left its group.

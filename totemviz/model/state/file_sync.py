@@ -32,7 +32,7 @@ class TreeVersion(NamedTuple):
 
     @property
     def is_known(self) -> bool:
-        """Whether the message showed the version."""
+        """Whether the message included the version."""
         return self.version >= 0
 
 
@@ -51,7 +51,7 @@ class FileSync(NamedTuple):
     Attributes:
         participants: The IDs of the nodes in the pmxcfs group. For a capture, these are all members of the ring.
         versions: The version that each participant has announced so far, by node ID.
-        leader: The ID of the node whose tree all others adopt, or `NO_LEADER` if that isn't decided or known yet.
+        leader: The ID of the node whose tree all others adopt, or `NO_LEADER` if the leader isn't decided or known yet.
         updates: The names of the first entries that the leader has sent. The root entry holds only the version, and is
             left out.
         update_count: The number of entries that the leader has sent, without the root.
@@ -157,7 +157,7 @@ def advance_sync(sync: FileSync | None, message: Message, group: Collection[int]
 
 
 def _select_leader(participants: Collection[int], versions: Mapping[int, TreeVersion]) -> int:
-    """Return the ID of the node with the newest tree, or `NO_LEADER` unless all versions are known."""
+    """Return the ID of the node with the newest tree, or `NO_LEADER` if any version is unknown."""
     if not participants or any(nodeid not in versions for nodeid in participants):
         return NO_LEADER
     if any(tree.version == UNKNOWN for tree in versions.values()):

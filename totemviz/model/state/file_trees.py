@@ -1,8 +1,8 @@
 """The contents of /etc/pve on each node.
 
 A node loads its tree from disk, changes it as messages arrive, and can replace it with the leader's tree. The trees are
-built from the rows of config.db that pmxcfs events carry. Each row is one file or directory, and names its parent by
-inode. Recordings don't contain these rows, so they have no trees.
+built from the rows of config.db that pmxcfs events carry. Each row is one file or directory, and refers to its parent
+by inode. Recordings don't contain these rows, so they have no trees.
 """
 
 from __future__ import annotations
@@ -32,12 +32,12 @@ class Replica:
         self.exact_fingerprint = 0
         self._paths_by_inode = {ROOT_INODE: ""}
         self._is_shared = False
-        """Whether another replica uses the same dicts, so that they must be copied before a change."""
+        """Whether another replica shares the dicts. If so, they must be copied before they are modified."""
         children: dict[int, list[TreeEntry]] = {}
         for row in rows:
             if row.inode != ROOT_INODE:
                 children.setdefault(row.parent, []).append(row)
-        # An entry's path depends on its directory, so the list grows as the loop reaches each directory.
+        # An entry's path depends on its parent, so the loop appends each directory's children as it goes.
         parents_first = children.pop(ROOT_INODE, [])
         for entry in parents_first:
             self._add(entry)
@@ -83,6 +83,6 @@ class Replica:
         self._toggle_in_fingerprints(path, entry)
 
     def _toggle_in_fingerprints(self, path: str, entry: TreeEntry) -> None:
-        """Add an entry to the fingerprints, or remove it if they include it. XOR does both, in any order."""
+        """Add an entry to the fingerprints, or remove it if it is already included. XOR does both, in any order."""
         self.fingerprint ^= hash((path, entry.data))
         self.exact_fingerprint ^= hash((path, entry))

@@ -1,7 +1,7 @@
-"""The files on all nodes: each node's copy (*replica*) of /etc/pve, and which replicas contain the user's writes.
+"""Tracks each node's copy (*replica*) of /etc/pve, and which replicas contain the user's writes.
 
 A simulation reports every change to a replica. A packet capture shows only the files that its messages write. In both
-cases, the views display one line of one file for every node, which is called the *watched line*.
+cases, the views display one line of one file, called the *watched line*, for every node.
 """
 
 from __future__ import annotations
@@ -38,7 +38,7 @@ _ChangeId = tuple[int, int, int]
 
 
 class CapturedFile(msgspec.Struct, frozen=True, gc=False):
-    """The start of a file's `content` according to a capture, and the ID of the node that last changed the file."""
+    """The start of a file's `content` as seen in a capture, and the ID of the node that last changed the file."""
 
     content: bytes
     writer: int
@@ -54,7 +54,7 @@ class StoredWrite(msgspec.Struct, frozen=True, gc=False):
         path: The changed file, relative to /etc/pve.
         membership: The membership in which the operation was first applied.
         entry: The file after the write, or None if the write deleted it.
-        later_entries: The most recent states that the file has had since then.
+        later_entries: The most recent versions of the file since the write.
         holders: The IDs of the nodes that have the write in memory or, if pmxcfs isn't running, in `config.db`.
         is_acknowledged: Whether the client received an OK.
         is_lost: Whether the write was acknowledged, but no node has it or can still receive it.
@@ -79,7 +79,7 @@ class StoredWrite(msgspec.Struct, frozen=True, gc=False):
         return self.entry.data if self.entry else b""
 
     def has_led_to(self, entry: TreeEntry | None) -> bool:
-        """Return whether `entry` is the result of the write, or a later state of the same file."""
+        """Return whether `entry` is the result of the write, or a later version of the same file."""
         return entry == self.entry or entry in self.later_entries
 
 
@@ -89,7 +89,7 @@ class FileTracker:
     Attributes:
         replicas: The replica of each node on which pmxcfs is running, by node ID. A recording has none.
         watched: The line that the latest write changed or that the scenario named, or None.
-        second_watched: Another line of that file that the scenario named, or None.
+        second_watched: A second line of the same file that the scenario specified, or None.
         recently_watched: The lines that the latest writes have changed, from the newest to the oldest.
         captured: In a capture, the recently written files, by (node ID, path).
         stored: The user's recent writes that no later acknowledged write has replaced, by number.
@@ -113,7 +113,7 @@ class FileTracker:
         self.diverged: set[int] = set()
         self.unknown_disks: set[int] = set()
         self._regrouping: set[int] = set()
-        """The nodes whose pmxcfs has yet to react to a change of its group."""
+        """The nodes whose pmxcfs has yet to react to a group membership change."""
         self._backlogs: dict[int, dict[_ChangeId, int]] = {}
         """The changes that each node has yet to apply, oldest first, each with its `Delivery.number`."""
 
@@ -136,7 +136,7 @@ class FileTracker:
     def find_competing_guest(self, write: WriteProgress) -> GuestPath | None:
         """Return the guest that has the VMID for which a write was refused, according to the replica on its node."""
         refused_path = next((change.path for change in write.changes if change.result == -Errno.EEXIST), "")
-        final_path, _, _ = refused_path.partition(".tmp.")  # The refusal can concern the temporary file.
+        final_path, _, _ = refused_path.partition(".tmp.")  # The refused path can be the temporary file.
         wanted = parse_guest_path(final_path)
         if wanted is None or write.node not in self.replicas:
             return None
@@ -248,7 +248,7 @@ class FileTracker:
         """Apply a change to a node's replica. Return the path that it leaves changed, or None if nothing changed."""
         backlog = self._backlogs.get(nodeid, {})
         change_id = (body.nodeid, body.pid, body.count)
-        while change_id in backlog:  # Any changes before this one were replaced by a resync, so they are dropped too.
+        while change_id in backlog:  # A resync superseded any earlier changes, so drop them too.
             oldest_id = next(iter(backlog))
             del backlog[oldest_id]
         replica = self.replicas.get(nodeid)

@@ -1,4 +1,4 @@
-"""Selects the writes and messages whose progress the program shows to the user.
+"""Selects the writes and messages whose progress is shown to the user.
 
 These *followed* writes and messages are those that an action started directly. All others are *background* traffic.
 """
@@ -26,7 +26,7 @@ def list_recent_writes(state: ClusterData) -> list[WriteProgress]:
 
 
 def is_background(state: ClusterData, write: WriteProgress) -> bool:
-    """Return whether a write began after the latest action, as the later writes of a repeating action do."""
+    """Return whether a write began after the latest action, such as a later write from a repeating action."""
     return write.started_ns > state.last_intervention_ns
 
 
@@ -56,7 +56,7 @@ def find_current_write(state: ClusterData) -> WriteProgress | None:
 
 
 def list_followed_writes(state: ClusterData, *, awaits_flush: bool = False) -> list[WriteProgress]:
-    """Return the recent writes that haven't finished, newest first and without background writes.
+    """Return the recent unfinished writes, newest first, excluding background writes.
 
     If `awaits_flush` is true, a write is followed until it is on the disks.
     """

@@ -70,7 +70,7 @@ _HOLDING = Verdict(GuaranteeStatus.HOLDING)
 _UNKNOWN = Verdict(GuaranteeStatus.UNKNOWN)
 
 _SPARE_LAPS = 2
-"""The laps of the token that are allowed for a node to notice a gap, and for its request to appear."""
+"""The number of extra token laps allowed for a node to notice a gap and for its request to appear."""
 
 
 def check_guarantees(state: ClusterData) -> dict[Guarantee, Verdict]:
@@ -111,7 +111,7 @@ def _find_differing_databases(state: ClusterData) -> tuple[int, ...]:
 
     An offline node that is merely behind doesn't count, unless all nodes are offline.
     """
-    # Each of these maps a node ID to the version of its files.
+    # Each dict maps a node ID to the version of its files.
     running = {nodeid: state.nodes[nodeid].version for nodeid in state.files.replicas}
     stopped = {}
     offline = {}
@@ -145,9 +145,9 @@ def _list_quorate_pairs(state: ClusterData) -> list[tuple[int, int]]:
 
 
 def _find_outliers(state: ClusterData, nodeids: list[int], *, is_exact: bool = False) -> tuple[int, ...]:
-    """Return the nodes whose files differ from those of most of `nodeids`. In a tie, the newer files are the norm.
+    """Return the nodes whose files differ from those of most of `nodeids`. In a tie, the newer files are the reference.
 
-    If `is_exact` is true, a difference in the metadata counts too.
+    If `is_exact` is true, the metadata is compared too.
     """
     fingerprints = {}
     for nodeid in nodeids:
@@ -182,7 +182,7 @@ def _check_writes(state: ClusterData) -> Verdict:
         if write.holders & synced:
             return True
         if quorate:
-            # A node that is still synchronizing might adopt a tree without the write, unless the others have it too.
+            # A node that is still synchronizing might adopt a tree without the write, unless all others have it too.
             return quorate <= write.holders
         return _outlasts_any_merge(state, write)
 
@@ -287,7 +287,7 @@ def _can_still_deliver(state: ClusterData, membership: Membership) -> bool:
     """Return whether a member lacks a message that is in flight or that it has requested, or has yet to request."""
     if any(state.deliveries.get_membership(nodeid) is not membership for nodeid in membership.members):
         return True  # A member is still in recovery.
-    # A node requests a message after it has missed it in `miss_count_const` laps.
+    # A node requests a message after the message has been missing for `miss_count_const` laps.
     laps_until_requested = state.get_limit("miss_count_const") + _SPARE_LAPS
     member_count = len(membership.members)
     for message in state.multicasts.messages.values():

@@ -16,7 +16,7 @@ def on_lrm_state_changed(state: ClusterData, event: ev.Event, body: ev.LrmStateC
 
 
 def on_watchdog_fed(state: ClusterData, event: ev.Event, body: ev.WatchdogFed) -> None:
-    """Record that the LRM has renewed its HA lock. It updates the watchdog only after it has done so."""
+    """Record that the LRM has renewed its HA lock. The LRM updates the watchdog only after a renewal."""
     state.get_or_add_node(event).ha_lock_renewed_ns = event.time_ns
 
 
@@ -51,7 +51,7 @@ def on_guest_started(state: ClusterData, event: ev.Event, body: ev.GuestStarted)
 
 
 def on_status(state: ClusterData, event: ev.Event, body: Status) -> None:
-    """Record that a guest runs twice. This can happen without a start, when a frozen host continues."""
+    """Record that a guest is running twice. This can happen without a start event if a frozen host resumes."""
     if body.state is State.GUEST_TWICE:
         guest = _get_guest(state, body.name)
         state.guests[body.name] = _mark_as_run_twice(guest, body.peers)

@@ -72,7 +72,7 @@ def on_timeouts_changed(state: ClusterData, event: ev.Event, body: ev.TimeoutsCh
 def on_intervened(state: ClusterData, event: ev.Event, body: ev.Intervened) -> None:
     """Record an action by the user or the scenario.
 
-    A power loss is applied immediately, because the program pauses at this event and must already show its effect.
+    A power loss is applied immediately, because playback pauses at this event and the effect must be visible then.
     """
     state.spans.apply(event)
     if state.last_action is not None and state.last_action.is_scripted != body.is_scripted:
@@ -177,7 +177,7 @@ def on_process_started(state: ClusterData, event: ev.Event, body: ev.ProcessStar
         node.pmxcfs_alive = True
         node.dcdb_mode = ""
     elif body.process == "corosync":
-        _stop_corosync(state, event, reason="")  # A recording might not show the end of the previous process.
+        _stop_corosync(state, event, reason="")  # A recording might not show the previous process exiting.
         node.corosync_alive = True
         node.enter(DaemonState.STARTING, "links are coming up", event.time_ns)
 

@@ -1,7 +1,7 @@
 """The copies of messages that each node keeps for retransmission, and the aru readings that let it discard them.
 
-The token's aru ("all received up to") claims that every node has the messages up to that sequence number. A *reading*
-is the value that a node sees there when the token visits it. A node discards its copy of a message only after two
+The token's aru ("all received up to") indicates that every node has the messages up to that sequence number. A
+*reading* is the aru value that a node sees during a token visit. A node discards its copy of a message only after two
 readings in a row have covered the message (`totemsrp.c: messages_free`). One reading isn't enough, because a node that
 lacks the message might not have had the token yet. A simulation reports each discard in `TokenReceived.freed`. For a
 capture, the discards are inferred from the readings.
@@ -43,7 +43,7 @@ def record_reading(state: ClusterData, node: NodeSnapshot, token: TokenReceived)
     elif token.freed > 0:
         covered = aru if ProtocolRule.SECOND_ARU_READING in state.missing_rules else covered_twice
         limit = min(covered, token.my_aru)
-        # Adding `freed` overshoots if safe delivery holds messages back, so the sum is limited.
+        # Adding `freed` overshoots if safe delivery holds messages back, so the sum is capped.
         discarded = limit if discarded == UNKNOWN else min(discarded + token.freed, limit)
     node.aru_readings = AruReadings(
         token.ring_id, previous=readings.latest, latest=aru, discarded_before=readings.discarded, discarded=discarded

@@ -1,8 +1,8 @@
 """Updates the cluster state for events about the membership and quorum.
 
 To form a membership, the nodes go through the gather, commit, and recovery states. In gather, they exchange join
-messages until they agree on two sets: the nodes that they know (`proc`), and those that they consider `failed`. A
-recording of a real cluster can lack some nodes, whose state is then inferred from what the others report.
+messages until they agree on two sets: the known nodes (`proc`) and the failed nodes (`failed`). If a recording of a
+real cluster is missing some nodes, their state is inferred from what the other nodes report.
 """
 
 from __future__ import annotations
@@ -87,7 +87,7 @@ def on_membership_installed(state: ClusterData, event: ev.Event, body: totem.Mem
     _install(node, body)
     if state.is_simulated:
         return
-    is_ring_id_known = body.ring_id.seq != 0  # A log might not show it.
+    is_ring_id_known = body.ring_id.seq != 0  # A log might not show the ring ID.
     if is_ring_id_known and not body.is_preexisting:
         state.new_memberships.setdefault(body.ring_id, body)
     if len(body.members) == 1:  # The token of a single-node ring never appears in a capture.
@@ -154,7 +154,7 @@ def record_membership_packet(state: ClusterData, event: ev.Event, body: ev.Datag
 
 
 def _forget_old_joins(state: ClusterData) -> None:
-    """Keep only the join messages that are in flight, and the newer half of the allowed number."""
+    """Discard all join messages except those in flight and the latest `MAX_PENDING_JOINS // 2`."""
     in_flight_ids = {send_id for send_id, _ in state.packets_in_flight}
     recent_ids = list(state.joins)[-MAX_PENDING_JOINS // 2 :]
     kept_ids = in_flight_ids.union(recent_ids)
@@ -174,7 +174,7 @@ def record_join_read(state: ClusterData, event: ev.Event, body: ev.DatagramRecei
 
 
 def record_socket_flush(node: NodeSnapshot, drop: ev.Event) -> None:
-    """Undo the effect of a join message if reading it has caused the packet drop `drop`.
+    """Undo the effect of a join message if reading it caused the packet drop `drop`.
 
     After a pause, corosync ignores the join message that it reads, and empties its socket (`totemsrp.c: pause_flush`).
     """

@@ -1,8 +1,8 @@
 """The delivery state of each multicast message: who sent it, who received it, and who missed it.
 
-Each ring numbers its messages. A node's *aru* ("all received up to") is the sequence number up to which it has all of
-them. A node first *receives* a message from the network, and Totem then *delivers* it in the agreed order. When a new
-ring forms, its *recovery* phase resends the messages of the old ring that some members lack.
+Each ring numbers its messages. A node's *aru* ("all received up to") is the sequence number up to which the node has
+received all messages. A node first *receives* a message from the network, and Totem then *delivers* it in the agreed
+order. When a new ring forms, its *recovery* phase resends the messages of the old ring that some members lack.
 """
 
 from __future__ import annotations
@@ -117,7 +117,7 @@ class ReceiveState(msgspec.Struct):
 
 
 class _RecoveryResend(NamedTuple):
-    """A transmission of an old message by the node `sender`, during the recovery phase of the ring `new_ring_id`."""
+    """A retransmission of an old message by node `sender` during the recovery phase of ring `new_ring_id`."""
 
     new_ring_id: RingId
     sender: int
@@ -145,7 +145,7 @@ class MulticastTracker:
         self._prune_threshold = PRUNE_MARGIN
         self._by_send_event: dict[int, MulticastProgress] = {}
         self._recovery_resends: dict[int, _RecoveryResend] = {}
-        """The transmissions in recovery, by the ID of the send event."""
+        """The retransmissions during recovery, by the ID of the send event."""
 
     def copy(self) -> MulticastTracker:
         """Return an independent copy of the tracker."""

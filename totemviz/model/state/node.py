@@ -14,7 +14,7 @@ from totemviz.protocols.totem.states import COMMIT, GATHER, OPERATIONAL, RECOVER
 from totemviz.units import MS, SECOND
 
 NO_TIME = -1
-"""The time of something that hasn't happened, and the deadline of a timer that isn't running."""
+"""The timestamp for something that hasn't happened, or the deadline of a timer that isn't running."""
 
 STARTUP_NS = 5 * SECOND
 """The time within which the nodes of a new simulation find each other."""
@@ -37,8 +37,8 @@ class DaemonState(StrEnum):
 class NodeSnapshot(msgspec.Struct):
     """The state of one node at a point in a timeline.
 
-    What a recording doesn't show is `UNKNOWN`, None, or empty. Copies of a node share the values of its fields, so
-    never change a value in place.
+    Values that a recording doesn't show are `UNKNOWN`, None, or empty. Copies of a node share the values of its fields,
+    so never change a value in place.
     """
 
     info: NodeInfo
@@ -61,7 +61,7 @@ class NodeSnapshot(msgspec.Struct):
 
     state: MembershipState | DaemonState = DaemonState.UNKNOWN
     state_text: str = ""
-    """Why the node entered its state, in words."""
+    """A description of why the node entered its state."""
     gather_reason: int = UNKNOWN
     """The `GatherReason` for which the node entered the gather state."""
     state_since_ns: int = 0
@@ -139,7 +139,7 @@ class NodeSnapshot(msgspec.Struct):
     """The name of the disk profile."""
     ignores_fsync: bool = False
     fsync_since_ns: int = NO_TIME
-    """When the running fsync began."""
+    """When the current fsync call began."""
     last_fsync_ns: int = NO_TIME
     """How long the last fsync took."""
     last_disk_io_ns: int = NO_TIME
@@ -176,7 +176,7 @@ class NodeSnapshot(msgspec.Struct):
 
     @property
     def has_seen_token(self) -> bool:
-        """Whether the events show the token on this node. A recording shows it only where it was captured."""
+        """Whether the token has been seen on this node. A recording shows the token only where it was captured."""
         return self.seq != UNKNOWN
 
     @property

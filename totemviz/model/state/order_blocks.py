@@ -1,4 +1,4 @@
-"""Groups the nodes into *blocks* by membership, for the table that compares their orders of delivery.
+"""Groups the nodes into *blocks* by membership, for the table that compares their delivery order.
 
 Only nodes that share a membership deliver the same messages, so each block gets its own table.
 """
@@ -37,7 +37,7 @@ def list_order_blocks(state: ClusterData) -> list[OrderBlock]:
         blocks[index] = blocks[index]._replace(nodeids=nodeids)
     occupied = [block for block in blocks if block.nodeids]
     if not occupied:
-        return [leftovers]  # Even a cluster without nodes gets a table.
+        return [leftovers]
     return sorted(occupied, key=lambda block: block.nodeids)
 
 
@@ -46,7 +46,7 @@ def _choose_block(state: ClusterData, nodeid: int, blocks: Sequence[OrderBlock])
     latest = state.deliveries.get_latest(nodeid)
     former_membership = latest.item.membership if latest else None
     if former_membership is None or not former_membership.members:
-        return 0  # The former peers are unknown, so the node joins the largest block.
+        return 0  # The former peers are unknown, so the node is placed in the largest block.
     former_peers = set(former_membership.members)
     for index, block in enumerate(blocks):
         if former_peers.intersection(block.nodeids):

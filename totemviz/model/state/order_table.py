@@ -1,9 +1,9 @@
 """The deliveries of several nodes, lined up in columns so that agreement shows as columns of equal cells.
 
 Each row is a node. Each column is an *item*: a message, or a membership change, which Totem calls a *configuration*.
-A transitional configuration ends the old membership, and a regular one begins the new membership. The columns are in
-the order of the sequence numbers. Each node's own deliveries fill its cells in the order in which they really happened.
-If a node delivered two messages in the wrong order, its cells don't match their columns.
+A transitional configuration ends the old membership, and a regular one begins the new membership. The columns are
+sorted by sequence number, but each node's cells are filled in the order in which that node actually delivered the
+items. If a node delivered two messages in the wrong order, its cells don't match their columns.
 """
 
 from __future__ import annotations
@@ -36,7 +36,7 @@ Item: TypeAlias = Message | Configuration
 
 
 class _SortKey(NamedTuple):
-    """The position of an item among the columns. A configuration gets a `seq` between those of the messages."""
+    """The position of an item among the columns. A configuration gets a `seq` that sorts between messages."""
 
     membership_event_id: int
     seq: float
@@ -144,7 +144,7 @@ def _find_stalled_backlog(state: ClusterData, nodeid: int) -> int | None:
 
 
 def _is_notable(item: Item) -> bool:
-    """Return whether an item is of a kind that the delivery logs remember for longer than other messages."""
+    """Return whether the delivery logs keep this kind of item longer than ordinary messages."""
     return isinstance(item, Configuration) or bool(item.file_changes)
 
 
@@ -181,7 +181,7 @@ class OrderTable:
 
     def _select_remembered(self, logs: Mapping[int, Sequence[Delivery]]) -> set[Item]:
         """Return the items that are recent enough to be covered by every node's delivery log."""
-        # Before these limits, a node might have delivered an item that it no longer remembers.
+        # Before these limits, a node might have delivered an item that is no longer in its log.
         recent_limit = _BEFORE_ALL
         notable_limit = _BEFORE_ALL
         for nodeid, log in logs.items():
@@ -201,7 +201,7 @@ class OrderTable:
 
     def _align_transitional_columns(self, logs: Mapping[int, Sequence[Delivery]], columns: set[Item]) -> set[Item]:
         """Put the transitional configurations with which partitions merge in one column. Return the unused columns."""
-        # This maps each new membership's configuration to the transitional one that precedes it on each node.
+        # This maps each regular configuration to the transitional one that precedes it on each node.
         merges: dict[Item, dict[int, Configuration]] = {}
         for nodeid, log in logs.items():
             for (_, item), (_, following) in pairwise(log):
@@ -220,7 +220,7 @@ class OrderTable:
         return unused - still_filled
 
     def _fill_cells(self, log: Sequence[Delivery]) -> dict[Item, Delivery]:
-        """Return a node's deliveries by column. The nth delivery goes to the nth of the columns that the node has."""
+        """Return a node's deliveries by column. The node's nth delivery fills the nth column that the node uses."""
         deliveries = [delivery for delivery in log if delivery.item.membership is not None]
         columns = sorted((delivery.item for delivery in deliveries), key=self._sort_keys.__getitem__)
         return dict(zip(columns, deliveries, strict=True))
@@ -251,7 +251,7 @@ class OrderTable:
         return isinstance(column, Message) and self._ends_membership(column, following)
 
     def _ends_membership(self, message: Message, following: Item) -> bool:
-        """Return whether `message` is the last one of its membership, and a node went on to `following` without it."""
+        """Return whether `message` is the last in its membership and a node skipped it but delivered `following`."""
         is_next = self.columns.index(following) == self.columns.index(message) + 1
         is_last = self._state.deliveries.find_message(message.membership.ring_id, message.seq + 1) is None
         has_missed = any(following in cells and message not in cells for cells in self._cells.values())
@@ -303,7 +303,7 @@ class OrderTable:
 
 
 def _create_sort_keys(logs: Mapping[int, Sequence[Delivery]]) -> dict[Item, _SortKey]:
-    """Return the position of each item, according to the first log that has it."""
+    """Return the position of each item, according to the first log that contains it."""
     sort_keys = {}
     for log in logs.values():
         items = [delivery.item for delivery in log]

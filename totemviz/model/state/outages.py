@@ -1,7 +1,7 @@
 """Finds the outages of each node, which are the periods in which it had no working ring.
 
-A *span* is a period in which a component of a node is in one state. An outage consists of consecutive spans of one
-node. For example, the token times out, a new membership forms, and corosync synchronizes its services.
+A *span* is an interval during which a component of a node is in one state. An outage consists of consecutive spans of
+one node. For example, the token times out, a new membership forms, and corosync synchronizes its services.
 """
 
 from __future__ import annotations
@@ -28,8 +28,8 @@ class Outage(NamedTuple):
         has_stalled: Whether the membership change got stuck, because the synchronization of the services stalled or
             the token timed out during the change.
         has_known_end: Whether a working ring follows the outage, or the outage ends with a logged stall.
-        unconfirmed_ns: The part of the duration outside of logged stalls. A log shows only the start and the end of
-            such a period, so it could also be a gap in the log.
+        unconfirmed_ns: The part of the duration outside logged stalls. A log shows only the start and end of such an
+            interval, so the interval might be a gap in the log.
     """
 
     node: int
@@ -41,13 +41,13 @@ class Outage(NamedTuple):
 
 
 def list_outages(spans: Iterable[Span], now_ns: int) -> list[Outage]:
-    """Return the outages of all nodes up to the virtual time `now_ns`. `spans` must be oldest first."""
+    """Return the outages of all nodes up to the virtual time `now_ns`. `spans` must be sorted by time."""
     groups = _group_consecutive(select_spans(spans, *_OUTAGE_STATES))
     return [_create_outage(group, now_ns) for group in groups]
 
 
 def select_longest(outages: Iterable[Outage]) -> list[Outage]:
-    """Return the longest outage and those that were less than a second shorter, longest first."""
+    """Return the longest outage and any others within one second of its duration, longest first."""
     ranked = sorted(outages, key=lambda outage: (outage.duration_ns, outage.node, outage.start_ns), reverse=True)
     longest_ns = max((outage.duration_ns for outage in ranked), default=0)
     return [outage for outage in ranked if longest_ns - outage.duration_ns < SECOND]

@@ -2,7 +2,7 @@
 
 A token *visit* at a node has four stages: the node receives the token, handles retransmit requests, sends messages, and
 passes the token on. The token's `seq` is the highest sequence number in use. Its `aru` ("all received up to") is lower
-while a node lacks a message, and `aru_addr` then names that node.
+than `seq` while a node is missing a message, and `aru_addr` then identifies that node.
 """
 
 from __future__ import annotations
@@ -34,7 +34,7 @@ def on_token_received(state: ClusterData, event: ev.Event, body: totem.TokenRece
     kept_copies.record_reading(state, node, body)
     node.arm_token_timer(event.time_ns)
     is_first_captured_token = event.inferred and node.seq == ev.UNKNOWN
-    if is_first_captured_token:  # It might be a duplicate, which doesn't restart the timer.
+    if is_first_captured_token:  # The token might be a duplicate, which doesn't restart the timer.
         node.token_deadline_ns = NO_TIME
     node.seq = body.seq
     node.aru = body.my_aru
@@ -52,14 +52,14 @@ def _measure_hop_ns(previous: TokenVisit | None, event: ev.Event, body: totem.To
 
 
 def _count_stuck_hops(previous: TokenVisit | None, token: totem.TokenReceived) -> int:
-    """Return for how many hops the token's aru has stayed at the same value below its seq."""
+    """Return the number of hops for which the token's aru has stayed at the same value below its seq."""
     if previous is None:
         return 0
     if (previous.received.ring_id, previous.received.aru) != (token.ring_id, token.aru):
         return 0
     if previous.received.aru == previous.received.seq:
         return 0
-    new_hops = (token.token_seq - previous.received.token_seq) & U32_MASK  # The counter grows at each hop, and wraps.
+    new_hops = (token.token_seq - previous.received.token_seq) & U32_MASK  # The counter increases per hop and can wrap.
     return previous.stuck_hops + new_hops
 
 
@@ -111,7 +111,7 @@ def on_intervened(state: ClusterData, event: ev.Event, body: ev.Intervened) -> N
 def on_message_submitted(state: ClusterData, event: ev.Event, body: totem.MessageSubmitted) -> None:
     """Count a new message in the node's send queue, and advance the write that it carries, if any."""
     node = state.get_or_add_node(event)
-    node.queue = max(node.queue, 0) + 1  # `UNKNOWN` counts as an empty queue.
+    node.queue = max(node.queue, 0) + 1
     state.write_tracker.record_submitted(event, body)
 
 
@@ -205,7 +205,7 @@ def on_datagram_sent(state: ClusterData, event: ev.Event, body: ev.DatagramSent)
 
 
 def _record_token_sent(state: ClusterData, event: ev.Event, target: int) -> None:
-    """Record that the token is in flight, unless the event's node has only resent an old token."""
+    """Record that the token is in flight, unless the event's node has merely resent an old token."""
     position = _find_token(state, event.node)
     if position.node != event.node or position.status == "waiting":
         return
@@ -248,7 +248,7 @@ def on_datagram_dropped(state: ClusterData, event: ev.Event, body: ev.DatagramDr
         state.multicasts.record_lost(body.target, body.sent)
     elif body.kind == "orf_token":
         position = _find_token(state, body.source)
-        # When a blocked corosync resumes, it can discard what has waited in its socket.
+        # When a blocked corosync resumes, it can discard the packets queued in its socket.
         is_discarded = position.status == "waiting" and position.node == body.target and not was_in_flight
         is_last_copy = _is_token_in_flight(state, body.source, body.target) and not _has_copy_in_flight(state, body)
         if is_discarded or is_last_copy:

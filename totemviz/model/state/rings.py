@@ -1,7 +1,7 @@
-"""Which nodes share a ring, and where the token of each ring is.
+"""Determines which nodes share a ring, and where each ring's token is.
 
-While a membership changes, the nodes disagree about it. Each group of nodes is therefore taken from the view of one
-node, which is called its *witness*.
+During a membership change, the nodes disagree about who the members are. Each group is therefore based on the view of
+one node, which is called the group's *witness*.
 """
 
 from __future__ import annotations
@@ -70,7 +70,7 @@ def group_rings(state: ClusterState) -> list[RingGroup]:
             continue
         members = _find_members(state, witness)
         if nodeid in stalled:
-            # A corosync that resumes changes its view just before it is reported as running, so both views count.
+            # When corosync resumes, its view changes just before it is reported as running, so check both views.
             assigned = state.nodes.keys() - unassigned
             if assigned & members.union(witness.members):
                 continue
@@ -85,7 +85,7 @@ def _find_members(state: ClusterState, node: NodeSnapshot) -> set[int]:
     """Return the IDs of the nodes that are in a node's ring or in the ring that it is forming, including its own."""
     nodeid = node.info.nodeid
     is_forming = node.state in FORMING_STATES
-    has_proposal = is_forming and bool(node.proc)  # It consists of the known nodes (`proc`) that haven't failed.
+    has_proposal = is_forming and bool(node.proc)  # The proposal is `proc` without the failed nodes.
     listed = set(node.proc).difference(node.failed) if has_proposal else set(node.members)
     if not listed:  # A recording might show only the ring ID.
         listed = {peer_id for peer_id, peer in state.nodes.items() if peer.ring_id == node.ring_id}

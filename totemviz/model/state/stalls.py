@@ -1,4 +1,4 @@
-"""Whether corosync or pmxcfs is unable to run, according to the spans, which record each component's states."""
+"""Determines from the spans, which record each component's states, whether corosync or pmxcfs is unable to run."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from totemviz.model.state.spans import Span, SpanLog
 
 
 def find_stall(spans: SpanLog, nodeid: int, *daemons: Part) -> Span | None:
-    """Return the span in which a node is frozen, or one of its `daemons` is blocked, paused, or silent, or None."""
+    """Return the span in which a node is frozen or one of its `daemons` is blocked, paused, or silent, if any."""
     for part in (Part.HOST, *daemons):
         span = spans.get_current(nodeid, part)
         if span is not None and span.row.is_stall:

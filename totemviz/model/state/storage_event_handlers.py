@@ -1,6 +1,6 @@
 """Updates the cluster state for events about pmxcfs, config.db, and the disks.
 
-A change to /etc/pve is *applied* when it is in the memory of pmxcfs, *committed* when SQLite has written it to the page
+A change to /etc/pve is *applied* when it is in pmxcfs's memory, *committed* when SQLite has written it to the page
 cache, and *durable* when it is on the disk. SQLite writes each change to its write-ahead log (WAL) first.
 """
 
@@ -65,7 +65,7 @@ def on_change_committed(state: ClusterData, event: ev.Event, body: pmxcfs.Change
         return
     state.databases.record_tree(event.node, body.rows)
     if state.syncs_every_commit(event.node):
-        _mark_durable(state, event, node)  # The fsync has already happened, before the new version was reported.
+        _mark_durable(state, event, node)  # The fsync completed before the new version was reported.
         state.databases.record_flushed(event.node)
 
 
@@ -73,7 +73,6 @@ def on_change_committed(state: ClusterData, event: ev.Event, body: pmxcfs.Change
 
 
 def _is_wal(file_name: str) -> bool:
-    """Return whether a file is SQLite's write-ahead log (WAL)."""
     return file_name.endswith("-wal")
 
 

@@ -63,6 +63,6 @@ def read_stored_values(state: ClusterData, nodeid: int, line: WatchedLine) -> St
 
 
 def _list_written_values(state: ClusterData, line: WatchedLine) -> list[WatchedValue]:
-    """Return the values that the recent writes have given `line`, newest first."""
+    """Return the values that the recent writes assigned to `line`, newest first."""
     writes = (write for write in list_recent_writes(state) if line.matches(write.path))
     return [line.select(write.content)._replace(writer=write.node) for write in writes]

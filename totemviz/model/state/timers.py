@@ -22,7 +22,7 @@ from totemviz.units import MS
 
 MAX_LOOKBACK_EVENTS = 4_000
 HOLD_CANCELED = "hold canceled"
-"""The `TokenReleased.reason` if another node has asked for the token that is held on an idle ring."""
+"""The `TokenReleased.reason` when another node asks the holder of an idle token to release it."""
 
 
 class RunningTimer(NamedTuple):
@@ -74,7 +74,7 @@ def list_running_timers(node: NodeSnapshot, state: ClusterState, timeline: Timel
     timers: list[RunningTimer] = []
 
     def add(timer: totem.TotemTimer, conf_key: str, since_ns: int | None) -> None:
-        """Add a timer with the length that corosync.conf gives it, unless its start or its length is unknown."""
+        """Add a timer with the duration set in corosync.conf, unless its start time or duration is unknown."""
         length_ns = state.get_timeout_ms(node.info.nodeid, conf_key) * MS
         if since_ns is not None and length_ns:
             timers.append(RunningTimer(timer.value, length_ns, since_ns + length_ns))
@@ -106,7 +106,7 @@ def _get_latest(*times_ns: int | None) -> int | None:
 
 
 def _find_first_token_ns(node: NodeSnapshot, state: ClusterState, timeline: Timeline) -> int | None:
-    """Return when a node in recovery created the ring's first token, if that last restarted its token timers."""
+    """Return when a node in recovery created the ring's first token, unless its token timers restarted later."""
     if node.state != RECOVERY:
         return None
     for event in _iter_events_backward(node, state, timeline, node.token_armed_ns):
@@ -128,7 +128,7 @@ def _find_warning_timer_start(node: NodeSnapshot, state: ClusterState, timeline:
 def _find_gather_timer_starts(
     node: NodeSnapshot, state: ClusterState, timeline: Timeline
 ) -> tuple[int | None, int | None]:
-    """Return the start times of the join timer and the consensus timer, with None for unknown."""
+    """Return the start times of the join timer and the consensus timer. An unknown time is None."""
     join_ns = None
     for event in _iter_events_backward(node, state, timeline):
         if join_ns is None and ev.is_sending_of(event.body, "memb_join"):
@@ -141,12 +141,12 @@ def _find_gather_timer_starts(
 def _find_token_timer_starts(
     node: NodeSnapshot, state: ClusterState, timeline: Timeline
 ) -> tuple[int | None, int | None]:
-    """Return the start times of the token retransmit timer and the hold timer, with None for stopped.
+    """Return the start times of the token retransmit timer and the hold timer. A stopped timer's time is None.
 
     As in real corosync, a message from another node doesn't stop the retransmit timer. Timelines don't record whether
     that quirk (`only_token_ends_resending`) was turned off.
     """
-    # The search runs backward, so these describe what has happened after the current event.
+    # The search runs backward, so these variables describe what happened after the current event.
     has_hold_ended = False
     canceled_ns = None
     for event in _iter_events_backward(node, state, timeline):

@@ -1,7 +1,7 @@
 """The position of the token, the current token visit, the aru readings, and the packets in flight.
 
-The token has three main fields. `seq` is the highest sequence number in use, `aru` ("all received up to") claims that
-all nodes have the messages up to that number, and `rtr` lists the messages whose retransmission is requested.
+The token has three main fields. `seq` is the highest sequence number in use, `aru` ("all received up to") indicates
+that all nodes have the messages up to that number, and `rtr` lists the messages whose retransmission is requested.
 """
 
 from __future__ import annotations
@@ -14,7 +14,7 @@ from totemviz.events.events import UNKNOWN
 from totemviz.protocols.totem import effects as totem
 
 NO_NODE = 0
-"""The value of a field that holds a node ID, if there is no such node."""
+"""The placeholder for a node ID field that doesn't refer to any node."""
 
 
 class AruReadings(NamedTuple):
@@ -91,7 +91,7 @@ class TokenPosition(msgspec.Struct, frozen=True):
             (from `node` to `target`), `waiting` (in the socket of a blocked node), or `lost` (dropped, or its holder
             crashed).
         node: The ID of the node that has the token or last sent it, or `NO_NODE`.
-        target: The ID of the node to which the token goes next, or `NO_NODE`.
+        target: The ID of the node that receives the token next, or `NO_NODE`.
         since_ns: The virtual time at which this status began.
         resends: How often the token was sent again after it was lost on this hop.
     """

@@ -22,7 +22,7 @@ NO_WRITER = 0
 _GUEST_HEADING = re.compile(r"(?:vm|ct): ?\d+")
 """The first line of a guest's section in the HA configuration, such as `vm: 110`."""
 _MAX_UNDECODABLE_SHARE = 0.1
-"""A file counts as binary if a larger share of its characters isn't valid UTF-8."""
+"""A file is treated as binary if more than this fraction of its characters isn't valid UTF-8."""
 
 
 class WatchedLine(NamedTuple):
@@ -33,7 +33,7 @@ class WatchedLine(NamedTuple):
         key: The line's first word, or the text before its colon. Without such a line, the file's first line is shown.
         is_pinned: Whether the scenario named the line, so that it doesn't follow the writes.
         occurrence: The number of earlier lines with the same key, such as those in other sections.
-        removed_text: The text of the line if the latest write has removed it without adding another, or else "".
+        removed_text: The text of the line if the latest write removed it without adding another line, and "" otherwise.
     """
 
     path: str
@@ -75,7 +75,7 @@ class WatchedLine(NamedTuple):
 
 
 class Presence(StrEnum):
-    """Whether a node has the watched line. It is `UNKNOWN` if pmxcfs isn't running or a recording doesn't show it."""
+    """Whether a node has the watched line. `UNKNOWN` applies if pmxcfs isn't running or the line wasn't recorded."""
 
     PRESENT = auto()
     REMOVED = auto()
@@ -122,7 +122,7 @@ def _read_key(line: str) -> str:
 
 
 def _find_section(lines: list[str], index: int) -> str:
-    """Return the guest whose section has the line at `index`, or "" if there is none or the line is its heading."""
+    """Return the guest whose section contains line `index`. Return "" for a heading or a line outside any section."""
     for line in reversed(lines[: index + 1]):
         if _GUEST_HEADING.fullmatch(line):
             return "" if line == lines[index] else line.replace(" ", "")
@@ -142,7 +142,7 @@ class _LineId(NamedTuple):
 
 
 class _Preference(NamedTuple):
-    """How well a changed line represents a write. A greater value is better, and earlier fields matter more."""
+    """How well a changed line represents a write. Higher values are better, and earlier fields matter more."""
 
     is_added: bool
     is_added_or_removed: bool

@@ -24,7 +24,7 @@ FIRST_KEY = "cores"
 
 
 def choose_lost_line(state: ClusterData, write: StoredWrite, preferred_key: str) -> WatchedLine:
-    """Return a line in which a lost write differs from the file that remains."""
+    """Return a line in which a lost write differs from the surviving file."""
     remaining_content = b""
     if state.files.replicas:
         first_nodeid = min(state.files.replicas)  # No node has the write, so any node will do.
@@ -59,7 +59,7 @@ def find_watched_path(state: ClusterData, nodeid: int, line: WatchedLine | None 
 
 
 def _find_path(state: ClusterData, tree: Replica, line: WatchedLine) -> str:
-    """Return the path of the file with `line` in a tree, or "". A guest's file can be in any node's directory."""
+    """Return the path of the file that contains `line`, or "". A guest's file can be in any node's directory."""
     if line.path in tree.entries:
         return line.path
     for node in state.nodes.values():

@@ -58,7 +58,7 @@ class WriteTracker:
         self.last_step: WriteStageRecord | None = None
         self.latest_stages: dict[tuple[int, WriteStage], WriteStageRecord] = {}
         self._unshared_writes: set[int] = set()
-        """The numbers of the writes that no other tracker refers to, so that they can be changed in place."""
+        """The numbers of the writes that no other tracker shares. These writes can be modified in place."""
         # Each layer has its own ID for an operation, so the operation moves from one table to the next.
         self._by_call: dict[tuple[int, int], _Refs] = {}
         """The operations by (node ID, ID of the system call)."""
@@ -94,7 +94,7 @@ class WriteTracker:
         return self._get_mutable_write(ref.write).changes[ref.change]
 
     def _record_stage(self, event: ev.Event, stage: WriteStage, refs: Sequence[_ChangeRef]) -> None:
-        """Record that the last of some operations has reached a stage. Without operations, do nothing."""
+        """Record that the last operation in `refs` has reached a stage. If `refs` is empty, do nothing."""
         if refs:
             last = refs[-1]
             self.last_step = WriteStageRecord(event.id, stage, event.node, last.write, last.change)
@@ -291,7 +291,7 @@ class WriteTracker:
             elif write.changes[-1].operation != "delete":
                 self._record_lost(event, write.write, kept=())
             return
-        # A final `delete` might only remove a lock, so the entry comes from the last of the other operations.
+        # A final `delete` might only remove a lock, so the entry comes from the last operation that isn't a `delete`.
         indexes = [index for index, change in enumerate(write.changes) if change.operation != "delete"]
         final_index = max(indexes, default=0)
         final_version = write.changes[final_index].version
@@ -341,7 +341,7 @@ class WriteTracker:
 
 
 def _set_or_remove(table: dict[_Key, _Refs], key: _Key, refs: Sequence[_ChangeRef]) -> None:
-    """Store operations under a key. An earlier entry is replaced or removed, because IDs can be reused."""
+    """Store operations under a key. Any earlier entry is replaced or removed, because IDs can be reused."""
     if refs:
         table[key] = tuple(refs)
     else:

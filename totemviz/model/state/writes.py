@@ -19,10 +19,10 @@ REMOVING_OPERATIONS = ("delete", "rename")
 """The operations after which the path no longer exists."""
 
 NOT_REACHED = -1
-"""The value of a time or a number until the write reaches the stage that sets it."""
+"""The placeholder for a time or a number until the write reaches the stage that sets it."""
 
 WHOLE_WRITE = -1
-"""The value of `WriteStageRecord.change` for a stage that concerns the write as a whole."""
+"""The value of `WriteStageRecord.change` for a stage that applies to the write as a whole."""
 
 
 class FileOperationProgress(msgspec.Struct):
@@ -95,7 +95,7 @@ class FileOperationProgress(msgspec.Struct):
 
     @property
     def was_applied(self) -> bool:
-        """Whether pmxcfs has handled the operation on any node, with or without success."""
+        """Whether pmxcfs has handled the operation on any node, successfully or not."""
         return self.version != NOT_REACHED
 
 
@@ -131,7 +131,7 @@ class WriteProgress(msgspec.Struct):
 
     @property
     def is_finished(self) -> bool:
-        """Whether the write has ended, with or without success."""
+        """Whether the write has ended, successfully or not."""
         return self.finished_ns != NOT_REACHED
 
     @property

@@ -1,4 +1,4 @@
-"""Decides where the cursor stops, given what is on the screen.
+"""Decides where the cursor stops, based on what is on the screen.
 
 The cluster is drawn in one of two *pictures*. The ring picture shows the token and its messages. The *rack* shows the
 software stack of each node, with its writes and faults. A picture consists of *layers*, which a lesson can hide.
@@ -31,7 +31,7 @@ _PARTS_BY_LAYER = {
 }
 
 _SLOW_LAYERS = HA_LAYERS | {Layer.QUORUM, Layer.MEMBERSHIP, Layer.FILE, Layer.PMXCFS}
-"""The layers that change so much more slowly than the token that a step for each token visit would bury the changes."""
+"""The layers that change slowly enough that a step for each token visit would bury their changes."""
 
 
 @dataclass(frozen=True)
@@ -41,10 +41,10 @@ class Focus:
     Attributes:
         layers: The visible layers.
         parts: The parts of the cluster whose states are drawn.
-        follows_writes: Whether the picture is about writes to /etc/pve, as the rack is. Their stages are steps, and a
-            Totem message matters only as a part of a write.
-        follows_token: Whether the picture is about the token and its messages, as the ring picture is. A picture can't
-            follow both writes and the token.
+        follows_writes: Whether the picture focuses on writes to /etc/pve, as the rack does. Each stage of a write can
+            be a step, and a Totem message matters only as part of a write.
+        follows_token: Whether the picture focuses on the token and its messages, as the ring picture does. A picture
+            can't follow both writes and the token.
         stops_at_visits: Whether token visits can be steps. This can also be true if the picture follows writes.
         stops_at_phases: Whether the phases of a membership change (gather, commit, and recovery) are steps.
     """
@@ -87,7 +87,7 @@ class Focus:
         return self.layers == VALUE_ONLY
 
     def stops_at(self, step: Step, *, only_if_drawn: bool = False) -> bool:
-        """Return whether the cursor stops at a cascade step. It doesn't if a protocol stage shows the same thing.
+        """Return whether the cursor stops at a cascade step. Steps that duplicate a protocol stage are skipped.
 
         Args:
             step: The cascade step.
@@ -109,10 +109,10 @@ class Focus:
         """Return whether to keep a cascade step that would be redundant in a picture that stops at `stage`."""
         match stage:
             case ProtocolStage.WRITE:
-                # A picture without writes ignores them, and one with token visits shows how they are sent.
+                # Pictures that don't follow writes ignore them, and pictures with token visits already show them.
                 return self.follows_writes and not self.stops_at_visits
             case ProtocolStage.TOKEN_RESEND:
-                is_sender_unknown = step.spans[0].node == WORLD  # There is then no packet to show as a stage.
+                is_sender_unknown = step.spans[0].node == WORLD  # Without a sender, there is no packet to show.
                 return is_sender_unknown or not self.follows_token
             case ProtocolStage.MESSAGE_RESEND:
                 has_resend_stages = self.stops_at_visits and Layer.MESSAGES in self.layers

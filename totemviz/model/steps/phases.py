@@ -1,4 +1,4 @@
-"""Chooses the events at which the cursor stops during a membership change: gather, commit, recovery, and the end."""
+"""Chooses the events at which the cursor stops during each phase of a membership change."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from totemviz.protocols.totem.states import GATHER, OPERATIONAL, RECOVERY, Gathe
 def is_membership_step(state: ClusterState, event: ev.Event, focus: Focus) -> bool:
     """Return whether the latest event is the step for a phase of a membership change.
 
-    If all nodes share a step, the first node represents the gather phase, and the last node represents the others.
+    If all nodes share a step, the first node represents the gather phase, and the last node represents later phases.
     """
     if not _marks_phase(state, event):
         return False

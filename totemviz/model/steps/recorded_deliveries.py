@@ -15,7 +15,7 @@ from totemviz.protocols.totem.states import RECOVERY
 
 
 class Delivery(NamedTuple):
-    """A message that the node with the ID `node` is now known to have."""
+    """A message that node `node` is now known to have."""
 
     node: int
     message: MulticastProgress

@@ -1,4 +1,4 @@
-"""Measures how long the ring didn't work in a recording, for the summary at its end."""
+"""Measures the ring's downtime in a recording, for the final summary."""
 
 from __future__ import annotations
 
@@ -15,12 +15,12 @@ MAX_UNLOGGED_NS = 60 * SECOND
 
 
 class Downtime(NamedTuple):
-    """How long a recorded ring didn't work. A duration is 0 if it is unknown or not worth reporting.
+    """The downtime of a recorded ring. A duration is 0 if it is unknown or not worth reporting.
 
     Attributes:
         token_wait_ns: The longest wait for the token, as in the Timeline view.
         total_ns: The minimum time that each node spent without a working ring. It is reported only if it is
-            clearly longer than that wait, because of repeated outages or a node whose tokens weren't recorded.
+            clearly longer than `token_wait_ns`, which happens if outages recur or a node's tokens weren't recorded.
         nodes: The IDs of the nodes that were affected the most.
     """
 
@@ -30,7 +30,7 @@ class Downtime(NamedTuple):
 
 
 def measure_downtime(state: ClusterState, outcome: Step) -> Downtime:
-    """Return the downtime of a recording, given the state at its end and the step of its outcome."""
+    """Return the downtime of a recording, given the state at its end and its outcome step."""
     if not state.has_times:
         return Downtime()
     outages = list_outages(state.spans, outcome.moment.time_ns)

@@ -2,10 +2,10 @@
 
 The first message of each kind is *followed*, which means that the cursor stops as it is sent and delivered. The other
 messages are only counted in a *fold*. One step summarizes a fold, at the last captured token pass before a fault, a
-membership change, or the end.
+membership change, or the end of the capture.
 
-The selection also records the *notable* periods, which are the only times at which there can be a step. Their length
-is counted in laps of the token.
+The selection also records the *notable* periods, which are the only times at which a step can occur. Their length is
+measured in token laps.
 """
 
 from __future__ import annotations
@@ -52,16 +52,16 @@ MIN_FOLDED_MESSAGES = 10
 """The minimum number of repeats for a summary step before a fault or a membership change. Fewer are carried over."""
 
 _DELIVERY_LAPS = 3
-"""How long a delivery can take to show. It is inferred only after the token's aru has covered the message twice."""
+"""How long a delivery can take to appear. It is inferred only after the token's aru has covered the message twice."""
 
 _MAX_FOLLOWED_LAPS = MAX_RETRANSMIT_LAPS + 2
-"""How long a followed message can have steps, including its retransmission."""
+"""The number of laps during which a followed message, including its retransmission, can have steps."""
 
 _FOLLOWED_PURPOSES = FOREGROUND_PURPOSES | BACKGROUND_PURPOSES
 
 
 class _ContentKind(NamedTuple):
-    """What makes a message new enough to be followed. `operation` is "" unless the message changes a file."""
+    """The properties that distinguish kinds of messages. `operation` is "" unless the message changes a file."""
 
     purpose: Purpose
     operation: str
@@ -72,7 +72,7 @@ class FollowedMessage(NamedTuple):
 
     Attributes:
         has_all_stages: Whether the uneventful stages of its token visit are steps too.
-        changes_file: Whether it is one of the first operations on a file, which the view of writes shows.
+        changes_file: Whether the message is one of the first file operations, which are shown when following writes.
     """
 
     has_all_stages: bool
@@ -89,7 +89,7 @@ class MessageSelection:
             and the first that was lost.
         first_loss: The first message that was lost, or None.
         folds: The repeats, by the time and the `token_seq` of the token pass at which a step summarizes them.
-        memberships: The memberships that repeat. A recurring one has no steps, so no summary precedes it.
+        memberships: The tracker for repeated memberships. A recurring one has no steps, so no summary precedes it.
     """
 
     def __init__(self, timeline: Timeline, since_ns: int, until_ns: float = inf) -> None:
@@ -172,7 +172,7 @@ class MessageSelection:
             case ev.DatagramDropped(kind="mcast", sent=sent) if self.first_loss is None:
                 self._read_loss(self.timeline[sent])
             case totem.RetransmitChecked(requested=(seq, *_)) if self.first_loss is None:
-                # The capture shows only the request, and not the loss itself.
+                # The capture shows only the request, not the loss itself.
                 self.first_loss = self._ring_id, seq
                 self._follow(self.first_loss, FollowedMessage(has_all_stages=True))
             case Status(state=State.FORMING | State.TOKEN_TIMEOUT) if self.memberships.is_recurring:

@@ -24,7 +24,7 @@ def is_phase_step(state: ClusterState, event: ev.Event) -> bool:
     if isinstance(body, totem.MembershipInstalled) and body.is_preexisting:
         return False
     if isinstance(body, totem.MembershipInstalled) or node.state == OPERATIONAL:
-        # Only the first report of the new membership counts.
+        # Only the first report of the new membership gets a step.
         return node.ring_id is not None and state.formed_rings.get(node.ring_id) == event.id
     if node.state == GATHER:
         return _is_gather_step(state, node)

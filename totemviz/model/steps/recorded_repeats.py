@@ -1,18 +1,18 @@
-"""Detects that the same nodes keep forming a new membership in a recording."""
+"""Detects when the same nodes keep forming a new membership in a recording."""
 
 from __future__ import annotations
 
 from totemviz.protocols.totem.effects import MembershipInstalled, RingId
 
 MIN_REPEATS = 2
-"""The number of repeats in a row from which a membership counts as recurring. Stepping skips any further ones."""
+"""The number of consecutive repeats at which a membership counts as recurring. Stepping skips any further repeats."""
 
 
 class MembershipRepeats:
-    """Counts the *repeats*, which are new memberships that no node has joined or left. Call `add` in time order.
+    """Counts the *repeats*, which are new memberships with unchanged members. Call `add` in time order.
 
     Attributes:
-        longest_series: The largest number of repeats in a row.
+        longest_series: The largest number of consecutive repeats.
         is_recurring: Whether the latest membership is recurring.
     """
 
@@ -21,7 +21,7 @@ class MembershipRepeats:
         self.is_recurring = False
         self._counts_by_ring: dict[RingId, int] = {}
         self._counts_by_representative: dict[int, int] = {}
-        """The count of the latest ring of each representative. A log might not list the other members."""
+        """The repeat count of each representative's latest ring. A log might not list the other members."""
 
     def add(self, membership: MembershipInstalled) -> None:
         """Count a membership, unless another member has already reported it."""
@@ -37,5 +37,5 @@ class MembershipRepeats:
         self.is_recurring = count >= MIN_REPEATS
 
     def get_count(self, ring_id: RingId | None) -> int:
-        """Return the number of repeats in a row up to and including a ring, or 0 if the ring is unknown."""
+        """Return the number of consecutive repeats up to and including a ring, or 0 if the ring is unknown."""
         return 0 if ring_id is None else self._counts_by_ring.get(ring_id, 0)

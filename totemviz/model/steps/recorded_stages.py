@@ -3,7 +3,7 @@
 A capture has too many messages to step through, so `recorded_messages` selects a few to *follow*, including the first
 lost message. For a captured node, the steps show the four stages of its token visits: it receives the token, handles
 retransmit requests, sends new messages, and passes the token on. For any other node, they show the packets that it
-sends. Start reading at `RecordedStages.find`.
+sends. The entry point is `RecordedStages.find`.
 """
 
 from __future__ import annotations
@@ -41,7 +41,7 @@ class RecordedStages:
     Attributes:
         state: The cluster state at the cursor.
         cascade: The steps for faults and their effects up to the cursor, and the timeline in which to look ahead.
-        focus: Where the cursor stops in the picture.
+        focus: The rules for where the cursor stops in the current picture.
         selection: The messages that have steps around the cursor.
     """
 
@@ -62,7 +62,7 @@ class RecordedStages:
         return step
 
     def _find_candidate(self, event: ev.Event) -> Step | None:
-        """Apply the rules for events that only recordings have, or that a simulation treats differently."""
+        """Apply the rules for events that occur only in recordings or are handled differently in a simulation."""
         body = event.body
         if isinstance(body, PHASE_TYPES) and not self.focus.stops_at_phases_per_node:
             kind = StepKind.MEMBERSHIP
@@ -101,7 +101,7 @@ class RecordedStages:
     def _skip_recurring_membership(self, phase: Step, event: ev.Event) -> Step | None:
         """Return the step for a phase of a membership change, or None if the same membership keeps forming.
 
-        Whether the members change is known only at the end, so a change that ends the repeats has only its last step.
+        The new members are unknown until a change completes, so one that ends the repeats gets only its last step.
         """
         node = self.state.nodes[event.node]
         repeats = self.selection.memberships.get_count(node.members_ring_id)
@@ -113,13 +113,13 @@ class RecordedStages:
         return None
 
     def _is_showing_fault(self) -> bool:
-        """Return whether a picture about writes is showing a fault, during which it skips writes and token visits."""
+        """Return whether the detailed rack is showing a fault. If so, writes and token visits are skipped."""
         if not self.focus.is_detailed_rack:
             return False
         problems = self.state.spans.list_problems(self.state.time_ns)
         return any(span.row.severity is Severity.FAULT for span in problems)
 
-    # Which messages have steps
+    # Message selection
 
     def _can_show_messages(self) -> bool:
         """Return whether messages can have steps now. If the aru is stuck, further laps only repeat the request."""
@@ -235,12 +235,12 @@ class RecordedStages:
         return StepKind.MULTICAST if is_followed_send or is_first_resend else None
 
     def _will_send_in_visit(self, nodeid: int) -> bool:
-        """Return whether a node is in a captured token visit, and a later stage of it will show its messages."""
+        """Return whether a node is in a captured token visit, whose later stages will show the node's messages."""
         visit = self.state.visit
         return visit is not None and visit.node == nodeid and visit.stage < SENDING_STAGE
 
     def _is_first_recovered_in_visit(self, message: MulticastProgress) -> bool:
-        """Return whether `message` is the first one that its sender resends during a token visit of the recovery."""
+        """Return whether `message` is the first one that its sender resends during a token visit in recovery."""
         for other in self.state.multicasts.messages.values():
             is_same_visit = (other.ring_id, other.source, other.hop) == (message.ring_id, message.source, message.hop)
             if is_same_visit and other.recovery_seq and other is not message:
@@ -272,7 +272,7 @@ class RecordedStages:
         message = multicasts.find_by_event(event.body.sent)
         if message is None or not self._is_followed(message.ring_id, message.seq):
             return False
-        if self._will_send_in_visit(message.source):  # The arrival must not be shown before the sending.
+        if self._will_send_in_visit(message.source):  # The arrival must not be shown before the send.
             return False
         missing_seq = multicasts.get_aru(event.node, message.ring_id) + 1
         if not self._is_first_loss(message.ring_id, missing_seq):
@@ -282,7 +282,7 @@ class RecordedStages:
 
 
 def _find_new_gap(visit: TokenVisit, check: totem.RetransmitChecked | None) -> int | None:
-    """Return the first sequence number that a node is missing, unless the incoming token's aru already shows that."""
+    """Return the first sequence number that a node is missing, unless the incoming token's aru reveals the gap."""
     if check is None or not check.missing:
         return None
     seq, _ = check.missing[0]

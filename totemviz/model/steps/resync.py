@@ -1,7 +1,7 @@
 """The steps of a resync, in which pmxcfs brings outdated nodes up to date.
 
 The nodes compare their versions and choose a leader. The leader sends the entries that differ, and the outdated nodes
-store them. The *watched file* is the file in /etc/pve from which the screen shows one line on each node.
+store them. The *watched file* is the file in /etc/pve that contains the line displayed for each node.
 """
 
 from __future__ import annotations
@@ -63,7 +63,7 @@ def find_resync_stage(state: ClusterState) -> ResyncStage | None:
 
 
 def is_resync_step(state: ClusterState) -> bool:
-    """Return whether stepping stops at the latest event because it has completed a stage of a resync.
+    """Return whether the latest event completes a resync stage at which stepping should stop.
 
     Until the user has written a file, a simulated resync is routine, so only its last stage is a step.
     """

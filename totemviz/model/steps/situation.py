@@ -1,8 +1,8 @@
 """Describes the state of the cluster when the cursor is between two steps.
 
 The text covers the worst ongoing problems. If there are none, it covers the outcome of the last incident or, failing
-that, the healthy ring. A problem is a *span*, which is a period in which a part of the cluster is in one state. A
-*refusal* is a write or a command that has failed.
+that, the healthy ring. A problem is a *span*, which is an interval during which a part of the cluster is in one state.
+A *refusal* is a write or a command that has failed.
 """
 
 from __future__ import annotations
@@ -37,7 +37,7 @@ class Situation:
         """Whether to mention what changes too quickly to read during playback, such as the token's position."""
         self._phraser = Phraser.with_labels(state, now_ns)
         self._write = next(reversed(state.writes.values()), None) if focus.follows_writes else None
-        """The latest write, or None if there is none or the picture isn't about writes."""
+        """The latest write, or None if there is none or the picture doesn't follow writes."""
 
     def describe(self, latest: list[str]) -> list[str]:
         """Return sentences about the cluster, with the most important one first.

@@ -1,7 +1,7 @@
 """Groups identical state changes on different nodes into *waves*, each of which is shown as one step.
 
-Each change is the start or the end of a *span*, which is a period in which a part of a node is in one state. A span
-becomes *notable* once it has lasted longer than is routine for its state.
+Each change is the start or the end of a *span*, which is an interval during which a part of a node is in one state. A
+span becomes *notable* once it has lasted longer than is usual for its state.
 
 The simulation doesn't run ahead of the cursor, so earlier events are used to predict which other nodes will make the
 same change. A wave waits for these *candidates* until a later change needs a step, but at most for the `spread` time
@@ -85,7 +85,7 @@ class Wave:
             alike = (other for other in current_spans if _is_alike(other, first, first.row.spread))
             return {_get_node(other) for other in alike if _collect_ongoing_causes(other, log) <= harmless_states}
         nodeids = self._find_nodes_with_precursor(log, current_spans)
-        for wave in self._list_causes(waves):  # A node that is expected to get a cause can also get its effect.
+        for wave in self._list_causes(waves):  # A candidate for a cause is also a candidate for its effect.
             if wave.kind is StepKind.BEGINS:
                 nodeids |= wave._find_candidates(log, waves)
         nodeids &= {_get_node(other) for other in current_spans if _can_become(other, first)}
