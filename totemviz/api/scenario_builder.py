@@ -57,7 +57,7 @@ class ClusterOptions(NamedTuple):
     The fields have the names of the command-line options, and `totemviz.simulate` describes their meaning.
 
     Attributes:
-        nodes: The number of nodes. Text gets the same error as a number that is out of range.
+        nodes: The number of nodes. A string causes the same error as an out-of-range number.
         disk: Disk types, each for all nodes (`usb-stick`) or for one node (`3=usb-stick`).
         totem: Keys of the totem section with their values, such as `token=10000`.
         prefix: The text before the name of an option in an error message, which is `--` on the command line.
@@ -83,12 +83,12 @@ def build_scenario(options: ClusterOptions) -> tuple[Scenario, CorosyncConf]:
 
     Raises:
         UserError: An option is invalid or conflicts with another option, a file has invalid content, or a fault
-            can't have an effect in the cluster.
+            would have no effect on the cluster.
         OSError: A file can't be read.
     """
     base, conf = _load_base_scenario(options)
     scenario, conf = _apply_options(base, conf, options)
-    # The options come first, because they can give a fault something to act on, as `ha` does.
+    # Check the faults after applying the options, because an option such as `ha` can make a fault applicable.
     _refuse_inapplicable_faults(scenario, conf, options)
     if options.scenario is not None:
         is_handwritten = not is_share_string(options.scenario) and not base.is_saved_run
@@ -98,7 +98,7 @@ def build_scenario(options: ClusterOptions) -> tuple[Scenario, CorosyncConf]:
 
 
 def _apply_options(scenario: Scenario, conf: CorosyncConf, options: ClusterOptions) -> tuple[Scenario, CorosyncConf]:
-    """Return the scenario and its configuration as the options modify them."""
+    """Return the scenario and its configuration with the options applied."""
     selection_only = ClusterOptions(options.scenario, options.conf, options.nodes, prefix=options.prefix)
     if options == selection_only:
         return scenario, conf
@@ -245,7 +245,7 @@ def _configure_disks(scenario: Scenario, conf: CorosyncConf, options: ClusterOpt
 
 
 def _refuse_inapplicable_faults(scenario: Scenario, conf: CorosyncConf, options: ClusterOptions) -> None:
-    """Raise `UserError` if an intervention of the option `fault` can't have an effect. They are the last ones."""
+    """Raise `UserError` if any of `options.fault` would have no effect. These faults come last in the scenario."""
     first_index = len(scenario.interventions) - len(options.fault)
     for index, reason in iter_inapplicable_interventions(scenario, conf):
         if index >= first_index:

@@ -1,6 +1,6 @@
 """`totemviz build`: the exercises in which the learner writes the four stages of a token visit.
 
-Each exercise has quick tests. The finale is the last test, which runs the learner's code in the full simulator.
+Each exercise has quick tests. The last test, called the finale, runs the learner's code in the full simulator.
 """
 
 from __future__ import annotations

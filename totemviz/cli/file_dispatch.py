@@ -122,7 +122,7 @@ class FileDispatchGroup(click.Group):
 
 
 def _put_command_first(args: list[str]) -> list[str]:
-    """Move the command or the first file to the front. If there is neither, use `explain` for redirected input."""
+    """Move the command or the first file to the front. If there is neither, use `explain` if stdin is redirected."""
     for index, argument in enumerate(args):
         if not _is_option(argument):
             return [argument, *args[:index], *args[index + 1 :]]

@@ -1,6 +1,7 @@
 """`totemviz lesson`: lists, starts, and checks lessons.
 
-It also handles levels, which are the puzzles of "Break the protocol," and challenges, which are outages to diagnose.
+The command also handles levels, which are the puzzles of "Break the protocol," and challenges, which are outages to
+diagnose.
 """
 
 from __future__ import annotations

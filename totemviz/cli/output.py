@@ -75,7 +75,7 @@ def show_progress_bar(length: int, label: str) -> Iterator[ProgressBar[int]]:
 
 @contextmanager
 def show_fraction_bar(label: str) -> Iterator[Callable[[float], None]]:
-    """Return a context manager like `show_progress_bar`. It provides a function that takes the progress from 0 to 1."""
+    """Return a context manager that shows a progress bar and provides a callback to set the progress (0 to 1)."""
     with show_progress_bar(_BAR_RESOLUTION, label) as bar:
         yield track_fraction(bar, _BAR_RESOLUTION)
 
@@ -143,7 +143,7 @@ def print_report(report: Report, output_format: str | None) -> None:
 
 
 def _keep_first_item(report: Report) -> Report:
-    """Return a report whose sections are cut down to the first item of the first one."""
+    """Return a copy of the report that keeps only the first item of the first section."""
     from msgspec.structs import replace
 
     sections = list(replace(report, warnings=()).iter_sections())

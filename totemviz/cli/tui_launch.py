@@ -1,4 +1,4 @@
-"""Checks that the terminal UI can run, and prints its messages after it has closed."""
+"""Checks that the terminal UI can run, and prints its messages after it exits."""
 
 from __future__ import annotations
 

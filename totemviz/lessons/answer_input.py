@@ -1,4 +1,4 @@
-"""Input of the answers that aren't a single choice: a typed duration, and an order of events."""
+"""Input handling for duration questions and ordering questions."""
 
 from __future__ import annotations
 
@@ -41,7 +41,7 @@ _FILLER_WORDS = {"a", "about", "an", "and", "around", "ca", "of", "perhaps"}
 
 
 def parse_typed_duration(text: str) -> int:
-    """Parse an informal duration, such as `20ms` or `half a minute`, and return nanoseconds.
+    """Parse an informal duration, such as `20ms` or `half a minute`, and return it in nanoseconds.
 
     A number without a unit means seconds.
 
@@ -85,10 +85,10 @@ class OrderPicker:
     def pick(self, question: Question, index: int, named_events: Mapping[str, Event]) -> None:
         """Append a choice to the order, or remove it if it was already picked.
 
-        `named_events` has the events of the run that determine the correct order (see `Question.grade`).
+        `named_events` contains the events that determine the correct order (see `Question.grade`).
         """
-        # A stray first pick makes an attempt end one pick too early. The learner then finishes the intended order with
-        # what would be the first pick of the next attempt. If that order is correct, accept it.
+        # An accidental first pick ends an attempt one pick too early, so the last pick of the intended order
+        # arrives as the first pick of the next attempt. If the intended order is correct, accept it.
         intended_order = (*self._previous_attempt[1:], index)
         self._previous_attempt = ()
         continues_previous_attempt = not self.picked and question.is_valid_answer(intended_order)

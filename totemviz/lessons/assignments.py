@@ -233,7 +233,7 @@ def _iter_rule_violations(assignment: Assignment, answer: Scenario) -> Iterator[
     for key in Scenario.__struct_fields__:
         if key not in changeable_keys and getattr(answer, key) != getattr(given, key):
             yield f"This assignment doesn't allow changes to `{key}`. Restore that setting."
-    # What remains after the given interventions are removed is what the student has added.
+    # Remove the assignment's own interventions to find the ones that the student added.
     added = [_strip_saved_run_fields(intervention) for intervention in answer.interventions]
     for intervention in given.interventions:
         if intervention in added:

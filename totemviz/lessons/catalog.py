@@ -1,7 +1,7 @@
 """Lookup of the bundled lessons, levels, and demo scenarios.
 
-A level is one puzzle of the series "Break the protocol." A challenge is a lesson that is built from one of the outages
-of the lesson `diagnose`, so it has no file of its own.
+A level is one puzzle in the series "Break the protocol." A challenge is a lesson that is built from one of the outages
+in the `diagnose` lesson, so it has no file of its own.
 """
 
 from __future__ import annotations
@@ -29,7 +29,7 @@ def find_lesson(name: str) -> Lesson:
 
     Args:
         name: The name of a bundled lesson, a challenge such as "challenge-3", or a path that ends with `.toml`. The
-            name of a merged lesson selects the lesson that has replaced it.
+            name of a merged lesson selects the lesson that replaced it.
 
     Raises:
         LessonError: The lesson doesn't exist or is invalid.

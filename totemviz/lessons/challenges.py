@@ -1,6 +1,6 @@
 """Challenges: outages that the learner diagnoses from logs and status output.
 
-The lesson `diagnose` can present several outages, which are called its variants. Each challenge is that lesson with one
+The `diagnose` lesson can present several outages, which are called its variants. Each challenge is that lesson with one
 variant. Challenges are numbered in the order of the variants file, because a variant's name would give away its cause.
 """
 
@@ -24,7 +24,7 @@ HA_MASTER = 1
 """The node ID of the HA master. No outage is aimed at it, because replacing the master takes two more minutes."""
 
 _WRITTEN_VICTIM = 2
-"""The ID of the node that most outages hit in the variants file, before the nodes are shuffled."""
+"""The ID of the node that most outages in the variants file affect, before the nodes are shuffled."""
 
 
 class Challenge(NamedTuple):
@@ -66,7 +66,7 @@ class Challenge(NamedTuple):
 
     @property
     def _node_order(self) -> list[int]:
-        """The new IDs of nodes 1, 2, and so on. They are shuffled, so that the outage doesn't always hit one node."""
+        """The new IDs of nodes 1, 2, and so on. They are shuffled so that the affected node varies."""
         nodeids = range(1, self._variant.node_count + 1)
         order = sorted(nodeids, key=lambda nodeid: Random(f"{self.name}/{nodeid}").random())
         victim = order[_WRITTEN_VICTIM - 1]

@@ -1,4 +1,4 @@
-"""The summaries that are shown at the end of the first track (series of lessons) and at the end of the course.
+"""The summaries that are shown at the end of the first track (a series of lessons) and at the end of the course.
 
 Their text is in `course_summary.toml`.
 """

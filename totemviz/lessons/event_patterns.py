@@ -109,7 +109,7 @@ def _compile_comparison(kind: str, field: str, comparison: str, value: Any) -> _
         raise LessonFieldError(key_path, f"{kind} has no field {field!r}. It has {', '.join(fields) or 'no fields'}.")
     if comparison not in COMPARISONS:
         raise LessonFieldError(key_path, f"unknown comparison {comparison!r}; use {', '.join(COMPARISONS)}")
-    if comparison != "contains":  # Its value is only a part of the field, so it can have another type.
+    if comparison != "contains":  # `contains` matches only part of the field, so the types can differ.
         try:
             if field.endswith("_ns") and isinstance(value, str):
                 value = int(SignedDuration.parse(value))

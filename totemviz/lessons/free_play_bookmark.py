@@ -1,7 +1,7 @@
 """A bookmark of the learner's place in a simulation, to which a lesson returns after free play.
 
 In free play, the lesson is suspended, and the learner can experiment. A branch is one of a simulation's alternative
-histories. Another one is created whenever the past is changed.
+histories. Changing the past creates a new branch.
 """
 
 from __future__ import annotations

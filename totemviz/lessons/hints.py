@@ -21,7 +21,7 @@ def list_hints(step: LessonStep, applied: Iterable[Intervention]) -> tuple[str, 
 
     Args:
         step: The step that supplies the hints.
-        applied: The interventions since the task began. Those that the lesson itself applied are ignored.
+        applied: The interventions since the task began. Interventions that the lesson applied are ignored.
     """
     performed = {_get_type_and_node(intervention) for intervention in applied if not intervention.scripted}
     needed = [action for action in step.solution if isinstance(action, Intervention)]
@@ -30,12 +30,12 @@ def list_hints(step: LessonStep, applied: Iterable[Intervention]) -> tuple[str, 
 
 
 def _get_type_and_node(intervention: Intervention) -> tuple[type, int]:
-    """Return what must match for an intervention to count as performed. The node is 0 if it doesn't have one."""
+    """Return the type and node (0 if none) that must match for an intervention to count as performed."""
     return type(intervention), getattr(intervention, "node", 0)
 
 
 def _get_placeholder(intervention: Intervention) -> str:
-    """Return the placeholder with which a hint asks for an intervention."""
+    """Return the placeholder that a hint uses to request an intervention."""
     action = intervention.action_name
     return "{key:write}" if action == "write" else f"{{fault:{action}}}"
 

@@ -1,4 +1,4 @@
-"""Learner actions, as written in the solutions and the examples of mistakes in a lesson file.
+"""Learner actions, as written in a lesson file's solutions and example mistakes.
 
 The `action` key selects the type. An action is either one of the navigation actions defined here, or an intervention
 (a change to the cluster, such as a fault or a write). Interventions are written as in a scenario, but without `at`,
@@ -80,7 +80,7 @@ _COMMAND_IDS = {
     PacketIntervention: "packets",
     Intervention: "fault",
 }
-"""The UI command for each type of intervention. The first match counts, so the base class comes last."""
+"""The UI command for each type of intervention. The first match wins, so the base class comes last."""
 
 
 def get_command_id(action: LessonAction) -> str:

@@ -1,7 +1,7 @@
-"""Where a learner is in a lesson, and what the lesson shows and allows there. `runner` changes this state.
+"""A learner's position in a lesson, and what the lesson shows and allows at that point. `runner` changes this state.
 
-A lesson is a series of steps. Most steps have a task, which is complete when its checks have matched events of the run.
-A live step has its task on a screen with a running clock instead of in the simulator (see `live_tasks`).
+A lesson is a series of steps. Most steps have a task, which is complete when its checks have matched events in the run.
+The task of a live step runs in real time on a separate screen instead of in the simulator (see `live_tasks`).
 """
 
 from __future__ import annotations
@@ -43,8 +43,8 @@ class LessonState:
         index: The index of the current step, starting at 0. It equals the number of steps when the lesson is finished.
         phase: The phase of the current step.
         in_free_play: Whether the learner has left the lesson to experiment.
-        tracker: The tracker of the open task, or None if there is none or the step is live.
-        pause_event_id: The ID of the event that completed the current task, or else of the event at which it began.
+        tracker: The tracker for the open task, or None if no task is open or the step is live.
+        pause_event_id: The ID of the event that completed the current task. Until then, the ID of its start event.
         predictions: The learner's answers to the questions before the tasks, by step index.
         completed_at: The ID of the event that completed each task on the current branch, by step index.
         named_events: The event that met each named check, by check name.
@@ -79,12 +79,12 @@ class LessonState:
 
     @property
     def _shown_index(self) -> int:
-        """The index of the step whose picture is shown. The end of a lesson shows its last step."""
+        """The index of the step whose picture is shown. A finished lesson shows its last step."""
         return min(self.index, len(self.lesson.steps) - 1)
 
     @property
     def live(self) -> LiveTask | None:
-        """The task of the live step that is shown, or None."""
+        """The task of the displayed step, or None if that step isn't live."""
         return self._live_tasks.get(self._shown_index)
 
     @property
@@ -156,9 +156,9 @@ class LessonState:
 
     @property
     def has_performed_task(self) -> bool:
-        """Whether the current step's task is complete, and was completed by an event after the start of the task.
+        """Whether the current task was completed by an event that occurred after the task began.
 
-        This is false for a task that was already met when it began, such as one that only asks to read the screen.
+        This is false if the task's checks were met from the start, as when the learner only has to read the screen.
         """
         return self.index in self.completed_at and self.completed_at[self.index] > self.task_start_id
 
@@ -166,7 +166,7 @@ class LessonState:
 
     @property
     def prediction_result(self) -> bool | None:
-        """Whether the current step's prediction was correct, or None if it is missing or undecided."""
+        """Whether the current step's prediction was correct, or None if there is none or it can't be graded yet."""
         question = self.step.predict if self.step is not None else None
         if question is None or self.index not in self.predictions:
             return None
@@ -185,7 +185,7 @@ class LessonState:
     def explanation(self) -> str:
         """The feedback on the learner's last answer, followed by the explanation of the current step.
 
-        Placeholders aren't filled in, so pass the text to `render_text`. It is "" if there is nothing to explain.
+        Placeholders aren't filled in, so pass the text to `render_text`. The text is "" if there is nothing to explain.
         """
         if self.step is None:
             return ""
@@ -231,7 +231,7 @@ class LessonState:
 
     @property
     def required_recording(self) -> str:
-        """The name of the recording that must be opened for this step, or "" if the session already fits."""
+        """The name of the recording that must be opened for this step, or "" if no switch is needed."""
         if self.finished or self.in_free_play:
             return ""
         name = self.lesson.get_recording_name(self.index)
@@ -239,7 +239,7 @@ class LessonState:
 
     @property
     def needs_new_session(self) -> bool:
-        """Whether the step needs another recording or host model, so that it can begin only after `switch_session`."""
+        """Whether the step needs a different recording or host model. If so, call `switch_session` to begin it."""
         return self.required_host_model is not None or bool(self.required_recording)
 
     # The start of a task

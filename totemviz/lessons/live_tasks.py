@@ -27,12 +27,12 @@ from totemviz.sim.host.threads import HostModel
 from totemviz.units import SECOND
 
 DISK_DIAL = "system-disk"
-"""The name of the experiment whose results the disk race shows."""
+"""The name of the dial whose results the disk race shows."""
 SLOW_DISK = "40 fsyncs/s and 5 MB/s"
-"""A disk that gets its node fenced."""
+"""A disk that is slow enough to cause its node to be fenced."""
 NOTICEABLE_WAIT_NS = SECOND // 2
 CLOSE_CALL_NS = 10 * SECOND
-"""A release counts as a close call if the countdown has less time left than this."""
+"""A release counts as a close call if less than this much time remains on the countdown."""
 
 TOO_EARLY = "You released the disk too early. Try again."
 NOT_FENCED = "That disk's node wasn't fenced. Try a lower write speed."
@@ -41,7 +41,7 @@ TOO_LATE = "It is too late now. Press {key:lesson.back} to try again."
 
 
 class Goal(StrEnum):
-    """What completes a live task. The guide "Write a lesson" describes each goal."""
+    """The condition that completes a live task. The guide "Write a lesson" describes each goal."""
 
     STUCK = "stuck"
     RESCUED = "rescued"
@@ -78,7 +78,7 @@ class LiveSetup(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_de
 
     @property
     def subtask(self) -> str:
-        """The instruction to start or end the fault, which precedes the step's own task, or ""."""
+        """The instruction to start or end the fault, or "" if there is none. It precedes the step's own task."""
         return _SUBTASKS.get(self.until, "Press {key:fault} to stall the disk.")
 
     @property
@@ -140,12 +140,12 @@ _Test: TypeAlias = Callable[[StallCluster], bool]
 
 
 class _Rule(NamedTuple):
-    """The rule of a goal. Each test applies to the first cluster, which must have the host model `model`.
+    """The tests for one goal. Each test applies to the first cluster, which must have the host model `model`.
 
     Attributes:
         is_met: Whether the goal is reached.
         should_release: Whether it is time to release the disk.
-        is_missed: Whether the task can't be completed without a new start.
+        is_missed: Whether the task must be restarted before it can be completed.
     """
 
     model: HostModel
@@ -183,7 +183,7 @@ def validate_live_setup(setup: LiveSetup, previous: LiveSetup | None) -> None:
 
 
 class StallTask:
-    """A task on the stall screen. `previous` is the completed task whose run it continues, or None."""
+    """A task on the stall screen. `previous` is the completed task whose run this task continues, or None."""
 
     def __init__(self, setup: LiveSetup, previous: StallTask | None = None) -> None:
         self._setup = setup
@@ -210,7 +210,7 @@ class StallTask:
 
     @property
     def feedback(self) -> str:
-        """What to do after a release at the wrong time, with placeholders for the keys, or ""."""
+        """The advice (with key placeholders) if the disk was released too early or too late. Otherwise, ""."""
         run = self.run
         rule = _RULES.get(self._setup.until)
         is_over = run.has_ended and not run.can_toggle
@@ -230,7 +230,7 @@ class StallTask:
             self._adopt(self._previous.run)
 
     def solve_job(self) -> Job[None]:
-        """Return a job that starts the task again and completes it. It yields its progress after each tick."""
+        """Return a job that restarts and completes the task. The job yields its progress after each tick."""
         self.restart()
         run = self.run
         rule = _RULES.get(self._setup.until)
@@ -245,7 +245,7 @@ class StallTask:
 
 
 class RaceTask:
-    """A task in the disk race, which doesn't begin until the learner starts it."""
+    """A task in the disk race. The race doesn't begin until the learner starts it."""
 
     def __init__(self, setup: LiveSetup, previous: RaceTask | None = None) -> None:
         self._setup = setup
@@ -264,7 +264,7 @@ class RaceTask:
 
     @property
     def feedback(self) -> str:
-        """What to do after adding a disk that didn't get its node fenced, or ""."""
+        """The advice if the learner's disk didn't cause its node to be fenced. Otherwise, ""."""
         if not all(chain.can_be_simulated for chain in self.experiment.custom_chains):
             return NO_SPEED
         return NOT_FENCED if any(chain.is_final for chain in self.experiment.custom_chains) else ""
@@ -307,7 +307,7 @@ class LiveTasks:
         return self._tasks.get(index)
 
     def _get_completed(self, index: int) -> LiveTask | None:
-        """Return the task of an earlier step. Live runs aren't saved, so a resumed lesson has to solve it again."""
+        """Return the task of an earlier step. Live runs aren't saved, so a resumed lesson solves the task again."""
         is_resumed = index not in self._tasks
         task = self.get(index)
         if task is not None and is_resumed:

@@ -1,7 +1,7 @@
 """Lesson variants, each of which hides a different incident for the learner to diagnose.
 
 All variants of a lesson share its steps. In the questions about the cause and the fix, the correct choice comes from
-the selected variant, and the wrong choices come from the variants that it lists in `beside`. The affected node also
+the selected variant, and the wrong choices come from the variants in its `beside` list. The affected node also
 varies (see `LessonVariant.remap_nodes`).
 """
 
@@ -25,7 +25,7 @@ from totemviz.sim.interventions import AnyIntervention
 from totemviz.units import SECOND, Duration
 
 AnswerTopic: TypeAlias = Literal["", "cause", "fix"]
-"""What a question asks about a variant, or "" if its choices don't depend on the variant."""
+"""The topic of a question about a variant, or "" if the question's choices don't depend on the variant."""
 
 STARTUP_NS = 10 * SECOND
 """The time that the nodes take to start. Earlier log lines are irrelevant to the incident."""
@@ -56,7 +56,7 @@ class LessonVariant(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omi
         call: The problem report that the learner receives.
         cause: The answer to the question about the cause.
         fix: The answer to the question about the fix.
-        asks_fix: Whether the learner has to choose the fix. If it follows directly from the cause, it is only shown.
+        asks_fix: Whether the learner has to choose the fix. If false, the lesson simply states the fix.
         because: The reason why the fix works.
         why: The explanation of the outage.
         interventions: The faults that cause the outage.

@@ -1,6 +1,6 @@
-"""Validation of how a task unfolds on the screen: its check marks, its stops, and its duration.
+"""Validation of a task's pacing: when its items are checked off, where it stops, and how long it plays.
 
-A lesson step has a task, whose checks match events of the run. Before the task, the learner can be asked to predict one
+A lesson step has a task, whose checks match events in the run. Before the task, the learner can be asked to predict one
 of those events. During playback, the simulation pauses at each notable event, so that the learner can read about it.
 """
 
@@ -37,7 +37,7 @@ from totemviz.session.stepper import MoveResult, Stepper
 from totemviz.sim.interventions import Intervention
 from totemviz.units import MS, SECOND
 
-# These limits are in real seconds.
+# These limits are in wall-clock seconds.
 MIN_PLAYBACK_S = 1.0
 IDEAL_WAIT_S = 5.0
 MAX_WAIT_S = 11.0
@@ -50,11 +50,11 @@ MAX_OVERSHOOT_NS = 100 * MS
 
 PLAY_KEY = "{key:play}"
 STEP_KEY = re.compile(r"\{key:(\w+\.next|down)\}")
-"""Matches the placeholder of a key that steps forward. A task that mentions one isn't meant to be played."""
+"""Matches the placeholder of a key that steps forward. A task that mentions such a key doesn't use playback."""
 
 
 class PlaybackTime(NamedTuple):
-    """The real time that playback spends paused at notable events, and waiting for the next one."""
+    """The wall-clock time that playback spends paused at notable events, and the time that it waits between them."""
 
     reading_s: float
     wait_s: float
@@ -76,7 +76,7 @@ def solve_and_validate_pacing(run: LessonRun) -> list[str]:
     start = session.moment
     stepper = run.stepper
     problems: list[str] = []
-    stop_ids: list[int] = []  # The events at which the learner would see the screen.
+    stop_ids: list[int] = []  # The events at which the simulation stops for the learner.
     for index, action in enumerate(step.solution):
         if not run.is_at_task(step_index):
             break
@@ -153,7 +153,7 @@ def _report_skipped_event(step: LessonStep, timeline: Timeline, start_id: int, s
 def _is_still_shown(event: Event, timeline: Timeline, stop_id: int) -> bool:
     """Return whether the screen at the event `stop_id` still shows the moment of an earlier event.
 
-    The token must not have moved since, unless the task had to wait for a membership to form.
+    The token must not have moved since that event, unless a membership was forming at the time.
     """
     if timeline[stop_id].time_ns - event.time_ns > MAX_OVERSHOOT_NS:
         return False
@@ -167,7 +167,7 @@ def _is_still_shown(event: Event, timeline: Timeline, stop_id: int) -> bool:
 
 
 def _report_unsettled_end(state: ClusterState, layers: frozenset[Layer]) -> Iterator[str]:
-    """Yield a message if a node is in gather, or if the picture shows different values within one membership."""
+    """Yield a message if a node is in the gather state, or if nodes in one membership show different values."""
     advice = "Let the task run longer. If the step is about this moment, set at_once = true."
     nodes = {nodeid: node for nodeid, node in state.nodes.items() if node.corosync_alive}
     if gathering := [nodeid for nodeid, node in nodes.items() if node.state == GATHER]:

@@ -1,7 +1,7 @@
 """Placeholders in lesson text that are filled with values from the current run.
 
 A placeholder has the form `{kind:argument}`, and the lesson authoring guide lists all kinds. `span` and `value` refer
-to checks, which are the named requirements of a task, and stand for the events that met them. Placeholders that refer
+to checks, which are the named requirements of a task, and use the events that met those checks. Placeholders that refer
 to the UI, such as `{key:write}`, are left for the TUI to fill.
 """
 
@@ -109,7 +109,7 @@ def _format_events(kind: str, argument: str, named_events: Mapping[str, Event]) 
         return format_duration(abs(events[-1].time_ns - events[0].time_ns))
     body = events[0].body
     fields = get_event_fields(type(body))
-    if field not in fields:  # The texts of a lesson's outages (see `outage_variants`) aren't validated.
+    if field not in fields:  # The text of a variant (see `outage_variants`) isn't validated.
         return _UNKNOWN
     return _format_field_value(field, getattr(body, fields[field].name))
 

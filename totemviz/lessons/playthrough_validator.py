@@ -1,7 +1,7 @@
 """Validation of a lesson by playing it, to find unreachable steps and dead ends.
 
-Each step has a solution, which is a list of actions. Those that change the cluster, such as faults and writes, are
-interventions. A near miss is a mistake that the step anticipates, and for which it has feedback and an example.
+Each step has a solution, which is a list of actions. Actions that change the cluster, such as faults and writes, are
+interventions. A near miss is an anticipated mistake for which the step provides feedback and an example.
 """
 
 from __future__ import annotations
@@ -33,7 +33,7 @@ IDLE_ACTION = WaitAction(Duration(20 * SECOND))
 """The delay of a slow learner. A task must still be solvable after this delay."""
 
 BROWSING_ACTIONS = (StepForwardAction(StepSize.HOP, times=40), StepBackAction(StepSize.HOP))
-"""How a curious learner looks ahead and back before an intervention."""
+"""Actions that imitate a learner who steps forward and back before an intervention."""
 
 
 def validate_lesson(lesson: Lesson) -> Iterator[str]:
@@ -56,7 +56,7 @@ def validate_lesson(lesson: Lesson) -> Iterator[str]:
 
 
 def _validate_as_slow_learner(lesson: Lesson) -> Iterator[str]:
-    """Play a lesson with another seed, wrong predictions, and late starts, and yield a message if it gets stuck."""
+    """Play a lesson with a different seed, wrong predictions, and late starts, and yield a message if it gets stuck."""
     reseeded = msgspec.structs.replace(lesson.scenario, seed=lesson.scenario.seed + 1)
     run = LessonRun.open(msgspec.structs.replace(lesson, scenario=reseeded))
     while not run.finished:
@@ -66,7 +66,7 @@ def _validate_as_slow_learner(lesson: Lesson) -> Iterator[str]:
             run_job(perform_actions_job(run, [IDLE_ACTION]))
             with suppress(ValueError):  # The next attempt fails in the same way, and is reported.
                 complete_phase(run)
-            if run.guide.near_miss_text:  # The lesson tells the learner that they were too late, which is acceptable.
+            if run.guide.near_miss_text:  # A late start is acceptable if the lesson gives feedback on it.
                 run = restore_before_delay()
         with suppress(ValueError):  # If an action of the solution is impossible, the step stays incomplete.
             complete_phase(run, correct=False)
@@ -93,7 +93,7 @@ def _validate_phase(run: LessonRun) -> Iterator[str]:
     if run.phase is not Phase.TASK or run.needs_new_session:
         complete_phase(run)
         return
-    if run.live is not None:  # The task isn't in the simulator, so it has no mistakes or variations to try.
+    if run.live is not None:  # A live task has no near misses or alternative solutions to test.
         index = run.index
         complete_phase(run)
         if run.is_at_task(index):

@@ -47,7 +47,7 @@ _JSON_KEYS = {
 
 
 class _LessonSplit(NamedTuple):
-    """The last revision of a lesson before a part of it became a lesson of its own, and the name of that lesson."""
+    """The last revision of a lesson before it was split, and the name of the lesson that was split off."""
 
     last_revision: int
     new_name: str
@@ -69,7 +69,7 @@ class ProgressRecord(msgspec.Struct, frozen=True, omit_defaults=True, rename=_JS
         start_event_id: The ID of the event at which the lesson began.
         scenario: The run, as scenario TOML, or "" if the lesson is on a recording.
         position: The ID of the event at the cursor.
-        times_finished: How many times the lesson was finished. If it has several outages, this selects the next one.
+        times_finished: How many times the lesson was finished. This count selects the next variant, if any.
         step_titles: The titles of the steps, which show whether the lesson has been rewritten since.
         revision: The revision of the lesson that the saved run belongs to.
         fewest_moves: For a level of "Break the protocol," the length of the learner's shortest solution. Otherwise 0.
@@ -196,7 +196,7 @@ class ProgressStore:
         return GLYPH_STARTED if self._find_record(lesson.name) is not None else GLYPH_NOT_STARTED
 
     def _find_record(self, name: str) -> ProgressRecord | None:
-        """Return the progress of a lesson, or else the latest progress of a lesson that was merged into it."""
+        """Return a lesson's record. If it has none, return the latest record of a lesson that was merged into it."""
         if name in self.records:
             return self.records[name]
         for old_name, record in reversed(self.records.items()):
@@ -322,7 +322,7 @@ def _play_until(lesson: Lesson, index: int) -> Job[LessonRun | None]:
 
 
 def _has_valid_predictions(lesson: Lesson, record: ProgressRecord) -> bool:
-    """Return whether a record answers the questions before its tasks. Only the current step's can still be open."""
+    """Return whether a record has a valid prediction for each step so far. Only the current one can be missing."""
     for index, step in enumerate(lesson.steps[: record.completed_steps + 1]):
         if step.predict is None:
             continue
@@ -335,7 +335,7 @@ def _has_valid_predictions(lesson: Lesson, record: ProgressRecord) -> bool:
 
 
 def _restore_run(lesson: Lesson, record: ProgressRecord) -> LessonRun | None:
-    """Rebuild a run from its record, or return None if the record doesn't fit the lesson."""
+    """Rebuild a run from its record, or return None if the record doesn't match the lesson."""
     if not _has_valid_predictions(lesson, record):
         return None
     recording_name = lesson.get_recording_name(record.completed_steps)

@@ -77,7 +77,7 @@ class Question(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_def
 
     @property
     def is_multiple_choice(self) -> bool:
-        """Whether the learner must pick one choice, so that the correct answer doesn't depend on the run."""
+        """Whether the learner must pick one choice. If so, the correct answer doesn't depend on the run."""
         return not self.check_names
 
     @property
@@ -92,7 +92,7 @@ class Question(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_def
 
     @property
     def is_asked(self) -> bool:
-        """Whether the learner has to answer. If there is only one choice, the explanation just states it."""
+        """Whether the learner has to answer. If there is only one choice, the explanation states that choice."""
         return len(self.choices) != 1
 
     @property
@@ -169,7 +169,7 @@ class Question(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_def
 
         A variant is one of the outages that a lesson can present. The attribute `of` selects whether the choices are
         the variants' causes or their fixes. If `of` is empty, the question is returned unchanged. If the variant
-        doesn't ask for its fix, that question has only the correct choice.
+        has `asks_fix` set to false, the question about the fix has only the correct choice.
         """
         if not self.of:
             return self

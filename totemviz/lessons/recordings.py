@@ -60,7 +60,7 @@ class ExampleRecording:
         return directory
 
     def list_input_paths(self) -> list[str]:
-        """Return the paths of the captures, the logs, the corosync.conf, and the authkey, except for empty files."""
+        """Return the paths of the captures, the logs, the corosync.conf, and the authkey. Skip empty files."""
         paths = sorted(self.directory.iterdir())
         return [str(path) for path in paths if path.suffix != ".toml" and path.stat().st_size > 0]
 

@@ -1,4 +1,4 @@
-"""Changes to a cluster that the learner can test against an outage after diagnosing it, such as a second link.
+"""Changes to a cluster, such as a redundant link, that the learner can test after diagnosing an outage.
 
 Every repair can be tried on every outage. Only the simulation decides whether it helps.
 """
@@ -47,7 +47,7 @@ class Repair(StrEnum):
         }[self]
 
     def apply(self, scenario: Scenario) -> Scenario:
-        """Return a scenario as it would be after this change. It must not have its own corosync.conf."""
+        """Return a copy of `scenario` with this repair applied. The scenario must not have its own corosync.conf."""
         faults = scenario.interventions
         match self:
             case Repair.SECOND_LINK:
@@ -86,7 +86,7 @@ class Damage(NamedTuple):
     without_quorum_ns: int
 
     def is_less_than(self, other: Damage) -> bool:
-        """Return whether the downtime is clearly shorter. If it is similar, the time without quorum must be halved."""
+        """Return whether the downtime is clearly shorter, or is similar with under half the time without quorum."""
         if abs(self.downtime_ns - other.downtime_ns) >= MIN_GAIN_NS:
             return self.downtime_ns < other.downtime_ns
         return 2 * self.without_quorum_ns + MIN_GAIN_NS <= other.without_quorum_ns

@@ -1,4 +1,4 @@
-"""The earlier pages of a lesson, which the learner can reread with the cluster as it was then."""
+"""The earlier pages of a lesson, which the learner can reread with the cluster in its earlier state."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ class LessonPage(NamedTuple):
 
 
 class _PageState(NamedTuple):
-    """What a run needs to show one page again. The fields correspond to the attributes of `LessonState`."""
+    """The state that is needed to show a page again. The fields correspond to the attributes of `LessonState`."""
 
     step_index: int
     session: Session
@@ -53,7 +53,7 @@ class PageHistory:
         """Record where a step's task began and ended in the current session, so that the step can be reread."""
         run = self._run
         step = run.lesson.steps[index]
-        if step.live:  # Its task doesn't run in the session, so there is no moment to return to.
+        if step.live:  # A live task doesn't run in the session, so there is no moment to return to.
             return
         start_id = run.find_task_start_id(index)
         end_id = run.completed_at.get(index, start_id)
@@ -73,8 +73,8 @@ class PageHistory:
     def list_earlier(self) -> list[LessonPage]:
         """Return the pages that the learner can reread, in order.
 
-        In a resumed lesson, they begin at the last step that switched sessions or rewound, because earlier runs aren't
-        saved. Steps that don't run in the simulator (see `live_tasks`) can't be reread.
+        In a resumed lesson, the pages begin at the last step that switched sessions or rewound, because earlier runs
+        aren't saved. Steps that don't run in the simulator (see `live_tasks`) can't be reread.
         """
         state = self._get_current_state()
         current_page = LessonPage(state.step_index, is_explanation=state.phase is Phase.EXPLAIN)
@@ -92,7 +92,7 @@ class PageHistory:
             self._restore(self._states[page])
 
     def _get_current_state(self) -> _PageState:
-        """Return the state in which the lesson continues, even while the learner is rereading."""
+        """Return the state of the current step, even while the learner is rereading an earlier page."""
         if self._state_before_rereading is not None:
             return self._state_before_rereading
         run = self._run

@@ -65,13 +65,13 @@ class LessonRun(LessonState):
 
     Use `LessonRun.open(lesson)` to start a lesson, and call `update` after each change to the session. The constructor
     takes the lesson and an existing session, and starts the first step at the session's cursor, or else continues
-    from `progress`. The base class has the queries about the learner's position.
+    from `progress`. The base class reports the learner's position.
 
     Attributes:
         guide: The checklist, the hints, and the expected actions of the current task.
-        pages: The earlier pages, which the learner can reread. While one is shown, `index` and `session` belong to that
-            page, and the lesson is paused as it is for an explanation.
-        retry_feedback: The feedback on the last answer to the question after the task if it was wrong, otherwise "".
+        pages: The earlier pages, which the learner can reread. While a page is shown, `index` and `session` refer to
+            that page, and the lesson is paused as it is for an explanation.
+        retry_feedback: The feedback on a wrong answer to the question after the task, or "" if there is none.
     """
 
     def __init__(self, lesson: Lesson, session: Session, progress: LessonRunSnapshot | None = None) -> None:
@@ -94,7 +94,7 @@ class LessonRun(LessonState):
         self.predictions = dict(progress.predictions)
         self.completed_at = dict(progress.completed_at)
         self.named_events = dict(progress.named_events)
-        if self.step is not None and self.step.live:  # The run of a live task isn't saved, so it is open again.
+        if self.step is not None and self.step.live:  # Live runs aren't saved, so reopen the task.
             self.completed_at.pop(self.index, None)
         first_index_in_session = min(self.completed_at, default=self.index)
         for index in range(first_index_in_session, self.index):
@@ -138,7 +138,7 @@ class LessonRun(LessonState):
     def export_scenario(self) -> tuple[Scenario | None, int]:
         """Return a scenario that reproduces the run, and the ID of the event at the cursor.
 
-        While the lesson is suspended for free play, both describe the place where it was suspended. The scenario is
+        While the lesson is suspended for free play, both values describe the point of suspension. The scenario is
         None if the session is a recording.
         """
         if not isinstance(self.session, Simulation):
@@ -177,7 +177,7 @@ class LessonRun(LessonState):
     def _pause_on_cascade_step(self) -> None:
         """If the event that completed the task belongs to a cascade step, pause at the end of that step.
 
-        A cascade step shows one effect of a fault. It can include a few status reports that follow the event.
+        A cascade step shows one effect of a fault. The step can include a few status reports that follow the event.
         """
         event = self._timeline[self.pause_event_id]
         just_before = Moment(event.time_ns, event.id - 1)
@@ -389,7 +389,7 @@ class LessonRun(LessonState):
             self._enter_phase()
 
     def _rewind_to(self, event_id: int) -> None:
-        """Go back to an event, and continue on a branch without its future. The old branch remains for rereading."""
+        """Go back to an event, and start a new branch without the later events. Keep the old branch for rereading."""
         self.session.seek(event_id, time_ns=0)
         if isinstance(self.session, Simulation):
             run_job(self.session.fork_job(LESSON_BRANCH_NAME))
@@ -400,7 +400,7 @@ class LessonRun(LessonState):
         session = self.session
         if not isinstance(session, Simulation):
             return
-        # The interventions in a lesson file have no time, so remove it before comparing.
+        # The interventions in a lesson file have no timestamps, so clear the timestamps before comparing.
         already_applied = [
             msgspec.structs.replace(intervention.without_position(), at=Duration(0))
             for intervention in self.list_task_interventions()

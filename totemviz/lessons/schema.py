@@ -1,7 +1,7 @@
 """The schema of lesson files, and a loader that validates them.
 
 A lesson is a series of steps. The task of a step is complete when all of its checks are met. A near miss is a mistake
-for which the step has feedback. A lesson can have variants, which are alternative outages for the same steps.
+for which the step provides feedback. A lesson can have variants, which are alternative outages for the same steps.
 
 Each error is one line that gives the file, the line number, and the fix. The lesson authoring guide describes every
 field.
@@ -45,7 +45,7 @@ DEFAULT_SHOWN_NAMES = ("fault",)
 """The parts of the UI that are visible until a step sets `show`. The TUI validates these names."""
 
 MAX_LIVE_CHOICES = 3
-"""The limit for a question in a live step, which is a step that doesn't run in the simulator (see `live_tasks`)."""
+"""The maximum number of choices for a question in a live step (see `live_tasks`)."""
 
 _SIMULATOR_FIELDS = ("host_model", "rewind", "compare", "meanwhile", "check", "goal", "near", "solution", "headline")
 
@@ -84,7 +84,7 @@ class TaskCheck(EventPattern, frozen=True):
 
 
 class AnticipatedMistake(EventPattern, frozen=True, kw_only=True):
-    """A likely mistake in a task, which is recognized by an event pattern. Making it is called a near miss.
+    """A likely mistake in a task, recognized by an event pattern. An occurrence of it is called a near miss.
 
     Attributes:
         say: The feedback for the learner.
@@ -111,7 +111,7 @@ class LessonStep(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_d
             used.
         host_model: The model in which to restart the simulation, or None to keep the current simulation.
         recording: The name of the example recording on which this step and the following steps run.
-        live: What the step shows instead of the simulator, and the goal of its task there, or None.
+        live: The screen and the goal of a live step, or None if the step runs in the simulator.
         rewind: Whether the step begins by going back to the start of the previous step.
         compare: Whether the Timeline view also shows the other host model, or a simulation of the recording.
         predict: The question that precedes the task.
@@ -127,8 +127,8 @@ class LessonStep(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_d
         hints: The hints, in the order in which they are revealed.
         solution: The actions that complete the task.
         headline: The sentence that the narration begins with at the end of the task, or "" for the usual narration.
-            In a step without a task, it is shown from the start.
-        saw: The question about what happened, which follows any task.
+            In a step without a task, the headline is shown from the start.
+        saw: The question about what happened, which follows the task if there is one.
         why: The explanation that ends the step.
     """
 
@@ -157,7 +157,7 @@ class LessonStep(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_d
 
     @property
     def instructions(self) -> list[str]:
-        """The texts of the subtasks and the task, in order."""
+        """The instructions for the subtasks and the task, in order."""
         subtasks = [self.live.subtask] if self.live else [check.task for check in self.check]
         return [text for text in (*subtasks, self.task) if text]
 
@@ -350,7 +350,7 @@ def parse_lesson(text: str, path: Path) -> Lesson:
         if unknown := next((name for name in file.levels if name not in PUZZLE_TRACK.lessons), ""):
             advice = suggest_names(PUZZLE_TRACK.lessons, unknown)
             raise LessonFieldError(("levels",), f"unknown level {unknown!r}; {advice}")
-        # Questions get their choices from a variant, so validate them with the first one.
+        # Questions get their choices from a variant, so validate them with the first variant.
         sample = lesson.for_variant(msgspec.structs.replace(variants[0], asks_fix=True)) if variants else lesson
         _validate_steps(sample.steps, conf)
     except LessonFieldError as error:

@@ -1,4 +1,4 @@
-"""Creation of the simulations and recordings on which lessons run."""
+"""Creates the simulations and recordings on which lessons run."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ def open_first_session_job(lesson: Lesson) -> Job[Session]:
 
 
 def open_recording(name: str) -> Session:
-    """Return a session of an example recording, with the cursor just before its fault."""
+    """Return a session for an example recording, with the cursor just before its fault."""
     recording = find_recording(name)
     session = recording.open_session()
     session.cursor.seek_time(recording.get_fault_time_ns(session.timeline))

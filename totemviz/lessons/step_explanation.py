@@ -39,7 +39,7 @@ def format_verdict(question: Question, prediction: QuizAnswer, correct: QuizAnsw
 
 def confirm_observation(question: Question, named_events: Mapping[str, Event]) -> str:
     """Return the feedback on the accepted answer to the question after a task, or "" if that answer isn't known yet."""
-    # The learner's answer isn't stored. It must have been the correct one, because no other is accepted.
+    # The learner's answer isn't stored. It must have been correct, because only the correct answer is accepted.
     answer = question.get_correct_answer(named_events)
     return "" if answer is None else format_correct_answer(question, answer)
 

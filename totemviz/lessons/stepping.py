@@ -1,7 +1,7 @@
 """Where the arrow keys and playback stop in a lesson step.
 
 A lesson step shows only some layers (parts) of the cluster's picture, and the simulator stops at the events that those
-layers show. Each `index` is that of a lesson step, starting at 0.
+layers show. In this module, `index` is the zero-based index of a lesson step.
 """
 
 from __future__ import annotations
@@ -31,13 +31,13 @@ def find_upcoming_layers(lesson: Lesson, index: int) -> frozenset[Layer]:
 
 
 def create_stepper(lesson: Lesson, index: int, session: Session) -> Stepper:
-    """Return the stepper for a step. It skips the stops of a token timeout once the course has taught them."""
+    """Return the stepper for a step. After the course has covered token timeouts, it no longer stops at them."""
     skips_token_loss = lesson.name in LESSONS_AFTER_TIMEOUTS and not _is_about_token_loss(lesson, index)
     return Stepper(session, get_step_layers(lesson, index), is_guided=True, skips_token_loss=skips_token_loss)
 
 
 def _is_about_token_loss(lesson: Lesson, index: int) -> bool:
-    """Return whether a step shows the timers or the phases of a membership change, or waits for one of them."""
+    """Return whether a step shows timers or membership phases, or waits for a timer, a phase, or a token loss."""
     names = lesson.get_shown_names(index)
     shows_timers_or_phases = "timers" in names or "phases" in names
     if shows_timers_or_phases or get_focus(resolve_step_layers(names)).stops_at_phases:

@@ -1,7 +1,7 @@
-"""What the learner has to do next in a lesson's task: its checklist, its hints, and the actions that it expects.
+"""Guidance for a lesson's task: the checklist, the hints, and the expected actions.
 
-An intervention is an action that changes the cluster, such as a fault or a write. A command is what the learner presses
-to perform one. A near miss is a mistake for which the lesson has feedback.
+An intervention is an action that changes the cluster, such as a fault or a write. The learner performs an intervention
+by pressing the key of a command. A near miss is a mistake for which the lesson provides feedback.
 """
 
 from __future__ import annotations
@@ -117,15 +117,16 @@ class TaskGuide:
 
     @property
     def needs_only_time(self) -> bool:
-        """Whether the open task requires nothing more than to let the simulation or recording run."""
+        """Whether the open task requires only that the learner let the simulation or recording run."""
         if self._run.tracker is None or self.has_failed:
             return False
         return all(isinstance(action, WaitAction | StepForwardAction) for action in self.remaining_solution)
 
     def _list_performed(self) -> list[Intervention]:
-        """Return the interventions that count toward the task. After a near miss, none do.
+        """Return the interventions that count toward the task. After a near miss, the list is empty.
 
-        An undo can return to a branch with interventions that still lie ahead, so those don't count either.
+        An undo can return to a branch whose interventions haven't been reached yet. Those interventions don't count
+        either.
         """
         run = self._run
         if self.near_miss_text:
@@ -138,7 +139,7 @@ class TaskGuide:
     # The commands that the checklist asks for
 
     def find_requested_interventions(self, command_id: str) -> list[AnyIntervention]:
-        """Return what a command such as `write` does for the first open item, or [] if that item doesn't ask for it.
+        """Return the interventions that a command performs for the first open item, or [] if the item doesn't use it.
 
         The first item that mentions the command's key gets the solution's first group of such interventions, and so on.
         """
@@ -156,7 +157,7 @@ class TaskGuide:
         return groups[used_count] if used_count < len(groups) else []
 
     def is_too_early_for(self, command_id: str) -> bool:
-        """Return whether a command intervenes, and a later item asks for it but the first open item doesn't."""
+        """Return whether a later item, but not the first open item, asks for a command that the solution uses."""
         step = self._run.step
         if step is None or command_id not in map(get_command_id, step.solution):
             return False
@@ -209,7 +210,7 @@ class TaskGuide:
 
     @property
     def _subtask_start_id(self) -> int:
-        """The ID of the event that completed the latest subtask, or else of the event at which the task began."""
+        """The ID of the event that completed the latest subtask, or `task_start_id` if no subtask is complete."""
         return max((event.id for event in self.subtask_events), default=self._run.task_start_id)
 
 

@@ -47,7 +47,7 @@ def solve_task_job(run: LessonRun) -> Job[None]:
         return
     timed_ids = [command_id for command_id in TIMED_COMMANDS if step.names_key(command_id)]
     for action in run.guide.remaining_solution:
-        # The lesson pauses for each timed action, so if it isn't waiting for this one, the learner has performed it.
+        # The lesson pauses for each timed action. If it isn't waiting for this action, the learner already did it.
         is_timed = get_command_id(action) in timed_ids
         was_performed = is_timed and action != run.guide.awaited_intervention
         if run.index == index and not was_performed:
@@ -140,7 +140,7 @@ def choose_answers(run: LessonRun, correct: bool) -> Sequence[int]:
         matching_indexes = (index for index, choice in enumerate(question.choices) if choice.right is correct)
         return [next(matching_indexes, 0)]
     named_events = _foresee_named_events(run, question) if run.phase is Phase.PREDICT else run.named_events
-    correct_answer = question.get_correct_answer(named_events) or 0  # If it is unknown, any answer will do.
+    correct_answer = question.get_correct_answer(named_events) or 0  # If unknown, any answer will do.
     if isinstance(correct_answer, tuple):
         return correct_answer if correct else tuple(reversed(correct_answer))
     far_too_long_ns = 2 * correct_answer + SECOND
@@ -148,7 +148,7 @@ def choose_answers(run: LessonRun, correct: bool) -> Sequence[int]:
 
 
 def _foresee_named_events(run: LessonRun, prediction: Question) -> dict[str, Event]:
-    """Solve the task in a copy of the run, and return the events that decide the open prediction."""
+    """Solve the task in a copy of the run, and return the events that are needed to grade the open prediction."""
     create_copy = run.snapshot()
     copy = create_copy()
     any_answer = [0] if prediction.is_duration else range(len(prediction.choices))

@@ -1,7 +1,8 @@
 """Detection of completed lesson tasks, based on the events up to the cursor.
 
 A task is complete when all of its checks are met. A check requires events, a goal (a condition on the cluster's state),
-or a quiet period (a time without a forbidden event). A near miss is a mistake for which the lesson has feedback.
+or a quiet period (an interval without a forbidden event). A near miss is a mistake for which the lesson provides
+feedback.
 
 Checks can be met in any order, unless a check names a predecessor in `after`. A learner therefore never has to repeat
 an action because they did something else first.
@@ -54,7 +55,7 @@ class _CheckState:
     """A compiled check and the events that have matched it so far.
 
     Attributes:
-        after: The checks that must be completed before events count for this one.
+        after: The checks that must be completed before events count toward this check.
         forbidden: The matcher for `no_event`, or None.
         completed_by: The earliest event that completed the check, or None if the check isn't complete.
     """
@@ -210,7 +211,7 @@ class TaskTracker:
         event = self.timeline[position] if position >= 0 else None
         is_forming = is_membership_forming(state) and not self._can_end_while_forming
         if not is_forming and all(goal.is_true(state, event, now_ns) for goal in self._goals):
-            # A task that needed only events ends at the last processed one, which can be before the cursor.
+            # A task that needed only events ends at the last processed event, which can be before the cursor.
             waited_for_state = bool(self._goals) or self._was_forming
             self.completed_at = position if waited_for_state else min(position, self.last_seen_id)
             self.done = True
@@ -218,7 +219,7 @@ class TaskTracker:
         self._was_forming = is_forming
 
     def _process_event(self, event: Event, session: Session) -> None:
-        """Record the checks that an event matches. If it counts toward none of them, it might reveal a near miss."""
+        """Record the checks that an event matches. If the event counts toward no check, test it for a near miss."""
         is_expected = False
         for tracked in self._checks:
             if tracked.forbidden is not None and tracked.forbidden.matches(event):
@@ -236,7 +237,7 @@ class TaskTracker:
                 return
 
     def _still_applies(self, mistake: AnticipatedMistake, session: Session) -> bool:
-        """Return whether the goal of a mistake holds at the cursor. True if it has no goal."""
+        """Return whether the goal of a mistake holds at the cursor, or True if the mistake has no goal."""
         goal = self._mistake_goals.get(mistake.goal)
         return goal is None or goal.is_true(session.cursor.state, None, session.cursor_time_ns)
 
@@ -266,7 +267,8 @@ class TaskTracker:
     def _collect_named_events(self, position: int) -> None:
         """Fill `named_events`. If the learner repeated an action, the latest matching events are used.
 
-        The checks are visited from last to first, so that each one gets an event from before those of its successors.
+        The checks are visited from last to first, so that each check gets an event that precedes its successors'
+        events.
         """
         selected: dict[_CheckState, Event] = {}
         for tracked in reversed(self._checks):

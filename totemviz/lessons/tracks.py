@@ -36,7 +36,7 @@ TRACKS = {table["name"]: Track(**table) for table in _COURSE["tracks"]}
 COURSE_ORDER = [name for track in TRACKS.values() for name in track.lessons]
 
 MERGED_LESSONS: dict[str, str] = _COURSE["merged"]
-"""The name of the lesson that has replaced each lesson of an earlier version, by the old name."""
+"""Maps the name of each merged lesson to the name of the lesson that replaced it."""
 
 FIRST_TRACK = TRACKS["protocol"]
 """The track for newcomers, which ends with a table of the claims that it tests."""
@@ -45,7 +45,7 @@ TIMEOUT_LESSON = "dead-node"
 """The lesson that teaches how a lost token leads to a new membership."""
 
 LESSONS_AFTER_TIMEOUTS = frozenset(COURSE_ORDER[COURSE_ORDER.index(TIMEOUT_LESSON) + 1 :])
-"""The lessons whose learners already know the token timeout."""
+"""The lessons that come after the course has covered token timeouts."""
 
 PUZZLE_TRACK = Track(**_COURSE["puzzles"])
 """The track "Break the protocol." Its `lessons` are levels, which have their own format and screen."""

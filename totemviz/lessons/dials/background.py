@@ -66,7 +66,7 @@ class BackgroundRuns:
 
     def _delegate(self) -> None:
         idle_count = self._process_count - len(self._futures)
-        waiting = self._experiment.list_waiting_chains()[1:]  # The caller computes the first one.
+        waiting = self._experiment.list_waiting_chains()[1:]  # The caller computes the first chain.
         unstarted = [chain for chain in waiting if not chain.has_run_in_progress]
         for chain in unstarted[:idle_count]:
             if self._pool is None:

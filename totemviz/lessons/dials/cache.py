@@ -40,7 +40,7 @@ class RunCache:
         self.directory = get_cache_dir() / "dials"
 
     def load(self, inputs: object) -> DialRun | None:
-        """Return the bundled result for `inputs`, or one that this version of the code has stored, or None."""
+        """Return the bundled result for `inputs`, or a result cached by this version of the code, or None."""
         return load_bundled_run(inputs) or _read_run(self._get_path(inputs))
 
     def store(self, inputs: object, run: DialRun) -> None:
@@ -71,7 +71,7 @@ def load_bundled_run(inputs: object) -> DialRun | None:
 
 @cache
 def _read_bundled_runs() -> dict[str, bytes]:
-    """Return the encoded results of all bundled dials, by the hash of their inputs."""
+    """Return the encoded results of all bundled dials, keyed by the hash of their inputs."""
     runs: dict[str, bytes] = {}
     for path in BUNDLED_DIR.glob("*.runs"):
         with suppress(OSError, msgspec.DecodeError):
@@ -85,7 +85,7 @@ def hash_inputs(inputs: object) -> str:
 
 
 def encode_run(run: DialRun) -> bytes:
-    """Return a result in the form in which it is stored. `_decode_run` reverses this."""
+    """Serialize and compress a result for storage."""
     return zlib.compress(msgspec.msgpack.encode(run, enc_hook=vars))
 
 

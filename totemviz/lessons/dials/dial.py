@@ -1,8 +1,8 @@
 """The format of a dial's file, and a loader that validates it. The guide "Write a dial" describes every key.
 
 A dial runs one scenario with several values of one field, and each value is a position of the dial. The consequences
-that it watches, such as a token timeout, are called dominoes. It can compare host models, which are the alternative
-assumptions about how a disk stall affects corosync.
+that the dial tracks, such as a token timeout, are called dominoes. A dial can also compare host models, which are
+alternative assumptions about how a disk stall affects corosync.
 """
 
 from __future__ import annotations
@@ -214,7 +214,7 @@ def find_dial(name: str, conf: CorosyncConf | None = None, *, allows_ha: bool = 
 
 
 def _iter_errors(dial: Dial) -> Iterator[tuple[list[str], str]]:
-    """Yield (key path, message) for the errors in a dial. Stop at the first, because later checks rely on it."""
+    """Yield (key path, message) for each error. Read only the first, because each check assumes earlier ones passed."""
     file = dial.file
     has_duplicates = len(set(file.values)) < len(file.values)
     if has_duplicates or not 2 <= len(file.values) <= MAX_VALUES:
@@ -335,7 +335,7 @@ def _move_to_cluster(scenario: Scenario, old_conf: CorosyncConf, new_conf: Coros
     id_map = {nodeid: new_ids[min(index, len(new_ids) - 1)] for index, nodeid in enumerate(old_ids)}
     disk_keys = {str(old_id): str(new_id) for old_id, new_id in id_map.items()}
     guests = {name: id_map[nodeid] for name, nodeid in scenario.ha.guests.items()}
-    # If the scenario has guests, each node without a named guest gets a default one.
+    # If the scenario has guests, each node without a named guest gets a default guest.
     has_guests = bool(scenario.ha.get_placement(old_conf))
     nodes_without_guest = tuple(nodeid for nodeid in new_ids if nodeid not in guests.values())
     guest_nodes = nodes_without_guest if has_guests else ()
@@ -352,7 +352,7 @@ def _replace_nodes(action: AnyIntervention, id_map: dict[int, int]) -> AnyInterv
     changes: dict[str, object] = {name: id_map[fields[name]] for name in _NODE_FIELDS if fields.get(name) in id_map}
     if "nodes" in fields:
         mapped_nodes = [id_map.get(node, node) for node in fields["nodes"]]
-        changes["nodes"] = tuple(dict.fromkeys(mapped_nodes))  # Several nodes can map to the same one.
+        changes["nodes"] = tuple(dict.fromkeys(mapped_nodes))  # Several nodes can map to the same ID.
     return msgspec.structs.replace(action, **changes)
 
 

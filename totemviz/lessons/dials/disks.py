@@ -1,6 +1,6 @@
 """Verdicts on system disks, and the user's own `pveperf` figures.
 
-The dial `system-disk` runs the same backup on several types of disk. Each `Chain` holds the runs for one of them. The
+The `system-disk` dial runs the same backup on several types of disk. Each `Chain` holds the runs for one type. The
 verdicts describe the profiles in `disk_profiles.toml`, not real hardware.
 """
 
@@ -82,7 +82,7 @@ def is_fenced(chain: Chain) -> bool:
 
 
 def find_race_end_ns(experiment: DialExperiment) -> int:
-    """Return the length of the animation that compares the disks: the slowest write, up to the watchdog's timeout."""
+    """Return the length of the disk race, which is the slowest write's duration, capped at the watchdog timeout."""
     writes_ns = [find_slowest_write_ns(chain) or 0 for chain in experiment.list_all_chains()]
     return min(max(writes_ns, default=0), CLIENT_TIMEOUT_S * SECOND)
 

@@ -1,8 +1,8 @@
-"""Reads from a run which dominoes have fallen, and how close the others came.
+"""Determines which dominoes fell in a run, and how close the others came to falling.
 
-A dial runs one scenario with several values of one field, and watches a chain of consequences, such as a token timeout
-and then a removal. Each consequence is a state that is drawn as a domino, which falls if the state occurs. A span or
-period is a stretch of time that a node spent in a state.
+A dial runs one scenario with several values of one field, and tracks a chain of consequences, such as a token timeout
+followed by a node's removal. Each consequence is a state that is drawn as a domino, which falls if the state occurs. A
+span (also called a period) is an interval during which a node was in one state.
 """
 
 from __future__ import annotations
@@ -37,7 +37,7 @@ _AFTERMATH_STATES = frozenset({State.FENCED, State.REMOVED, State.KNET_DOWN, Sta
 
 
 class Domino(NamedTuple):
-    """The result for one watched state in a run. A domino that hasn't fallen is standing.
+    """The result for one tracked state in a run. A domino that hasn't fallen is standing.
 
     Attributes:
         span: The first occurrence of the state, or None if the domino still stands.
@@ -174,7 +174,7 @@ def _iter_consensus_margins_ns(session: Simulation) -> Iterator[int]:
         if period.state is not State.TOKEN_TIMEOUT or period.end_id is None:
             continue
         deadline_ns = None
-        # The period has only its last status, in which the timer has already stopped, so read the earlier ones.
+        # The period stores only its last status, in which the timer has already stopped, so read the earlier events.
         for event in session.timeline.iter_range(period.id, period.end_id + 1):
             if isinstance(event.body, Status) and event.node == period.node and _is_token_state(event.body):
                 if deadline_ns is not None:
@@ -183,5 +183,5 @@ def _iter_consensus_margins_ns(session: Simulation) -> Iterator[int]:
 
 
 def _is_token_state(status: Status) -> bool:
-    """Return whether a status reports a lasting state of the token, rather than a single moment."""
+    """Return whether a status reports a lasting state of the token, rather than a momentary event."""
     return status.part is Part.TOKEN and not get_row(status.state).is_moment

@@ -1,7 +1,8 @@
 """The text for a dial's results, which the screen, the web page, and the command line share.
 
 A dial runs one scenario with several values of one field, and each value is a position. Each consequence that the dial
-watches, such as a token timeout, is a domino, which falls if it occurs. A chain has the runs for one position.
+tracks, such as a token timeout, is a domino, which falls if that consequence occurs. A chain holds the runs for one
+position.
 """
 
 from __future__ import annotations
@@ -34,11 +35,11 @@ def name_domino(domino: Domino, target: str) -> list[str]:
     """
     subject, verb = _get_templates(domino.state)
     who = domino.nodes or target or "nodes"
-    is_plural = who == "nodes" or len(who.split()) > 1  # Several labels look like `A B`.
+    is_plural = who == "nodes" or len(who.split()) > 1  # Labels are separated by spaces, as in `A B`.
     fill_line = partial(fill, is_plural=is_plural)
     values = _GENERAL_WORDS | {"who": who}
     is_node_obvious = who == target or not target
-    # A template that needs the node yields "" without it.
+    # If the template requires a node and none is given, the result is "".
     without_node = fill_line(subject, _GENERAL_WORDS) if is_node_obvious else ""
     first_line = without_node or fill_line(subject, values)
     is_only_a_letter = len(first_line) == 1
@@ -46,7 +47,7 @@ def name_domino(domino: Domino, target: str) -> list[str]:
 
 
 def _get_templates(state: State) -> Sequence[str]:
-    """Return the templates of a label's two lines. If the Timeline view has none, they come from the state's name."""
+    """Return the Timeline view's templates for a label's two lines, or derive them from the state's name."""
     if templates := get_row(state).tile:
         return templates
     subject, _, last_word = state.value.replace("_", " ").rpartition(" ")
@@ -78,7 +79,7 @@ def format_time_left(domino: Domino) -> str:
         return "close call"
     margin_ns = domino.margin_ns
     if margin_ns >= SECOND:
-        margin_ns = round(margin_ns, -8)  # Tenths of a second
+        margin_ns = round(margin_ns, -8)  # Round to tenths of a second.
     return f"{format_duration(margin_ns)} left"
 
 

@@ -26,7 +26,7 @@ MAX_EVENTS = 300_000
 RUNAWAY = Verdict(False, "The simulation was stopped, because the cluster never settled.")
 
 _Turns: TypeAlias = Generator[Turn, Move | None, None]
-"""A part of an attack. It yields each turn, and receives the learner's move, or None if the learner passes."""
+"""A generator for part of an attack. It yields each turn and receives the learner's move, or None for a pass."""
 
 
 class PuzzleAttack:
@@ -110,7 +110,7 @@ class PuzzleAttack:
         """Play the level from its opening writes to the verdict."""
         level = self.level
         yield from self._write_and_settle(level.opening)
-        # If the level has closing writes, the goal can be judged only after them.
+        # If the level has closing writes, the goal can't be evaluated until they finish.
         while level.closing or not self._is_goal_reached():
             move_count = len(self.moves)
             yield from self._offer_turn(_list_node_targets(QUIET))
@@ -151,7 +151,7 @@ class PuzzleAttack:
             self._process_new_events()
 
     def _process_new_events(self) -> None:
-        """Record the new events, and queue a turn for each OK and one for all packets that were sent together."""
+        """Record the new events, and queue one turn per acknowledged write and one per batch of sent packets."""
         world = self.cluster.world
         packet_targets: list[Target] = []
         for event in world.timeline.iter_range(self._next_event_id, world.event_count):
@@ -169,14 +169,14 @@ class PuzzleAttack:
             self._queued_turns.append(packet_targets)
 
     def _offer_turn(self, candidates: Sequence[Target]) -> _Turns:
-        """Wait for moves until the learner passes or none is possible. A move on a node ends the turn.
+        """Wait for moves until the learner passes or no move is possible. A move on a node ends the turn.
 
         Once the attack is certain to win, there are no more turns.
         """
         if self.level.goal.is_permanent and self._is_goal_reached():
             return
         number = next(self._turn_numbers)
-        # A turn shows all nodes, but only the packets on which a move is possible when it begins.
+        # A turn shows all nodes, but only the packets that allow a move at the start of the turn.
         shown = [target for target in candidates if not target.cue.is_packet or self._list_verbs(target)]
         while len(self.moves) < MAX_MOVES:
             turn = Turn(number, tuple(target._replace(verbs=self._list_verbs(target)) for target in shown))
@@ -198,7 +198,7 @@ class PuzzleAttack:
         self._process_new_events()
 
     def _list_verbs(self, target: Target) -> tuple[Verb, ...]:
-        """Return what the learner can do to a target now. Each packet allows only one move."""
+        """Return the actions that are currently available for a target. Each packet allows only one move."""
         if target.cue.is_packet:
             is_already_lost = self.cluster.isolated in (target.source, target.node)
             if is_already_lost or target in self.targets:

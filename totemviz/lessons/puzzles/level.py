@@ -1,7 +1,7 @@
 """The format of a level file, which the guide "Write a level" describes.
 
-A level is a puzzle in which one rule of the protocol is off. The learner attacks the cluster with moves, such as
-dropping a packet, and then watches a replay of the same moves with the rule on.
+A level is a puzzle in which one protocol rule is disabled. The learner attacks the cluster with moves, such as
+dropping a packet, and then watches a replay of the same moves with the rule enabled.
 
 A level might come from a stranger. It therefore only selects from fixed rules, goals, and moves, and everything that
 affects the running time has a limit.
@@ -154,7 +154,7 @@ class Level(_LevelFile, frozen=True, kw_only=True):
         disabled_rules = set(self.also_without)
         if not has_rule:
             disabled_rules.add(self.rule)
-        disabled_rules.discard(SAFE_DELIVERY)  # The simulator controls it with `Quirks`, not `Rules`.
+        disabled_rules.discard(SAFE_DELIVERY)  # The simulator controls safe delivery with `Quirks`, not `Rules`.
         has_safe_delivery = has_rule and self.rule == SAFE_DELIVERY
         return Scenario(
             title=self.title,

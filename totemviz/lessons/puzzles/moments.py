@@ -1,8 +1,8 @@
 """The moments of an attack that explain its result, such as a resent message or a refused write.
 
-An attack is one attempt at a puzzle in which a rule of the protocol is off. Each node's admin can set a VM's `memory`
-to that admin's own value, so a value identifies a write. The token's aru (all received up to) is the sequence number up
-to which the nodes have every message.
+An attack is one attempt at a puzzle in which a protocol rule is disabled. Each node's admin can set a VM's `memory`
+to a value that is unique to that node, so the value identifies a write. The token's aru (all received up to) is the
+sequence number up to which the nodes have received every message.
 """
 
 from __future__ import annotations
@@ -26,7 +26,7 @@ from totemviz.protocols.totem.wire import Mcast
 
 
 class MomentKind(Enum):
-    """A kind of moment, with the sentence that describes it and the name of the rule that is at work, if any."""
+    """A kind of moment, with the sentence that describes it and the name of the rule involved, if any."""
 
     MOVE = "You {detail}.", ""
     WRITE = "The admin on {nodes} set memory: {value}.", ""
@@ -69,7 +69,7 @@ class MomentKind(Enum):
 
 
 class Damage(NamedTuple):
-    """The `kind` of moment at which a missing rule does its damage, and a sentence with the `reason`."""
+    """The `kind` of moment at which a missing rule does its damage, and a sentence that gives the `reason`."""
 
     kind: MomentKind
     reason: str
@@ -89,7 +89,7 @@ DAMAGE_BY_RULE = {
 }
 
 _MERGEABLE_KINDS = (MomentKind.APPLIED, MomentKind.HELD_UNTIL_SAFE, MomentKind.NO_QUORUM, MomentKind.FENCED)
-"""The kinds whose sentence can name several nodes, so that consecutive moments can become one."""
+"""The kinds whose sentence can name several nodes, so that consecutive moments can be merged."""
 
 _TOKEN_TYPES = (totem.TokenReceived, totem.TokenPassed)
 _RING_TYPES = (totem.StateEntered, totem.MembershipInstalled, QuorumChanged)
@@ -99,13 +99,13 @@ _NOTABLE_TYPES = frozenset(_RING_TYPES + _FILE_TYPES + _HA_TYPES)
 
 
 class NotableMoment(NamedTuple):
-    """Something notable that happened during an attack.
+    """A notable event in an attack.
 
     Attributes:
-        kind: What happened.
+        kind: The type of moment.
         event_id: The ID of the event after which the result is visible.
-        nodes: The nodes on which it happened.
-        value: The value of the write that it concerns, or 0.
+        nodes: The nodes on which the event occurred.
+        value: The value of the related write, or 0.
         detail: A sequence number, or the description of a move.
     """
 
@@ -117,7 +117,7 @@ class NotableMoment(NamedTuple):
 
     @property
     def text(self) -> str:
-        """A sentence in the past tense."""
+        """A past-tense sentence that describes the moment."""
         return self.kind.template.format(nodes=join_with_and(self.nodes), value=self.value, detail=self.detail)
 
 
@@ -133,8 +133,8 @@ class MomentRecorder:
 
     Args:
         cluster: The cluster under attack.
-        packets: The named packets by the ID of the event that sent them, which the caller keeps up to date.
-        follows_aru: Whether to include the nodes' readings of aru, which only distract from most rules.
+        packets: The named packets, keyed by the ID of the event that sent them. The caller keeps this up to date.
+        follows_aru: Whether to include the nodes' aru readings, which are irrelevant to most rules.
     """
 
     def __init__(self, cluster: PuzzleCluster, packets: dict[int, Packet], *, follows_aru: bool) -> None:
@@ -156,7 +156,7 @@ class MomentRecorder:
         return self._cluster.world.event_count - 1
 
     def note_move(self, move: Move, sent_event: int) -> None:
-        """Add a move that has just been made. `sent_event` identifies the packet that it applied to, if any."""
+        """Add a move that has just been made. `sent_event` identifies the packet that the move affected, if any."""
         self._verbs_by_packet[_PacketCopy(sent_event, move.node)] = move.verb
         if move.verb is Verb.DROP and move.cue.kind is CueKind.MESSAGE:
             self._dropped_values.add((move.cue.value, move.node))
@@ -167,7 +167,7 @@ class MomentRecorder:
         self._add(NotableMoment(MomentKind.WRITE, self._last_event_id, (node,), VALUES[node]))
 
     def note_end(self) -> None:
-        """Add the writes that have no answer when the attack ends."""
+        """Add the writes that are still pending when the attack ends."""
         for node, write in self._cluster.writes.items():
             if write.result == "waiting":
                 self._add(NotableMoment(MomentKind.UNANSWERED, self._last_event_id, (node,), write.value))
@@ -180,7 +180,7 @@ class MomentRecorder:
                 self._add(moment)
 
     def _is_about_a_write(self, event: ev.Event) -> bool:
-        """Return whether a packet or token event might matter. Almost all events are those of an idle ring."""
+        """Return whether a packet or token event might matter. Almost all such events come from an idle ring."""
         body = event.body
         if type(body) is ev.DatagramReceived:
             return body.sent in self._packets
@@ -189,7 +189,7 @@ class MomentRecorder:
         return event.id in self._packets or (self._follows_aru and type(body) in _TOKEN_TYPES)
 
     def _add(self, moment: NotableMoment) -> None:
-        """Append a moment, or merge it with the last one if they say the same about different nodes."""
+        """Append a moment, or merge it with the previous moment if they differ only in their nodes."""
         if not self.moments:
             self.moments.append(moment)
             return
@@ -290,7 +290,7 @@ class MomentRecorder:
             yield from self._report_once(NotableMoment(kind, self._last_event_id, (node,), packet.cue.value))
 
     def _read_aru(self, event: ev.Event, node: Node, aru: int) -> Iterator[NotableMoment]:
-        """Yield what a node did with aru while some node lacked a write."""
+        """Yield the moments that show how a node handled aru while any node was missing a write."""
         machines = {running: self._cluster.get_totem(running) for running in self._cluster.running}
         for value, message in self._list_messages(node):
             lacking = [other for other, machine in machines.items() if machine and machine.aru < message.seq]

@@ -114,7 +114,7 @@ class Target(NamedTuple):
         node: The node, or the recipient of the packet.
         source: The sender of the packet, or the node itself.
         sent_event: The ID of the event that sent the packet, or 0.
-        verbs: What the learner can do to the target.
+        verbs: The actions that are available for the target.
     """
 
     cue: Cue

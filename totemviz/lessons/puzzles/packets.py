@@ -1,6 +1,6 @@
 """Recognizes the few packets that matter in a puzzle among the thousands that the cluster sends.
 
-Each node's admin can set a VM's `memory` to that admin's own value, so a value identifies a write.
+Each node's admin can set a VM's `memory` to a value that is unique to that node, so the value identifies a write.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ class Packet(NamedTuple):
     """One transmission of an admin's write, or of the token that follows it.
 
     Attributes:
-        cue: The name by which moves refer to the packet: its kind, its write, and how often it has been sent.
+        cue: The name by which moves refer to the packet: its kind, its write, and its transmission count.
         source: The sender.
         recipients: The other nodes to which it was sent.
         sent_event: The ID of the event that sent it.
@@ -48,7 +48,7 @@ class PacketNamer:
         self._just_sent: dict[Node, int] = {}
         """The value of the write that each node has multicast since it last sent the token."""
         self._token_values: dict[bytes, int] = {}
-        """The value of the write that each token follows. The key is the datagram, which is the same in a resend."""
+        """The value of the write that each token follows. The key is the datagram, which doesn't change when resent."""
 
     def name(self, event_id: int, sent: ev.DatagramSent) -> Packet | None:
         """Return the packet that an event sent, or None if it is other traffic. Pass every sent packet, in order."""

@@ -1,7 +1,7 @@
 """The exhaustive search that checks a level for `totemviz lesson --check`.
 
-A level is a puzzle in which one rule of the protocol is off. An attack is one attempt at it. At each turn of an attack,
-the learner can make moves on targets, which are packets or nodes.
+A level is a puzzle in which one protocol rule is disabled. An attack is one attempt to solve a level. At each turn of
+an attack, the learner can make moves on targets, which are packets or nodes.
 """
 
 from __future__ import annotations
@@ -73,7 +73,7 @@ def _find_win_without_choosing(level: Level) -> PuzzleAttack | None:
 def iter_attacks(
     level: Level, *, has_rule: bool, list_moves: Callable[[Turn], list[Move]] = lambda turn: turn.moves
 ) -> Iterator[tuple[PuzzleAttack, int]]:
-    """Yield a finished attack for every possible sequence of moves, shortest first, and the number still queued.
+    """Yield a finished attack for every possible sequence of moves, shortest first, with the current queue length.
 
     Moves at the same turn happen at the same instant, so they are tried in only one order. `list_moves` returns the
     moves to try at a turn.
@@ -97,7 +97,7 @@ def iter_attacks(
             raise LevelError(f"{level.path}: The cluster never settles if {describe_moves(moves)}. Allow fewer moves.")
         if event_count > MAX_SEARCH_EVENTS:
             raise LevelError(f"{level.path}: The level is too large to check. Allow fewer moves, or shorten the times.")
-        if event_count > next_gc_at:  # Each cluster is a reference cycle, and automatic collections are too rare.
+        if event_count > next_gc_at:  # Clusters contain reference cycles, and automatic GC runs too rarely.
             next_gc_at = event_count + _EVENTS_PER_GC
             gc.collect()
         yield attack, len(queue)

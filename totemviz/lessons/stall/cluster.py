@@ -1,4 +1,4 @@
-"""One simulated cluster of the stall screen, with two clients that keep writing.
+"""One simulated cluster on the stall screen, with two clients that keep writing.
 
 On the stall screen, the learner stalls and releases the disk of node C while the simulation runs in real time.
 """
@@ -22,36 +22,36 @@ from totemviz.sim.scenario import HaSpec, Scenario, build_cluster_conf
 from totemviz.units import SECOND, Duration
 
 WITNESS = 1
-"""The ID of node A, which is healthy and has a client."""
+"""The ID of node A, which stays healthy and runs one client."""
 VICTIM = 3
-"""The ID of node C, whose disk stalls and which has the other client."""
+"""The ID of node C, which has the stalling disk and runs the other client."""
 
 FIRST_WRITE_NS = 5 * SECOND
 START_NS = 8 * SECOND
 """The simulated time at which the learner first sees the cluster."""
 TURN_NS = SECOND // 2
-"""The two clients take turns, so each one writes once per second, unless it is still waiting."""
+"""The two clients take turns, so each one writes once per second unless its previous write is still pending."""
 
 
 class Rescue(NamedTuple):
-    """A countdown to the removal or the reset of node C that stopped at `time_ns`, before it ran out."""
+    """A countdown to node C's removal or reset that was stopped at `time_ns`, before it expired."""
 
     countdown: Countdown
     time_ns: int
 
     @property
     def margin_ns(self) -> int:
-        """The time that was left."""
+        """The time that remained on the countdown."""
         return self.countdown.end_ns - self.time_ns
 
 
 class StallCluster:
-    """A simulation of three nodes that has run until `START_NS`. A fenced node stays off.
+    """A simulation of three nodes that has run until `START_NS`. A fenced node stays offline.
 
     Attributes:
         model: The host model, which determines how a disk stall affects corosync.
-        chain: The chain of effects so far, which is the current state of node C and of the ring.
-        laps: The number of laps that the token has made.
+        chain: The current state of node C and the ring, which shows how far the stall's effects have spread.
+        laps: The number of laps that the token has completed.
         rescue: The last countdown since the latest stall, if it stopped in time. Otherwise, None.
     """
 
@@ -77,7 +77,7 @@ class StallCluster:
         return [write for write in self.simulation.cursor.state.writes.values() if write.node == nodeid]
 
     def list_dominoes(self) -> dict[State, Span]:
-        """Return the first period of each state that the stalls have led to, in the order in which they began."""
+        """Return the first period of each state that the stalls caused, ordered by start time."""
         return list_fallen_dominoes(self.simulation.cursor.state, VICTIM, self.now_ns)
 
     def list_stalls(self) -> list[Span]:
@@ -85,7 +85,7 @@ class StallCluster:
         return [span for span in self.simulation.cursor.state.spans if span.state is State.DISK_HUNG]
 
     def set_disk(self, *, is_stalled: bool) -> None:
-        """Stall or release the disk on node C, unless the node is off."""
+        """Stall or release the disk on node C, unless the node has been fenced."""
         if self.chain.is_fenced:
             return
         if is_stalled:
@@ -97,7 +97,7 @@ class StallCluster:
             self.rescue = None
 
     def run_until(self, time_ns: int) -> None:
-        """Simulate up to a time, and update the attributes."""
+        """Simulate until `time_ns`, and update the attributes."""
         self._write_until(time_ns)
         previous_countdown = self.chain.countdown
         self.chain = read_disk_chain(self.simulation.cursor.state, VICTIM, WITNESS, time_ns)
@@ -132,7 +132,7 @@ class StallCluster:
     def _count_laps(self) -> None:
         witness = self.simulation.cursor.state.nodes[WITNESS]
         if witness.last_token and witness.members:
-            seq = witness.last_token.token_seq  # Each visit increments it, and each ring starts again at 0.
+            seq = witness.last_token.token_seq  # This increases with each visit and restarts at 0 in a new ring.
             visits = seq - self._token_seq if seq >= self._token_seq else seq
             self.laps += visits / len(witness.members)
             self._token_seq = seq
@@ -157,7 +157,7 @@ class StallCluster:
         )
 
     def _select_blocking_writes(self, writes: list[WriteInPlace]) -> list[WriteInPlace]:
-        """Return the writes immediately after which pmxcfs blocked for a noticeable time."""
+        """Return the writes that were immediately followed by pmxcfs blocking for a noticeable time."""
         blocks = [span for span in self.simulation.cursor.state.spans if span.state is State.PMXCFS_BLOCKED]
         starts_ns = [block.start_ns for block in blocks if block.get_duration_ns(self.now_ns) >= MIN_WAIT_NS]
         return [write for write in writes if any(0 <= start_ns - write.at < MIN_WAIT_NS for start_ns in starts_ns)]

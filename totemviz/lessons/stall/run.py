@@ -1,7 +1,7 @@
 """The clock of the stall screen, which keeps its clusters in sync and decides when to speed up and when to stop.
 
 On the stall screen, the user stalls and releases the disk of node C in one or two clusters. Each cluster has its own
-host model, which determines how a stall affects corosync. Its `chain` says how far the effects have spread.
+host model, which determines how a stall affects corosync. A cluster's `chain` shows how far the effects have spread.
 """
 
 from __future__ import annotations
@@ -18,21 +18,21 @@ from totemviz.units import MS, SECOND
 BOTH_MODELS = (HostModel.ARTICLE, HostModel.MEASURED)
 
 TICK_NS = 50 * MS
-"""The clusters advance in steps of this length at any speed, so a slow computer sees the same states as a fast one."""
+"""The clusters advance in steps of this length at any speed, so slow and fast computers produce the same states."""
 
 FAST_SPEED = 10
 READING_TIME_S = 6.0
-"""How long the clock runs in real time after a key or a change."""
+"""How long the clock runs in real time after a key press or a state change."""
 LAST_CHANCE_NS = 6 * SECOND
-"""How long the clock runs in real time before a watchdog's countdown ends."""
+"""How long the clock runs in real time before a watchdog expires."""
 LONGEST_STALL_NS = 90 * SECOND
-"""The length of a stall that ends a run without HA. With HA, the node would have been reset by then."""
+"""Without HA, the run ends when a stall has lasted this long. With HA, the node would have been reset by then."""
 IDLE_PAUSE_S = 120.0
-"""After this long without a key or a change, the clock pauses, because the simulations' memory use keeps growing."""
+"""The clock pauses after this long without a key press or a state change, because memory use keeps growing."""
 MAX_FRAME_S = 0.25
-"""After a longer delay between frames, the clock falls behind, so that the user doesn't miss a deadline."""
+"""The maximum wall-clock time that one frame counts for, so that a lag doesn't make the user miss a deadline."""
 LAP_S = 2.0
-"""The duration of one lap of the drawn token. The real token is much faster."""
+"""The duration of one lap of the animated token. The real token is much faster."""
 FAST_LAP_S = 1.0
 
 _LAG_MEMORY_S = 2.0
@@ -42,7 +42,7 @@ _WAITING_STAGES = (Stage.REMOVED, Stage.EXPIRED, Stage.OVERDUE, Stage.BLOCKED)
 
 
 class _Situation(NamedTuple):
-    """The facts whose changes the user must have the chance to see."""
+    """The values that are compared to detect a state change that the user needs to see."""
 
     stages: list[Stage]
     watchdog_count: int
@@ -50,12 +50,12 @@ class _Situation(NamedTuple):
 
 
 class StallRun:
-    """One cluster for each host model, with a common clock and a common fault.
+    """One cluster for each host model, with a shared clock and a shared fault.
 
     Attributes:
         stalled_ns: When the disk last stalled, or None.
-        released_ns: When it was released after that, or None.
-        token_laps: How many laps the drawn token has made. It is slow enough for the eye to follow.
+        released_ns: When the disk was released from that stall, or None.
+        token_laps: The number of laps that the animated token has completed. It moves slowly enough to follow.
         should_stop: An extra condition that stops the clock, such as the goal of a lesson's task.
     """
 
@@ -69,12 +69,12 @@ class StallRun:
         self.is_paused = False
         self.should_stop: Callable[[], bool] = lambda: False
         self._unchanged_s = 0.0
-        """The real time since the last key or change."""
+        """The wall-clock time since the last key press or state change."""
         self._due_ns = 0
-        """The simulated time that is due, but is still less than a tick."""
+        """The time that hasn't been simulated yet because it is less than one tick."""
         self._real_time_s = 0.0
         self._late_frames_s: list[float] = []
-        """The recent values of `_real_time_s` at which a frame came too late."""
+        """The recent values of `_real_time_s` at which a frame was late."""
 
     # The state
 
@@ -85,12 +85,12 @@ class StallRun:
 
     @property
     def is_healthy(self) -> bool:
-        """Whether nothing is wrong in any cluster."""
+        """Whether all clusters are healthy."""
         return all(cluster.chain.stage is Stage.HEALTHY for cluster in self.clusters)
 
     @property
     def can_toggle(self) -> bool:
-        """Whether the disk can still make a difference in any cluster."""
+        """Whether stalling or releasing the disk can still affect any cluster."""
         return not all(cluster.chain.is_doomed for cluster in self.clusters)
 
     @property
@@ -123,9 +123,10 @@ class StallRun:
 
     @property
     def fast_in_s(self) -> float | None:
-        """The real time until the clock speeds up, which is 0 if it has, or None if it isn't going to.
+        """The wall-clock time until the clock speeds up, 0 if it already has, or None if it isn't going to.
 
-        The clock speeds up only while node C is in trouble, every token circulates, and no deadline is near.
+        The clock speeds up only while the disk is stalled, the token is circulating in every cluster, and no deadline
+        is near.
         """
         chains = [cluster.chain for cluster in self.clusters]
         is_waiting = self.is_stalled and any(chain.stage in _WAITING_STAGES for chain in chains)
@@ -144,7 +145,7 @@ class StallRun:
 
     @property
     def speed(self) -> int:
-        """The simulated seconds per real second."""
+        """The number of simulated seconds per wall-clock second."""
         return FAST_SPEED if self.is_fast else 1
 
     @property
@@ -166,13 +167,13 @@ class StallRun:
         self._unchanged_s = 0.0
 
     def set_paused(self, is_paused: bool) -> None:
-        """Stop or start the clock. It always starts in real time."""
+        """Pause or resume the clock. The clock always resumes at normal speed."""
         self.is_paused = is_paused
         self._unchanged_s = 0.0
         self._late_frames_s.clear()
 
     def play(self, elapsed_s: float) -> None:
-        """Continue for `elapsed_s` real seconds, but not beyond the next change, so that each change gets a frame."""
+        """Advance by `elapsed_s` wall-clock seconds, but stop at the next state change so that it is drawn."""
         if self.is_paused or self.is_stopped:
             return
         self._record_frame(elapsed_s)
@@ -190,7 +191,7 @@ class StallRun:
             self.set_paused(True)
 
     def _record_frame(self, elapsed_s: float) -> None:
-        """Note whether a frame came too late, and forget the late frames that are no longer recent."""
+        """Record the frame if it was late, and discard old records of late frames."""
         self._real_time_s += elapsed_s
         memory_s = _LAG_MEMORY_S + elapsed_s
         self._late_frames_s = [at_s for at_s in self._late_frames_s if self._real_time_s - at_s < memory_s]
@@ -198,7 +199,7 @@ class StallRun:
             self._late_frames_s.append(self._real_time_s)
 
     def skip_job(self) -> Job[None]:
-        """Return a job that runs to the next change, or for one second if all clusters are healthy."""
+        """Return a job that runs until the next state change, or for one second if all clusters are healthy."""
         start_ns = self.now_ns
         limit_ns = SECOND if self.is_healthy else LONGEST_STALL_NS
         self._unchanged_s = 0.0
@@ -209,7 +210,7 @@ class StallRun:
             yield (self.now_ns - start_ns) / limit_ns
 
     def tick(self) -> bool:
-        """Simulate `TICK_NS`, and return whether that brought a change or stopped the clock."""
+        """Simulate one tick, and return whether the state changed or the clock stopped."""
         before = self._situation
         self.now_ns += TICK_NS
         for cluster in self.clusters:

@@ -1,7 +1,8 @@
 """The text of the stall screen, on which the user stalls the disk of node C and watches the effects in real time.
 
-The screen can compare two clusters with different host models. One behaves as popular articles claim, and the other as
-real nodes do. Each sentence about a cluster depends only on that cluster's own state and history.
+The screen can compare two clusters with different host models. One behaves the way popular articles describe, and the
+other behaves the way real nodes did in our tests. Each sentence about a cluster depends only on that cluster's own
+state and history.
 """
 
 from __future__ import annotations
@@ -58,7 +59,7 @@ MAX_NOTE_LENGTH = max(map(len, (_COMPONENTS_NOTE, _HA_NOTE, _NO_HA_VERDICT, _WAT
 
 
 def format_wait(duration_ns: int) -> str:
-    """Format a running time with only as many digits as can be read, such as `0.4 s` or `41 s`."""
+    """Format an elapsed time with few enough digits to read while it changes, such as `0.4 s` or `41 s`."""
     if duration_ns < 10 * SECOND:
         tenths = duration_ns * 10 // SECOND
         return f"{tenths / 10:.1f} s"
@@ -66,7 +67,7 @@ def format_wait(duration_ns: int) -> str:
 
 
 def describe_cluster(run: StallRun, cluster: StallCluster) -> str:
-    """Return the sentence above a cluster."""
+    """Return the status sentence that appears above a cluster."""
     stage = cluster.chain.stage
     has_ever_stalled = run.stalled_ns is not None
     if not has_ever_stalled:
@@ -103,7 +104,7 @@ def _describe_survivor(cluster: StallCluster) -> str:
 
 
 def choose_note(run: StallRun) -> str:
-    """Return the verdict on a run with both models, or until it has ended, an explanation of the terms in use."""
+    """Return the verdict if a run with both models has ended. Otherwise, return a note that explains the terms."""
     if run.has_ended:
         return _give_verdict(run)
     if any(cluster.chain.is_doomed for cluster in run.clusters):
@@ -125,5 +126,5 @@ def _give_verdict(run: StallRun) -> str:
 
 
 def describe_run(run: StallRun) -> str:
-    """Return the sentences of all clusters, for screen readers."""
+    """Return the status sentences of all clusters, for screen readers."""
     return " ".join(f"{TITLES[cluster.model]}: {describe_cluster(run, cluster)}" for cluster in run.clusters)
