@@ -203,7 +203,7 @@ def test_panel_does_not_show_another_visit_while_an_uncaptured_node_sends() -> N
     session = open_real("hung-disk")
     stepper = Stepper(session)
     step = next(step for step in stepper.iter_steps() if step.kind is StepKind.MULTICAST)
-    scene = build_scene(RenderContext(session, session.cursor_time_ns, step=step), stepper.layers)
+    scene = build_scene(RenderContext(session, session.cursor_time_ns, latest_step=step), stepper.layers)
     picture = "\n".join(map("".join, draw_scene(scene, 120, 33)._characters))
     assert "token at pve2" in picture
     assert "nothing to send" not in picture

@@ -203,14 +203,14 @@ def test_each_sent_message_is_drawn_and_each_phase_has_one_step(recording: Examp
         event = session.cursor.event
         node = session.cursor.state.nodes.get(event.node)
         if named := re.search(r"(?:multicasts|resends)(?: old)? messages? (\d+)", stepper.headline[0]):
-            scene = build_scene(RenderContext(session, session.cursor_time_ns, step=step), stepper.layers)
+            scene = build_scene(RenderContext(session, session.cursor_time_ns, latest_step=step), stepper.layers)
             drawn = [packet for packet in (*scene.packets, *scene.lost_packets) if packet.source == event.node]
             messages = [session.cursor.state.multicasts.find_by_event(packet.event_id) for packet in drawn]
             assert int(named[1]) in {message.seq for message in messages if message}, named.string
         else:
             assert step.kind is not StepKind.MULTICAST, stepper.headline
         if list_links([step], State.WRITE_RECOVERED):
-            assert build_scene(RenderContext(session, session.cursor_time_ns, step=step), stepper.layers).packets
+            assert build_scene(RenderContext(session, session.cursor_time_ns, latest_step=step), stepper.layers).packets
         is_phase = not isinstance(event.body, MessagesMulticast | DatagramSent)
         if step.kind is StepKind.MEMBERSHIP and is_phase and node.state != GATHER:
             phases.append((node.ring_id, node.state))

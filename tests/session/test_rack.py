@@ -479,7 +479,7 @@ def test_trail_has_one_entry_for_a_state_that_follows_from_itself() -> None:
         session.cursor.move_to(session.timeline.append(session.now_ns, 1, NO_CAUSE, status))
     span = session.cursor.state.spans.get_current(1, Part.KNET)
     assert span.causes
-    context = RenderContext(session, session.now_ns, step=Step(session.moment, StepKind.BEGINS, (span,)))
+    context = RenderContext(session, session.now_ns, latest_step=Step(session.moment, StepKind.BEGINS, (span,)))
     assert len(build_scene(context, tour.stepper.layers).trail) == 1
 
 

@@ -60,7 +60,7 @@ def look(stepper: Stepper) -> Frame:
     """Return what the user sees at the cursor, and check it against the state of the cluster."""
     session = stepper.session
     step = stepper.step
-    scene = build_scene(RenderContext(session, session.cursor_time_ns, step=step), stepper.layers)
+    scene = build_scene(RenderContext(session, session.cursor_time_ns, latest_step=step), stepper.layers)
     pictures = [_draw(scene, size) for size in VIEW_SIZES]
     highlighted = sorted(nodeid for nodeid, node in scene.nodes.items() if node.highlight)
     frame = Frame(session.moment, step, stepper.headline, highlighted, pictures, scene.trail)
@@ -225,5 +225,5 @@ def start(picture: Picture = Picture.RING, **options) -> Tour:
 
 
 def read_scene(tour: Tour) -> ClusterScene:
-    context = RenderContext(tour.session, tour.session.cursor_time_ns, step=tour.stepper.step)
+    context = RenderContext(tour.session, tour.session.cursor_time_ns, latest_step=tour.stepper.step)
     return build_scene(context, tour.stepper.layers)

@@ -181,3 +181,16 @@ async def test_recording_reaches_the_fence_and_the_timeline_has_the_same_steps()
             await user.press("right")
             notices.append(user.workspace.notice)
         assert sum("pve1" in notice for notice in notices) == 1, "only pve1 was captured"
+
+
+@pytest.mark.parametrize("view", "134")
+async def test_resize_is_harmless_while_a_slow_terminal_delays_the_redraw(
+    view: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    async with drive(open_sandbox()) as user:
+        await user.press("w", "right", view)
+        assert user.simulator.render_context.step.kind is StepKind.WRITE
+        monkeypatch.setattr(user.app.throttle, "draw_when_ready", lambda redraw: None)
+        await user.press("left", "left")
+        await user.resize(100, 30)
+        assert user.app.is_running

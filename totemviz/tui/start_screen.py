@@ -176,7 +176,7 @@ class StartScreen(Screen[None]):
             return
         step = self._frames[self._frame_index % len(self._frames)]
         session.show(step)
-        context = RenderContext(session, session.cursor_time_ns, step=step)
+        context = RenderContext(session, session.cursor_time_ns, latest_step=step)
         self._picture.revealed = LAYERS
         self._picture.render_context = context
         first_sentence, *_ = Stepper(session, LAYERS).headline

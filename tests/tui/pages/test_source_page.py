@@ -34,7 +34,7 @@ def iter_decisions(session, count):
     stepper = Stepper(session)
     for _ in range(count):
         stepper.forward()
-        yield stepper.step, find_decision(RenderContext(session, session.cursor_time_ns, step=stepper.step))
+        yield stepper.step, find_decision(RenderContext(session, session.cursor_time_ns, latest_step=stepper.step))
 
 
 def test_every_function_fits_the_panel():

@@ -67,7 +67,7 @@ def iter_presses(stepper: Stepper, sizes: list[tuple[int, int]], limit: int = 45
     stills: dict[tuple[int, int], Still] = {}
     result = MoveResult.STEP
     for _ in range(limit):
-        context = RenderContext(stepper.session, stepper.session.cursor_time_ns, step=stepper.step)
+        context = RenderContext(stepper.session, stepper.session.cursor_time_ns, latest_step=stepper.step)
         scene = build_scene(context, stepper.layers)
         for size in sizes:
             after = create_still(context, draw_scene(scene, *size))

@@ -157,7 +157,7 @@ def test_steps_of_a_power_loss_show_their_highlight_and_the_join_messages():
     session = simulate(3, do.CutPower(at=at(3.1), node=3))
     seen = Counter()
     for step in Stepper(session, RING).iter_steps(at(7)):
-        scene = build_scene(RenderContext(session, session.cursor_time_ns, step=step), RING)
+        scene = build_scene(RenderContext(session, session.cursor_time_ns, latest_step=step), RING)
         canvas = draw_scene(scene, *PHONE_LESSON)
         if step.spans:
             assert MARKER in "".join(read(canvas, Region(0, 0, *PHONE_LESSON)))

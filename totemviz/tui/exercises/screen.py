@@ -312,4 +312,4 @@ def _seek_and_create_context(position: RackPosition) -> RenderContext:
     session, event_id = position
     session.seek(event_id, session.timeline[event_id].time_ns)
     step = Stepper(session, FINALE_LAYERS, is_guided=True).step
-    return RenderContext(session, session.cursor_time_ns, step=step, in_lesson=True)
+    return RenderContext(session, session.cursor_time_ns, latest_step=step, in_lesson=True)
