@@ -191,6 +191,8 @@ async def test_resize_is_harmless_while_a_slow_terminal_delays_the_redraw(
         await user.press("w", "right", view)
         assert user.simulator.render_context.step.kind is StepKind.WRITE
         monkeypatch.setattr(user.app.throttle, "draw_when_ready", lambda redraw: None)
-        await user.press("left", "left")
+        await user.press("right")
+        assert user.workspace.state.write_step is None
         await user.resize(100, 30)
+        await user.wait_until(lambda: user.simulator.narration.canvas.width == 100)
         assert user.app.is_running
