@@ -85,7 +85,7 @@ def build_site(directory: Path, addresses: Addresses, log: Callable[[str], None]
 
 
 def _fill_in_service_worker(template: str, release: str, precached: list[str]) -> str:
-    """Replace the script's placeholders, `[]` and `RELEASE`, with the files for offline use and the release's name."""
+    """Replace the script's `[]` and `RELEASE` placeholders with the list of offline files and the release name."""
     offline_files = [".", "index.html", "analyze.html", *(f"{release}/{name}" for name in precached)]
     return template.replace("[]", json.dumps(offline_files)).replace("RELEASE", release)
 

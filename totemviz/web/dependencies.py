@@ -66,7 +66,7 @@ def fetch_dependencies(log: Callable[[str], None]) -> Path:
 
 
 def _compute_cache_key() -> str:
-    """Return a hash of everything that determines the downloaded files."""
+    """Return a hash of all inputs that determine which files are downloaded."""
     options = repr((RUNTIME_FILE_PATTERN.pattern, PIP_PLATFORM_OPTIONS)).encode()
     digest = hashlib.sha256(PYTHON_REQUIREMENTS.read_bytes() + NPM_MANIFEST.read_bytes() + options).hexdigest()
     return digest[:_CACHE_KEY_LENGTH]

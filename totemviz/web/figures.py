@@ -1,8 +1,8 @@
 """Turns each figure of the manual into the markup for `figures.js`, which lets the reader step through it.
 
-In Markdown, a figure is an animated image that is directly followed by a numbered list, with one caption for each of
-its frames. The image's metadata has a saved run for each frame. A share string is such a run, encoded for a URL.
-Without JavaScript, the image and the list remain.
+In Markdown, a figure is an animated image followed directly by a numbered list, with one caption for each frame. The
+image's metadata contains a saved run for each frame. A share string is a saved run that is encoded for a URL. Without
+JavaScript, the reader sees the image and the list.
 """
 
 from __future__ import annotations

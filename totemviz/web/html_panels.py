@@ -4,8 +4,8 @@ Each action becomes a button with a `data-key` attribute (the Textual name of a 
 of a command), a `data-option` attribute (an index into a list), or a `data-node` attribute (a node in the fault menu).
 A glossary term becomes a button with a `data-definition` attribute, which works without Python.
 
-Besides the simulator, three screens can show a lesson. The dial screen varies one setting, the stall screen plays out a
-blocked disk, and the puzzle screen lets the learner tamper with packets in one level of a game.
+In addition to the simulator, three screens can show a lesson. The dial screen varies one setting, the stall screen
+simulates a stalled disk, and the puzzle screen lets the learner tamper with packets in a game level.
 """
 
 from __future__ import annotations
@@ -61,7 +61,7 @@ def render_page_state(app: TotemvizApp) -> dict[str, Any]:
         - `lessonInfo`: A dict with the `name` and the `summary` of the lesson.
         - `lesson`: The HTML of the lesson, the level, or the start menu.
         - `dialog`: The HTML of the open dialog.
-        - `controls`: The only keys and commands that the toolbar shows. If the list is empty, it shows all of them.
+        - `controls`: The keys and commands to show in the toolbar. If the list is empty, the toolbar shows them all.
         - `buttonLabels`: The labels of the buttons whose meaning depends on the screen, by key.
     """
     if not (app.screen_stack and app.input_queue.is_open):
@@ -94,7 +94,7 @@ def _find_screen(screens: Iterable[Screen[Any]], screen_type: type[_Screen]) -> 
 
 
 def _is_visible(screen: Screen[Any], app: TotemvizApp) -> bool:
-    """Return whether a screen is on top, or a dialog is, which leaves the screen visible behind it."""
+    """Return whether a screen is on top or is visible behind a dialog."""
     return app.screen is screen or app.screen.is_modal
 
 
@@ -258,7 +258,7 @@ def _render_choice_field(field: ChoiceField) -> str:
 
 
 def _find_labeled_field(label: Label) -> Widget | None:
-    """Return the field that directly follows a label, or None. The heading of a dialog labels no field."""
+    """Return the field that directly follows a label, or None. A dialog's heading isn't a field label."""
     if label.parent is None or label.has_class("heading"):
         return None
     following = dict(pairwise(label.parent.children)).get(label)

@@ -1,6 +1,6 @@
 """The Python side of the website's log analyzer, which renders a report as HTML and as a forum post.
 
-The input is a log or a corosync.conf. The report on a log comes with a chart, which is a picture of its timeline.
+The input is a log or a corosync.conf file. The report for a log includes a timeline chart.
 """
 
 from __future__ import annotations

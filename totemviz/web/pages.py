@@ -22,7 +22,7 @@ from totemviz.views.drawing.theme import DARK, LIGHT, Theme
 TEMPLATES = Path(__file__).parent / "templates"
 
 OVERVIEW_PICTURES = ("overview.svg", "overview-narrow.svg")
-"""The animated screenshot on the home page, for wide and for narrow screens."""
+"""The wide and narrow versions of the animated screenshot on the home page."""
 
 _ENVIRONMENT = Environment(
     loader=FileSystemLoader(TEMPLATES), autoescape=True, undefined=StrictUndefined, trim_blocks=True, lstrip_blocks=True

@@ -20,7 +20,7 @@ COMPRESSIBLE_SUFFIXES = {".css", ".html", ".js", ".json", ".svg", ".txt", ".wasm
 GZIP_LEVEL = 6
 
 _GZIP_ACCEPTED = re.compile(r"gzip(;q=(1|0\.0*[1-9]).*)?")
-"""Matches gzip in an Accept-Encoding header, unless its weight `q` is zero, which means that it is refused."""
+"""Matches gzip in an Accept-Encoding header, unless the client refuses it with a `q` value of zero."""
 
 
 def create_server(directory: Path, port: int = 0, root: str = "/") -> ThreadingHTTPServer:

@@ -1,7 +1,7 @@
-"""Renders two kinds of screenshot when the website is built.
+"""Renders two kinds of screenshots when the website is built.
 
 A lesson preview is the first screen of a lesson, which the browser shows while Python is still loading. The link
-preview is the image that chat programs and forums show beside a link to the site.
+preview is the image that chat apps and forums show beside a link to the site.
 """
 
 from __future__ import annotations
@@ -43,7 +43,7 @@ LINK_PREVIEW_SIZE = (99, 26)
 """The columns and rows that have the aspect ratio of a link preview, which is 1200 × 630 pixels."""
 
 _BROWSER_SETTINGS = Settings(page="./")
-"""With a page URL, the app behaves as in a browser, so no progress dialog covers a challenge while it opens."""
+"""A page URL makes the app behave as it does in a browser, so a progress dialog doesn't cover a loading challenge."""
 
 
 async def record_lesson_previews() -> dict[str, bytes]:
@@ -73,7 +73,7 @@ def _find_main_view(screen: Screen[Any]) -> CanvasWidget:
 
 
 def _draw_view(view: CanvasWidget, columns: int, max_rows: int) -> Canvas:
-    if view.render_context is None:  # Some lessons show a picture of their own instead of a simulator session.
+    if view.render_context is None:  # Some lessons show their own picture instead of a simulator session.
         return view.create_canvas(columns, max_rows)
     rows = max_rows
     if isinstance(view, ClusterView) and view.scene:

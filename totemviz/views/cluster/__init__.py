@@ -1,9 +1,9 @@
 """The Cluster view, which shows the nodes in one of two pictures.
 
-The round ring has the nodes on a circle, to follow the token. The rack has one row per node, with a box for each part
-of the node, to follow writes and faults.
+The round ring arranges the nodes on a circle and is best for following the token. The rack draws each node as a row of
+boxes, one for each part, and is best for following writes and faults.
 
-A layer is a part of the picture that can be shown or hidden, such as the disks. A picture is made in three steps:
+A layer is a part of the picture that can be shown or hidden, such as the disks. Rendering takes three steps:
 
 1. The table in `totemviz.model.steps.layers` defines which layers each picture has.
 2. `scene_builder` reads the cluster state and returns an immutable `ClusterScene`, with the help of the `*_labels`
@@ -11,5 +11,5 @@ A layer is a part of the picture that can be shown or hidden, such as the disks.
 3. `scene_renderer` draws the scene on a `Canvas`, as a `round_ring` or as a `rack`. Their layouts depend on the
    layers and the size of the screen, but not on time, so the nodes stay in place.
 
-`totemviz.tui.pages.cluster` has the widget.
+The widget is in `totemviz.tui.pages.cluster`.
 """

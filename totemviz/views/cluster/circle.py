@@ -1,6 +1,6 @@
-"""The geometry of the picture that has the nodes on a circle. Its curves are drawn with Braille dots.
+"""The geometry for arranging the nodes on a circle. Curves are drawn with Braille dots.
 
-Coordinates are in cells and can be fractions. The middle of the top left cell is (0.5, 0.5).
+Coordinates are in cells and can be fractional. The center of the top-left cell is (0.5, 0.5).
 """
 
 from __future__ import annotations
@@ -46,7 +46,7 @@ class Point(NamedTuple):
 
 Curve: TypeAlias = tuple[Point, ...]
 _SHARES = tuple(index / _SAMPLES_PER_CURVE for index in range(_SAMPLES_PER_CURVE + 1))
-"""The fractions of a curve, from 0 to 1, at which its points are computed."""
+"""The positions along a curve, from 0 to 1, at which it is sampled."""
 
 
 class Circle(NamedTuple):
@@ -83,7 +83,7 @@ def trace_hop(circle: Circle, source: int, target: int) -> Curve:
     distance = (target - source) % circle.place_count
     if distance == 1 or circle.place_count == 1:
         return tuple(circle.locate(source + share) for share in _SHARES)
-    if source == target:  # A node that is alone gets a small loop.
+    if source == target:  # A single-node ring gets a small loop.
         lap = (circle.locate(source + circle.place_count * share) for share in _SHARES)
         return tuple(start.move_toward(point, _LONE_RING_SCALE) for point in lap)
     is_at_most_half_a_lap = 2 * distance <= circle.place_count

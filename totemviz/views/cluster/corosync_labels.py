@@ -1,7 +1,7 @@
-"""The labels of corosync on each node, of the token, and of the ring.
+"""The labels for the token, the ring, and corosync on each node.
 
 A label is a short text with several wordings, from the longest to the shortest. A layer is a part of the picture that
-can be shown or hidden. A visit is the time for which a node has the token, and it has the four `STAGES`.
+can be shown or hidden. A visit is the period during which a node has the token, and consists of the four `STAGES`.
 """
 
 from __future__ import annotations
@@ -53,7 +53,7 @@ class CorosyncLabels:
         layers: The visible layers, which limit what the labels mention.
 
     Attributes:
-        stage_number: The current stage of the token visit or of the membership change, from 1, or 0 for none.
+        stage_number: The current stage of the token visit or membership change, starting at 1, or 0 for none.
         gap: The messages that the node is missing, or `NO_LABEL`.
         timeout: The countdown to the node's timeout, or `NO_LABEL`. It is faint while the token is moving.
     """
@@ -205,7 +205,7 @@ class CorosyncLabels:
 
 
 def has_passed_token(state: ClusterState, nodeid: int) -> bool:
-    """Return whether the latest token visit was at this node, and has ended with the node passing the token on."""
+    """Return whether the latest token visit was at this node and ended with the node passing the token."""
     visit = state.visit
     if visit is None or visit.node != nodeid:
         return False
@@ -298,7 +298,7 @@ def label_vote_counts(node: NodeSnapshot) -> Iterator[Label]:
 
 
 def shorten_quorum(state: ClusterState, votes: Label, width: int) -> Label:
-    """Return a ring's quorum without its count. It keeps its dots only if those of every ring fit in `width` cells."""
+    """Return a ring's quorum label without the vote count. Keep the dots only if every ring's dots fit in `width`."""
     dot_count = max(node.expected_votes for node in state.nodes.values())
     has_room = dot_count + len(f" {NO_QUORUM}") <= width
     if has_room and len(votes.wordings) > 1:

@@ -1,7 +1,7 @@
-"""The labels of a node's HA role, its guests, its watchdog, and its HA lock.
+"""The labels for a node's HA role, guests, watchdog, and HA lock.
 
-A label has several wordings, from the longest to the shortest. A span is a period in which one part of a node, or one
-guest, is in one state. The parameter `problems` has the spans that are worth showing, worst first.
+A label has several wordings, from the longest to the shortest. A span is an interval during which a guest or a part of
+a node is in one state. The `problems` parameter lists the spans that are worth showing, worst first.
 """
 
 from __future__ import annotations
@@ -137,7 +137,7 @@ def label_watchdog(state: ClusterState, node: NodeSnapshot, statuses: StatusLabe
 
 
 def label_lock(statuses: StatusLabels, *, shows_age: bool) -> Label:
-    """Return the state of a node's HA lock, or `NO_LABEL`. With `shows_age`, a held lock says when it was renewed."""
+    """Return the state of a node's HA lock, or `NO_LABEL`. If `shows_age` is true, include when it was renewed."""
     state = statuses.state
     node = statuses.node
     if problem := statuses.label(Part.LOCK):

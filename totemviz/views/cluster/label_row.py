@@ -15,7 +15,7 @@ PADDING = 2
 
 
 def measure_marker(label: Label) -> int:
-    """Return the number of cells for the marker before a label. Only the label of the current step has a marker."""
+    """Return the width of the marker before a label. Only the current step's label has a marker."""
     return len(MARKER) if label.is_highlight else 0
 
 
@@ -31,7 +31,7 @@ def _measure_shortest(label: Label) -> int:
 def fit_by_priority(labels: Iterable[Label], width: int) -> dict[Label, Label]:
     """Map each label that fits in `width` cells to a copy with only its chosen wording. Earlier labels have priority.
 
-    A label gets a longer wording only if that displaces no other label.
+    A label gets a longer wording only if that doesn't displace another label.
     """
     spare = width
     chosen = []  # The labels that fit with their shortest wordings.

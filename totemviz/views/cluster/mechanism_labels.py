@@ -1,7 +1,7 @@
-"""The labels that only lessons show, to explain one mechanism. Each function yields at most one label for a node.
+"""Lesson-only labels that each explain one mechanism. Each function yields at most one label per node.
 
-In the gather state, a node's proc set has the nodes that it knows of, and its fail set has those that it considers
-failed. A watched line is a line of a file in /etc/pve whose value the picture shows. A solid label has a colored
+In the gather state, a node's proc set contains the nodes that it knows about, and its fail set contains the nodes that
+it considers failed. A watched line is a line in an /etc/pve file whose value is displayed. A solid label has a colored
 background.
 """
 

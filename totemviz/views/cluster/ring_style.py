@@ -1,4 +1,4 @@
-"""Draws what looks the same in every picture of the cluster: a ring's line, a token's labels, and a timer's bar."""
+"""Draws the elements that all cluster pictures share: ring lines, token labels, and timer bars."""
 
 from __future__ import annotations
 
@@ -25,14 +25,14 @@ def choose_ring_color(ring: RingScene) -> Paint:
 
 def declare_token(canvas: Canvas, token: TokenScene, sprite: Sprite) -> None:
     """Register a token's sprite, which describes how the token slides to its position when the picture changes."""
-    if token.is_commit_token:  # It slides from the first member, which is at the start of the path.
+    if token.is_commit_token:  # A commit token slides from the first member, at the start of the path.
         sprite = sprite._replace(origin=0)
     is_lost = token.motion is TokenMotion.LOST
     canvas.sprites[token.identity] = sprite._replace(tone=token.tone, departure=token.departure, is_lost=is_lost)
 
 
 def draw_token_labels(canvas: Canvas, tags: Sequence[Label], area: Region) -> None:
-    """Draw the labels of a token in the first line of `area`. A label leaves room for the problems after it."""
+    """Draw a token's labels on the first line of `area`. Each label leaves room for any problem labels after it."""
     x = area.x
     for index, label in enumerate(tags):
         later_problems = (later for later in tags[index + 1 :] if later.tone is Tone.PROBLEM)

@@ -1,4 +1,4 @@
-"""The paths between nodes that are drawn on a circle, which the Cluster view and the programming exercises share.
+"""The paths between nodes that are arranged on a circle. The Cluster view and the programming exercises both use them.
 
 A hop is the token's path from one node to the next, and a route is a packet's path to one recipient. A sprite
 describes how the token or a packet slides along its path when the picture changes.
@@ -44,7 +44,7 @@ def _trace_path(start: Offset, curve: Curve, end: Offset) -> tuple[Offset, ...]:
 
 @lru_cache(maxsize=256)
 def _list_cells_outside(curve: Curve, *boxes: Region) -> tuple[Offset, ...]:
-    """Return the cells of a curve at which the token, with a blank cell on each side, overlaps no box."""
+    """Return the cells of a curve where the token, padded by one cell on each side, doesn't overlap a box."""
     covered = [box.pad(columns=1) for box in boxes]
     return tuple(cell for cell in plot(curve) if not any(box.contains(*cell) for box in covered))
 
@@ -69,7 +69,7 @@ class RingTracks:
         self._circle = circle
         self._boxes = boxes
         self._places = {nodeid: place for place, nodeid in enumerate(boxes)}
-        self._taken = list(boxes.values())  # The regions that are closed to labels.
+        self._taken = list(boxes.values())  # The regions in which labels can't be placed.
         self._hops: dict[tuple[int, ...], dict[int, Curve]] = {}
         self._route_cells: dict[tuple[int, int], Patch] = {}  # The drawn cells of each route, by source and target.
         canvas.layout += boxes.items()  # If the boxes move, the change isn't animated.
@@ -100,7 +100,7 @@ class RingTracks:
         return None
 
     def reserve(self, region: Region) -> None:
-        """Keep later labels out of a region, and one cell away from its ends."""
+        """Keep later labels out of a region, with a one-cell margin on the left and right."""
         self._taken.append(region.pad(columns=1))
 
     def draw_curve(self, curve: Curve, color: Paint) -> None:
@@ -129,24 +129,24 @@ class RingTracks:
     def create_token_sprite(self, node_cells: Mapping[int, Offset], holder: int, cell: Offset, lap: int) -> Sprite:
         """Return the sprite of a token that is drawn at `cell`, and is at the node `holder` or has just left it.
 
-        `node_cells` has the token's cell at each member of the ring. `lap` is the number of completed laps.
+        `node_cells` maps each ring member to the token's cell at that member. `lap` is the number of completed laps.
         """
         nodeids = tuple(node_cells)
         hops = self.trace_hops(nodeids)
         path: list[Offset] = []
         for source, target in pairwise((*nodeids, nodeids[0])):
-            # The token skips the rest of each node's box, so that it covers no name.
+            # The token skips the rest of each node's box, so that it doesn't cover the name.
             between = _list_cells_outside(hops[source], *self._boxes.values())
             hop_cells = node_cells[source], *between, node_cells[target]
             if source == holder:
                 holder_index = len(path)
                 distance = _find_nearest_index(hop_cells, cell)
             path += hop_cells
-        origin = lap * len(path) + holder_index  # A position counts the cells of all earlier laps too.
+        origin = lap * len(path) + holder_index  # A position includes the cells of all earlier laps.
         return Sprite("◆", Tone.TOKEN, tuple(path), origin + distance, Leg.TOKEN, origin=origin)
 
     def create_packet_sprite(self, source: int, target: int, cell: Offset, slot: Region) -> Sprite:
-        """Return the sprite, without its text, of a packet that is at `cell` and will land in the region `slot`."""
+        """Return a sprite (without text) for a packet that is at `cell` and will land in the `slot` region."""
         route = self.trace_route(source, target)
         path = _trace_path(route[0].cell, route, slot.middle)
         position = _find_nearest_index(path, cell)

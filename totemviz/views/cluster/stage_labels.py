@@ -1,7 +1,7 @@
 """Labels for the result of each stage of a token visit and each phase of a membership change.
 
-The labels of a stage or phase are in order of importance, and the first one makes sense alone. The token's seq
-is the highest sequence number so far, and its aru ("all received up to") marks the first gap that any node has.
+The labels for a stage or phase are in order of importance, and the first label is self-contained. The token's seq is
+the highest sequence number so far, and its aru ("all received up to") marks the earliest gap on any node.
 """
 
 from __future__ import annotations
@@ -69,7 +69,7 @@ def _label_retransmit_check(state: ClusterState, check: totem.RetransmitChecked)
     elif check.missing:
         seq, miss_count = check.missing[0]
         yield _label_messages("missing", Tone.PROBLEM, "missing", [seq])
-        # A node requests a message only after it has missed it at several visits.
+        # A node requests a message only after the message has been missing for several token visits.
         if miss_count != UNKNOWN and ProtocolRule.RETRANSMIT_LIST not in state.missing_rules:
             laps = format_count(max(1, get_miss_count(state) - miss_count), "lap")
             yield create_label("will_request", Tone.TEXT, f"requests it in {laps}", f"waits {laps}")

@@ -1,6 +1,6 @@
-"""Draws the panel beside the circle of nodes, with the stages of a token visit or the phases of a membership change.
+"""Draws the panel beside the ring that lists the stages of a token visit or the phases of a membership change.
 
-The phases are those of the ring's witness, which is the member whose view of the membership is the most recent.
+The panel shows the phases of the ring's witness, which is the member with the most recent view of the membership.
 """
 
 from __future__ import annotations
@@ -63,8 +63,8 @@ class _Contents(NamedTuple):
         title: The first line of the header.
         fields: The second line of the header, such as the token's seq.
         stages: The name of each stage or phase.
-        results: The labels that say what has happened in each stage.
-        current_number: The number of the current stage, from 1, or 0 if there is none.
+        results: The labels that describe the result of each stage.
+        current_number: The number of the current stage, starting at 1, or 0 if there is none.
     """
 
     title: Label

@@ -1,7 +1,7 @@
 """The labels for a node's version of /etc/pve, and for its role in a resync.
 
-In a resync, which follows a membership change, the nodes announce their versions. The node with the newest one becomes
-the leader, and sends the entries that the others lack.
+In a resync, which follows a membership change, the nodes announce their versions. The node with the newest version
+becomes the leader and sends the entries that the other nodes are missing.
 """
 
 from __future__ import annotations
@@ -48,7 +48,7 @@ def _create_version_label(version: int | str, tone: Tone, kind: str = "tree_vers
 
 
 def format_entries(count: int) -> str:
-    """Return a number of entries of /etc/pve, such as "1 entry"."""
+    """Format a count of /etc/pve entries, such as "1 entry"."""
     return f"{count} entry" if count == 1 else f"{count} entries"
 
 

@@ -1,7 +1,7 @@
-"""The panel that shows the result of a dial, which is an experiment with one adjustable setting, for one host model.
+"""The panel that shows one host model's result for a dial, which is an experiment with one adjustable setting.
 
-A domino is a possible consequence of the fault, and it has fallen if that consequence happened. A chain is the row of
-dominoes. Its limit is the first domino that still stands, and the margin is how much time was left until it would fall.
+A domino is a possible consequence of the fault, and falls when that consequence occurs. A chain is a row of dominoes.
+Its limit is the first domino that is still standing, and the margin is the time that was left before it would fall.
 """
 
 from __future__ import annotations
@@ -212,9 +212,9 @@ class ChainPanel:
         self._canvas.hotspots.append(Hotspot(region, tooltip=tooltip))
 
     def _describe_progress(self) -> str:
-        if self._chain.is_complete:  # It has no runs, because the write speed of the user's disk is unknown.
+        if self._chain.is_complete:  # There are no runs, because the write speed of the user's disk is unknown.
             return f"To simulate a backup, press {OWN_DISK_KEY} and enter the write speed too."
-        if self._chain.is_delegated:  # Another process runs it, and doesn't report its progress.
+        if self._chain.is_delegated:  # The chain runs in another process, which doesn't report progress.
             return "Simulating…"
         return f"Simulating… {self._chain.progress:.0%}"
 

@@ -1,7 +1,7 @@
-"""The table of disks, in which each disk's slowest write is a bar that races toward the watchdog's line.
+"""The disk table, which shows each disk's slowest write as a bar that races toward the watchdog timeout.
 
-A lane is the track of one such bar, and a chain holds the simulated results for one disk. In the animated race, all
-bars grow with the time `race_ns`. Otherwise, that time is None, and the bars have their final lengths.
+A lane is the track for one bar, and a chain holds the simulated results for one disk. During the animated race, all
+bars grow as `race_ns` increases. Otherwise, `race_ns` is None, and the bars are drawn at their final lengths.
 """
 
 from __future__ import annotations
@@ -48,11 +48,11 @@ _MIN_SPACIOUS_HEIGHT = 26
 def draw_disk_race(canvas: Canvas, area: Region, experiment: DialExperiment) -> list[Region]:
     """Draw a row for each disk, and an "Add your own disk" row until the user adds one. Return the rows' regions.
 
-    The scale is linear. The watchdog's count starts up to one HA round before a write, so its line is a zone.
+    The scale is linear. The watchdog countdown starts up to one HA round before a write, so its timeout is a zone.
     """
     is_narrow = area.width < _MIN_WIDTH_WITH_LONG_VERDICTS
     is_spacious = area.height >= _MIN_SPACIOUS_HEIGHT
-    is_stacked = is_narrow and is_spacious  # On a phone, each lane is below its disk's figures.
+    is_stacked = is_narrow and is_spacious  # On a phone, each lane is below its disk's statistics.
     is_racing = experiment.race_ns is not None
     pitch = 2 if is_spacious else 1
     row_height = 2 if is_stacked else 1
@@ -73,7 +73,7 @@ def draw_disk_race(canvas: Canvas, area: Region, experiment: DialExperiment) -> 
         canvas.put(left + 1, area.y, choose_label(["Slowest write", "Write"], length - len(limit) - 1), Tone.FAINT)
         canvas.put_right(right + 1, area.y, limit, Tone.PROBLEM)
 
-    # The name and the figures of each disk
+    # The name and statistics of each disk
     row_count = len(experiment.dial.positions) + 1  # The last row is for the user's own disk.
     top = area.y + 1 + pitch - row_height
     rows = [Region(area.x, top + pitch * index, area.width, row_height) for index in range(row_count)]
@@ -111,7 +111,7 @@ def _draw_watchdog_zone(canvas: Canvas, lanes: Region) -> None:
 
 
 def _draw_lane(canvas: Canvas, lane: Region, chain: Chain, race_ns: int | None) -> None:
-    """Draw a disk's slowest write with its duration. Once that write has returned, draw the verdict after the lane."""
+    """Draw a disk's slowest write and its duration. When the write completes, draw the verdict after the lane."""
     write_ns = find_slowest_write_ns(chain)
     verdict = judge_disk(chain)
     canvas.put(lane.x, lane.y, "┄" * lane.width, IDLE_COLOR)
@@ -131,7 +131,7 @@ def _draw_lane(canvas: Canvas, lane: Region, chain: Chain, race_ns: int | None) 
 
 
 def _draw_bar(canvas: Canvas, lane: Region, duration_ns: int, label: str, tone: Tone) -> None:
-    """Draw a bar with its label. A label that would reach the watchdog's zone is inside the bar."""
+    """Draw a bar and its label. If the label would overlap the watchdog zone, draw it inside the bar if it fits."""
     share = min(1, duration_ns / (CLIENT_TIMEOUT_S * SECOND))
     x = canvas.put(lane.x, lane.y, "▆" * ceil(lane.width * share), tone)
     padded = f" {label} "

@@ -1,6 +1,6 @@
-"""The whole picture of a dial: its heading, its positions, a panel for each host model, and a note.
+"""Draws a complete dial: the heading, the positions, a panel for each host model, and a note.
 
-A dial repeats one experiment with several values of a setting, which are its positions. A chain is the sequence of
+A dial repeats an experiment with several values of a setting. Each value is a position. A chain is the sequence of
 consequences for one host model at one position.
 """
 
@@ -19,7 +19,7 @@ from totemviz.views.drawing.text import choose_fitting_wording, wrap_text
 
 MAX_WIDTH = 116
 RACE_SPEED = 5
-"""The simulated seconds per real second in a race between disks."""
+"""The number of simulated seconds per wall-clock second in a disk race."""
 _RACE_HEADINGS = (
     f"A backup saturates each disk. How long does a write wait? ({RACE_SPEED}× speed)",
     "A backup on each disk",

@@ -1,4 +1,4 @@
-"""The plot of how long the nodes waited for the token in one run of an experiment, and its time axis."""
+"""Plots how long the nodes waited for the token during one run of an experiment, and draws the time axis."""
 
 from __future__ import annotations
 
@@ -36,7 +36,7 @@ def _choose_wait_tone(run: DialRun, wait_ns: int) -> Tone:
 
 
 class TokenWaitPlot:
-    """A bar chart of how long the nodes have waited for the token, with the token timeout as a line.
+    """A bar chart of token wait times, with a line that marks the token timeout.
 
     Args:
         canvas: Where to draw.
@@ -74,7 +74,7 @@ class TokenWaitPlot:
         return [(start_ns, end_ns) for start_ns, end_ns in pairwise(edges_ns) if end_ns <= self._run.end_ns]
 
     def _draw_name(self) -> None:
-        """Write the plot's name, and the longest wait below or beside it."""
+        """Draw the plot's name, with the longest wait below or beside it."""
         area = self._area
         name = "token wait"
         if self._has_name_column:

@@ -1,4 +1,4 @@
-"""The slider of a dial. A dial repeats one experiment with several values of a setting, which are its positions."""
+"""The slider for a dial, which repeats an experiment with several values (positions) of a setting."""
 
 from __future__ import annotations
 
@@ -18,9 +18,9 @@ _LABEL_GAP = 1
 
 
 def draw_slider(canvas: Canvas, area: Region, experiment: DialExperiment) -> list[Region]:
-    """Draw a track with a knob, and the values below it. If they don't fit, every other value is above the track.
+    """Draw a track with a knob, and the values below it. If the values don't fit, alternate them above and below.
 
-    Return the region that selects each position.
+    Return the clickable region for each position.
     """
     positions = [chain.position for chain, *_ in experiment.results]  # A position has one result for each host model.
     labels = [truncate(position.label, _MAX_LABEL_WIDTH) for position in positions]
@@ -43,7 +43,7 @@ def draw_slider(canvas: Canvas, area: Region, experiment: DialExperiment) -> lis
         if index != selected:
             canvas.put(x, track_y, "○", Tone.DATA if index < selected else Tone.FAINT)
             canvas.put_centered(x, y, labels[index], Tone.DIM)
-    # The selected position is drawn last, so that no other label covers its own.
+    # Draw the selected position last, so that its label is never covered.
     x, y = centers[selected]
     canvas.put(x, track_y, "●", Tone.HEAD, bold=True)
     canvas.put_chip(x - cell_len(f" {labels[selected]} ") // 2, y, labels[selected], Tone.DATA)

@@ -90,15 +90,15 @@ class Region(NamedTuple):
         return Region(x, y, self.width, self.height)
 
     def grow(self, *, top: int = 0, bottom: int = 0, left: int = 0, right: int = 0) -> Region:
-        """Return the region with a number of cells added at each edge."""
+        """Return the region expanded by the given number of cells at each edge."""
         width = max(0, self.width + left + right)
         height = max(0, self.height + top + bottom)
         return Region(self.x - left, self.y - top, width, height)
 
     def shrink(self, *, top: int = 0, bottom: int = 0, left: int = 0, right: int = 0) -> Region:
-        """Return the region with a number of cells removed from each edge."""
+        """Return the region inset by the given number of cells at each edge."""
         return self.grow(top=-top, bottom=-bottom, left=-left, right=-right)
 
     def pad(self, *, columns: int = 0, rows: int = 0) -> Region:
-        """Return the region with `columns` added at the left and the right, and `rows` at the top and the bottom."""
+        """Return the region expanded by `columns` on the left and right, and by `rows` on the top and bottom."""
         return self.grow(top=rows, bottom=rows, left=columns, right=columns)

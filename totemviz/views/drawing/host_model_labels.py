@@ -1,4 +1,4 @@
-"""The names of the host models, with a few words that explain them to a newcomer.
+"""The names of the host models, with brief explanations for newcomers.
 
 A host model is a set of assumptions about which processes a slow disk blocks.
 """
@@ -9,7 +9,7 @@ from typing import NamedTuple
 
 
 class ModelExplanation(NamedTuple):
-    """Two wordings of where a host model comes from."""
+    """The long and short descriptions of a host model's origin."""
 
     long: str
     short: str

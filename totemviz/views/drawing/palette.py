@@ -58,10 +58,10 @@ TINT = 0.15
 _MIN_WEAK_SHARE = 0.11
 _MIN_STRONG_SHARE = 0.3
 _MIN_SOLID_SHARE = 0.55
-"""With fixed backgrounds, the shares from which a blend is the weak background, the strong one, and the full hue."""
+"""With fixed backgrounds, the minimum shares at which a blend uses the weak background, strong background, or hue."""
 
 _THEME_COLOR_NAMES = {Tone.PAGE: "background", Tone.INK: "background", Tone.TEXT: "foreground"}
-"""The tones whose colors have another name in a theme."""
+"""The tones whose colors have a different name in a theme."""
 
 
 class Blend(NamedTuple):
@@ -85,8 +85,8 @@ class Palette:
         colors: The color of each role.
         flat: Whether the terminal can't show shaded backgrounds. Drawings then use borders instead, and text on a
             colored background is shown in reverse video.
-        fixed_backgrounds: For each hue, a weak and a strong background that replace its blends, for a terminal with
-            too few colors to mix them.
+        fixed_backgrounds: The weak and strong backgrounds that replace each hue's blends if the terminal has too few
+            colors for blending.
     """
 
     def __init__(

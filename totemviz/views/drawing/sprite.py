@@ -37,7 +37,7 @@ class Leg(IntEnum):
         CACHE: The change reaches the page cache.
         FLUSH: The change reaches the disk.
         REPLY: The result returns to the client.
-        STALL: The red line that shows how a stall spreads from one process to the next gets longer.
+        STALL: A red line grows to show a stall spreading from one process to the next.
     """
 
     TOKEN = auto()

@@ -40,7 +40,7 @@ def choose_fitting_wording(width: int, *wordings: str) -> str:
     """Return the first of the wordings that is at most `width` cells wide, or else the last one, truncated."""
     if wording := choose_label(wordings, width):
         return wording
-    return truncate(wordings[-1], width) if width > 1 else ""  # An ellipsis alone would say nothing.
+    return truncate(wordings[-1], width) if width > 1 else ""  # A lone ellipsis would be meaningless.
 
 
 def truncate(text: str, width: int) -> str:

@@ -1,8 +1,8 @@
 """The frames between two finished pictures, in which the sprites slide from their old places to their new ones.
 
 A sprite is a moving part, such as the token or a packet, and its leg is the stage of its journey. Its goal is the
-region at its destination, which keeps its old content until the sprite arrives. A transition only compares the sprites
-that the two pictures have declared. If the pictures don't prove that a sprite has traveled, the sprite jumps.
+destination region, which keeps its old content until the sprite arrives. A transition only compares the sprites that
+the two pictures declare. If the pictures don't prove that a sprite traveled, it jumps to its new position.
 """
 
 from __future__ import annotations
@@ -89,7 +89,7 @@ class _Chip(NamedTuple):
 
 
 class _TimedMove(NamedTuple):
-    """A move, its cells at equal time intervals, and the fractions of the transition at which it begins and ends."""
+    """A move, its cells sampled at equal time intervals, and its start and end as fractions of the transition."""
 
     move: Move
     track: list[Offset]
@@ -150,7 +150,7 @@ def _has_advanced(old: Sprite, new: Sprite) -> bool:
 
 
 def _iter_arrivals(before: Still, after: Still) -> Iterator[Move]:
-    """Yield the last moves of the packets that are missing from the later picture because they have arrived."""
+    """Yield the final moves of packets that have arrived and therefore don't appear in the later picture."""
     packets = {key: old for key, old in before.canvas.sprites.items() if old.leg is Leg.SEND and not old.is_lost}
     vanished = {key: packet for key, packet in packets.items() if key not in after.canvas.sprites}
     if not vanished:
@@ -186,7 +186,7 @@ def _iter_phases(moves: Sequence[Move]) -> Iterator[list[Move]]:
 
 
 def _identify_phase(move: Move) -> int:
-    """Return a key that simultaneous moves share. The red lines of a stall grow one after the other."""
+    """Return a key that simultaneous moves share. The red lines of a stall grow one at a time."""
     return move.event_id if move.sprite.leg is Leg.STALL else move.sprite.leg
 
 
@@ -275,7 +275,7 @@ def _erase_departed(before: Canvas, after: Canvas) -> Canvas:
 
 def _erase(frame: Canvas, move: Move, ahead: Sequence[Offset]) -> None:
     """Erase a sprite from its final position. `ahead` contains the cells that the sprite has yet to cross."""
-    if move.key not in frame.sprites:  # The later picture lacks the packet and its line, so redraw the line.
+    if move.key not in frame.sprites:  # The later picture omits the packet and its line, so redraw the line.
         route = move.sprite.route
         frame.restore({place: route[place] for place in route if frame.get_cell(*place) == (" ", Tone.PAGE)})
         return
@@ -290,7 +290,7 @@ def _draw_chips(frame: Canvas, chips: Sequence[_Chip]) -> None:
     drawn: dict[Hashable, list[Region]] = defaultdict(list)
     messages = [chip for chip in chips if chip.sprite.leg is not Leg.TOKEN]
     tokens = [chip for chip in chips if chip.sprite.leg is Leg.TOKEN]
-    for sprite, (x, y) in messages + tokens:  # Nothing covers the token.
+    for sprite, (x, y) in messages + tokens:  # Draw tokens last, so that they stay on top.
         width = cell_len(f" {sprite.text} ")
         region = Region(x - width // 2, y, width, 1).translate_inside(Region(0, 0, frame.width, frame.height))
         if not any(map(region.overlaps, drawn[sprite.leg])):

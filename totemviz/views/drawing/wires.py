@@ -23,7 +23,7 @@ _ARROWS = {(-1, 0): "◀", (1, 0): "▶", (0, -1): "▲", (0, 1): "▼"}
 
 
 class Stroke(Enum):
-    """The characters of a kind of line. The index is the sum of the `_SIDE_BITS` on which a cell has a neighbor."""
+    """The characters for a line style, indexed by the sum of the `_SIDE_BITS` for a cell's connected sides."""
 
     LIGHT = " ───│╯╰┴│╮╭┬│┤├┼"
     DASHED = " ┄┄┄┆╯╰┴┆╮╭┬┆┤├┼"
@@ -57,7 +57,7 @@ def _list_stretches(wires: tuple[Wire, ...], stroke: Stroke) -> list[tuple[int, 
     for wire in wires:
         for before, cell, after in zip(wire, wire[1:], wire[2:], strict=False):
             sides[cell] |= _SIDE_BITS[_find_direction(cell, before)] | _SIDE_BITS[_find_direction(cell, after)]
-    # From right to left, each cell absorbs the stretch that starts in the next column.
+    # Working from right to left, merge each cell with the run of characters that starts in the next column.
     texts: dict[tuple[int, int], str] = {}
     for (x, y), side_bits in sorted(sides.items(), reverse=True):
         texts[x, y] = stroke.value[side_bits] + texts.pop((x + 1, y), "")

@@ -1,4 +1,4 @@
 """The Sequence view, a diagram with one lifeline per node and time running downward.
 
-`rows` turns events into rows with the help of `event_labels`, `folding` hides the routine rows, and `painter` draws.
+`rows` converts events to rows by using `event_labels`, `folding` hides routine rows, and `painter` draws the result.
 """

@@ -1,6 +1,6 @@
-"""The labels of the events on a node, such as a timeout or an fsync, that get a row in the sequence diagram.
+"""The labels for node events that get a row in the sequence diagram, such as a timeout or an fsync.
 
-A label is a `Span`, which is a text and its color. The sign `≈` marks an event that is inferred from a recording.
+A label is a `Span`, which pairs text with a color. The `≈` symbol marks an event that is inferred from a recording.
 """
 
 from __future__ import annotations
@@ -87,12 +87,12 @@ def _label_silence(state: ClusterState, event: ev.Event) -> Span | None:
 
 
 def _mark_inferred(state: ClusterState, text: str) -> str:
-    """Add the sign `≈`, except in a run from logs, where `RowBuilder` adds it to every inferred event."""
+    """Add the `≈` symbol, except in a log replay, where `RowBuilder` adds it to every inferred event."""
     return text if state.is_from_logs else f"≈ {text}"
 
 
 def _label_finished_write(body: ev.WriteFinished) -> Span | None:
-    if not body.is_requested:  # The HA services write all the time.
+    if not body.is_requested:  # The HA services write constantly.
         return None
     if body.result is None:
         return "✕ the write is aborted", Tone.PROBLEM
@@ -111,7 +111,7 @@ def _label_node_change(state: ClusterState, event: ev.Event) -> Span | None:
         case totem.MembershipInstalled(ring_id=ring_id, members=members):
             text = f"new membership {ring_id}"
             tone = Tone.HEAD
-            if len(members) > 1:  # Its packets show when it forms, so it isn't marked as inferred.
+            if len(members) > 1:  # The packets show when the membership forms, so it isn't marked as inferred.
                 return text, tone
         case corosync.QuorumChanged(quorate=quorate):
             text, tone = ("quorate", Tone.SUCCESS) if quorate else ("no quorum", Tone.PROBLEM)

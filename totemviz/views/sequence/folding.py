@@ -1,6 +1,6 @@
-"""Replaces the repetitions in the sequence diagram with a fold, which is one row that counts them.
+"""Collapses repetitive rows in the sequence diagram into a fold, which is a single row that shows their count.
 
-A routine row tells nothing new. A background row is HA or status traffic, which a cluster sends all the time.
+A routine row adds no new information. A background row is HA or status traffic, which a cluster sends constantly.
 """
 
 from __future__ import annotations
@@ -26,7 +26,7 @@ class Detail(IntEnum):
     """How much the sequence diagram shows.
 
     Attributes:
-        ESSENTIAL: Repetitions are folded, and HA and status traffic and minor rows are hidden.
+        ESSENTIAL: Repetitions are folded. Minor rows, HA traffic, and status traffic are hidden.
         ALL_MESSAGES: Repetitions are folded, but every message is shown.
         ALL_PACKETS: Nothing is folded, and the packets that only wake the token are shown too.
     """
@@ -67,7 +67,7 @@ def _fold_run(run: list[Row]) -> Iterator[Row]:
     is_gather = all(row.kind is RowKind.JOIN for row in run)
     if is_gather and len(run) < MIN_FOLDED_ROWS:
         return  # Hide repeated join messages, because they would look like replies.
-    is_forming = is_gather or all(map(_is_in_recovery, run))  # A membership change needs the room for its own rows.
+    is_forming = is_gather or all(map(_is_in_recovery, run))  # A membership change needs the space for its own rows.
     context_rows = 0 if is_forming else CONTEXT_ROWS
     has_fold = len(run) >= 2 * context_rows + MIN_FOLDED_ROWS
     middle = range(context_rows, len(run) - context_rows) if has_fold else range(0)

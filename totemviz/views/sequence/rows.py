@@ -1,8 +1,8 @@
 """The rows of the sequence diagram: one for each packet, and one for each notable event on a node.
 
 The diagram has no linear time axis, because a token hop takes 50 µs and a token timeout takes three seconds.
-Each node has a vertical line, its lifeline. Rows that tell nothing new are marked as routine, so that `folding` can
-replace them with a count.
+Each node has a vertical line called a lifeline. Rows that add no new information are marked as routine, so that
+`folding` can replace them with a count.
 """
 
 from __future__ import annotations
@@ -84,7 +84,7 @@ class RowLabel(NamedTuple):
 
 
 class Note(NamedTuple):
-    """A sentence for the margin that says what is special about a row."""
+    """A margin note that explains what is notable about a row."""
 
     text: str
     tone: Tone
@@ -119,7 +119,7 @@ class Row(msgspec.Struct, eq=False):
         note: The note in the margin, or None.
         is_routine: Whether the row tells nothing new, so that it can be folded.
         is_background: Whether the row is HA or status traffic.
-        is_minor: Whether the row is left out by default, because it would distract from the packets between nodes.
+        is_minor: Whether the row is hidden by default, because it would distract from the packets between nodes.
         is_resent: Whether the row is a token that its node has already passed on.
         seq: The sequence number of a message, or 0.
     """
@@ -184,21 +184,21 @@ class RowBuilder:
     def __init__(self, state: ClusterState) -> None:
         self.rows: list[Row] = []
         self._state = state
-        self._rows_by_packet: dict[int, Row] = {}  # By the ID of the event that sent the packet.
+        self._rows_by_packet: dict[int, Row] = {}  # Keyed by the ID of the event that sent the packet.
         self._lifelines: dict[int, Lifeline] = {}
         self._stalled = {nodeid for nodeid in state.nodes if is_node_stalled(state, nodeid)}
         self._previous_tokens: dict[totem.RingId, wire.Token] = {}
-        self._previous_joins: dict[int, _JoinSets] = {}  # By sender.
+        self._previous_joins: dict[int, _JoinSets] = {}  # Keyed by sender.
         self._latest_shown_seqs: dict[totem.RingId, int] = {}  # The last message that isn't background traffic.
-        self._visit_notes: dict[int, Note] = {}  # By node ID, for the node's next token hop.
-        self._join_notes: dict[int, Note] = {}  # By the ID of the event that causes the join message.
+        self._visit_notes: dict[int, Note] = {}  # Notes for each node's next token hop, by node ID.
+        self._join_notes: dict[int, Note] = {}  # Keyed by the ID of the event that triggers the join message.
         self._resend_event_id: int | None = None  # The latest expiry of a retransmit timer.
-        self._latest_arrival: _Arrival | None = None  # Only for packets that have a row and reach a target.
-        self._latest_receipt: Event | None = None  # For any packet.
+        self._latest_arrival: _Arrival | None = None  # Tracks only packets that have a row and reach a target.
+        self._latest_receipt: Event | None = None  # Tracks all packets.
         self._sent_tokens: dict[int, wire.Token] = {}  # The last token that each node has passed on.
-        # These remember what has already been shown once, so that its repetitions are routine.
+        # These attributes track what has already been shown, so that repetitions can be marked as routine.
         self._has_shown_duplicate = False
-        self._resent_token_seqs: dict[int, int] = {}  # By node ID.
+        self._resent_token_seqs: dict[int, int] = {}  # Keyed by node ID.
         self._nodes_with_lost_resend: set[int] = set()
 
     @property
@@ -293,8 +293,8 @@ class RowBuilder:
         row.outcomes[event.node] = event
 
     def _find_shared_row(self, event: Event, text: str) -> Row | None:
-        """Return the row in which another node has just had the same event, or None."""
-        # The members install a membership one after the other, as the token reaches them.
+        """Return the row that shows the same event occurring just before on another node, or None."""
+        # The members install a membership one at a time, as the token reaches them.
         spans_hops = type(event.body) is totem.MembershipInstalled
         for row in reversed(self.rows):
             if event.time_ns - row.event.time_ns >= SIMULTANEOUS_NS:
@@ -307,7 +307,7 @@ class RowBuilder:
         return None
 
     def _add_state(self, event: Event, body: totem.StateEntered, *, is_filtered: bool) -> None:
-        """Add a row for a state of the membership protocol. It is minor if the node's next packet shows the state."""
+        """Add a row for a membership protocol state. The row is minor if the node's next packet reveals the state."""
         if body.state == OPERATIONAL:
             return
         previous = self._read_previous_state(event.node)
@@ -320,7 +320,7 @@ class RowBuilder:
         return self._lifelines[nodeid].state if nodeid in self._lifelines else ""
 
     def _add_watched_value(self, event: Event, old_value: str) -> None:
-        """Add a row if the line of a file that the user follows has a new value on the event's node."""
+        """Add a row if the watched line has a new value on the event's node."""
         value = read_watched_value(self._state, event.node)
         new_value = format_value(value)
         if new_value and new_value != old_value:
@@ -351,7 +351,7 @@ class RowBuilder:
         self._rows_by_packet[event.id] = row
 
     def _has_larger_ring(self) -> bool:
-        """Return whether any running node has a membership with other nodes, whose packets matter more."""
+        """Return whether any running node belongs to a multi-node membership, whose packets take priority."""
         return any(node.corosync_alive and len(node.members) > 1 for node in self._state.nodes.values())
 
     def _list_recipients(self, sender: int, kind: RowKind) -> tuple[int, ...]:
@@ -389,7 +389,7 @@ class RowBuilder:
         return row
 
     def _add_resent_token(self, event: Event, token: wire.Token, *, has_timed_out: bool) -> Row:
-        """Add a row that is routine, unless it is the first time that the retransmit timer resends this token."""
+        """Add a row for a resent token. The row is routine, except for the retransmit timer's first resend."""
         row = self._add_row(RowKind.TOKEN, event, Tone.TOKEN, *_label_token(token, token))
         row.note = Note(f"{format_node(self._state, event.node)} resends the token.", Tone.DIM)
         row.is_resent = True
@@ -455,7 +455,7 @@ class RowBuilder:
         return RowLabel(f"{name} {format_node_set(self._state, nodeids)}", emphasis)
 
     def _note_adoption(self, event: Event, body: totem.StateEntered) -> None:
-        """If a node has just adopted the fail set of a join message, note that for the join message that it sends."""
+        """If a node has just adopted the fail set from a join message, add a note to the join message that it sends."""
         arrival = self._latest_arrival
         if arrival is None or arrival.event_id != event.cause:
             return
@@ -472,7 +472,7 @@ class RowBuilder:
             )
 
     def _note_merge(self, event: Event) -> None:
-        """If a packet from outside its membership has just made a node gather, point out that packet."""
+        """If a packet from outside a node's membership has just made the node enter gather, annotate that packet."""
         receipt = self._latest_receipt
         if receipt is None or receipt.id != event.cause or self._read_previous_state(event.node) != OPERATIONAL:
             return

@@ -1,7 +1,7 @@
 """Looks up the function responsible for the current step, and the event that provides the values to display.
 
-A step is a group of events that the user passes with one key press. A span is a period in which a part of a node is in
-one state, such as `NO_QUORUM`. Some steps are about the start or the end of a span.
+A step is the group of events that one key press advances through. A span is an interval during which a part of a node
+is in one state, such as `NO_QUORUM`. Some steps mark the start or end of a span.
 """
 
 from __future__ import annotations

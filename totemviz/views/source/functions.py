@@ -47,7 +47,7 @@ class Case(Enum):
     COMMIT_TOKEN_CREATED = member(membership._record_agreement)
     RECOVERY_RESEND = member(recovery._queue_old_messages)
     WRITE_CONFIRMED = member(Dfsm._apply)
-    SHARED_THREAD = member(vars(HostModel)["threads"].fget)  # The function behind the property.
+    SHARED_THREAD = member(vars(HostModel)["threads"].fget)  # The property's getter.
     SILENT_HA_DAEMON = member(WatchdogMux._check_client)
 
 

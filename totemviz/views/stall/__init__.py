@@ -1,4 +1,4 @@
-"""The picture of the lesson in which the user stalls the disk of node C, in one cluster for each host model.
+"""Draws the lesson in which the user stalls node C's disk. The lesson shows one cluster for each host model.
 
-Each cluster is a figure while it runs, and a summary of the consequences after the run has ended.
+Each cluster is drawn as a diagram during the run, and as a summary of the consequences afterward.
 """

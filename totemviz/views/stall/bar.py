@@ -1,6 +1,6 @@
-"""The bar that counts down to the next consequence for node C, whose disk the user has stalled.
+"""The bar that counts down to the next consequence of stalling node C's disk.
 
-The labels are beside the filled cells, so the fill never cuts through a word.
+The labels are drawn beside the filled cells, so the fill never cuts through a word.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ _LIMIT_LABELS = {State.REMOVED: "C is removed", State.WATCHDOG_EXPIRED: "watchdo
 _TIME_WIDTH = len("┃  in 0.0 s")
 _MIN_WIDTH_WITH_LONG_LABEL = 56
 _PARTIAL_BLOCKS = ("", *"▏▎▍▌▋▊▉")
-"""The end of a bar, by the number of eighths of a cell that it fills."""
+"""The characters for the end of a bar, indexed by the number of eighths of a cell that they fill."""
 
 
 class _Colors(NamedTuple):
@@ -35,7 +35,7 @@ _STOPPED_COLORS = _Colors(Tone.SUCCESS, Tone.SUCCESS, Tone.SUCCESS)
 
 
 def draw_countdown(canvas: Canvas, row: Region, cluster: StallCluster, *, is_faded: bool) -> None:
-    """Draw a cluster's running countdown. Without one, draw the countdown that stopped in time, if any, in green."""
+    """Draw a cluster's active countdown. If there is none, draw any countdown that was stopped in time, in green."""
     if countdown := cluster.chain.countdown:
         reached_ns = cluster.now_ns
         label = f"{_LIMIT_LABELS[countdown.limit]} in {format_wait(max(0, countdown.end_ns - reached_ns))}"
@@ -59,7 +59,7 @@ def draw_countdown(canvas: Canvas, row: Region, cluster: StallCluster, *, is_fad
 def _draw_bar(
     canvas: Canvas, bar: Region, countdown: Countdown, reached_ns: int, timeout_label: str, colors: _Colors
 ) -> None:
-    """Fill the bar up to `reached_ns`. If the countdown includes a token timeout, its label splits the bar in two."""
+    """Fill the bar up to `reached_ns`. If the countdown includes a token timeout, the timeout label splits the bar."""
     _, start_ns, end_ns, timeout_ns = countdown
     if timeout_ns is None:
         _draw_progress(canvas, bar, (reached_ns - start_ns) / (end_ns - start_ns), colors.after_timeout)

@@ -1,6 +1,6 @@
-"""The summary of a cluster after the user has stalled the disk of its node C.
+"""The summary that appears for a cluster after the user has stalled node C's disk.
 
-Each consequence is a block, called a domino, and a time axis follows below them. A span is the period in which a
+Each consequence is drawn as a block, called a domino, above a time axis. A span is the interval during which a
 consequence lasted.
 """
 
@@ -30,11 +30,11 @@ _NARROW_GAP = 1
 _ONE_ROW_WIDTH = _MAX_DOMINOES * (_MIN_WIDTH + _NARROW_GAP) - _NARROW_GAP
 _MILESTONES = {State.REMOVED: "removed", State.FENCED: "reset"}
 _SPECIAL_NAMES = {State.DISK_HUNG: ["disk", "stalled"], State.FENCED: ["node C", "reset"]}
-"""The dominoes that are named as they were during the run, and not as in the Timeline view."""
+"""Labels for the dominoes that keep the names shown during the run instead of using the Timeline view's names."""
 
 
 def draw_ending(canvas: Canvas, area: Region, cluster: StallCluster) -> None:
-    """Draw the dominoes as blocks, or as a list if `area` is too small, and the time axis if a row is left for it."""
+    """Draw the dominoes as blocks, or as a list if `area` is too small. If there is room, also draw the time axis."""
     spans = list(cluster.list_dominoes().values())
     row_count = 1 if area.width >= _ONE_ROW_WIDTH else 2
     if area.height >= row_count * _SHORT_HEIGHT:
@@ -48,7 +48,7 @@ def draw_ending(canvas: Canvas, area: Region, cluster: StallCluster) -> None:
 
 
 def _draw_blocks(canvas: Canvas, area: Region, cluster: StallCluster, spans: list[Span], row_count: int) -> int:
-    """Draw each domino with its time, and return the row after them."""
+    """Draw each domino with its time, and return the next free row."""
     per_row = ceil(_MAX_DOMINOES / row_count)
     available_pitch = (area.width + _NARROW_GAP) // per_row
     pitch = min(_MAX_WIDTH + _WIDE_GAP, max(_MIN_WIDTH + _NARROW_GAP, available_pitch))
@@ -68,7 +68,7 @@ def _draw_blocks(canvas: Canvas, area: Region, cluster: StallCluster, spans: lis
 
 
 def _draw_list(canvas: Canvas, area: Region, spans: list[Span]) -> int:
-    """Draw the names of the dominoes as wrapped text, and return the row after them."""
+    """Draw the names of the dominoes as wrapped text, and return the next free row."""
     x, y = area.offset
     for span in spans:
         text = f"▸ {' '.join(_list_name_lines(span))} "
@@ -88,13 +88,13 @@ def _format_offset(offset_ns: int) -> str:
 
 
 def _caption_stalls(cluster: StallCluster) -> str:
-    """Return the caption of the first domino: its time, which is zero, or the number of stalls if there are several."""
+    """Return the caption for the first domino: "0 s" for a single stall, or the number of stalls otherwise."""
     count = len(cluster.list_stalls())
     return "0 s" if count == 1 else f"{count} times"
 
 
 def _draw_axis(canvas: Canvas, row: Region, cluster: StallCluster, spans: list[Span]) -> None:
-    """Draw the time from the first stall until now. Stalls are thick, and the removal and the reset are labeled."""
+    """Draw a time axis from the first stall to now. Stalls are thick lines, and the removal and reset are labeled."""
     start_ns = spans[0].start_ns
     length = row.width - len(" removed at 00 s")
 

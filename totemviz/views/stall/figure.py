@@ -1,7 +1,7 @@
-"""The figure of a running cluster in which the user can stall the disk of node C.
+"""The diagram of a running cluster in which the user can stall node C's disk.
 
-The ring is at the left, and boxes for corosync, pmxcfs, and the disk of node C are at the right. Above and below them
-are the writes of two clients, one on node A (`WITNESS`) and one on node C (`VICTIM`).
+The ring is on the left, and the boxes for node C's corosync, pmxcfs, and disk are on the right. The rows above and
+below the boxes show the writes from two clients, one on node A (`WITNESS`) and one on node C (`VICTIM`).
 """
 
 from __future__ import annotations
@@ -24,9 +24,9 @@ _BOX_HEIGHT = 3
 _WIDE_RING_GAP = 4
 _TAIL_LENGTH = 7
 _SNAP_DISTANCE = 3
-"""A token that is fewer columns than this from a node's name is drawn on that name."""
+"""A token snaps to a node's name if it is fewer than this many columns away."""
 _WRITE_CELL_NS = 500 * MS
-"""The time that one column of a client's writes stands for."""
+"""The duration that one column represents in a client's row of writes."""
 _FADED_RED = Blend(Tone.PAGE, Tone.PROBLEM, 0.6)
 
 
@@ -37,8 +37,8 @@ class Figure:
         canvas: Where to draw.
         area: The cells for the figure.
         cluster: The cluster.
-        token_laps: How many laps the drawn token has made.
-        is_faded: Whether to draw the problems of node C faintly, so that the eye moves to the other cluster.
+        token_laps: The number of laps that the animated token has completed.
+        is_faded: Whether to dim node C's problems, which directs attention to the other cluster.
     """
 
     def __init__(
@@ -55,7 +55,7 @@ class Figure:
         self._name_of_c = "node C" if self._is_wide else "C"
         self._middle_y = area.y + area.height // 2
         ring_width = area.width // 4
-        box_width = max(_MIN_BOX_WIDTH, area.width // 14 * 2 + 1)  # About a seventh. An odd width centers the words.
+        box_width = max(_MIN_BOX_WIDTH, area.width // 14 * 2 + 1)  # Use an odd width to center the text.
         if self._is_wide:
             self._ring = area._replace(width=ring_width)
             left = self._ring.right + _WIDE_RING_GAP
@@ -72,7 +72,6 @@ class Figure:
         self._pmxcfs = Region((self._corosync.right + self._disk.x - box_width + 1) // 2, top, box_width, _BOX_HEIGHT)
 
     def draw(self) -> None:
-        """Draw all parts."""
         self._draw_node()
         self._draw_ring()
         self._draw_writes(WITNESS, "A", self._area.y)
@@ -183,8 +182,8 @@ class Figure:
         self._draw_legend(middle, closed_right - left - 1)
 
     def _draw_tail(self, loop: tuple[Offset, ...]) -> Offset:
-        """Draw the cells that the token has just passed, and return its position."""
-        # A cell is twice as high as it is wide, so the token stays twice as long in a cell of a vertical side.
+        """Draw the trail behind the token, and return the token's position."""
+        # A cell is twice as tall as it is wide, so the token spends twice as long in each cell on a vertical side.
         path: list[Offset] = []
         for cell in loop:
             path.append(cell)
@@ -197,14 +196,14 @@ class Figure:
         return path[index]
 
     def _draw_token(self, token: Offset, places: dict[Offset, str]) -> None:
-        """Draw the token as a chip. At a node, the chip has the node's name."""
+        """Draw the token as a chip. When the token is at a node, the chip shows the node's name."""
         nearby = (node for node in places if node.y == token.y and abs(node.x - token.x) < _SNAP_DISTANCE)
         place = next(nearby, token)
         text = places.get(place, "◆")
         self._canvas.put_chip(place.x - len(text) // 2 - 1, place.y, text, Tone.TOKEN)
 
     def _draw_legend(self, middle: int, width: int) -> None:
-        """Name the token in the center of the ring, and give its laps or its problem."""
+        """Draw the token's legend in the center of the ring, with its lap count or its problem."""
         canvas = self._canvas
         name = choose_label(["◆ token", "token"], width)
         if self._status.is_circulating:
@@ -220,7 +219,7 @@ class Figure:
     # The clients
 
     def _draw_writes(self, nodeid: int, letter: str, y: int) -> None:
-        """Draw a client's writes on a time axis: a check mark for success, a cross for an error, a line for a wait."""
+        """Draw a client's writes over time, with check marks for successes, crosses for errors, and lines for waits."""
         canvas = self._canvas
         now_ns = self._cluster.now_ns
         x = canvas.put(self._corosync.x + 1, y, "writes on ", Tone.DIM)

@@ -1,6 +1,6 @@
-"""The whole picture of the lesson in which the user stalls a disk: its clusters, a note, and a status line.
+"""Draws the complete disk stall lesson: the clusters, a note, and a status line.
 
-The clusters are stacked, and each simulates the same stall in another host model.
+The clusters are stacked vertically, and each simulates the same stall with a different host model.
 """
 
 from __future__ import annotations
@@ -23,17 +23,17 @@ from totemviz.views.stall.figure import Figure
 MAX_WIDTH = 108
 _MIN_WIDTH_WITH_MARGINS = 56
 _MIN_WIDTH_FOR_ONE_LINE = 76
-"""From this width on, a cluster's sentence is beside its title."""
+"""The minimum width at which a cluster's description appears beside its title."""
 _TITLE_WIDTH = max(map(len, TITLES.values())) + 3
 _NARROW_ENDING_HEIGHT = 17
 _GAP = 2
-"""The minimum number of columns between two texts in one row."""
+"""The minimum number of columns between two pieces of text in a row."""
 _ANNOUNCEMENT_S = 4
-"""The seconds of notice that the user gets before the clock speeds up."""
+"""The number of seconds of advance notice before the clock speeds up."""
 
 
 class _Spacing(NamedTuple):
-    """The rows between a cluster's title and its ring, of the ring, between the ring and the bar, and below the bar."""
+    """The heights in rows of the gap below the title, the ring, the gap above the bar, and the gap below the bar."""
 
     top: int
     ring: int
@@ -42,11 +42,11 @@ class _Spacing(NamedTuple):
 
     @property
     def height(self) -> int:
-        """The rows of a cluster, including its title and its bar."""
+        """The height of a cluster in rows, including its title and bar."""
         return sum(self) + 2
 
 
-# The spacings, from the most generous to the tightest. On a narrow screen, the heading needs more rows.
+# The spacings, from loosest to tightest. On a narrow screen, the heading needs more rows.
 _TIGHTEST_SPACING = _Spacing(top=1, ring=5, middle=0, bottom=0)
 _SPACINGS = (
     _Spacing(top=2, ring=7, middle=1, bottom=3),
@@ -77,8 +77,8 @@ def draw_stall(
 ) -> Canvas:
     """Draw a run in `width` × `height` cells, with `note` below the clusters.
 
-    The first of `statuses` that fits is beside the clock. The note is omitted if it doesn't fit, unless the run
-    has ended. If only one cluster fits, it is the last one. `flat` is as for `Canvas`.
+    The first entry in `statuses` that fits is drawn beside the clock. If the note doesn't fit, it is omitted, unless
+    the run has ended. If only one cluster fits, the last cluster is drawn. For `flat`, see `Canvas`.
     """
     canvas = Canvas(width, height, flat=flat)
     has_room_for_all = len(run.clusters) * _TIGHTEST_SPACING.height < height
@@ -87,7 +87,7 @@ def draw_stall(
     is_narrow = content_width < _MIN_WIDTH_WITH_MARGINS
     margin = 1 if is_narrow else 2
     text_width = max(1, content_width - 2 * margin)
-    # All notes get the same rows, so that the clusters stay in place.
+    # Reserve the same number of rows for every note, so that the clusters stay in place.
     note_rows = ceil(MAX_NOTE_LENGTH / text_width) if note else 0
     status_y = height - 1
     heights = _divide_rows(status_y, len(clusters), note_rows, is_narrow=is_narrow, has_ended=run.has_ended)
@@ -123,7 +123,7 @@ def _divide_rows(rows: int, cluster_count: int, note_rows: int, *, is_narrow: bo
 
 
 def _draw_heading(canvas: Canvas, area: Region, run: StallRun, cluster: StallCluster) -> None:
-    """Draw the title, the sentence, and the name of the model. If there is room, the sentence is beside the title."""
+    """Draw the title, description, and model name. If there is room, the description goes beside the title."""
     title = TITLES[cluster.model]
     sentence = describe_cluster(run, cluster)
     setup = f"{cluster.model.value} model"
@@ -157,7 +157,7 @@ def _draw_cluster(canvas: Canvas, area: Region, run: StallRun, cluster: StallClu
 
 
 def _draw_status(canvas: Canvas, row: Region, inset: int, run: StallRun, statuses: Sequence[Line]) -> None:
-    """Draw a status at the left and the clock at the right, each `inset` columns from its end of the row."""
+    """Draw a status on the left and the clock on the right, each `inset` columns from the edge."""
     canvas.fill(row, Blend(Tone.PAGE, Tone.DATA, TINT))
     clock, is_prominent = _describe_clock(run)
     shortest_status = statuses[-1]
@@ -180,7 +180,7 @@ def _draw_status(canvas: Canvas, row: Region, inset: int, run: StallRun, statuse
 
 
 def _describe_clock(run: StallRun) -> tuple[str, bool]:
-    """Return the label of the clock, and whether it differs from real time in a way that the user must notice."""
+    """Return the clock's label, and whether to emphasize it because the clock isn't running in real time."""
     until_fast_s = run.fast_in_s
     is_fast = until_fast_s == 0
     if run.is_stopped:

@@ -154,7 +154,7 @@ def _parse_arms(name: str) -> dict[str, str]:
     """Return the SVG paint attributes of each arm (a line from the center to an edge) of a character, by direction."""
     name = name.replace("HORIZONTAL", "LEFT RIGHT").replace("VERTICAL", "UP DOWN")
     arms: dict[str, str] = {}
-    weight = ""  # A part that names no weight has that of the previous part.
+    weight = ""  # A part that doesn't specify a weight inherits it from the previous part.
     for part in name.split(" AND "):
         weight = next((word for word in _STROKE_WIDTHS_PX if word in part), weight)
         paint = f'stroke="{{color}}" stroke-width="{_STROKE_WIDTHS_PX[weight]}"'

@@ -78,7 +78,7 @@ class _Shape(NamedTuple):
 
 
 class _Group(NamedTuple):
-    """The layer and the consecutive frames that some shapes have in common."""
+    """The layer and frame range that a group of shapes shares."""
 
     layer: _Layer
     frames: range
@@ -177,7 +177,7 @@ def _write_font(style: Style) -> str:
 
 
 def _draw_runs(runs: list[_Run], page_color: str) -> Iterator[_Shape]:
-    """Yield the shapes of one frame. `page_color` is the background color that needs no shapes."""
+    """Yield the shapes for one frame. Backgrounds in `page_color` don't need shapes."""
     for (row, background), group in groupby(runs, lambda run: (run.row, run.background)):
         if background != page_color:
             adjacent = list(group)
@@ -216,9 +216,8 @@ def _group_by_lifetime(shapes_by_frame: list[dict[_Shape, None]]) -> dict[_Group
     """Group the shapes by their layer and by the range of consecutive frames that show them, in drawing order."""
     groups: dict[_Group, list[_Shape]] = defaultdict(list)
     first_frames: dict[_Shape, int] = {}
-    for index, shapes in enumerate(
-        [*shapes_by_frame, {}]
-    ):  # The extra empty frame ends the lifetime of all remaining shapes.
+    # The extra empty frame ends the lifetime of all remaining shapes.
+    for index, shapes in enumerate([*shapes_by_frame, {}]):
         vanished = [shape for shape in first_frames if shape not in shapes]
         for shape in vanished:
             lifetime = range(first_frames.pop(shape), index)

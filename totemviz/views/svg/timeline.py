@@ -1,4 +1,4 @@
-"""Export of the Timeline view as a still SVG image that is tall enough for all of its rows.
+"""Exports the Timeline view as a static SVG image that is tall enough for all of its rows.
 
 An incident is a fault together with its consequences.
 """

@@ -14,7 +14,7 @@ from totemviz.views.timeline.run_canvas import RunCanvas, tint
 
 _LINE_SHARE = 0.55
 _DOTTED_LINE_SHARE = 0.3
-"""The color intensities of the upper part of a line, and of its dotted part between the lanes."""
+"""The color intensities for the upper part of a line and for the dotted part between the lanes."""
 
 _RIGHT = 1
 _LEFT = -1
@@ -26,7 +26,7 @@ class Connector(NamedTuple):
     Attributes:
         tile_x: The canvas column at which the line leaves the bottom of the tile.
         time_x: The canvas column of the tile's time, where the line continues downward.
-        number_y: The canvas row in which the tile's number is drawn, where the line ends.
+        number_y: The canvas row that contains the tile's number. The line ends in this row.
         tone: The color of the line.
     """
 
@@ -52,7 +52,7 @@ def draw_connectors(surface: RunCanvas, top: int, height: int, connectors: list[
     wires = []
     tones: dict[tuple[int, int], Tone] = {}
     levels = _assign_levels(connectors, height)
-    destinations: dict[tuple[int, int], int] = {}  # For each used cell, the column to which its line leads.
+    destinations: dict[tuple[int, int], int] = {}  # Maps each occupied cell to the column that its line leads to.
     for connector in connectors:
         candidate_levels = (levels[connector], *range(height))
         paths = (_make_path(connector, top, height, level) for level in candidate_levels)

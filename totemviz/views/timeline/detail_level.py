@@ -1,4 +1,4 @@
-"""The level of detail of the Timeline view, which grows in a fixed order while rows remain.
+"""The Timeline view's level of detail, which increases in a fixed order until no rows are left.
 
 A tile is a box for one step of an incident, and a lane is a row that shows a component's states over time.
 """
@@ -13,7 +13,7 @@ class DetailLevel(NamedTuple):
     """How much of each run the Timeline view draws. The defaults give the smallest picture.
 
     Attributes:
-        tile_height: The height of a tile in rows, which is 2 or 3, or 5 in a picture without lanes.
+        tile_height: The height of a tile, which is 2 or 3 rows, or 5 rows in a picture without lanes.
         arc_height: The number of rows for the arrows that pass over a tile, which is 0 or 1.
         connector_height: The number of rows for the lines from the tiles to the lanes.
         lane_count: The maximum number of lanes.
@@ -60,7 +60,7 @@ _UPGRADES = (
 )
 """The increases in detail, as (field of `DetailLevel`, target value) pairs from most to least useful.
 
-Each one is applied as far as space allows.
+Each increase is applied as far as space allows.
 """
 
 FULL_DETAIL = DetailLevel(**dict(_UPGRADES))
@@ -78,7 +78,7 @@ _LEVELS_WITHOUT_LANES = (
 
 
 def choose_detail_without_lanes(measure: Callable[[DetailLevel], int], height: int) -> DetailLevel:
-    """Return the richest level of detail that fits and has only tiles and the token plot. See `choose_detail`."""
+    """Return the highest level of detail that fits and shows only tiles and the token plot. See `choose_detail`."""
     return next((detail for detail in reversed(_LEVELS_WITHOUT_LANES) if measure(detail) <= height), DetailLevel())
 
 

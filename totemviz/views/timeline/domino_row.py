@@ -1,7 +1,6 @@
-"""The row of tiles for a comparison of two runs that shows only the steps of their incidents.
+"""The row of tiles for a simplified comparison of two runs, which shows only the steps of each incident.
 
-A tile is a box for one such step. A domino is a tile that is drawn as a solid block, and it has fallen if its step has
-happened.
+A tile is a box for one step. A domino is a tile that is drawn as a solid block, and falls when its step occurs.
 """
 
 from __future__ import annotations
@@ -47,7 +46,7 @@ class _DominoBox(TileBox):
 
 
 class DominoRow(TileRow):
-    """A row of tiles with their times below them. They have no numbers, because nothing below refers to them."""
+    """A row of tiles with their times below them. The tiles aren't numbered, because nothing refers to them."""
 
     box_type = _DominoBox
     spacings = (Spacing(4, gap=3), Spacing(2, gap=3), Spacing(2, gap=1), Spacing(0, gap=1))

@@ -1,7 +1,8 @@
 """Draws the lanes of the Timeline view. A lane is a row that shows a component's states over time.
 
-A span is a period in one state, and a segment is its columns in a lane. A problem is a bar, and a neutral (healthy or
-inactive) span is a line or a gray bar. A label lies over the period that it describes, or points to that period.
+A span is an interval spent in one state, and a segment is the range of columns that a span occupies in a lane. A
+problem is drawn as a bar, and a neutral (healthy or inactive) span is drawn as a line or a gray bar. A label either
+overlays the span that it describes or points to it.
 """
 
 from __future__ import annotations
@@ -25,7 +26,7 @@ _BAR_STYLES = {Severity.FAULT: (0.4, "█"), Severity.WARNING: (0.22, "▒")}
 _GRAY_STYLE = (0.16, "░")
 """The strength of a bar's color, and the character that replaces it if the terminal can't show shades."""
 
-# The strengths of other colors, from 0 to 1.
+# The intensities of the other colors, from 0 to 1.
 _HEALTHY_LINE_SHARE = 0.4
 _HEALTHY_LABEL_SHARE = 0.8
 _TIMER_SHARE = 0.6
@@ -35,7 +36,7 @@ _MIN_TIMER_COLUMNS = 16
 """The minimum length of a labeled deadline line. For a shorter line, the remaining time appears on the bar."""
 
 _MAX_POINTER_GAP = 3
-"""The number of columns between a bar and a label that points to it, which leaves room for the number of a step."""
+"""The maximum number of columns between a bar and a label that points to it. The gap leaves room for a step number."""
 
 
 def draw_lane(surface: RunCanvas, y: int, lane: Lane) -> None:
@@ -71,7 +72,7 @@ def _draw_bar(surface: RunCanvas, y: int, segment: Segment) -> None:
     share, character = _BAR_STYLES.get(span.row.severity, _GRAY_STYLE)
     if not span.is_neutral:
         tone = choose_tone(span)
-        if y % 2 == 1:  # This tells adjacent bars apart.
+        if y % 2 == 1:  # Alternate the shade to distinguish adjacent bars.
             share -= _ODD_ROW_DIMMING
     if not surface.canvas.flat:
         character = " "
@@ -86,7 +87,7 @@ def _draw_bar(surface: RunCanvas, y: int, segment: Segment) -> None:
 
 
 def draw_lane_labels(surface: RunCanvas, y: int, lane: Lane) -> None:
-    """Label the states of a lane where there is room. Labels avoid other text, so draw the steps' numbers first."""
+    """Label the states in a lane where there is room. Labels avoid existing text, so draw the step numbers first."""
     unlabeled = []
     labeled_states: set[State] = set()
     for segment in lane.problems:

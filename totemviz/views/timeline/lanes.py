@@ -1,7 +1,7 @@
-"""Lanes, which are the rows of the Timeline view that show the states of one part over time, and how they are chosen.
+"""Defines and selects the lanes of the Timeline view. A lane is a row that shows the states of one part over time.
 
-A part is a component of a node, such as its disk, and a span is a period in which it has one state. A tile is a
-numbered box above the lanes for one step of an incident.
+A part is a component of a node, such as its disk, and a span is an interval during which a part is in one state. A tile
+is a numbered box above the lanes that represents one step of an incident.
 """
 
 from __future__ import annotations
@@ -148,9 +148,8 @@ def _list_segments(surface: RunCanvas, spans: list[Span]) -> list[Segment]:
     """Return the segments of a lane. Each column shows its worst state, so that a brief problem stays visible."""
     width = surface.column_count
     shown: list[Span | None] = [None] * width
-    for span in sorted(
-        spans, key=lambda span: (-span.rank, span.id)
-    ):  # Worse spans come later, and overwrite the others.
+    # Worse spans come later, so they overwrite the others.
+    for span in sorted(spans, key=lambda span: (-span.rank, span.id)):
         start = surface.to_column(span.start_ns)
         if span.status.part is Part.CLIENT and span.status.since_ns is not None:  # A write is reported once it is slow.
             start = surface.to_column(span.status.since_ns)
@@ -174,6 +173,6 @@ def _match_segments(log: SpanLog, one: Segment, other: Segment) -> bool:
 
 
 def _get_bar_identity(log: SpanLog, span: Span) -> object:
-    """Return what spans must have in common to share a bar: what happened, what followed, and the root causes."""
+    """Return a key that is equal for spans that can share a bar: what happened, what followed, and the root causes."""
     root_causes = {log[root_id].fact for root_id in span.roots}
     return span.fact, span.status.detail, span.next_state, root_causes

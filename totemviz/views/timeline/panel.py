@@ -1,7 +1,7 @@
-"""The panel of one run in the Timeline view: its title, tiles, lanes, and plots, from top to bottom.
+"""The panel for one run in the Timeline view. From top to bottom, it contains the title, tiles, lanes, and plots.
 
-A tile is a numbered box for one step of an incident. A lane is a row that shows a component's states over time, and
-repeats the numbers of the tiles that concern it.
+A tile is a numbered box for one step of an incident. A lane is a row that shows a component's states over time, along
+with the numbers of the related tiles.
 """
 
 from __future__ import annotations

@@ -1,6 +1,6 @@
-"""The plots of the Timeline view: the time since the last token, and the latencies, rates, and queues that matter.
+"""The plots in the Timeline view: the time since the last token, and any relevant latencies, rates, and queues.
 
-A tile is a numbered box above the plots for one step of an incident.
+A tile is a numbered box above the plots that represents one step of an incident.
 """
 
 from __future__ import annotations
@@ -31,13 +31,13 @@ _HOLD_MARGIN = 1.2
 """An idle ring causes waits of up to this multiple of the hold time."""
 
 _TIMEOUT_HEIGHT_SHARE = 0.45
-"""The timeout is a little below the middle of its plot, so that a longer wait has room above it."""
+"""The timeout line is slightly below the middle of the plot, which leaves room for longer waits above it."""
 
 _MIN_SCALE_NS = 4 * SECOND
-"""If the timeout is unknown, the token plot has room for the longest wait, or at least for this one."""
+"""The minimum scale of the token plot if the timeout is unknown. The scale grows to fit the longest wait."""
 
 _MAX_LABEL_DISTANCE = 3
-"""The columns from the peak to its label, which leaves room for a tile's number."""
+"""The maximum number of columns between the peak and its label. The gap leaves room for a tile's number."""
 
 
 class Plot(NamedTuple):
@@ -73,7 +73,7 @@ def choose_plots(surface: RunCanvas) -> list[Plot]:
     ]
     if is_calm:
         plots.append(Plot("messages", "multicast", series.messages_sent, format_rate, threshold=1))
-    # Nodes resend the token during every stall. That is worth showing only if it replaces lost packets.
+    # Nodes resend the token during every stall, so plot the resends only if they compensate for packet loss.
     if any(tile.span.state is State.TOKEN_RESENT and tile.count > 1 for tile in surface.incident.tiles):
         plots.append(Plot("token retry", "token", series.tokens_resent, format_rate, threshold=1, tone=Tone.TOKEN))
     return [plot for plot in plots if plot.series.get_peak(surface.start_ns, surface.end_ns) >= plot.threshold]
@@ -194,7 +194,7 @@ class TokenPlot:
         if self._tones[column] is Tone.SUCCESS:
             return
         y = self._to_y(peak_ns)
-        duration = format_duration(round(peak_ns, -8))  # To a tenth of a second.
+        duration = format_duration(round(peak_ns, -8))  # Round to a tenth of a second.
         for room in surface.list_free_ranges(y, range(column + 1, surface.axis.width), " ╌▁▂"):
             if room.start <= column + _MAX_LABEL_DISTANCE:
                 text = choose_label([f" no token for {duration} ", f" {duration} "], len(room))
@@ -216,5 +216,5 @@ class TokenPlot:
             y -= 1
         if y >= self._top:
             self._surface.annotate(y, columns, labels, color)
-        elif not follows_timeout:  # A flat plot has room only on its bars.
+        elif not follows_timeout:  # In a short plot, the label fits only on the bars.
             self._surface.annotate(self._bottom, columns, labels, color, over="▁▂▃")

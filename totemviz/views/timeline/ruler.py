@@ -1,6 +1,6 @@
 """Draws the time scale at the bottom of the Timeline view.
 
-A compressed period is a long time without changes that takes up only a few columns.
+A compressed period is a long, uneventful interval that is drawn in only a few columns.
 """
 
 from __future__ import annotations

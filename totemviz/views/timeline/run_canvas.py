@@ -1,6 +1,6 @@
-"""The drawing surface of one run in the Timeline view, with its colors and the helpers that all its parts use.
+"""The drawing surface for one run in the Timeline view, along with shared colors and helper functions.
 
-A span is a period in which a component has one state. An incident is a fault together with its consequences.
+A span is an interval during which a component is in one state. An incident is a fault and its consequences.
 """
 
 from __future__ import annotations
@@ -26,7 +26,7 @@ FADED_SHARE = 0.55
 """The relative color intensity of everything after the cursor."""
 
 _LONG_DELAY_NS = 1000 * SECOND
-"""From this length on, a delay is shown in larger units than seconds."""
+"""Delays of at least this length are shown in units larger than seconds."""
 
 _NON_TEXT = frozenset(" ─╌┄┊│▏▁▂▃▄▅▆▇█▒░")
 """The characters of lines and bars, which text can touch or cover."""
@@ -66,9 +66,9 @@ class RunCanvas:
         left: The canvas column at which the axis begins.
         incident: The run's incident at the cursor.
         edges_ns: The time at the left edge of each column that the run has reached, and at the end of the last one.
-        column_count: The number of those columns.
-        start_ns: The first of `edges_ns`.
-        end_ns: The last of `edges_ns`.
+        column_count: The number of columns that the run has reached.
+        start_ns: The first entry in `edges_ns`.
+        end_ns: The last entry in `edges_ns`.
         cursor_column: The column of the cursor, which can be outside the axis.
     """
 
@@ -84,7 +84,7 @@ class RunCanvas:
         self.cursor_column = axis.to_column(scene.cursor_ns)
         count = bisect_right(axis.edges_ns, run.end_ns, hi=axis.width)
         self.edges_ns = [edge_ns + run.origin_ns for edge_ns in axis.edges_ns[: count + 1]]
-        self.edges_ns[-1] = min(self.edges_ns[-1], run.history.end_ns + 1)  # The last event is still included.
+        self.edges_ns[-1] = min(self.edges_ns[-1], run.history.end_ns + 1)  # Add 1 to include the last event.
         self.column_count = len(self.edges_ns) - 1
         self.start_ns = self.edges_ns[0]
         self.end_ns = self.edges_ns[-1]

@@ -1,6 +1,6 @@
-"""The description of what the Timeline view shows, independent of its size.
+"""Describes what the Timeline view shows, independent of its size.
 
-An incident is a fault together with its consequences, and a tile is a numbered box for one of them. A lane is a row
+An incident is a fault and its consequences, and a tile is a numbered box for one step of an incident. A lane is a row
 that shows a component's states over time.
 """
 
@@ -84,7 +84,7 @@ class TimelineScene:
         planned_end_ns: The time at which a scripted run ends, or 0 if no end is planned.
         explanation: If set, the first run shows the causes of one event instead of the whole incident.
         lists_all_steps: Whether all tiles of the first run's incident are listed below the axis.
-        shows_lanes: Whether the runs have lanes. Otherwise, they have only tiles and the token plot.
+        shows_lanes: Whether to show lanes. If false, only the tiles and the token plot are shown.
         scroll: The number of rows by which the text below the axis is scrolled down.
         in_lesson: Whether a lesson is running. If so, the axis reserves less room for future events.
         is_behind: Whether the first run's history has yet to read some events, as after a long jump.

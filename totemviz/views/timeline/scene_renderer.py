@@ -1,6 +1,6 @@
 """The complete Timeline view: a panel for each run, a shared time scale (the ruler), and text below it.
 
-Drawing it needs no running app.
+The view can be drawn without a running app.
 """
 
 from __future__ import annotations
@@ -26,7 +26,7 @@ _DETAIL_ABOVE_TEXT = DetailLevel(tile_height=3, arc_height=1)
 
 _MAX_NAMES_SHARE = 1 / 8
 _LOG_SHARE = 1 / 6
-"""The share of the width that node names can take, and the share of the height for a recording's log lines."""
+"""The maximum fraction of the width for node names, and the fraction of the height for a recording's log lines."""
 
 
 class RenderedTimeline(NamedTuple):
@@ -77,7 +77,7 @@ def draw_timeline(
     placeholder = Canvas(width, 0)  # The height of the real canvas can depend on the panels.
     panels = [Panel(RunCanvas(placeholder, scene, run, axis, left)) for run in scene.runs]
     main_surface = panels[0].surface
-    # The article model's claim comes first, and the measured model answers it.
+    # Show the article model's claim first, followed by the measured model for comparison.
     claims = [panel for panel in panels if panel.surface.history.start.host_model == "article"]
     panels = claims + [panel for panel in panels if panel not in claims]
     is_tall = height is None or height >= TALL_ROWS

@@ -1,6 +1,6 @@
 """The text at the bottom of the Timeline view: an explanation, the list of all steps, or a recording's log lines.
 
-A tile is the numbered box that stands for one step of an incident in the picture above the text.
+A tile is a numbered box above the text that represents one step of an incident.
 """
 
 from __future__ import annotations
@@ -71,9 +71,9 @@ def _describe_tile(surface: RunCanvas, tile: Tile) -> TextLine:
 
 
 def _wrap(surface: RunCanvas, reason: Reason) -> list[TextLine]:
-    """Wrap the text of a reason, followed by its meaning, which becomes the remarks of the lines."""
+    """Wrap a reason's text, followed by its meaning. The meaning is stored as the remark of each line."""
     lines = []
-    remaining = len(reason.text)  # The characters that are left before the meaning starts.
+    remaining = len(reason.text)  # The number of characters before the meaning starts.
     width = max(_MIN_TEXT_WIDTH, surface.canvas.width - _TEXT_X - 1)
     for row in textwrap.wrap(f"{reason.text} {reason.meaning}", width, break_on_hyphens=False):
         lines.append(TextLine(row[:remaining], row[remaining:], reason.event))
@@ -119,7 +119,7 @@ def draw_text_lines(surface: RunCanvas, rows: range, lines: list[TextLine]) -> r
         return range(1)
     cursor_index = _find_cursor_line(surface, lines)
     hidden_count = max(0, len(lines) - len(rows))
-    needed_count = cursor_index + 2  # The line after the cursor's is visible too.
+    needed_count = cursor_index + 2  # Keep the line after the cursor visible too.
     default_first = min(max(0, needed_count - len(rows)), hidden_count)
     first = min(max(0, default_first + surface.scene.scroll), hidden_count)
     for y, line in zip(rows, lines[first:], strict=False):

@@ -22,7 +22,7 @@ FULL_HEIGHT = 3
 
 MAX_TEXT_WIDTH = 28
 _ARROWS = {1: "▸", 2: "─▶", 3: " ▶"}
-"""The arrow between two tiles, by the width of the gap."""
+"""The arrow between two tiles, keyed by the width of the gap."""
 
 # The color intensities of a tile's background, from 0 to 1.
 _TILE_SHARE = 0.26
@@ -32,7 +32,7 @@ _FUTURE_NUMBER_SHARE = 0.2
 
 
 class Spacing(NamedTuple):
-    """The empty columns inside a tile, and between two tiles."""
+    """The number of blank columns inside a tile and between tiles."""
 
     padding: int
     gap: int
@@ -184,7 +184,7 @@ class TileRow:
         return max(0, min(time_x - first.width // 2, spare - 1))
 
     def _get_arrow_row(self) -> int:
-        """Return the row of the arrows between neighbors, counted from the top of the tiles."""
+        """Return the row for the arrows between adjacent tiles, relative to the top of the tiles."""
         return self._height - 2
 
     def _are_adjacent(self, cause: TileBox, effect: TileBox) -> bool:

@@ -1,6 +1,6 @@
-"""The time axis, which maps times to columns, and the choice of an axis that shows an incident well.
+"""Defines the time axis, which maps times to columns, and fits the axis to an incident.
 
-An incident is a fault together with its consequences, and a tile is the box that stands for one of them.
+An incident is a fault and its consequences, and a tile is a box for one step of an incident.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ MIN_WAIT_NS = 40 * SECOND
 """The shortest time without any change that is compressed."""
 
 WAIT_MARGIN_NS = 2 * SECOND
-"""The time at each end of a long wait that isn't compressed."""
+"""The duration that is left uncompressed at each end of a long wait."""
 
 COMPRESSED_NS = 20 * SECOND
 """The duration that a compressed period occupies on the axis."""
@@ -37,11 +37,11 @@ LESSON_OUTLOOK_NS = 16 * SECOND
 
 _MAX_SCRIPT_NS = 2 * HA_OUTLOOK_NS
 _SCRIPT_STRETCH = 1.08
-"""A scripted run of up to `_MAX_SCRIPT_NS` is shown whole, on an axis that is longer by this factor."""
+"""A scripted run of up to `_MAX_SCRIPT_NS` is shown in full, on an axis that is longer by this factor."""
 
 _MIN_MARGIN_NS = 4 * SECOND
 _MAX_MARGIN_NS = 8 * SECOND
-"""The limits for the time before and after an incident, which is otherwise a tenth of its duration."""
+"""The limits for the margin before and after an incident. By default, the margin is a tenth of its duration."""
 
 MAX_COLUMN_NS = 86_400 * SECOND
 CURSOR_MARGIN = 6
@@ -67,7 +67,7 @@ class TimeAxis:
         start_ns: The time at the left edge, before scrolling.
         column_ns: The duration of a column outside the compressed periods.
         width: The number of visible columns.
-        compressed: The long periods without changes that are compressed, in time order.
+        compressed: The long, uneventful periods that are compressed, in chronological order.
         offset: The number of columns by which the axis is scrolled to the future.
     """
 
@@ -198,7 +198,7 @@ def list_tile_times(scene: TimelineScene) -> list[int]:
 
 
 def _choose_period(scene: TimelineScene, times_ns: list[int]) -> tuple[int, int]:
-    """Return the start and the end of the time that the axis covers. `times_ns` has the times of the tiles."""
+    """Return the start and end times of the axis. `times_ns` contains the times of the tiles."""
     is_within_script = scene.planned_end_ns > 0 and scene.end_ns <= scene.planned_end_ns
     shows_whole_script = is_within_script and scene.planned_end_ns <= _MAX_SCRIPT_NS
     if shows_whole_script and scene.explanation is None:

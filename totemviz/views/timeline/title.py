@@ -1,6 +1,6 @@
-"""The title of a run in the Timeline view, which names its source and its outcome.
+"""The title of a run in the Timeline view. The title shows the run's source and outcome.
 
-The title is above the tiles, each of which is a box for one step of an incident. The user sees them as "steps."
+The title appears above the tiles, which are boxes for the steps of an incident. The UI calls the tiles "steps."
 """
 
 from __future__ import annotations

@@ -22,7 +22,7 @@ class Viewport:
     def __init__(self) -> None:
         self._axis: TimeAxis | None = None
         self._is_manual = False  # Whether the user has zoomed or scrolled.
-        self._zoom_step = 0  # How often `cycle_zoom` has been called since the last reset.
+        self._zoom_step = 0  # The number of `cycle_zoom` calls since the last reset.
         self._previous_cursor_ns = 0
 
     def reset(self) -> None:

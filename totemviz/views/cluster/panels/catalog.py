@@ -1,6 +1,6 @@
 """The list of panels, which are the tables below or beside the nodes in the Cluster view.
 
-To add one, define it in a module of this package, and list it here.
+To add a panel, define it in a module in this package, and list it here.
 """
 
 from __future__ import annotations

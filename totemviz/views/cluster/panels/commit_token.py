@@ -1,7 +1,7 @@
-"""The panel that shows what each member has entered in the commit token, and what recovery therefore resends.
+"""The panel that shows each member's entry in the commit token, and the messages that recovery resends as a result.
 
-An entry has the member's old ring and its aru ("all received up to") in that ring. It is a row of the `CommitTable`,
-but it is drawn as a column.
+An entry contains the member's old ring and its aru ("all received up to") in that ring. Each entry is a row in the
+`CommitTable`, but is drawn as a column.
 """
 
 from __future__ import annotations
@@ -54,7 +54,7 @@ def _name_old_ring(table: CommitTable, ring_id: RingId) -> str:
 
 
 def _choose_entries(table: CommitTable, count: int) -> list[CommitRow]:
-    """Return up to `count` entries in order. Prefer those that lack messages, and then those near the sender."""
+    """Return up to `count` entries in order, preferring members with missing messages, then those near the sender."""
     sender_index = next((index for index, row in enumerate(table.rows) if row.nodeid == table.sender), 0)
     nearest_first = sorted(range(len(table.rows)), key=lambda index: abs(index - sender_index))
     lacking = [index for index in nearest_first if table.rows[index].lacks]
@@ -89,7 +89,7 @@ def _draw(canvas: Canvas, scene: ClusterScene, region: Region) -> None:
 def _draw_entry(canvas: Canvas, scene: ClusterScene, table: CommitTable, row: CommitRow, x: int, top: int) -> None:
     """Draw the column with the name, the old ring, and the aru of one node."""
     name = format_node(scene.state, row.nodeid)
-    if cell_len(name) > _MAX_NODE_NAME_WIDTH:  # Long names often differ only at their ends, so the ID is clearer.
+    if cell_len(name) > _MAX_NODE_NAME_WIDTH:  # Long names often differ only in their suffixes, so the ID is clearer.
         name = truncate(str(row.nodeid), _MAX_NODE_NAME_WIDTH)
     if row.nodeid == table.sender:
         canvas.put_chip(x - 1, top, name, Tone.MEMBERSHIP)

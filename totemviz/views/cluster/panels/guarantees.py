@@ -26,7 +26,7 @@ _MARKS = {GuaranteeStatus.HOLDING: (" ✓ ", Tone.SUCCESS), GuaranteeStatus.PEND
 
 
 def label_broken_guarantees(scene: ClusterScene) -> list[Label]:
-    """Return a label for each broken guarantee. There are none while a lesson hides the ring that provides them."""
+    """Return a label for each broken guarantee, or an empty list if a lesson hides the ring."""
     if not scene.shows_ring:
         return []
     return [

@@ -1,8 +1,8 @@
-"""The panel that shows each node's last two aru readings as bars above the copies of messages that it keeps.
+"""The panel that shows each node's last two aru readings as bars above the node's retained messages.
 
-A node keeps a copy of each message so that it can resend it. A reading is the aru ("all received up to") that the node
-saw in the token. A copy is discarded when both readings cover it. The panel appears while a lost message makes that
-rule matter.
+A node keeps a copy of each message for retransmission. A reading is the aru ("all received up to") that the node saw in
+the token. A copy is discarded when both readings reach its sequence number. The panel appears when a lost message makes
+this rule relevant.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ from totemviz.views.drawing.palette import Blend, Tone
 from totemviz.views.drawing.text import choose_label
 
 _ROW_NAMES = ("read aru", "aru"), ("then aru", "then"), ("copies", "copy")
-"""The long and the short name of each row."""
+"""The long and short names of each row."""
 _MIN_FRAME_WIDTH = 13
 _MIN_WIDTH_FOR_LONG_NAMES = 19
 _MAX_CELL_WIDTH = 11
@@ -44,7 +44,7 @@ _STATUS_LABELS = {
 
 
 def _choose_message(scene: ClusterScene) -> MulticastProgress | None:
-    """Return the message whose copies to show. A lesson about the copies shows the latest one if none was missed."""
+    """Return the message whose copies are shown. If none was missed, a lesson on copies shows the latest message."""
     state = scene.state
     if scene.is_lesson:
         nodeids = list(state.nodes)
@@ -70,7 +70,7 @@ def _draw(canvas: Canvas, scene: ClusterScene, region: Region) -> None:
         return
 
     def rank(node: NodeScene) -> tuple[bool, bool]:
-        """If not all nodes fit, prefer those that have missed the message, and then the one with the token."""
+        """Return a sort key that prioritizes the nodes that missed the message, and then the token holder."""
         return node.nodeid in message.missed_by, node.has_turn
 
     capacity = max(1, (region.width + _GAP) // (_MIN_FRAME_WIDTH + _GAP))
@@ -102,7 +102,7 @@ def _draw_node(canvas: Canvas, scene: ClusterScene, node: NodeScene, message: Mu
 
 
 class _Columns(NamedTuple):
-    """The horizontal layout of a node's rows. Each has a name, the start of a bar, and one cell for each copy."""
+    """The horizontal layout of a node's rows: the name, the start of the bar, and one cell for each copy."""
 
     name_width: int
     bar_x: int
@@ -125,7 +125,7 @@ def _lay_out_columns(area: Region, seq: int) -> _Columns:
 def _draw_readings(
     canvas: Canvas, scene: ClusterScene, node: NodeScene, message: MulticastProgress, area: Region
 ) -> None:
-    """Draw the two readings as bars, and below them the copies of `message` and of the message before it."""
+    """Draw the two readings as bars above the copies of `message` and the previous message."""
     readings = scene.state.nodes[node.nodeid].aru_readings
     assert readings is not None
     name_width, bar_x, first_cell_x, cell_width = _lay_out_columns(area, message.seq)
@@ -150,7 +150,7 @@ def _draw_readings(
 
 
 def _draw_bar(canvas: Canvas, y: int, columns: range, label: str, *, has_token: bool) -> None:
-    """Draw a reading as a bar that ends with its label. Without shaded backgrounds, the bar is a line."""
+    """Draw a reading as a bar that ends with its label. If the terminal can't show shading, draw a line instead."""
     text = f"{label} ".rjust(len(columns), "━" if canvas.flat else " ")
     if has_token and not canvas.flat:
         canvas.put(columns.start, y, text, Tone.INK, Tone.TOKEN, bold=True)

@@ -31,7 +31,7 @@ def group_nodes(contents: Mapping[int, Hashable], line_count: int) -> list[NodeL
     lines = [NodeLine(tuple(nodeids)) for nodeids in groups.values()]
     if len(lines) <= line_count:
         return lines
-    shown_count = line_count - 1  # The last line counts the remaining nodes.
+    shown_count = line_count - 1  # The last line shows the number of remaining nodes.
     hidden = tuple(nodeid for line in lines[shown_count:] for nodeid in line.nodeids)
     return [*lines[:shown_count], NodeLine(hidden, are_alike=False)]
 

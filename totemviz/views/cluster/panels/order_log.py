@@ -1,9 +1,9 @@
 """Draws the order log, which shows what each node has delivered, with one column per message or configuration.
 
-A configuration is corosync's notice of a new membership. A change of membership delivers a transitional one and then a
-regular one. An edit is a message that changes a file in /etc/pve. The log leaves out routine messages, picks the
-columns that explain the most, and marks what it skips with `⋯`. It is either a table of its own, or continues the
-rows of the rack, which is the picture with one row per node.
+A configuration is corosync's notification of a new membership. A membership change delivers a transitional
+configuration and then a regular one. An edit is a message that changes a file in /etc/pve. The log omits routine
+messages, picks the most informative columns, and marks omissions with `⋯`. It is drawn either as a separate table or as
+an extension of the rack, which has one row per node.
 """
 
 from __future__ import annotations
@@ -65,7 +65,7 @@ _ABSENCES = {
 
 
 class _PictureKey(NamedTuple):
-    """Everything that a picture of the log depends on. The values are only compared."""
+    """The cache key for a rendered log. The fields are used only for comparison."""
 
     block: OrderBlock
     size: tuple[int, int]
@@ -82,11 +82,11 @@ class _PictureKey(NamedTuple):
 
 
 _recent_pictures: deque[tuple[_PictureKey, Canvas]] = deque(maxlen=4)
-"""Most steps only move the token, and the log takes a third of the time of a frame, so its pictures are reused."""
+"""Rendered logs are cached, because the log takes a third of the frame time and most steps only move the token."""
 
 
 class _Column(NamedTuple):
-    """The column of a message or a configuration. `skip` marks what is omitted before it, or is ""."""
+    """The column for a message or configuration. `skip` is the marker for any items omitted before it, or ""."""
 
     item: Item
     x: int
@@ -145,9 +145,9 @@ def _has_wrong_heading(items: list[Item]) -> bool:
 
 
 class _LogPainter:
-    """Draws the deliveries in `block` on a canvas of its own.
+    """Draws the deliveries in `block` on a separate canvas.
 
-    If the nodes can deliver in different orders, the headings are positions, such as "1st", and not sequence numbers.
+    If the delivery order can differ between nodes, the headings are positions, such as "1st", not sequence numbers.
     """
 
     def __init__(self, canvas: Canvas, scene: ClusterScene, block: OrderBlock) -> None:
@@ -209,7 +209,7 @@ class _LogPainter:
     # Choosing the columns
 
     def _rank_columns(self) -> Iterator[Item]:
-        """Yield the columns from the most informative to the least. A column can appear several times."""
+        """Yield the columns from most to least informative. A column can appear more than once."""
         newest_first = self._table.columns[::-1]
         messages = [item for item in newest_first if isinstance(item, Message)]
         edits = [message for message in messages if message.file_changes]
@@ -221,20 +221,21 @@ class _LogPainter:
         if edits:
             newest_edit, *older_edits = edits
             yield newest_edit
-            # Keep the edit before it too, so that the columns don't move just as recovery fills a gap in them.
+            # Keep the previous edit too, so that the columns don't shift just as recovery fills a gap.
             if older_edits and self._is_from_earlier_membership(newest_edit):
                 yield older_edits[0]
         yield from self._list_configurations()
         yield from edits[:_MAX_EDITS]
 
     def _is_from_earlier_membership(self, edit: Message) -> bool:
-        """Return whether an edit is from an earlier membership, unless the configurations are the subject."""
+        """Return whether an edit is from an earlier membership and the configurations layer is hidden."""
         return edit.membership != self._block.membership and Layer.CONFIGURATIONS not in self._scene.layers
 
     def _list_configurations(self) -> list[Configuration]:
         """Return the columns for the latest membership change of the largest partition, newest first."""
         configurations = [item for item in reversed(self._table.columns) if isinstance(item, Configuration)]
-        if not any(item.left for item in configurations):  # The memberships of a starting cluster explain nothing.
+        # The memberships that form during startup aren't informative.
+        if not any(item.left for item in configurations):
             return []
         members = set(self._block.membership.members if self._block.membership else self._block.nodeids)
         related = [item for item in configurations if members.intersection(item.members)]
@@ -261,7 +262,7 @@ class _LogPainter:
         return self._wordings[message]
 
     def _list_contents(self, message: Message) -> tuple[str, ...]:
-        """Return the wordings for what a message carries, or for its failure."""
+        """Return the wordings that describe a message's contents or its failure."""
         if (message.membership.ring_id, message.seq) in self._rejected_packets:
             changes = message.file_changes
             return (f"failed {changes[0].operation}", "failed") if changes else ("failed",)
@@ -295,7 +296,7 @@ class _LogPainter:
         return placed
 
     def _line_up(self, items: list[Item], widths: Mapping[Item, int], left: int) -> list[_Column]:
-        """Return the columns of `items` side by side from `left`, with room for the marks between them."""
+        """Lay out the columns for `items` starting at `left`, leaving room for the skip markers."""
         columns: list[_Column] = []
         x = left
         for item in items:

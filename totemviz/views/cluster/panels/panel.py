@@ -19,11 +19,11 @@ class Panel:
     """A drawing that compares the nodes, such as the order log.
 
     Attributes:
-        layers: If any of these parts of the picture is visible, the panel gets its space, even while it is empty.
+        layers: If any of these layers is visible, space is reserved for the panel, even while it is empty.
         measure: Returns the panel's full height for a given number of nodes.
         draw: Draws the panel in a region below the nodes.
-        draw_beside: Draws the panel beside a picture that has one row per node, given each node's row by its ID. It is
-            None if the panel has no such form.
+        draw_beside: Draws the panel beside a picture that has one row per node, given a mapping from node IDs to rows.
+            It is None if the panel doesn't support this layout.
     """
 
     layers: set[Layer]

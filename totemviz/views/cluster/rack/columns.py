@@ -1,8 +1,9 @@
 """Decides which boxes fit into a node's row in the rack, and how wide they are.
 
-From left to right, a row has a margin, the network, a box for each part of the node, an optional end (a side panel or
-the node's status), and another margin. Each has five `Widths`, for a phone and for terminals with about 80, 100, 120,
-and 160 columns, and the actual width is interpolated between them. Layers are the parts of the picture that are shown.
+From left to right, a row consists of a margin, the network, a box for each part of the node, an optional end section (a
+side panel or the node's status), and another margin. Each element defines five `Widths`: one for a phone, and one each
+for terminals with about 80, 100, 120, and 160 columns. The actual width is interpolated between these values. Layers
+are the parts of the picture that are shown.
 """
 
 from __future__ import annotations
@@ -17,7 +18,7 @@ from totemviz.views.cluster.rack.boxes import BOXES, COROSYNC, DISK, GUESTS, HA,
 
 
 class _Preset(NamedTuple):
-    """The widths that suit one combination of layers. A box that isn't in `sizes` has its usual size."""
+    """The widths for one combination of layers. A box that isn't in `sizes` uses its default size."""
 
     network: Widths
     sizes: Mapping[Box, Size]
@@ -61,17 +62,17 @@ _STATUS_WIDTHS = (16, 18, 21, 24, 34)
 _SIDE_PANEL_WIDTHS = (29, 30, 40, 54, 76)
 _NO_WIDTHS = (0, 0, 0, 0, 0)
 _ALMOST_HALF = 0.499
-"""This is added before rounding down. With an exact half, two edges could be rounded in different directions."""
+"""The offset that is added before rounding down. With exactly 0.5, two edges could round in different directions."""
 _MAX_TIGHT_BOXES = 4
-"""A longer row must fit with the widths for 100 columns, or it would be cramped."""
+"""A row with more boxes requires at least the widths for 100 columns. Otherwise, it would be cramped."""
 
 
 class RowNeeds(NamedTuple):
-    """The facts that determine the columns of the rack.
+    """The inputs that determine the rack's column layout.
 
     Attributes:
-        layers: The layers that need a place.
-        name_width: The cells for the node's name in the first box, or 0 if the name is in a title bar.
+        layers: The layers to reserve space for.
+        name_width: The width of the node's name in the first box, or 0 if the name is in a title bar.
     """
 
     layers: frozenset[Layer]
@@ -100,7 +101,7 @@ class Columns(NamedTuple):
 def lay_out_columns(needs: RowNeeds, columns: range) -> Columns:
     """Divide `columns` among the network and the boxes that fit."""
     boxes = [box for box in BOXES if not needs.layers.isdisjoint(box.layers)]
-    # Even without their layers, these boxes must be able to report an unexpected problem in the title bar.
+    # Even if their layers are hidden, these boxes must be able to report an unexpected problem in the title bar.
     omitted = [] if needs.layers & HA_LAYERS else [HA, GUESTS]
     while len(boxes) > 1 and _measure_row(needs, boxes) > len(columns):
         least_important = max(reversed(boxes), key=lambda box: box.omission_rank)
@@ -126,7 +127,7 @@ def _measure_row(needs: RowNeeds, boxes: Sequence[Box]) -> int:
 
 
 def _list_widths(needs: RowNeeds, boxes: Sequence[Box]) -> list[Sequence[int]]:
-    """Return the widths of a margin, the network, the boxes with the gaps between them, the end, and a margin."""
+    """Return the widths of the left margin, network, boxes and gaps, end section, and right margin."""
     preset = _choose_preset(needs.layers)
     first, *others = (preset.sizes.get(box, box.size) for box in boxes)
     row: list[Sequence[int]] = [[width + needs.name_width for width in first.widths]]

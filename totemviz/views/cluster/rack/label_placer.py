@@ -1,7 +1,7 @@
 """Fits labels into the rack (the picture with one row per node), and keeps them from overlapping.
 
-A label is a short text with several wordings, from the longest to the shortest. A solid label has a colored
-background. The highlight is the label of the current step, and starts with a marker.
+A label is a short text with several wordings, from the longest to the shortest. A solid label has a colored background.
+The highlight is the label for the current step, and starts with a marker.
 """
 
 from __future__ import annotations
@@ -36,11 +36,11 @@ RIGHT = 1.0
 _UNBREAKABLE_SPACE = re.compile(
     r"(?<=\d) (?=(?:[mµ]?s|min)\b)| (?=left|[A-Z]\b)|(?<=VM|CT) |(?<=version) |(?<=[✕✓●■≈]) "
 )
-"""The spaces at which no line breaks, as in `5 s`, `5 s left`, `for A`, `VM 100`, `version 7`, and after a symbol."""
+"""Matches nonbreaking spaces, as in `5 s`, `5 s left`, `for A`, `VM 100`, and `version 7`, or after a symbol."""
 
 
 class Urgency(IntEnum):
-    """The priority of a label when space is allocated, from the highest to the lowest."""
+    """The priority of a label when space is allocated, from highest to lowest."""
 
     HEADING = auto()
     HIGHLIGHT = auto()
@@ -62,7 +62,7 @@ _URGENCIES = {
     "own_members": Urgency.OPTIONAL,
     "lock_held": Urgency.OPTIONAL,
 }
-"""The kinds of label that matter more or less than their color suggests."""
+"""Overrides for the kinds of labels that are more or less urgent than their color suggests."""
 
 
 class PlacedLabel(NamedTuple):
@@ -108,14 +108,15 @@ def wrap_label(label: Label, width: int, line_counts: range) -> list[str]:
     """Wrap a label to `width` cells, with padding if possible. The result is empty if the label doesn't fit."""
     width -= measure_marker(label)
     for line_count in line_counts:
-        for room in width - PADDING, width - 1, width:  # Try padding on both sides, on one side, and on none.
+        # Try padding on both sides, then on one side, and then no padding.
+        for room in width - PADDING, width - 1, width:
             if lines := break_lines(label.wordings, room, range(line_count, line_count + 1)):
                 return lines
     return []
 
 
 def fit_row(labels: Sequence[Label], width: int) -> list[Label]:
-    """Return the most urgent labels that fit side by side, in their order, each with only the wording that fits."""
+    """Return the most urgent labels that fit side by side, in their original order, each reduced to one wording."""
     fitted = fit_by_priority(sorted(labels, key=rank_label), width)
     return [fitted[label] for label in sorted(fitted, key=labels.index)]
 
@@ -148,7 +149,7 @@ class LabelPlacer:
         """Yield the unused parts of each line of `area`, in reading order."""
         for y in area.line_range:
             x = area.x
-            right_edge = area.right, area.right  # It ends the last gap.
+            right_edge = area.right, area.right  # This sentinel marks the end of the last gap.
             for start, stop in sorted([*self._taken[y], right_edge]):
                 if x < start <= area.right:
                     yield Region(x, y, start - x, 1)
@@ -199,7 +200,7 @@ class LabelPlacer:
         return regions
 
     def write(self, label: Label, lines: Sequence[Region], alignment: float = LEFT) -> list[Region]:
-        """Draw a label in adjacent `lines`, and return the cells that it covers. If it doesn't fit, draw nothing."""
+        """Draw a label across consecutive `lines`, and return the covered cells. If it doesn't fit, draw nothing."""
         if not (label and lines):
             return []
         first_line = lines[0]
