@@ -1,4 +1,4 @@
-"""Formatting of times, counts, lists, and wrapped text, which needs no knowledge of a cluster."""
+"""General-purpose formatting of times, counts, lists, and wrapped text."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ def format_elapsed(time_ns: int) -> str:
 
     Times on the screen have one decimal place, so 40.99 s counts as 41 s. Otherwise, the time is rounded down.
     """
-    return format_seconds(round(time_ns, -8))  # This rounds to a tenth of a second.
+    return format_seconds(round(time_ns, -8))  # Round to a tenth of a second.
 
 
 def format_duration(time_ns: int) -> str:

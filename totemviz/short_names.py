@@ -9,7 +9,7 @@ _DOMAIN = re.compile(r"\.(?![\d.]*$).*")
 """Matches a domain, such as `.example.com`, but not the end of an IP address."""
 
 _TRAILING_WORDS = re.compile(r"[-_]\D*$")
-"""Matches an ending without digits, such as `-prod`."""
+"""Matches a suffix without digits, such as `-prod`."""
 
 
 def shorten_names(names: Collection[str], width: int) -> dict[str, str]:
@@ -20,7 +20,7 @@ def shorten_names(names: Collection[str], width: int) -> dict[str, str]:
     if max(map(len, names), default=0) <= width:
         return dict(zip(names, names, strict=True))
     stems = _remove_common_ending(names, width)
-    # Try to keep the end of each name, then the start, and then some of both.
+    # Try to keep the end of each name, then the start, and then part of each.
     kept_length = width - len("…")
     for head_length in (0, kept_length, kept_length // 2):
         short_names = {name: name if len(name) <= width else _cut(stems[name], width, head_length) for name in names}

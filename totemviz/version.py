@@ -1,6 +1,6 @@
 """Build identifiers: the version and Git commit for bug reports, and a code digest for caches.
 
-The cached results are the simulated runs of a dial, which is an interactive lesson that varies one setting.
+The caches hold the simulated runs of dials. A dial is an interactive lesson that varies one setting.
 """
 
 from __future__ import annotations
@@ -42,7 +42,7 @@ def get_code_digest() -> str:
     with suppress(FileNotFoundError):
         return (PACKAGE_DIR / DIGEST_FILE).read_text(encoding="utf-8")
     digest = hashlib.sha256()
-    for path in sorted(PACKAGE_DIR.rglob("[!.]*.*")):  # This skips hidden files.
+    for path in sorted(PACKAGE_DIR.rglob("[!.]*.*")):  # Skip hidden files.
         top_directory, *_ = path.relative_to(PACKAGE_DIR).parts
         if path.suffix in (".py", ".toml") and top_directory not in _UNHASHED_DIRECTORIES:
             digest.update(path.name.encode() + path.read_bytes())

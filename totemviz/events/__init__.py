@@ -10,7 +10,7 @@ user sees is derived by applying the events in order (`totemviz.model.state`), a
 - `state_table` describes each state, and `logcatalog` describes each known log message.
 - `timeline` stores events, reads and writes JSONL files, and computes the digest of a run.
 - `compact_token_runs` stores uneventful token visits compactly.
-- `incremental_index` has the base class of indexes over a growing timeline.
-- `multicast_dissector` decodes a multicast layer by layer, and `message_contents` says what the multicast is for.
+- `incremental_index` defines the base class for indexes over a growing timeline.
+- `multicast_dissector` decodes a multicast layer by layer, and `message_contents` identifies its purpose.
 - `actions` describes each intervention.
 """

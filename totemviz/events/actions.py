@@ -1,4 +1,4 @@
-"""What each kind of intervention is about, and how to describe it. `actions.toml` has the facts and the templates.
+"""Defines what each type of intervention affects and how to describe it. The data is in `actions.toml`.
 
 An intervention, or action, is a fault or a command. A tile is the two-line box that shows it as a step of an incident.
 """
@@ -28,7 +28,7 @@ from totemviz.templating import TemplateEngine
 
 
 class ActionTopic(StrEnum):
-    """The category of an action, which determines the picture that shows the action.
+    """The category of an action, which determines how the action is illustrated.
 
     Attributes:
         MESSAGE: The action sends a test message.
@@ -56,7 +56,7 @@ class ActionRow(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
         text: A command, such as "isolate C".
         past: A clause that can follow "because", such as "C was isolated".
         tile: The two short lines of the tile, or None for a normal operation such as a write.
-        topic: What the action is about.
+        topic: The category of the action.
         is_lasting: Whether `past` can be followed by the duration of the fault.
         is_brief: Whether the action concerns only single messages, packets, or writes, and has no delayed effects.
         awaits_drop: Whether the action takes effect only when it drops a later packet.

@@ -60,7 +60,7 @@ def infer_token_stages(
         count = 0
     multicast = MessagesMulticast((incoming.seq + 1) & U32_MASK, count, UNKNOWN)
 
-    # The token shows the node's own aru only if the node was allowed to update the token's aru, or has done so.
+    # The token shows the node's own aru only if the node was allowed to update the token's aru or actually updated it.
     could_update_aru = incoming.aru_addr in (0, node)
     has_updated_aru = outgoing.aru_addr == node or outgoing.aru != incoming.aru
     is_own_aru = could_update_aru or has_updated_aru
@@ -105,7 +105,7 @@ class CompactTokenRun(msgspec.Struct, gc=False):
         token_count = len(self.datagrams) - multicast_count
         visit_count = token_count // 2  # Each visit has an incoming and an outgoing token.
         received_count = len(self.sources) - self.sources.count(self.node)
-        # Each datagram is sent, some are also received, and each visit has four stages.
+        # Count one event for each send, one for each receipt, and four for each visit.
         return len(self.datagrams) + received_count + 4 * visit_count
 
     def expand(self) -> Iterator[Event]:

@@ -170,11 +170,11 @@ class ClockSet(Observation, frozen=True, gc=False, tag="clock_set"):
 class Intervened(Observation, frozen=True, tag="intervened", omit_defaults=True):
     """An intervention was applied to the cluster.
 
-    `action` is the name of the intervention. `is_scripted` is true if a demo scenario or lesson, and not the user,
-    applied it. `arguments` has the fields of the intervention, with times in nanoseconds. `has_no_effect` is true if
-    there was nothing to act on, as when a process that isn't running is killed. `with_previous` is true if the
-    user chose this intervention together with the previous one, as when all nodes lose power. `no_effect_reason` says
-    why the intervention had no immediate effect, if that is known.
+    `action` is the name of the intervention. `is_scripted` is true if a demo scenario or lesson applied it, rather than
+    the user. `arguments` holds the fields of the intervention, with times in nanoseconds. `has_no_effect` is true if
+    there was nothing to act on, as when a process that isn't running is killed. `with_previous` is true if the user
+    chose this intervention together with the previous one, as when all nodes lose power. `no_effect_reason` says why
+    the intervention had no immediate effect, if that is known.
     """
 
     action: str

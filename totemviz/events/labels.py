@@ -8,7 +8,7 @@ from totemviz.protocols.totem.states import GatherReason
 
 
 class PurposeLabels(NamedTuple):
-    """What a multicast is for, as a `label` for drawings and as a `phrase` for sentences."""
+    """The purpose of a multicast, as a `label` for drawings and as a `phrase` for sentences."""
 
     label: str
     phrase: str

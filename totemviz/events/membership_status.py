@@ -1,7 +1,7 @@
 """Which nodes count as removed, given the memberships that the nodes install.
 
-Each side of a partition removes the other from its own membership. So that the reports agree, only the smaller side is
-reported as removed. If there is no larger side, the nodes are reported as separated.
+Each side of a partition removes the other from its own membership. To keep the reports consistent, only the smaller
+side is reported as removed. If neither side is larger, the nodes are reported as separated.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
-"""What a multicast is for, such as a write to a file, an HA lock renewal, or a step of a synchronization.
+"""The purpose of a multicast, such as a write to a file, an HA lock renewal, or a step of a synchronization.
 
-`multicast_dissector` lists every header field for the Details view. This module keeps only what names a message.
-A multicast is one totempg packet, whose pieces are whole messages or fragments of a large message.
+`multicast_dissector` lists every header field for the Details view. This module keeps only the fields that identify a
+message. A multicast is one totempg packet, whose pieces are whole messages or fragments of a large message.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ TEST_MESSAGE_KEY = "totemviz-test"
 """The key of the pmxcfs status update that the simulator sends as a test message."""
 
 _MAX_MESSAGE_BYTES = 2 << 20
-"""The limit for padding a message to the size that its header states, which might be corrupt."""
+"""The maximum amount of padding to add to a message, because the size in its header might be corrupt."""
 
 _HA_LOCK_PATH = re.compile(r"priv/lock/(ha_|domain-ha$)")
 _HA_STATUS_PATH = re.compile(r"ha/(?:manager_status|crm_commands)|nodes/[^/]+/lrm_status")
@@ -174,7 +174,7 @@ class ContentReader:
             return (_UNREADABLE,)
         if packet.continuation:
             start = self._starts.pop((message.system_from, packet.continuation), b"")
-            # Without its start, a fragment can't be decoded. Of a long message, only the start is needed.
+            # A fragment can't be decoded without the start of its message. For a long message, the start is enough.
             needs_more = 0 < len(start) < MAX_KEPT_BYTES
             pieces[0] = start + pieces[0] if needs_more else start
         contents = [read_content(piece) if piece else MessageContent(Purpose.FRAGMENT) for piece in pieces]
@@ -194,7 +194,7 @@ def read_content(start: bytes) -> MessageContent:
     """Return the content of the totempg message that begins with the bytes `start`, which can be all of it."""
     try:
         missing_bytes = services.read_message_size(start) - len(start)
-        padding = bytes(max(0, min(missing_bytes, _MAX_MESSAGE_BYTES)))  # The decoder needs a message of the full size.
+        padding = bytes(max(0, min(missing_bytes, _MAX_MESSAGE_BYTES)))  # The decoder needs a full-size message.
         _, body = services.decode_message(start + padding)
     except ValueError:
         return _UNREADABLE

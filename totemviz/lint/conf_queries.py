@@ -1,4 +1,4 @@
-"""Questions about a corosync.conf that several parts of the linter ask."""
+"""Queries about a corosync.conf that several parts of the linter share."""
 
 from __future__ import annotations
 

@@ -52,8 +52,7 @@ class TrialResult(msgspec.Struct, frozen=True):
     Attributes:
         isolated: The IDs of the isolated nodes, if any.
         isolated_quorate: Whether the isolated nodes had quorum.
-        others_quorate: Whether the remaining nodes had quorum, which would be the same if the isolated nodes had
-            failed.
+        others_quorate: Whether the remaining nodes had quorum. The result also applies if the isolated nodes fail.
         is_qdevice_offline: Whether the QDevice was offline too.
     """
 
@@ -226,7 +225,7 @@ class _FailureSimulator:
         trials = [self._isolate(group) for group in groups]
         yield from trials
         if has_qdevice:
-            self.world.intervene(SetQdevicePower())  # This turns the QDevice off.
+            self.world.intervene(SetQdevicePower())  # Turn off the QDevice.
             self._wait()
             yield msgspec.structs.replace(self._check_whole_cluster(), is_qdevice_offline=True)
             max_failures = max((len(trial.isolated) for trial in trials if trial.others_quorate), default=1)
@@ -236,7 +235,7 @@ class _FailureSimulator:
         return TrialResult(isolated=(), isolated_quorate=False, others_quorate=self._has_quorum(self.world.hosts))
 
     def _sort_by_importance(self) -> tuple[int, ...]:
-        """Return the node IDs, starting with the most votes, and then in the order in which they break a tie."""
+        """Return the node IDs, sorted by votes (highest first) and then by tie-breaker priority."""
         tie_breaker = self.conf.quorum.auto_tie_breaker_node  # This is `lowest`, `highest`, or a list of node IDs.
         ranks = {int(nodeid): rank for rank, nodeid in enumerate(tie_breaker.split()) if nodeid.isdecimal()}
         # Sorting is stable, so the last criterion has the highest priority.

@@ -42,7 +42,7 @@ class ConfEdit(msgspec.Struct, frozen=True):
 
 
 def suggest_node_id_edits(conf: CorosyncConf) -> list[ConfEdit]:
-    """Return an edit for each node that has no `nodeid`, which sets the ID that was generated for the node."""
+    """For each node without a `nodeid`, return an edit that sets the generated ID explicitly."""
     return [
         ConfEdit(f"nodelist.node.{index}.nodeid", str(node.nodeid))
         for index, node in enumerate(conf.nodes)

@@ -67,14 +67,14 @@ def _suggest_shorter_timeouts(conf: CorosyncConf) -> list[ConfEdit]:
     for edits in (*single_edits, removals):
         if not can_apply_edits(conf, *edits):
             continue
-        edited = apply_edits(conf, edits, errors=[])  # The list makes it tolerate the errors that the file already has.
+        edited = apply_edits(conf, edits, errors=[])  # With an `errors` list, the file's existing errors are tolerated.
         if _allows_second_attempt(edited):
             return edits
     return all_edits
 
 
 def _find_custom_timeout(conf: CorosyncConf, key: str) -> ConfEntry | None:
-    """Return the entry that sets a timeout, or None if it is missing or 0. Either selects the default."""
+    """Return the entry that sets a timeout, or None if the default applies because the entry is missing or 0."""
     entry = conf.tree.get_effective_entry("totem", key)
     return None if entry is None or int(entry.value) == 0 else entry
 
@@ -179,7 +179,7 @@ def _check_encryption(conf: CorosyncConf) -> LintWarning | None:
 
 
 def _suggest_encryption(conf: CorosyncConf, configured_keys: Collection[str]) -> list[ConfEdit]:
-    """Return the edits that enable encryption with the default algorithms. This needs knet, and knet needs node IDs."""
+    """Return the edits that enable encryption with the default algorithms. Encryption requires knet and node IDs."""
     edits = [ConfEdit(f"totem.{key}") for key in ("crypto_cipher", "crypto_hash") if key in configured_keys]
     if conf.transport is not Transport.KNET and "transport" in configured_keys:
         edits.append(ConfEdit("totem.transport"))

@@ -40,7 +40,7 @@ def check_links(conf: CorosyncConf) -> Iterator[LintWarning]:
 
 
 def _check_link_priority(conf: CorosyncConf, links: tuple[LinkSettings, ...]) -> Iterator[LintWarning]:
-    """Point out which link carries the traffic if the priorities decide that."""
+    """Report which link carries the traffic if link priorities determine the choice."""
     active = next(settings for settings in links if settings.is_active)
     has_standby_link = not all(settings.is_active for settings in links)
     if has_standby_link and _has_different_priorities(links):

@@ -56,7 +56,7 @@ def calculate_votes(conf: CorosyncConf) -> VoteSummary:
     node_votes = sorted((node.votes for node in conf.nodes), reverse=True)
     device_votes = conf.quorum.device or 0
     expected = max(conf.expected_votes, sum(node_votes) + device_votes)
-    # A QDevice whose settings need a fix adds to the expected votes, but doesn't vote.
+    # A misconfigured QDevice adds to the expected votes, but doesn't vote.
     votes = node_votes if conf.qdevice_fixes else [*node_votes, device_votes]
     total = sum(votes)
     needs_only_one_vote = conf.quorum.two_node and len(conf.nodes) <= 2
@@ -66,7 +66,7 @@ def calculate_votes(conf: CorosyncConf) -> VoteSummary:
     for failed_count in range(1, len(node_votes)):
         # With `two_node`, the last two nodes need only one vote, so the votes of the failed nodes don't matter.
         does_two_node_apply = conf.quorum.two_node and len(node_votes) - failed_count <= 2
-        lost_votes = 0 if does_two_node_apply else sum(node_votes[:failed_count])  # The largest nodes fail first.
+        lost_votes = 0 if does_two_node_apply else sum(node_votes[:failed_count])  # Nodes with more votes fail first.
         if total - lost_votes < quorum:
             break
         may_fail = failed_count
@@ -143,7 +143,7 @@ def _warn_about_two_node_pair(conf: CorosyncConf, line: int) -> LintWarning:
             conf, "two_node.at_once", line, ConfEdit("quorum.wait_for_all", "1"), qdevice_advice=qdevice_advice
         )
     expected = options.expected_votes
-    # A node that has all expected votes by itself doesn't wait for the other one. `two_node` expects 2 by default.
+    # A node that holds all the expected votes doesn't wait for its peer. With `two_node`, the default is 2.
     defeats_wait_for_all = (expected or 2) <= min(votes)
     if defeats_wait_for_all:
         return make_warning(
@@ -261,7 +261,7 @@ def _check_optional_qdevice(conf: CorosyncConf, device_votes: int, line: int) ->
     """Check a QDevice whose votes aren't needed while all nodes are online."""
     votes = calculate_votes(conf)
     spare_votes = votes.total - device_votes - votes.quorum
-    is_essential = [node.votes > spare_votes for node in conf.nodes]  # Without the QDevice, each such node is needed.
+    is_essential = [node.votes > spare_votes for node in conf.nodes]  # These nodes are required if the QDevice fails.
     has_odd_node_count = _is_odd(len(conf.nodes))
     advice = "A QDevice isn't recommended for an odd number of nodes." if has_odd_node_count else ""
     if any(is_essential):
@@ -276,7 +276,7 @@ def _check_qdevice_algorithm(conf: CorosyncConf) -> LintWarning | None:
     line = (section.get_effective_entry("net", "algorithm") or section).line
     if edits := [ConfEdit(key, value) for key, value in conf.qdevice_fixes.items()]:
         return make_warning(conf, "device_votes", line, *edits)
-    lms_votes = len(conf.nodes) - 1  # These are enough to keep the last node quorate.
+    lms_votes = len(conf.nodes) - 1  # This many votes keep the last node quorate.
     has_other_votes = conf.quorum.device is not None and conf.quorum.device != lms_votes
     if conf.quorum.device_algorithm == "lms" and has_other_votes:
         return make_warning(conf, "device_votes.lms", line, ConfEdit(f"{QDEVICE_SECTION}.votes"))
@@ -284,7 +284,7 @@ def _check_qdevice_algorithm(conf: CorosyncConf) -> LintWarning | None:
 
 
 def _find_qdevice_section(conf: CorosyncConf) -> ConfSection:
-    """Return the first `device` section, or an empty one without a line if there is none."""
+    """Return the first `device` section, or an empty section without a line number if there is none."""
     sections = list_sections(conf, "quorum", "device")
     return sections[0] if sections else ConfSection("device", _NO_LINE)
 

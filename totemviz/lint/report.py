@@ -227,7 +227,7 @@ def _group_errors(errors: Sequence[ConfError]) -> Iterator[str]:
 def _iter_detail_sections(
     conf: CorosyncConf, votes: VoteSummary, timeouts: list[Timeout], recovery_times_ms: dict[int, dict[int, int]]
 ) -> Iterator[ReportSection]:
-    """Yield the sections that follow the advice. `recovery_times_ms` is by token coefficient, and then by size."""
+    """Yield the sections that follow the advice. `recovery_times_ms` is keyed by coefficient, then by node count."""
     ignored_lines = ("line " + warning.removeprefix(f"{conf.path}:") for warning in conf.warnings)
     yield make_bullet_section("Lines that corosync ignores or might misread", ignored_lines)
     yield ReportSection("Overview", table=tuple(_format_overview(conf)))

@@ -18,7 +18,7 @@ WATCHDOG_MS = 1000 * CLIENT_TIMEOUT_S
 DEFAULT_PONG_COUNT = 2
 _RECOVERY_NODE_COUNTS = range(3, 33)
 _OVERFLOW_NOTE = ", which overflows"
-"""The note for a timeout that is shorter than its formula says, because it doesn't fit into corosync's integer."""
+"""The note for a timeout that is shorter than its formula says, because of an integer overflow in corosync."""
 _FORMULA_INPUT_KEYS = ("token", "token_warning")
 """Keys whose configured value is an input to a formula rather than the effective value."""
 
@@ -75,7 +75,7 @@ def _explain_token(conf: CorosyncConf) -> str:
     totem = conf.totem
     if 0 not in conf.links:
         return "no coefficient without ring0_addr"
-    nodes = len(conf.nodes) + count_address_only_nodes(conf.tree)  # corosync counts those nodes twice.
+    nodes = len(conf.nodes) + count_address_only_nodes(conf.tree)  # corosync counts address-only nodes twice.
     overflow = _OVERFLOW_NOTE if totem.has_token_overflow else ""
     if nodes <= 2:
         return f"no coefficient with 1 or 2 nodes{overflow}"

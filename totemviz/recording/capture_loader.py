@@ -3,8 +3,8 @@
 `TrafficCollector` first reads and stores the datagrams of all files. The observers, each of which looks for one kind of
 event or fault, then scan them. Finally, `EventBuilder` converts the datagrams and the findings into events.
 
-Only datagrams are observed. All events that a state machine would have emitted are marked as inferred. A number that
-the capture doesn't show is `UNKNOWN`, and a reason that it doesn't show is reported as unknown. The clocks of several
+Only datagrams are observed. All events that a state machine would have emitted are marked as inferred. If the capture
+doesn't show a number, the number is `UNKNOWN`. Missing reasons are also reported as unknown. The clocks of several
 captures are synchronized by `clock_sync`.
 """
 
@@ -299,7 +299,7 @@ def _estimate_config(collected: TrafficCollector, identities: NodeIdentities, tr
     """Return the most likely settings of a cluster whose corosync.conf wasn't given."""
     seen_count = max(len(identities.get_nodes_at(time_ns)) for time_ns in identities.change_times_ns)
     default = TotemConfig.derive(max(seen_count, identities.count_knet_hosts()), transport=transport)
-    # The estimate is the effective timeout, so nothing must be added for the cluster size.
+    # The estimate is the effective timeout, so it needs no adjustment for the cluster size.
     settings = {"token": estimate_token_ms(collected.messages, default), "token_coefficient": 0}
     return TotemConfig.derive(default.node_count, settings, transport=transport)
 

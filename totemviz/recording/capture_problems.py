@@ -55,7 +55,7 @@ def _find_reason(captures: Sequence[Capture], traffic: TrafficCollector, *, has_
 
 
 def _is_mostly_legacy(port: PortStats) -> bool:
-    """Return whether most datagrams resemble those of corosync 1 or 2. A single one might do so by chance."""
+    """Return whether most datagrams look like corosync 1 or 2 traffic. A single match might be a coincidence."""
     return port.legacy_count > 1 and port.legacy_count > port.datagram_count / 2
 
 
@@ -72,7 +72,7 @@ def iter_warnings(
         message = f"{format_count(failed, 'packet')} couldn't be decoded, starting with {first_failure.message}."
         fix = "Copy the file again. If the cluster used several keys, pass each one with --authkey."
         yield InputWarning(first_failure.file, f"{message} {fix}")
-    # A missing HMAC is a sign of damage only on a port on which other packets have a valid one.
+    # A missing HMAC indicates damage only if other packets on the same port have a valid HMAC.
     if unverified := sum(port.unverified_count for port in ports if port.verified_count):
         message = f"The HMAC is missing or invalid in {format_count(unverified, 'packet')}. Copy the file again."
         yield InputWarning(_join_file_names(captures), message)

@@ -1,7 +1,7 @@
 """Alignment of the clocks of logs and captures (`Rule.CLOCKS`).
 
-All nodes install a membership at the same moment, so its times in two sources show how far their clocks differ. A shift
-is the amount to add to the times of one source.
+All nodes install a membership at the same moment, so comparing its timestamps in two sources gives the offset between
+their clocks. A shift is the amount to add to the times of one source.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ _TIME_ZONE_STEP_NS = 900 * SECOND
 
 def align_logs(logs: Logs) -> Iterator[InputWarning]:
     """Move the lines of each host to the clock that most hosts agree on, and yield a note for each host that moved."""
-    reference_ns: dict[RingId, int] = {}  # The time of each membership by the first host's clock.
+    reference_ns: dict[RingId, int] = {}  # The time of each membership, according to the first host's clock.
     shifts_ns = {}
     for host, lines in logs.by_host.items():
         own_ns = _date_memberships(lines)
@@ -71,7 +71,7 @@ def _date_memberships(lines: list[LogLine]) -> dict[RingId, int]:
 
 
 def _measure_shift_ns(own_ns: Mapping[RingId, int], reference_ns: Mapping[RingId, int]) -> int | None:
-    """Return what to add to the times in `own_ns` to get those in `reference_ns`, or None if they share no ring."""
+    """Return the shift that aligns `own_ns` with `reference_ns`, or None if they have no ring in common."""
     differences_ns = [reference_ns[ring] - time_ns for ring, time_ns in own_ns.items() if ring in reference_ns]
     return _round_to_time_zone(median_low(differences_ns)) if differences_ns else None
 
@@ -86,6 +86,6 @@ def _find_majority(shifts_ns: list[int]) -> int:
 
 
 def _round_to_time_zone(shift_ns: int) -> int:
-    """Round a shift to a multiple of 15 minutes, which can be 0, if it is within the tolerance of one."""
+    """Round a shift to the nearest multiple of 15 minutes (including 0) if the difference is within the tolerance."""
     zone_ns = round(shift_ns / _TIME_ZONE_STEP_NS) * _TIME_ZONE_STEP_NS
     return zone_ns if abs(shift_ns - zone_ns) <= _TOLERANCE_NS else shift_ns

@@ -136,7 +136,7 @@ class InputOpener(ExitStack):
         files = _drop_notes(files)
         if not files:
             raise last_error
-        files[0].source.warnings += warnings  # The skipped files aren't returned, so another file has to carry these.
+        files[0].source.warnings += warnings  # Skipped files aren't returned, so use the first file instead.
         return files
 
     def _extract(self, archive: InputSource) -> Iterator[InputSource]:

@@ -62,7 +62,7 @@ class Inputs:
     def warnings(self) -> list[InputWarning]:
         """The problems that were found in the files that have been read so far."""
         warnings = [warning for sources in self.sources.values() for source in sources for warning in source.warnings]
-        is_merged = "merged" in vars(self)  # A cached property is stored there. Accessing it would read the files.
+        is_merged = "merged" in vars(self)  # Accessing the cached property itself would read the files.
         if is_merged:
             warnings += self.merged.warnings
         return list(dict.fromkeys(warnings))

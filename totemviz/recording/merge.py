@@ -2,8 +2,8 @@
 
 The timeline uses the clock and the time zone of the logs, so that its times match the lines that the user reads.
 
-An event that both a log and a capture show is paired, so that it appears only once. The notable events of a timeline
-are its status reports and the events that lead to them.
+If a log and a capture show the same event, the two are paired so that the event appears only once. The notable events
+of a timeline are its status reports and the events that lead to them.
 """
 
 from __future__ import annotations
@@ -90,7 +90,7 @@ def merge_sources(logs: Logs, capture: Recording | None, conf: CorosyncConf | No
         started = _describe_cluster(capture.timeline.start, nodes, timeouts_ms)
         capture_start_ns = started.epoch_ns + shift_ns
         if not logs.has_times:
-            events = []  # Lines without a time can't be placed between the packets.
+            events = []  # Lines without a timestamp can't be placed between the packets.
         events = [_correct_pause_start(event, capture.timeline, capture_start_ns) for event in events]
         events.sort(key=lambda event: event.time_ns)
         warnings += [*capture.warnings, *_check_overlap(events, capture_start_ns, capture, title)]
@@ -128,7 +128,7 @@ def _correct_pause_start(event: LoggedEvent, captured: Timeline, capture_start_n
     """Correct the start of a pause if it precedes the node's last packet (`Rule.PAUSE`). Other events are unchanged."""
     if event.state is not State.COROSYNC_PAUSED or event.line is None:
         return event
-    # The logged duration can overstate the pause, so look for the node's last packet in the first half of it.
+    # The logged duration can overstate the pause, so look for the node's last packet in the pause's first half.
     midpoint_ns = (event.time_ns + event.line.time_ns) // 2
     first_position = captured.position_at(event.time_ns - capture_start_ns) + 1
     end_position = captured.position_at(midpoint_ns - capture_start_ns) + 1
@@ -204,7 +204,7 @@ class _Merger:
         self._logged_versions: dict[ev.EventId, LoggedEvent] = {}
         """The log's version of each captured event that a log shows too."""
         self._new_ids = array("q")
-        """The ID in the merged timeline of each captured event, by its old ID."""
+        """Maps each captured event's original ID to its ID in the merged timeline."""
         self._departures: dict[int, LogLine] = {}
         """The line that reported each node's departure.
 
@@ -309,7 +309,7 @@ class _Merger:
         self._new_ids.append(new_id)
 
     def _convert_body(self, body: ev.Body, offset_ns: int) -> ev.Body:
-        """Return a body with its event IDs converted to the merged timeline, and `offset_ns` added to its times."""
+        """Return `body` with its event IDs mapped to the merged timeline and `offset_ns` added to its times."""
         if isinstance(body, ev.DatagramReceived | ev.DatagramDropped) and body.sent != ev.UNKNOWN:
             return replace(body, sent=self._new_ids[body.sent])
         if isinstance(body, Status) and body.since_ns is not None:

@@ -10,7 +10,7 @@ from totemviz.events.events import NodeInfo
 from totemviz.short_names import shorten_names
 
 MAX_UNLABELED_NAME = 12
-"""Nodes get labels only if some name has more characters than this."""
+"""Nodes get labels only if at least one name is longer than this many characters."""
 LABEL_WIDTH = 9
 
 

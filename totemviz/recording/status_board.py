@@ -1,7 +1,7 @@
 """The current status of each part of each recorded node, and the sources that show it.
 
 A part is a component of a node, such as its corosync or its quorum. A source, which is a log or a capture, covers a
-part as long as it would show the part's next change.
+part as long as any change to the part would appear in that source.
 """
 
 from __future__ import annotations
@@ -37,11 +37,11 @@ class _Report(NamedTuple):
 class StatusBoard:
     """The current status of each part. Each change is appended to `timeline` and to `notable_events`.
 
-    Call `begin` for each recorded event, and then report what follows from it.
+    Call `begin` for each recorded event, and then report the statuses that the event implies.
 
     Attributes:
         time_ns: The time of the current event.
-        cause: The ID of the event that the next reports follow from.
+        cause: The ID of the event that causes the next reports.
         source: The source of the current event.
     """
 
@@ -75,7 +75,7 @@ class StatusBoard:
 
     def report(self, node: int, status: Status) -> int:
         """Append a status and return its ID. If it changes nothing, return the ID of the causing event instead."""
-        status = replace(status, rule="")  # The same status by another rule isn't a change.
+        status = replace(status, rule="")  # A different rule alone doesn't count as a change.
         is_moment = status.state not in NEUTRAL_STATES and get_row(status.state).is_moment
         if not is_moment:  # A momentary state, such as a lost message, doesn't replace the current one.
             key = (status.part, status.name)

@@ -1,12 +1,13 @@
 """Derivation of status reports from the events of captures and logs.
 
 A recording reports states, but never causes or deadlines. A state doesn't expire with age, because a healthy node logs
-nothing for days. It becomes unknown when its node boots, when its source ends or has a gap, or when the only nodes that
-show it lose contact with its node.
+nothing for days. It becomes unknown when its node boots, when its source ends or has a gap, or when all witnesses to
+the state lose contact with the node.
 
 A status is the state of one part of a node, such as its corosync or its quorum. A source is a log or a capture, and it
-covers a part as long as it would show the part's next change. To withdraw a part is to end that coverage. A witness is
-a node whose own memberships a source shows. Everything about the other nodes is inferred from what the witnesses see.
+covers a part as long as any change to the part would appear in that source. To withdraw a part is to end that coverage.
+A witness is a node whose own memberships appear in a source. Everything about the other nodes is inferred from what the
+witnesses see.
 """
 
 from __future__ import annotations
@@ -295,7 +296,7 @@ class StatusWriter:
             self._board.report(peer, replace(status, has_unknown_start=has_left_unseen))
 
     def _report_member_changes(self, node: int, joined: tuple[int, ...], departed: list[int]) -> None:
-        """Report a membership of which only the nodes that joined and left are known."""
+        """Report a membership change if only the nodes that joined and left are known."""
         lacks_peers = any((node, self._board.source) in witnesses for witnesses in self._missed_by.values())
         if lacks_peers and joined:
             self._forget_membership(node)  # Without a member list, the size of the node's partition is unknown.
@@ -310,7 +311,7 @@ class StatusWriter:
                 self._note_return(member)
             if member in body.joined or board.get_state(member, Part.COROSYNC) is State.UNKNOWN:
                 self._apply(member, Status(Part.COROSYNC, State.OK))
-            # Another witness reports its own token status.
+            # Skip other witnesses, because they report their own token status.
             if member == node or member not in self._witnesses[board.source]:
                 board.report(member, self._stalls.get(member, _TOKEN_OK))
         affected_hosts = self._unreachable[node] or self._list_hosts_with_down_link(node)

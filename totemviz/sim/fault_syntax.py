@@ -56,7 +56,7 @@ def list_field_names(action_type: type[Intervention]) -> list[str]:
 def build_intervention(
     action_type: type[Intervention], fields: Mapping[str, object], nodes: Collection[NodeInfo]
 ) -> AnyIntervention:
-    """Return the intervention of the class `action_type` that has these fields.
+    """Return the intervention of type `action_type` with the given fields.
 
     Numbers and Booleans can be given as text, and nodes by ID, host name, or letter. Only the names and types are
     checked, so call the result's `validate` method too.

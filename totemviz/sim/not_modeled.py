@@ -159,7 +159,7 @@ def iter_address_changes(old: CorosyncConf, new: CorosyncConf) -> Iterator[str]:
 
 
 def iter_wrongly_refused(conf_text: str) -> Iterator[str]:
-    """Given a corosync.conf that the simulator has refused to reload, yield what real corosync would have accepted.
+    """Yield the unsupported feature if the simulator refused a reload that real corosync would have accepted.
 
     Conflicting quorum options are fatal only at startup (`votequorum.c: votequorum_readconfig`). They are the only
     problem if the file is valid without a quorum provider.

@@ -38,7 +38,7 @@ def read_attachment(directory: Path, name: str, max_bytes: int) -> bytes:
         if not stat.S_ISREG(status.st_mode) or status.st_size > max_bytes:
             raise AttachmentError(f"{prefix}it must be a regular file of at most {max_bytes} bytes")
         return path.read_bytes()
-    except AttachmentError:  # This is a `ValueError` too, so the next clause would catch it.
+    except AttachmentError:  # This is also a `ValueError`, so the next clause would otherwise catch it.
         raise
     except (OSError, ValueError, RuntimeError) as error:  # A symbolic link loops, or the name contains a NUL.
         reason = getattr(error, "strerror", None) or "invalid file name"

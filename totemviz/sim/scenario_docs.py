@@ -47,7 +47,7 @@ _PLACEHOLDERS = {
     tuple[Endpoint, ...]: "<[nodes]>",
     Duration: "<time>",
 }
-"""What is shown for a required field, by its type."""
+"""The placeholder for a required field, by field type."""
 
 
 def render_scenario_reference() -> Iterator[str]:

@@ -121,8 +121,8 @@ def _format_number(value: float) -> str:
 def find_excessive_write(interventions: Iterable[Any]) -> int | None:
     """Return the index of the intervention at which the total size of all writes exceeds 64 MiB, or None.
 
-    A write has the size of its `content` or its `size_kib`, whichever is larger, plus a fixed overhead. It is repeated
-    `count` times. An intervention that lacks these fields counts as one empty write.
+    A write's size is the length of its `content` or its `size_kib`, whichever is larger, plus a fixed overhead. The
+    write is repeated `count` times. An intervention that lacks these fields counts as one empty write.
     """
     total_bytes = 0
     for index, intervention in enumerate(interventions):

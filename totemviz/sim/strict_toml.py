@@ -61,7 +61,7 @@ def find_line_number(text: str, key_path: list[str]) -> int:
 def _resolve_table_name(dotted_name: str, last_indexes: dict[tuple[str, ...], int]) -> list[str]:
     """Return the key path of a table. A table within an array of tables belongs to the array's latest element.
 
-    `last_indexes` has the index of that element, by the key path of each array.
+    `last_indexes` maps each array's key path to the index of that element.
     """
     *parents, name = dotted_name.split(".")
     key_path = []
@@ -103,7 +103,7 @@ def parse_toml(
 
 
 def _load_document(text: str, path: object, error_type: type[UserError], prepare: Callable[[Any], Any] | None) -> Any:
-    """Return the parsed and prepared document, or raise `error_type` if the text is too costly or isn't TOML."""
+    """Return the parsed and prepared document, or raise `error_type` if the text exceeds a limit or isn't TOML."""
     if len(text) > MAX_SCENARIO_BYTES:
         raise error_type(f"{path}:1: the file is larger than {MAX_SCENARIO_BYTES // MIB} MiB; reduce its size")
     if long_key := _LONG_KEY.search(text):

@@ -1,4 +1,4 @@
-"""Matching of log lines against the catalog of known messages, whose format `rows` describes.
+"""Matching of log lines against the catalog of known messages. See `rows` for the catalog's format.
 
 A pattern is the wording of a message. It consists of literal text and of placeholders, such as `{}` and `{peer}`.
 A test checks that the catalog covers every line that the simulator can print.
@@ -72,7 +72,7 @@ def compile_pattern(pattern: str) -> re.Pattern[str]:
     for number, (name, literal) in enumerate(zip(names, literals, strict=True), start=1):
         value = f"(?P<{name}>{FIELD_PATTERNS[name]})" if name else ".*?"
         field = value + re.escape(literal)
-        # An atomic group doesn't backtrack. Only the last field has to, so that it can reach the end of the line.
+        # An atomic group doesn't backtrack. Only the last field needs to backtrack, to reach the end of the line.
         regex += field if number == len(names) else f"(?>{field})"
     return re.compile(regex, re.DOTALL)
 

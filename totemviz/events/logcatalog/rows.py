@@ -105,8 +105,9 @@ class StatedStatus(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     Attributes:
         part: The aspect of the node that the status describes, such as its quorum.
         state: The state of that part.
-        name: What distinguishes parts of the same kind, such as the name of an HA daemon.
-        detail: The `detail` of the status. If it contains `{peer}`, the status is about the message's own node.
+        name: A name that distinguishes parts of the same kind, such as the name of an HA daemon.
+        detail: The `detail` of the status. If it contains `{peer}`, the status describes the node that logged the
+            message.
         ends: If this isn't empty, the status applies only while the part is in one of these states.
     """
 

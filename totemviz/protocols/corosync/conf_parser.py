@@ -22,7 +22,7 @@ LINE_BYTES_MAX = 510
 PATH_BYTES_MAX = 254
 """The size of corosync's buffer for the dotted path of a key or section."""
 
-# The mistakes that are typical of pasted text.
+# Common mistakes in pasted text.
 _INVISIBLE_CHARACTER = re.compile(r"[^\S \t\r\n]|[\xad\u200b-\u200f\u2060\ufeff]")
 _COMMENT = re.compile(r"[ \t]+#|[ \t]+//|\A//[ \t]")
 _QUOTED = re.compile(r"(\A|:[ \t]*)\"([^\"]*)\"[ \t]*\Z")
@@ -159,7 +159,7 @@ class ConfSection(msgspec.Struct, frozen=True):
         return msgspec.structs.replace(self, entries=entries, sections=sections)
 
     def _with_nested_value(self, name: str, rest: str, value: str) -> ConfSection:
-        """Do the work of `with_value` for the key `rest` within the subsections that are called `name`."""
+        """Apply `with_value` to the key `rest` in the subsections named `name`."""
         matching = [*self.find_sections(name)]
         others = [section for section in self.sections if section.name != name]
         number, _, inner = rest.partition(".")

@@ -25,7 +25,7 @@ FIXED_KEYS: tuple[str, ...] = tuple(_RAW_SCHEMA.pop("fixed"))
 
 _INTEGER = re.compile(r"[+-]?[0-9]+\Z")
 _MAX_DIGITS = 30
-"""A longer number is out of every range, so it isn't converted."""
+"""A longer number is outside every valid range, so it isn't converted."""
 
 
 class IntegerRange(msgspec.Struct, frozen=True):

@@ -368,7 +368,7 @@ class CpgService(ServiceEngine):
             self._send_confchg(group, joined=up[group])
 
     def _remove_zombies(self) -> None:
-        """Remove the processes of other nodes that their nodes haven't announced during this sync."""
+        """Remove the remote processes that weren't announced during this sync."""
         for process in list(self.processes):
             if process.nodeid != self._core.nodeid and process not in self._join_lists:
                 self._proc_leave(process, ConfchgReason.PROCDOWN)

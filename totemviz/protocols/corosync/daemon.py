@@ -89,7 +89,7 @@ class CorosyncDaemon:
         self._are_services_loaded = False
         self._pending_exit: DaemonExited | None = None
         self._leaving = False
-        """Whether the daemon has announced its shutdown, and exits when it has sent the next token."""
+        """Whether the daemon has announced its shutdown and will exit after it sends the next token."""
         self._scheduler_monitor = SchedulingDelayMonitor(self, lambda: self.conf.totem.token_ms, wall_ms)
         self._gather_monitor = GatherStallMonitor(self)
         self.cmap = CmapService(self, conf.config_version)
@@ -393,7 +393,7 @@ class CorosyncDaemon:
                 handler(output)
 
     def _finish(self) -> list[totem.Output]:
-        """Exit if a service has asked for that, and return the outputs that the current input has produced."""
+        """Exit if a service has requested it, and return the outputs that the current input produced."""
         if self._pending_exit is not None and not self.exited:
             self._exit(self._pending_exit)
         out = self._out

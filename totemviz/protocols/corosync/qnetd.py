@@ -210,7 +210,7 @@ class Qnetd:
         self._send_vote(client.nodeid, client.vote)
 
     def _wins_lms(self, client: QnetdClient, rings: dict[int, RingId | None]) -> bool:
-        """Return whether a node is in the largest partition, or wins a tie. `rings` has the ring of each node."""
+        """Return whether a node is in the largest partition, or wins a tie. `rings` maps each node to its ring."""
         partition_sizes = Counter(rings.values())
         if len(partition_sizes) == 1:
             return True

@@ -62,7 +62,7 @@ class SyncService:
         self._transitional: tuple[int, ...] = ()
         self._awaited_members: set[int] = set()
         self._service_ids: list[int] = []
-        """The services that any member has, in the order in which they synchronize."""
+        """The services that run on at least one member, in the order in which they synchronize."""
         self._index = 0
         """The index in `_service_ids` of the service that is synchronizing."""
         self.state = SyncState.BARRIER

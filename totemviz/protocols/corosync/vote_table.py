@@ -86,7 +86,7 @@ class VoteTable:
         nodes: The rows of all known nodes, including this one.
         qdevice: The row of the QDevice.
         lowest: The lowest node ID of the last quorate partition, for `auto_tie_breaker`.
-        highest: Its highest node ID.
+        highest: The highest node ID of that partition.
     """
 
     def __init__(self, us: VoteNode, device_votes: int, log: Callable[[str], None]) -> None:

@@ -146,8 +146,8 @@ def read_quorum_options(section: ConfSection, votes: list[int], errors: ErrorCol
 def _read_tie_breaker_node(section: ConfSection, flags: dict[str, bool], errors: ErrorCollector) -> str:
     """Return the effective `auto_tie_breaker_node` (`parse_atb_string`).
 
-    A list of node IDs ends at the first word that isn't a positive number. If it is empty, this function turns off
-    `auto_tie_breaker` in `flags`.
+    A list of node IDs ends at the first word that isn't a positive number. If the list is empty, this function turns
+    off `auto_tie_breaker` in `flags`.
     """
     entry = section.get("auto_tie_breaker_node")
     if entry is None:
@@ -171,7 +171,7 @@ def _read_tie_breaker_node(section: ConfSection, flags: dict[str, bool], errors:
 def _resolve_tie_breaker_conflicts(
     section: ConfSection, flags: dict[str, bool], votes: int, errors: ErrorCollector
 ) -> None:
-    """Change the `flags` that conflict with `auto_tie_breaker`, and report them. `votes` is the sum for all nodes."""
+    """Change the `flags` that conflict with `auto_tie_breaker`, and report them. `votes` is the total of all nodes."""
     if flags["two_node"]:
         flags["two_node"] = False
         errors.warn(
@@ -190,7 +190,7 @@ def _resolve_tie_breaker_conflicts(
 
 
 def _read_device_votes(section: ConfSection, device: ConfSection, node_votes: list[int], errors: ErrorCollector) -> int:
-    """Return the QDevice's votes, which by default are one fewer than the number of nodes."""
+    """Return the QDevice's votes, which default to the number of nodes minus 1."""
     expected = section.get_int("expected_votes")
     entry = device.get("votes")
     if entry is None:

@@ -10,8 +10,8 @@ from totemviz.protocols.ha.syscalls import DaemonProcessApi, HaCoroutine, SleepC
 
 STARTUP = "startup"
 
-# A round is one iteration of the main loop. These are its normal duration, its duration while the daemon is idle, and
-# the duration above which a warning is logged.
+# A round is one iteration of the main loop. These constants are its normal duration, its idle duration, and the
+# threshold for logging a warning.
 ROUND_S = 10
 IDLE_ROUND_S = 5
 SLOW_ROUND_S = 30

@@ -101,7 +101,7 @@ class LocalResourceManager(HaDaemon):
         self._results: dict[str, CommandResult] = {}
         """The results to report to the master, by command ID."""
         self._restarts: dict[str, int] = {}
-        """How often the start of each service has been retried."""
+        """The number of start retries for each service."""
 
     def work(self) -> HaCoroutine[bool]:
         if not self.status_written:

@@ -261,7 +261,7 @@ def _iter_positions(buffer: bytes | bytearray) -> Iterator[int]:
             return
         previous, _ = _NEIGHBORS.unpack_from(buffer, position)
         yield position
-        if position < previous <= newest:  # The previous entry's place has been reused.
+        if position < previous <= newest:  # The previous entry has been overwritten.
             return
         position = previous
 

@@ -39,7 +39,7 @@ class EntryType(IntEnum):
     FILE = 8
 
 
-_DIRECTORY = EntryType.DIRECTORY  # The alias saves the slow lookup of an enum member.
+_DIRECTORY = EntryType.DIRECTORY  # This alias avoids a slow enum member lookup.
 
 
 class TreeEntry(msgspec.Struct, frozen=True, gc=False):

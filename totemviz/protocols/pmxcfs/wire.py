@@ -5,7 +5,7 @@ database) uses it to replicate /etc/pve.
 
 Integers are little-endian and have fixed widths. String lengths include the terminating NUL. For invalid input, the
 decoding functions raise `MalformedMessageError` with the text that pmxcfs logs before it leaves the group.
-The typos in these texts are in pmxcfs.
+The typos in these messages come from pmxcfs.
 """
 
 from __future__ import annotations

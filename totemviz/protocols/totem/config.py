@@ -67,9 +67,9 @@ TOTEM_KEYS = msgspec.convert(
 
 
 class TokenCoefficients(NamedTuple):
-    """The two defaults of `token_coefficient`: that of `corosync` itself, and the value that `pvecm create` writes.
+    """The two defaults for `token_coefficient`: the built-in `corosync` value and the value that `pvecm create` writes.
 
-    `pvecm create` sets the key since pve-cluster 9.1.0 (`API2/ClusterConfig.pm`).
+    `pvecm create` has set the key since pve-cluster 9.1.0 (`API2/ClusterConfig.pm`).
     """
 
     corosync: int

@@ -143,7 +143,7 @@ class TotemStateMachine(TotemInstance):
             dispatch_input(self, RingInput.HOLD_CANCEL, message)
 
 
-# These aliases save the slow lookup of an enum member for the most frequent inputs.
+# These aliases avoid slow enum member lookups for the most frequent inputs.
 _ORF_TOKEN = RingInput.ORF_TOKEN
 _OWN_MCAST = RingInput.OWN_MCAST
 

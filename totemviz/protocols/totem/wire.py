@@ -22,7 +22,7 @@ VERSION = 3
 ORF_TOKEN, MCAST, MERGE_DETECT, JOIN, COMMIT_TOKEN, HOLD_CANCEL = range(6)
 TYPE_NAMES = ("orf_token", "mcast", "memb_merge_detect", "memb_join", "memb_commit_token", "token_hold_cancel")
 
-# The values of a header's `encapsulated` field. A multicast is `ORDINARY`, unless it wraps a message of an old ring.
+# The values of a header's `encapsulated` field. A multicast is `ORDINARY`, unless it wraps a message from an old ring.
 NOT_ENCAPSULATED = 0
 ENCAPSULATED = 1
 ORDINARY = 2

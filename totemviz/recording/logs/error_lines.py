@@ -1,4 +1,4 @@
-"""Selection of the lines that look like errors, among those that the catalog doesn't know.
+"""Selection of the log lines that look like errors but aren't in the catalog.
 
 The catalog (`totemviz.events.logcatalog`) is the list of the log messages that totemviz can explain.
 """

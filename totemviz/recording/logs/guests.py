@@ -25,7 +25,7 @@ def find_guest_outages(events: list[LoggedEvent], ids: Mapping[str, int]) -> Ite
     """
     resets: dict[int, LoggedEvent] = {}  # The latest watchdog reset of each node.
     missed: dict[int, LoggedEvent] = {}  # HA's latest report that each node is missing.
-    recoveries: dict[str, LoggedEvent] = {}  # The recovery of each guest that hasn't started since.
+    recoveries: dict[str, LoggedEvent] = {}  # The recovery event of each guest that hasn't restarted yet.
     for event in events:
         line = event.line
         if isinstance(event.body, NodeFenced):
@@ -55,7 +55,7 @@ def find_guest_restarts(events: list[LoggedEvent]) -> Iterator[LoggedEvent]:
     failures: dict[int, LoggedEvent] = {}  # The latest reset or restart of each node.
     starts: dict[str, LoggedEvent] = {}  # The start of each guest that is assumed to be running.
     for event in events:
-        # `date_restarts` has moved such a restart from the node's last line to the time when it was missed.
+        # `date_restarts` moved this restart from the node's last line to the time when its peers lost contact.
         is_dated_restart = event.state is State.RESTARTED and event.line and event.time_ns > event.line.time_ns
         if is_dated_restart or isinstance(event.body, NodeFenced):
             failures[event.node] = event
@@ -92,6 +92,6 @@ def _begin_outage(
 
 def _mark_unknown(guest: str, recovery: LoggedEvent) -> Iterator[LoggedEvent]:
     """Yield the events that mark a guest as unknown after its recovery, because no log shows when it started."""
-    # The recovery ends the time in which the guest was stranded.
+    # After the recovery, the guest is no longer stranded.
     yield LoggedEvent(recovery.time_ns, WORLD, Status(Part.GUEST, State.INACTIVE, guest), ends=(State.GUEST_STRANDED,))
     yield LoggedEvent(recovery.time_ns, WORLD, Status(Part.GUEST, State.UNKNOWN, guest))

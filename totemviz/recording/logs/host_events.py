@@ -1,7 +1,8 @@
 """Conversion of the log lines of one host to events and status reports.
 
-The catalog (`totemviz.events.logcatalog`) has a row for each known message. A row can name a `LogEvent`, which has a
-handler here, and can state statuses directly. A status is the state of one part of a node, such as its corosync.
+The catalog (`totemviz.events.logcatalog`) has a row for each known message. A row can name a `LogEvent`, which this
+module handles. It can also specify statuses directly. A status is the state of one part of a node, such as its
+corosync.
 """
 
 from __future__ import annotations
@@ -38,7 +39,7 @@ _SAME_BOOT_NS = 10 * SECOND
 _LAST_LINE_VALIDITY_NS = 2 * SECOND
 """How long states remain valid after the last line of a log, so that the final state has a nonzero duration."""
 _SAME_PROBLEM_NS = 60 * SECOND
-"""How long after a host problem more lines about the same problem are ignored."""
+"""How long to ignore further lines about a host problem after it is reported."""
 _DISK_ERROR_VALIDITY_NS = 120 * SECOND
 """How long a disk error counts as a possible cause. Logs don't show when a disk recovers."""
 _DAEMON_STARTS_NS = 30 * SECOND
@@ -95,7 +96,7 @@ class _HostReader:
         self._host_state = State.OK
         self._booted_ns = lines[0].time_ns
         self._problems_until_ns: dict[str, int] = {}
-        """Until when each host problem counts as already reported, by its description."""
+        """The time until which each host problem counts as already reported, by description."""
         # The node IDs in pmxcfs's current and previous member lists, and in its line about the leader.
         self._pmxcfs_members: set[int] = set()
         self._previous_pmxcfs_members: set[int] = set()
@@ -162,7 +163,7 @@ class _HostReader:
         self._events.append(LoggedEvent(self._line.time_ns, self._node, body, self._line, rule))
 
     def _add_stated_status(self, stated: StatedStatus) -> None:
-        """Add a status that the catalog's row for the current line states."""
+        """Add a status from the catalog row that matches the current line."""
         if stated.state is State.HOST_PROBLEM:
             if not self._is_new_problem(stated.detail):
                 return
@@ -178,16 +179,16 @@ class _HostReader:
         self._events.append(LoggedEvent(self._line.time_ns, node, status, self._line, ends=stated.ends))
 
     def _fill_in_status(self, stated: StatedStatus) -> tuple[int, Status]:
-        """Return the ID of the node that a status is about, and the status with the values of the current line."""
+        """Return the ID of the node that a status describes, and the status filled in from the current line."""
         values = self._line.values
         status = Status(stated.part, stated.state, stated.name, detail=stated.detail)
         if "guest" in values:
-            # The status of a guest belongs to the whole cluster, and names the guest's host in `peers`.
+            # A guest's status applies to the whole cluster and lists the guest's host in `peers`.
             peers = () if stated.state is State.UNKNOWN else (self._node,)
             return ev.WORLD, Status(stated.part, stated.state, values["guest"], peers)
         if "host" in values:
             return self._ids[values["host"]], status
-        if "{peer}" in stated.detail:  # The status is about this node, and only mentions the peer.
+        if "{peer}" in stated.detail:  # The status describes this node and only mentions the peer.
             detail = stated.detail.format(peer=self._names[values["peer"]])
             return self._node, Status(stated.part, stated.state, detail=detail)
         if "peer" in values:
@@ -206,7 +207,7 @@ class _HostReader:
             self._disk_error_until_ns = None
 
     def _on_boot(self, rule: Rule | None = None) -> None:
-        """Report a boot, and the end of the previous boot if no line has shown it."""
+        """Report a boot. If the log doesn't show how the previous boot ended, report its end first."""
         if self._host_state is State.OK:
             is_same_boot = self._line.time_ns - self._booted_ns <= _SAME_BOOT_NS
             if is_same_boot:
@@ -244,7 +245,7 @@ class _HostReader:
     # Daemons
 
     def _on_daemon_started(self) -> None:
-        """Report the start of a daemon, and before it any boot or stop that the start implies (`Rule.RESTART`)."""
+        """Report the start of a daemon, preceded by any boot or stop that it implies (`Rule.RESTART`)."""
         if select_lines(self._list_nearby_lines(0, _SAME_BOOT_NS), LogEvent.ALREADY_RUNNING):
             return  # This is a second instance, which exits immediately.
         starting_pids: dict[str, int] = {}
@@ -328,7 +329,7 @@ class _HostReader:
 
     def _add_membership(self, membership: MembershipInstalled) -> None:
         stop = self._stops.get(COROSYNC)
-        if stop is not None and stop.header.pid != self._line.header.pid:  # The log lacks the start of this process.
+        if stop is not None and stop.header.pid != self._line.header.pid:  # This process's start wasn't logged.
             self._on_daemon_started()
         self._add(membership)
         self._add(StateEntered(OPERATIONAL, UNKNOWN, "", membership.ring_id, membership.members, ()))

@@ -32,15 +32,16 @@ _CLOCK_CHANGE_MONTHS = (3, 4, 10, 11)
 _CLOCK_CHANGE_END_HOUR = 4
 
 _MIN_BACKWARD_RATIO = 4
-"""A file is in reverse order if its time steps backward more than this many times as often as forward."""
+"""A file is in reverse order if the ratio of backward to forward time steps exceeds this value."""
 
 
 class Logs(NamedTuple):
     """The lines of all log files.
 
     Attributes:
-        by_host: The lines that have a time, in time order, by host name.
-        untimed: The other lines. They can be explained, but they cause no events, because durations are unknown.
+        by_host: The lines that have a timestamp, in time order, by host name.
+        untimed: The lines without a timestamp. They can be explained, but they produce no events, because durations are
+            unknown.
         utc_offset_ns: The UTC offset of all times, or None if no line states one.
     """
 
@@ -50,7 +51,7 @@ class Logs(NamedTuple):
 
     @property
     def has_times(self) -> bool:
-        """Whether any line has a time."""
+        """Whether any line has a timestamp."""
         return bool(self.by_host)
 
     def iter_lines(self) -> Iterator[LogLine]:
@@ -67,7 +68,7 @@ def read_logs(sources: Sequence[InputSource]) -> Logs:
     """
     files = []
     for source in sources:
-        # If the lines name no host, the file name distinguishes the nodes.
+        # If the lines have no host name, the file name identifies the node.
         default_host = Path(source.name).stem if len(sources) > 1 and source.path else UNNAMED_NODE
         files.append(_read_file(source, default_host))
     lines = list(chain(*files))
@@ -123,7 +124,7 @@ def _is_newest_first(lines: list[LogLine]) -> bool:
 def _might_be_clock_change(before: LogLine, after: LogLine) -> bool:
     """Return whether the time jump between two lines might be a daylight saving time change."""
     step_minutes = (after.time_ns - before.time_ns) / (60 * SECOND)
-    # Up to 5 minutes can pass between the lines around a step forward, and up to 55 around a step back.
+    # Allow up to 5 minutes between the lines if the clock moved forward, and up to 55 if it moved back.
     is_jump = 60 < step_minutes < 65 or -60 < step_minutes < -5
     if not is_jump or before.utc_offset_ns is not None:
         return False
@@ -133,7 +134,7 @@ def _might_be_clock_change(before: LogLine, after: LogLine) -> bool:
 
 
 def _date_boot_markers(lines: list[LogLine]) -> Iterator[LogLine]:
-    """Give each `-- Boot` line of journalctl the time and host of the next line. Between two hosts, it is dropped."""
+    """Give each journalctl `-- Boot` line the next line's time and host, or drop it if the host changes there."""
     marker = None
     previous_host = ""
     for line in lines:
@@ -195,7 +196,7 @@ def _remove_copies(files: list[list[LogLine]]) -> list[LogLine]:
             by_second[line.time_ns // SECOND].append((file_number, line))
     originals = []
     for second in sorted(by_second):
-        # A message counts only in the file and channel in which it first appears during this second.
+        # Within each second, keep a message only from the file and channel in which it first appears.
         origins: dict[tuple[str, str, str], tuple[int, str]] = {}
         for file_number, line in by_second[second]:
             origin = (file_number, line.header.channel)
@@ -215,7 +216,7 @@ def _sort_by_time(lines: list[LogLine]) -> None:
         is_rounded = line.time_ns % SECOND == 0 and ".0" not in line.header.stamp
         shares_second_with_precise_line = line.time_ns // SECOND in precise_seconds
         if is_rounded and shares_second_with_precise_line and line.program != "kernel":
-            line.time_ns += SECOND - US  # This is the last microsecond of its second.
+            line.time_ns += SECOND - US  # Move the line to the last microsecond of that second.
     lines.sort(key=lambda line: line.time_ns)
 
 

@@ -31,7 +31,7 @@ _CONTROL_SEQUENCES = re.compile(
 )
 """Terminal escape sequences, control characters, and invisible Unicode characters."""
 _ENDLESS_NUMBER = re.compile(r"(?<!\d)\d{1000}")
-"""A number so long that its line must be damaged. Python refuses to convert very long numbers."""
+"""Matches a number so long that the line must be corrupt. Python refuses to convert very long numbers."""
 _QUOTE_MARKERS = " \t>|│*•`…"
 _HTML_ENTITY = re.compile(r"&(?:#\d{1,6}|#x[0-9a-fA-F]{1,5}|[a-zA-Z]{2,8});")
 _HTML_TAGS = re.compile(r"</?(?:br|pre|code|p|div|span)\b[^>]*>")

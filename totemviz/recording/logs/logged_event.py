@@ -10,7 +10,7 @@ from totemviz.recording.logs.parser import LogLine
 from totemviz.recording.rules import Rule
 
 UNEXPLAINED_STATES = (State.OK, State.UNKNOWN)
-"""The value of `ends` for an inferred fault, which must not replace a fault that a log states."""
+"""The value of `ends` for an inferred fault, which must not replace an explicitly logged fault."""
 
 
 class LoggedEvent(NamedTuple):
@@ -18,11 +18,12 @@ class LoggedEvent(NamedTuple):
 
     Attributes:
         time_ns: The local time since 1970.
-        node: The ID of the node that the event is about, or `WORLD`.
+        node: The ID of the node that the event applies to, or `WORLD`.
         body: What happened.
-        line: The line that shows it, if any.
+        line: The log line that shows the event, if any.
         rule: The rule by which the event was inferred, or None if the line states it.
-        ends: The states that this status can end. It is ignored in any other state. If this is empty, it always counts.
+        ends: The states that this status can end. In any other state, the status is ignored. If `ends` is empty, the
+            status always applies.
     """
 
     time_ns: int

@@ -143,7 +143,7 @@ def _read_change(change: dict[LogEvent, LogLine], previous: MembershipInstalled)
         has_new_member_list = bool(members) and members != previous.members
         if not (joined or left or has_new_member_list):
             return None
-    # The list must include all nodes that joined, and none that only left.
+    # The list must include every node that joined, and no node that left without rejoining.
     is_consistent = joined.issubset(members) and (left - joined).isdisjoint(members)
     known_members = members if is_consistent else ()
     return MembershipInstalled(

@@ -1,7 +1,7 @@
 """Inference of which host has which node ID (`Rule.HOST_ID`).
 
 Corosync logs only IDs, and syslog and HA log only host names. Each host therefore starts with a set of candidate IDs,
-which its own lines and those of other hosts narrow down.
+which the logs of all hosts then narrow down.
 """
 
 from __future__ import annotations
@@ -38,7 +38,7 @@ def identify_nodes(logs: Logs, conf: CorosyncConf | None, known_ids: set[int]) -
 
     Args:
         logs: The logs of the cluster.
-        conf: Its configuration, if there is one.
+        conf: The cluster's configuration, if available.
         known_ids: The node IDs that a capture shows.
 
     Raises:
@@ -46,7 +46,7 @@ def identify_nodes(logs: Logs, conf: CorosyncConf | None, known_ids: set[int]) -
     """
     ids = {node.name: node.nodeid for node in conf.nodes} if conf is not None else {}
     lines = list(chain(*logs.by_host.values()))
-    # The nodes that the inputs show individually, as opposed to only in lists of members.
+    # The nodes that the inputs mention individually, not just in member lists.
     individual_ids = known_ids.union(*map(_list_other_nodes, lines))
     mentioned_ids = individual_ids.union(ids.values(), *map(_list_members, lines), *map(parse_process_nodes, lines))
     mentioned_ids.update(int(line.values["peer"]) for line in lines if "peer" in line.values)
@@ -101,7 +101,8 @@ def _identify_missed_hosts(logs: Logs, candidates: dict[str, set[int]]) -> dict[
     """Return the possible node IDs of each host that HA mentions, unless `candidates` already has IDs for the host.
 
     A host that HA reports as missing might be any node that left just before the report. However, HA can also report
-    a healthy host. So if it reports more hosts than have left, each of these hosts gets an empty set.
+    a healthy host. If HA reports more hosts than the number of nodes that left, each reported host therefore gets an
+    empty set.
     """
     missed_hosts: dict[str, set[int]] = {}
     for host, departed in chain.from_iterable(map(_match_departures, logs.by_host.values())):
@@ -168,7 +169,7 @@ def _match_departures(lines: list[LogLine]) -> Iterator[tuple[str, set[int]]]:
 
 
 def _assign_by_elimination(candidates: dict[str, set[int]], ids: dict[str, int]) -> None:
-    """Add each host that has only one possible ID left to `ids`, until there is no such host."""
+    """Add each host with only one remaining candidate ID to `ids`. Repeat until no more hosts can be added."""
     has_progressed = True
     while has_progressed:
         has_progressed = False
@@ -196,7 +197,7 @@ def _iter_affected_groups(logs: Logs) -> Iterator[set[int]]:
 
 
 def _are_interchangeable(possible_ids: set[int], individual_ids: set[int], groups: list[set[int]]) -> bool:
-    """Return whether the nodes in `possible_ids` are interchangeable because they fail together or not at all."""
+    """Return whether the nodes in `possible_ids` are interchangeable because they fail together or never fail."""
     if not possible_ids:
         return False
     stay_together = all(possible_ids <= group or possible_ids.isdisjoint(group) for group in groups)

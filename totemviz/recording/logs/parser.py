@@ -1,8 +1,8 @@
-"""Parsing of a log file into the lines that matter.
+"""Parsing of a log file into its relevant lines.
 
-These are the lines that the catalog knows, the errors that it doesn't know, and the lines that show when the host was
-running. The catalog (`totemviz.events.logcatalog`) has a row for each message that totemviz can explain. The meaning of
-an unknown line is never guessed.
+A line is relevant if it matches the catalog, looks like an error, or shows when the host was running. The catalog
+(`totemviz.events.logcatalog`) has a row for each message that totemviz can explain. The meaning of an unknown line is
+never guessed.
 """
 
 from __future__ import annotations
@@ -37,7 +37,7 @@ _FLOOD_INTERVAL_NS = 60 * SECOND
 _CORE_PROGRAMS = (COROSYNC, PMXCFS, "pve-ha", "watchdog-mux", "kernel")
 """The prefixes of the programs whose unknown errors are kept wherever they appear."""
 _DIGITS_TO_ZERO = bytes.maketrans(b"123456789", b"000000000")
-"""The translation from a line to its shape, which is the same for all lines that differ only in their digits."""
+"""Maps a line to its shape. Lines that differ only in their digits have the same shape."""
 _MAX_SHAPES = 20_000
 _MAX_SHAPE_LENGTH = 300
 _SYSLOG_TIMESTAMP_LENGTH = len("Oct 14 08:53:18 ")
@@ -141,7 +141,7 @@ class _LogParser:
         self._skipped: deque[tuple[int, str | SplitLogLine]] = deque(maxlen=_FINAL_LINES)
         """The (line number, content) of the latest lines that weren't kept."""
         self._awaits_first_timestamp = True
-        """Whether no line with a time has been kept since the start of the file or the last boot."""
+        """True until a line with a timestamp is kept, and reset at each boot."""
         self._counts: Counter[tuple[str, Message | None]] = Counter()
         """The number of lines, by (host, catalog row)."""
         self._latest_kept: dict[tuple[str, Message | None], LogLine] = {}

@@ -1,7 +1,7 @@
 """Inference of the watchdog resets that a log can't record, because the host dies before it saves the line.
 
-This is `Rule.RESET`. An alarm is a line of watchdog-mux after which a reset is due: either its warning, which an update
-of the watchdog cancels, or its final message that it no longer updates the watchdog.
+This is `Rule.RESET`. An alarm is a watchdog-mux log line that announces a reset. It is either a warning, which a
+watchdog update cancels, or the final message that watchdog-mux has stopped updating the watchdog.
 """
 
 from __future__ import annotations
@@ -41,7 +41,7 @@ def find_unlogged_resets(lines: list[LogLine]) -> Iterator[int]:
 
 
 def _is_final(alarm: LogLine) -> bool:
-    """Return whether nothing can postpone the reset anymore."""
+    """Return whether the reset can no longer be postponed."""
     return alarm.event is LogEvent.WATCHDOG_ABANDONED
 
 

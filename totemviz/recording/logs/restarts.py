@@ -22,7 +22,7 @@ from totemviz.recording.rules import Rule
 from totemviz.units import SECOND
 
 _MAX_CONSENSUS_NS = 15 * SECOND
-"""The longest time from a token timeout to the report of the missing node that caused it."""
+"""The longest time between a token timeout and the report that a node is missing."""
 
 
 def date_restarts(events: list[LoggedEvent]) -> None:
@@ -57,29 +57,29 @@ def _find_first_missed_ns(events: list[LoggedEvent], index: int) -> int | None:
 
 
 def add_silences(events: list[LoggedEvent]) -> None:
-    """Report a node as silent if other nodes miss it, and the next thing that its corosync logs is a start.
+    """Report a node as silent if other nodes miss it and its next corosync log line is a startup message.
 
-    A corosync that is only isolated misses those nodes too, so its node isn't reported, even if it restarts later.
+    A node that is merely isolated also misses its peers, so it isn't reported, even if it restarts later.
     `events` must be sorted by time. The list is modified in place and remains sorted.
     """
     finder = _SilenceFinder()
     for event in events:
         finder.read(event)
-    events[:0] = finder.silences  # A silence has to precede the reactions that have the same time.
+    events[:0] = finder.silences  # A silence must precede any reactions with the same timestamp.
     events.sort(key=lambda event: event.time_ns)
 
 
 class _SilenceFinder:
-    """Follows which nodes miss each other. Call `read` for each event, and then take the result from `silences`."""
+    """Tracks which nodes miss each other. Call `read` for each event, and then get the result from `silences`."""
 
     def __init__(self) -> None:
         self.silences: list[LoggedEvent] = []
         self._timeouts_ns: dict[int, int] = {}
         """The time of the token timeout of each node that is still forming a new membership."""
         self._missed_since_ns: defaultdict[int, dict[int, int]] = defaultdict(dict)
-        """For each node, the nodes that miss it, and since when."""
+        """The time at which each witness lost contact with a node, by node ID and then by witness ID."""
         self._seen_ns: dict[int, int] = {}
-        """When each node last booted, joined a membership, or logged a line of corosync other than its start."""
+        """When each node last booted, joined a membership, or logged a corosync line other than a startup message."""
 
     def read(self, event: LoggedEvent) -> None:
         witness = event.node
@@ -104,7 +104,7 @@ class _SilenceFinder:
             self._seen_ns[witness] = event.time_ns
 
     def _note_missing(self, nodes: Iterable[int], notice: LoggedEvent) -> None:
-        """Note that a witness misses nodes. If its token has just timed out, it has missed them since then."""
+        """Record when a witness lost contact with `nodes`. After a recent token timeout, use the timeout's time."""
         since_ns = self._timeouts_ns.get(notice.node, notice.time_ns)
         if notice.time_ns - since_ns > _MAX_CONSENSUS_NS:
             since_ns = notice.time_ns
@@ -112,7 +112,7 @@ class _SilenceFinder:
             self._missed_since_ns[node].setdefault(notice.node, since_ns)
 
     def _on_start(self, node: int) -> None:
-        """Handle the start of a node's corosync. It was silent if it has been missed since its last sign of life."""
+        """Handle a corosync start. Report a silence if a peer lost contact after the node's last sign of life."""
         times_ns = []
         for witness, since_ns in self._missed_since_ns.pop(node, {}).items():
             was_seen_since = since_ns <= self._seen_ns.get(node, 0)

@@ -1,4 +1,4 @@
-"""Detection of a pmxcfs synchronization that is waiting for a member, in logs (`Rule.LOGGED_SYNC`).
+"""Log-based detection of a pmxcfs synchronization that is waiting for a member (`Rule.LOGGED_SYNC`).
 
     [dcdb] notice: members: 1/3880, 2/6891, 3/4025
     [dcdb] notice: starting data syncronisation
@@ -152,7 +152,7 @@ def _read_round(sync_round: _Round, logs: Logs, ids: Mapping[str, int]) -> dict[
 
 
 def _has_any_host_reached_leader(member_list: LogLine, nearby: list[LogLine]) -> bool:
-    """Return whether a host logged the same member list, and then the leader, which requires all states."""
+    """Return whether a host logged the same member list and then a leader, so it must have received all states."""
     member_lists = {}
     for line in select_lines(filter(_is_related, nearby), LogEvent.PMXCFS_MEMBERS, LogEvent.PMXCFS_LEADER):
         if line.event is LogEvent.PMXCFS_MEMBERS:
@@ -172,7 +172,7 @@ def _has_finished_elsewhere(sync_round: _Round, logs: Logs, ids: Mapping[str, in
 
 
 def _report(sync: list[LogLine], statuses: dict[int, Status]) -> Iterator[LoggedEvent]:
-    """Yield each status at the start of a synchronization, and its end at the synchronization's last line."""
+    """Yield events that start each status when a synchronization begins, and end it at the last line."""
     _member_list, first, *_ = sync
     last = sync[-1]
     for node, status in statuses.items():

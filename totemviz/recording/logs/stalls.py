@@ -35,7 +35,7 @@ _MAX_SYNC_GAP_NS = 15 * SECOND
 After a longer gap, the line that ended the synchronization might be missing from the excerpt.
 """
 _MAX_TIMEOUTS_TO_REMOVAL = 4
-"""The number of token timeouts after which a new membership is too late to be the result of a lost token."""
+"""A membership that forms more than this many token timeouts later isn't attributed to the lost token."""
 
 _STARTS = (LogEvent.BOOTED, LogEvent.DAEMON_STARTED)
 _SYNC_ENDS = (LogEvent.SYNC_COMPLETED, LogEvent.MEMBERS_LISTED)

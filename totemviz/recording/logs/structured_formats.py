@@ -33,7 +33,7 @@ _MESSAGE_FIELDS = ("MESSAGE", "message", "_raw", "messages", "line", "log", "msg
 _UNIX_TIME = re.compile(r"\d{10,19}(?:\.\d+)?")
 """A Unix time in seconds, milliseconds, microseconds, or nanoseconds."""
 _MICROSECOND_DIGITS = 16
-"""The number of digits of a Unix time in microseconds."""
+"""The number of digits in a Unix time in microseconds."""
 _BINARY_LENGTH_BYTES = 8
 _EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 _MAX_FIELD_LENGTH = 64
@@ -195,7 +195,7 @@ def _convert_record(fields: Mapping[str, Any]) -> SplitLogLine | None:
 
 
 def _pick_field(fields: Mapping[str, Any], names: tuple[str, ...]) -> str:
-    """Return the text of the first of these fields that isn't empty, or ""."""
+    """Return the text of the first nonempty field in `names`, or "" if there is none."""
     for name in names:
         if value := fields.get(name):
             return _format_field(value)

@@ -61,7 +61,7 @@ class SplitLogLine(NamedTuple):
 _STAMP_FIELD_COUNT: Final = 2
 """The number of fields at the start of a `SplitLogLine` that describe its timestamp."""
 
-# The headers, and the parts from which they are built
+# Headers and their components
 _LEVELS = "emerg|alert|crit|critical|error|err|warning|warn|notice|info|debug|trace"
 _SYSLOG_PRIORITY = r"<\d{1,3}>(?:1 )?"
 _LINE_NUMBER = r"\d{1,7}[:|]?[ \t]+(?=\D)"
@@ -172,7 +172,7 @@ def _split_without_timestamp(line: str) -> SplitLogLine | None:
 def _split_after_timestamp(line: str) -> SplitLogLine:
     """Split the part of a line after its timestamp. This is cached, because long logs are repetitive."""
     match = _SYSLOG.match(line)
-    if match is not None and not match["node"].endswith(":"):  # A word with a colon is a program, and not a host.
+    if match is not None and not match["node"].endswith(":"):  # A trailing colon marks a program, not a host.
         return _split_program_line(match)
     if (file_header := _COROSYNC_FILE_HEADER.match(line)) is not None:
         return _split_corosync_file_line(file_header)
@@ -186,7 +186,7 @@ def _split_after_timestamp(line: str) -> SplitLogLine:
 
 
 def _split_corosync_message(prefix: re.Match[str], channel: str) -> SplitLogLine | None:
-    """Split a line such as `notice  [TOTEM ] ...`, given the match of its level, or return None if it has no tag."""
+    """Split a line such as `notice  [TOTEM ] ...`, after its level (`prefix`). Return None if it has no tag."""
     message = _COROSYNC_MESSAGE.fullmatch(prefix.string, prefix.end())
     if message is None:
         return None
@@ -196,7 +196,7 @@ def _split_corosync_message(prefix: re.Match[str], channel: str) -> SplitLogLine
 
 
 def _split_pmxcfs_message(line: str, channel: str) -> SplitLogLine | None:
-    """Split a line such as `[dcdb] notice: ...`, or return None if it doesn't start with a tag of pmxcfs."""
+    """Split a line such as `[dcdb] notice: ...`, or return None if it doesn't start with a pmxcfs tag."""
     message = _PMXCFS_MESSAGE.fullmatch(line)
     if message is None or message["tag"] not in _PMXCFS_DOMAINS:
         return None

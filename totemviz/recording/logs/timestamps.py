@@ -19,7 +19,7 @@ NO_TIME = -1
 
 
 _ZONE = r"(?:Z|[+-]\d\d:?\d\d)"
-_LETTER = r"[^\W\d_]"  # This matches a letter of any language.
+_LETTER = r"[^\W\d_]"  # Matches a letter in any language.
 _YEAR = r"(?:19|20)\d\d"
 _CLOCK = r"\d\d:\d\d:\d\d"
 _FRACTION = r"(?:[.,]\d+)?"
@@ -85,7 +85,7 @@ class TimestampParser:
     def __init__(self, latest_s: float = 0.0) -> None:
         # The extra day allows for any time zone.
         self._latest = datetime.fromtimestamp(latest_s, UTC) + timedelta(days=1) if latest_s > 0 else None
-        self._day_starts_ns: dict[str, int] = {}  # A cache, by the text of the date.
+        self._day_starts_ns: dict[str, int] = {}  # A cache, keyed by the date string.
         self._last_clock_ns = 0  # The result for the latest timestamp without a date.
 
     def parse(self, stamp_format: str, stamp: str) -> tuple[int, int | None]:
@@ -118,7 +118,7 @@ class TimestampParser:
         return (time_ns, offset_ns) if 0 <= time_ns < _MAX_TIME_NS else (NO_TIME, None)
 
     def _parse_date_and_time(self, stamp: str) -> int:
-        """Parse a timestamp such as `Oct 14 08:53:18`. See `_parse_date` for the forms of the date."""
+        """Parse a timestamp such as `Oct 14 08:53:18`. See `_parse_date` for the supported date formats."""
         match = _TIME_OF_DAY.search(stamp)
         if match is None:
             return NO_TIME

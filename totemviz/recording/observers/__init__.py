@@ -1,8 +1,8 @@
-"""Inference of events from decoded packets, by the rules C1 to C8 in `totemviz.recording.rules`.
+"""Inference of events from decoded packets, using rules C1 to C8 in `totemviz.recording.rules`.
 
-`traffic_collector` stores the packets in a `message_table`, and counts them in `flows`. `traffic` presents them by
-node. The observers in this table read them and report `findings`, which `event_builder` puts in order with the help of
-`pending_events`. A row is the index of a packet in the message table.
+`traffic_collector` stores the packets in a `message_table`, and counts them in `flows`. `traffic` maps their addresses
+to nodes. The observers in the following table read the packets and report `findings`, which `event_builder` sorts by
+using `pending_events`. A row is the index of a packet in the message table.
 
 | Rule | Modules |
 |---|---|

@@ -36,7 +36,7 @@ def find_blocked_corosync(traffic: Traffic) -> Iterator[Inference]:
         elif packet_type == knet.PONG and node in committed_ns:
             has_missed_ping = time_ns - answered_ns[node] > max_pong_interval_ns
             answered_ns[node] = time_ns
-            if has_missed_ping:  # The whole process or its network has stopped, and not only the main thread.
+            if has_missed_ping:  # The whole process or its network has stopped, not just the main thread.
                 del committed_ns[node]
             elif time_ns - committed_ns[node] > traffic.token_ns:
                 since_ns = committed_ns.pop(node)

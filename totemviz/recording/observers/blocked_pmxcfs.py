@@ -37,7 +37,7 @@ During this time, even a failed pmxcfs synchronizes its status group.
 """
 
 _MAX_ROUND_NS = SECOND // 2
-"""Status messages of a node that are at most this far apart belong to one round."""
+"""The maximum interval between a node's status messages within one round."""
 
 PMXCFS_GROUPS = re.compile(f"{DCDB_GROUP}|{STATUS_GROUP}".encode())
 """The names of the process groups of pmxcfs, one of which is in each of its messages."""
@@ -84,7 +84,7 @@ def _report(time_ns: int, node: int, state: State) -> Inference:
 
 
 class _RingActivity:
-    """Follows the pmxcfs messages of one ring. `senders` has the state of each node that has sent one, by node ID."""
+    """Tracks the pmxcfs messages in one ring. `senders` holds the state of each sender, by node ID."""
 
     def __init__(self) -> None:
         self.senders: dict[int, _Sender] = {}

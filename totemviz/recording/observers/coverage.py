@@ -1,6 +1,6 @@
 """The periods in which the captures show each node, and the gaps between them (`Rule.PACKET_HEADERS`).
 
-A time without packets can mean that tcpdump wasn't running (a gap), or that the node itself was down (an outage).
+A period without packets can mean that tcpdump wasn't running (a gap), or that the node itself was down (an outage).
 Sequence numbers tell the two apart. A row is the index of a packet in the message table, and a capture point is the
 number of a capture.
 """
@@ -106,7 +106,7 @@ class Coverage:
         return quiet_ns > max_quiet_ns or self._has_skipped_tokens(last_row, next_row)
 
     def _find_silent_node(self, last_row: int, next_row: int) -> int | None:
-        """Return the capturing node if it sent nothing between two rows, so that its capture missed nothing."""
+        """Return the capturing node if it sent nothing between two rows, which rules out a gap in its capture."""
         if self._has_skipped_tokens(last_row, next_row):
             return None
         capture_point = self._traffic.routes[next_row].capture_point

@@ -1,7 +1,7 @@
 """Detection of cut links between captured nodes, for transports without pings (`Rule.SILENCE`).
 
 A link is cut if many consecutive packets appear in the sender's capture, but not in the receiver's. With knet, the
-module `links` uses the pings instead.
+`links` module uses the pings instead.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ MIN_LOST_PACKETS = 20
 """The number of consecutive packets that must be lost. Random loss could also explain a shorter series."""
 
 _MAX_TRANSIT_NS = 100 * MS
-"""A packet that was sent less than this time ago might still arrive, so it doesn't count as lost."""
+"""How long a packet can be in transit before it counts as lost."""
 
 _MAX_SMALL_BYTES = 500
 """The size limit for packets that count as evidence of a cut. A wrong MTU could explain the loss of larger ones."""
@@ -89,7 +89,7 @@ def report_cuts(cuts: list[Cut], traffic: Traffic) -> Iterator[Inference]:
 
 
 def _iter_candidates(traffic: Traffic, coverage: Coverage) -> Iterator[Cut]:
-    """Yield each long series of lost packets that an arrival ends, and then the last series of each pair of nodes."""
+    """Yield each long series of losses that ends with an arrival, and then the last series for each node pair."""
     nodes = sorted(coverage.periods)
     series = {(source, target): Cut(source, target) for source in nodes for target in nodes if source != target}
     for time_ns, route, _, data in traffic:

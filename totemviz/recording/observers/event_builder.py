@@ -2,7 +2,7 @@
 
 The unicast copies of one multicast, whether seen in one file or several, become a single `DatagramSent`. A datagram
 that was seen only at its receiver gets an inferred `DatagramSent` at its arrival time. Events are written as soon as no
-earlier event can appear, and each packet is freed when it has been converted.
+earlier event can appear, and each packet is freed after it is converted.
 
 A row is the index of a packet in the message table. A transmission is one act of sending a message, with all of its
 copies. A token run is a series of uneventful token visits, which is stored as one event.
@@ -66,7 +66,7 @@ class _Transmission(msgspec.Struct):
 
 
 class _ScheduledAction(NamedTuple):
-    """A call to make when the conversion reaches a Unix time. Calls with the same time keep their `order`."""
+    """A call to make when the conversion reaches a Unix time. `order` breaks ties between calls."""
 
     time_ns: int
     order: int
@@ -142,7 +142,7 @@ class EventBuilder:
             if next_row is None:
                 self._add_packet(row)
                 next_row = row + 1
-            messages.data[row:next_row] = [b""] * (next_row - row)  # This frees the converted packets.
+            messages.data[row:next_row] = [b""] * (next_row - row)  # Free the converted packets.
             row = next_row
             if row >= flush_row:
                 flush_row = row + _FLUSH_INTERVAL_MESSAGES
@@ -263,7 +263,7 @@ class EventBuilder:
         is_expected = visits.open_since_ns is None and not visits.is_duplicate(token)
         if not is_expected or not self._observers[node].is_operational_in(token.ring_id):
             return []
-        # Stop before the packet that the next finding follows, because that packet needs its own event.
+        # The next finding is attached to a packet, which needs its own event, so stop before that packet.
         end_row = bisect_left(messages.times_ns, self._agenda[0].time_ns - JUST_AFTER_NS, first_row)
         rows = find_token_run(self._traffic, first_row, end_row, node)
         senders = {routes[row].source for row in rows if messages.types[row] == wire.MCAST}
@@ -296,7 +296,7 @@ class EventBuilder:
         """Record that a copy of a message left its sender, as part of a recent transmission or of a new one."""
         _, knet_seq, _ = key
         for sent in self._iter_transmissions(time_ns, key):
-            # If only its arrival has been seen so far, the transmission can be older.
+            # Use a longer window if only the transmission's arrival has been seen so far.
             window_ns = MULTICAST_COPY_WINDOW_NS if sent.sent_to else MAX_TRANSIT_NS
             is_next_copy = route.target_ip not in sent.sent_to and time_ns - sent.event.time_ns <= window_ns
             if knet_seq or is_next_copy:  # knet gives each transmission its own sequence number.
@@ -307,7 +307,7 @@ class EventBuilder:
         sent.event.rule = None  # The departure is now observed instead of inferred.
 
     def _add_arrival(self, time_ns: int, key: _MessageKey, route: Route, node: int) -> None:
-        """Add the arrival of a message at `node`, as an effect of the latest transmission that hasn't reached it."""
+        """Add the arrival of a message at `node`, caused by the latest transmission that hasn't reached that node."""
         _, knet_seq, data = key
         if (time_ns, node, data) in self._drops:
             return  # The packet was captured in transit, but it never arrived.

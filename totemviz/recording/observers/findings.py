@@ -1,4 +1,4 @@
-"""The results that the observers report after they have analyzed the packets of a capture."""
+"""The results that the observers report after analyzing a capture."""
 
 from __future__ import annotations
 

@@ -25,8 +25,8 @@ class PortStats(msgspec.Struct):
         datagram_count: The number of datagrams.
         failed_count: The number of datagrams that couldn't be decoded.
         verified_count: The number of datagrams with a valid HMAC.
-        unverified_count: The number of decoded datagrams without one that came before the first valid HMAC.
-        legacy_count: The number of failed datagrams that resemble those of corosync 1 or 2.
+        unverified_count: The number of datagrams without an HMAC that were decoded before the first valid HMAC.
+        legacy_count: The number of failed datagrams that look like corosync 1 or 2 traffic.
         first_failures: The first decoding failures.
         link: The number of the knet link that uses the port, or `UNKNOWN`.
     """
@@ -49,7 +49,7 @@ class PortStats(msgspec.Struct):
 
 
 class _Original(msgspec.Struct, gc=False):
-    """The Unix time of the first datagram with some payload, and whether a duplicate has followed it."""
+    """The Unix time of the first datagram with a given payload, and whether a duplicate has followed it."""
 
     time_ns: int
     has_duplicate: bool = False
@@ -64,7 +64,7 @@ class DuplicateDetector:
     def __init__(self) -> None:
         self._original_count = 0
         self._duplicated_count = 0
-        # When the recent payloads fill their table, they replace the older ones. This limits the memory use.
+        # To limit memory use, `_recent` replaces `_older` when it fills up.
         self._recent: dict[bytes, _Original] = {}
         self._older: dict[bytes, _Original] = {}
 

@@ -26,7 +26,7 @@ RECOVERY_LAPS = 4
 """The minimum number of laps before a new ring becomes operational."""
 
 _JOIN_TOLERANCE_NS = SECOND
-"""How long after its token timeout a running node might send its first join message."""
+"""The maximum delay between a running node's token timeout and its first join message."""
 
 _RESUME_NS = 100 * MS
 """How long before its first join message a paused node can answer the pings that have piled up."""

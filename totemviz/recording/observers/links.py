@@ -48,7 +48,7 @@ class _Link(msgspec.Struct):
     """One knet link to one host. All times are Unix times.
 
     Attributes:
-        new_since_ns: When knet began to ping the link, or last took it down.
+        new_since_ns: When knet began to ping the link or last marked it as down.
         host: The ID of the node at the other end.
         pings: The (echoed bytes, time) of the latest pings.
         pong_count: The number of timely pongs since the link was last down.

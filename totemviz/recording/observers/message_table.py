@@ -14,10 +14,10 @@ class MessageTable:
 
     Attributes:
         times_ns: The Unix time of each message.
-        flow_numbers: The index in `TrafficCollector.flows` of the pair of addresses between which it traveled.
-        types: Its totemsrp type, such as `wire.ORF_TOKEN`, or else `knet.PING` or `knet.PONG`. These don't overlap.
+        flow_numbers: The index of each message's flow in `TrafficCollector.flows`.
+        types: A totemsrp type (such as `wire.ORF_TOKEN`), `knet.PING`, or `knet.PONG`. These values are all distinct.
         data: The decrypted totemsrp message, or the knet packet of a ping or pong.
-        knet_seqs: Its knet sequence number, or 0 if it has none.
+        knet_seqs: The knet sequence number, or 0 if the message has none.
         is_duplicate: Whether an identical datagram was seen just before.
     """
 

@@ -32,7 +32,7 @@ MIN_IDENTIFYING_MESSAGES = 3
 
 
 class _AddressOwner(msgspec.Struct):
-    """A node that used an address during a period, and the number of messages that show it.
+    """A node that used an address during a period, and the number of messages that confirm this.
 
     The times are Unix times. For the first owner of an address, `since_ns` is 0.
     """
@@ -184,7 +184,7 @@ class NodeIdentities:
 def _find_owners(headers: list[PacketHeader]) -> dict[str, list[_AddressOwner]]:
     """Return the successive owners of each address.
 
-    Any node can retransmit a multicast, so its originator identifies only an address that no other header identifies.
+    Any node can retransmit a multicast, so the originator field is used only if no other header identifies the owner.
     """
     owners_by_address: defaultdict[str, dict[int, _AddressOwner]] = defaultdict(dict)
     originator_counts: defaultdict[str, Counter[int]] = defaultdict(Counter)

@@ -2,10 +2,10 @@
 
 A join message means that the node is in GATHER. Its first and second commit tokens mean that it is in COMMIT and
 RECOVERY. It is OPERATIONAL when its tokens show that the recovery is complete, or when it sends an ordinary message.
-For a node without its own capture, only these states are inferred, and no token visits or memberships.
+For a node without its own capture, only these states are inferred, not token visits or memberships.
 
-A visit is the time in which the node has the token. A hop is one pass of the token to the next node, and a lap is one
-rotation around the ring.
+A visit is the interval during which the node has the token. A hop is one pass of the token to the next node, and a lap
+is one rotation around the ring.
 """
 
 from __future__ import annotations
@@ -54,7 +54,7 @@ _COMMIT_LOSS_REASONS = {COMMIT: GatherReason.TOKEN_LOST_COMMIT, RECOVERY: Gather
 
 
 class _Trigger(NamedTuple):
-    """The event of a message that might make a node enter GATHER, and the reason that would apply, if it is known."""
+    """A message event that might cause a node to enter GATHER, and the corresponding reason, if known."""
 
     reason: GatherReason | None
     event: PendingEvent
@@ -192,7 +192,7 @@ class NodeObserver:
             self._enter_operational(token.ring_id, RUNNING_RING_REASON, event)
 
     def _adopt_ring(self, ring: RingId) -> None:
-        """Assume that the node is in `ring` if its ring is unknown, unless its process has just started."""
+        """If the node's ring is unknown, assume that it is `ring`, unless corosync has just started."""
         if self._ring is None and not self._is_new_process:
             self._switch_ring(ring)
 
@@ -248,7 +248,7 @@ class NodeObserver:
         reason, cause = self._infer_gather_reason(join, event.time_ns)
         ring = self._ring
         if ring is None or ring.seq != join.ring_seq:
-            representative = self._node if knows_no_peer else 0  # 0 means that it is unknown.
+            representative = self._node if knows_no_peer else 0  # 0 means unknown.
             ring = self._rings.find_ring(self._node, join.ring_seq) or RingId(representative, join.ring_seq)
         reason_number = UNKNOWN if reason is None else reason.value
         reason_text = UNKNOWN_REASON if reason is None else reason.text

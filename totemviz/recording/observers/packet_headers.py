@@ -1,4 +1,4 @@
-"""The node IDs and ring IDs in packet headers, from which `node_identity` learns who uses each address.
+"""The node IDs and ring IDs in packet headers, which `node_identity` uses to map addresses to nodes.
 
 A flow is the traffic from one address to another. Almost every packet repeats the IDs of an earlier packet in its
 flow. Such a packet is only counted, because decoding every packet would be too slow.
@@ -13,13 +13,13 @@ from totemviz.recording.observers.flows import Flow
 from totemviz.recording.observers.ring_facts import ObservedRing, RingFacts
 
 _MAX_MENTIONED_NODES = 10_000  # Corrupt member lists can name any number of nodes.
-_EMPTY_RTR_LIST = bytes(4)  # A token without retransmit requests ends with their count, 0.
+_EMPTY_RTR_LIST = bytes(4)  # A token without retransmit requests ends with a request count of 0.
 _NODE_ID_SIZE = 4
 _RING_ID_SIZE = 12
 
 
 class _IdFields(msgspec.Struct, frozen=True):
-    """The bytes of a message that contain its type and node IDs, and those that contain its ring ID."""
+    """The byte ranges of a message's type and node IDs, and of its ring ID."""
 
     node_ids: slice
     ring_id: slice = slice(0)  # By default, no bytes are selected.
@@ -31,7 +31,7 @@ def _ring_id_at(offset: int) -> slice:
 
 _COMMON_HEADER = slice(wire.HEADER_SIZE)
 _HEADER_AND_SYSTEM_FROM = slice(wire.HEADER_SIZE + _NODE_ID_SIZE)
-_ID_FIELDS = {  # The offsets are those of the structs in `totemsrp.c`.
+_ID_FIELDS = {  # The offsets match the structs in `totemsrp.c`.
     wire.ORF_TOKEN: _IdFields(_COMMON_HEADER, _ring_id_at(29)),
     wire.MCAST: _IdFields(_HEADER_AND_SYSTEM_FROM, _ring_id_at(25)),
     wire.MERGE_DETECT: _IdFields(_HEADER_AND_SYSTEM_FROM, _ring_id_at(17)),
@@ -45,7 +45,7 @@ class PacketHeader(msgspec.Struct):
 
     Attributes:
         since_ns: The Unix time of the first occurrence.
-        sender: The ID of the node that sent the packet, or 0 if the header doesn't say.
+        sender: The ID of the node that sent the packet, or 0 if the header doesn't identify it.
         target: The ID of the node that the packet is addressed to, or 0.
         originator: The ID of the node that first sent a multicast, or 0. Any node can retransmit the multicast.
         ring: The ring that the packet belongs to, if it names one.
@@ -78,7 +78,7 @@ class HeaderCollector:
         self.mentioned_nodes: set[int] = set()
         self._rings = rings
         self._headers: dict[tuple[int, bytes | int], PacketHeader] = {}
-        """The headers, by flow number and by a message's ID fields or a control packet's sender."""
+        """The headers, keyed by (flow number, ID fields), or by (flow number, sender) for control packets."""
 
     def list_headers(self) -> list[PacketHeader]:
         """Return the headers in the order in which they first occurred."""
@@ -145,4 +145,4 @@ def _needs_decoding(message_type: int, data: bytes) -> bool:
         return not is_plain_token
     if message_type == wire.MCAST:
         return len(data) < wire.MCAST_SIZE
-    return message_type != wire.MERGE_DETECT  # Its header contains all of its fields.
+    return message_type != wire.MERGE_DETECT  # A merge detect message has no fields beyond its header.

@@ -1,6 +1,6 @@
 """Events of a capture that haven't been assigned an ID yet.
 
-What a node did often follows from a packet that it sent later, but belongs before that packet in the timeline. Events
+A node's action is often inferred from a later packet, but must precede that packet in the timeline. Events
 are therefore created in any order, each positioned next to its packet, and get their IDs once all earlier events are
 known. An anchor is the event of the packet next to which another event is placed.
 """
@@ -18,7 +18,7 @@ from totemviz.events.timeline import CompressedTimeline
 from totemviz.recording.rules import Rule
 from totemviz.recording.statuses import StatusWriter
 
-_POSITIONS_PER_SIDE = 16  # This many positions are reserved before each anchor, and after it.
+_POSITIONS_PER_SIDE = 16  # This many positions are reserved on each side of an anchor.
 _POSITIONS_PER_PACKET = 2 * _POSITIONS_PER_SIDE
 
 
@@ -117,7 +117,7 @@ class PendingEventBuffer:
                 event.event_id = self.timeline.append_token_run(body)
                 continue
             cause_id = NO_CAUSE if event.cause is None else event.cause.event_id
-            # Only now is the ID of the `DatagramSent` event known.
+            # The ID of the `DatagramSent` event isn't known until this point.
             if isinstance(body, DatagramReceived):
                 body = DatagramReceived(body.source, cause_id, body.kind)
             elif isinstance(body, DatagramDropped):

@@ -86,7 +86,7 @@ class QuorumObserver:
 
     @property
     def _cast_qdevice_votes(self) -> int:
-        """The number of votes that the QDevice casts. If no message has stated it, assume the usual single vote."""
+        """The number of votes that the QDevice casts. The default is 1 if no message specifies the number."""
         return self._qdevice_votes or 1
 
     def iter_qdevice_votes(self) -> Iterator[Inference]:
@@ -163,7 +163,7 @@ class QuorumObserver:
 
     @property
     def _might_break_ties(self) -> bool:
-        """Whether `two_node` or `auto_tie_breaker` might give quorum to half of the votes."""
+        """Whether `two_node` or `auto_tie_breaker` might grant quorum to a partition with half of the votes."""
         if self._conf is None:
             # corosync disables both options if there is a QDevice (`votequorum.c: votequorum_readconfig`).
             return not self._qdevice_votes

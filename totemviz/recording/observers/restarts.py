@@ -1,4 +1,4 @@
-"""Detection of the start of a corosync process, at which knet's sequence numbers begin again (`threads_tx.c`)."""
+"""Detection of corosync starts, which reset knet's sequence numbers (`threads_tx.c`)."""
 
 from __future__ import annotations
 

@@ -61,16 +61,17 @@ class _Transmission(msgspec.Struct, gc=False):
     """The latest multicast of one message.
 
     Attributes:
-        time_ns: The Unix time of its first packet. If it wasn't captured, this is the earliest possible time.
+        time_ns: The Unix time of its first packet. If the multicast wasn't captured, this is the earliest possible
+            time.
         token_seq: The number of the token's latest hop at that time.
         source: The ID of the sender, or 0 if it wasn't captured.
         knet_seq: The knet sequence number of its packets, or 0.
         routes: The routes on which it was captured.
         holders: The IDs of the nodes that are known to have this copy or an earlier one.
         lagging_node: The ID of the last node whose aru stayed just below the message, or 0.
-        requesters: The IDs of the nodes that have requested the message since then.
+        requesters: The IDs of the nodes that have requested the message since this transmission.
         is_requested: Whether a token has carried a request for the message, even if the requesting node is unknown.
-        burst: All messages that the sender sent in the same token visit, or None if this one wasn't captured.
+        burst: All messages that the sender sent in the same token visit, or None if this message wasn't captured.
     """
 
     time_ns: int
@@ -103,7 +104,7 @@ def find_lost_messages(traffic: Traffic, coverage: Coverage) -> Iterator[Inferen
             observer.read_token(time_ns, message, follows_skipped_tokens)
         elif isinstance(message, wire.Mcast):
             observer.read_multicast(row, message)
-        else:  # A node asks for the held token.
+        else:  # A node is asking the token holder to release the token.
             observer.active_ns = time_ns
     for observer in observers.values():
         observer.read_end()
@@ -132,7 +133,7 @@ def _iter_informative_rows(messages: MessageTable) -> Iterator[tuple[int, bool]]
                 quiet_fields = (seq, ring)
             continues_series = quiet_fields is not None and quiet_fields == series_fields
             if continues_series:
-                if token_seq > last_token_seq:  # Otherwise, this is a copy.
+                if token_seq > last_token_seq:  # Skip duplicate tokens.
                     last_token_seq = token_seq
                     last_quiet_row = row
                 continue
@@ -145,7 +146,7 @@ def _iter_informative_rows(messages: MessageTable) -> Iterator[tuple[int, bool]]
 
 
 def _limit_rate(reports: list[Inference]) -> Iterator[Inference]:
-    """Yield the reports in time order, without those that exceed `MAX_SINGLE_REPORTS`."""
+    """Yield the reports in time order, omitting any that exceed `MAX_SINGLE_REPORTS`."""
     reported_ns: defaultdict[tuple[int, State], list[int]] = defaultdict(list)
     for report in sorted(reports, key=attrgetter("time_ns")):
         assert isinstance(report.body, Status)
@@ -201,7 +202,7 @@ class _RingObserver:
         self._burst = _Burst(source=0, token_seq=0)
 
     def read_token(self, time_ns: int, token: wire.Token, follows_skipped_tokens: bool) -> None:
-        """Read a token, unless it is a copy of an earlier one."""
+        """Read a token, unless it is a duplicate."""
         previous = self._token
         if previous is not None and not seq_lt(previous.token_seq, token.token_seq):
             return
@@ -244,7 +245,7 @@ class _RingObserver:
         return (self._token.token_seq - transmission.token_seq) & U32_MASK >= self._ring_size
 
     def _note_lagging_node(self, token: wire.Token) -> None:
-        """Note which node lacks the first message after the token's aru, if it has had time to receive it."""
+        """Record which node lacks the first message after the token's aru, if the message has had time to arrive."""
         transmission = self._transmissions.get((token.aru + 1) & U32_MASK)
         if transmission is not None and self._has_token_made_lap(transmission):
             transmission.lagging_node = token.aru_addr
@@ -297,7 +298,7 @@ class _RingObserver:
             return latest.is_requested or route.source != message.system_from
         if (route.source, knet_seq) != (latest.source, latest.knet_seq):
             return self._has_token_made_lap(latest) or latest.is_requested
-        # Without knet's numbers, a resend looks like the original, so only a repeated route reveals it.
+        # Without knet sequence numbers, a resend looks like the original, so only a repeated route reveals it.
         return not knet_seq and route in latest.routes and self._has_token_made_lap(latest)
 
     def _read_resend(self, lost: _Transmission, resend: _Transmission, origin: int) -> None:

@@ -1,6 +1,6 @@
 """Facts about each ring that hold for its entire lifetime, collected from the whole capture (`Rule.RING`).
 
-A ring is one membership of Totem. Its ID consists of a sequence number and the ID of its representative, which is the
+A ring is one Totem membership. Its ID consists of a sequence number and the ID of its representative, which is the
 member with the lowest ID. A hop is one pass of the token to the next member.
 """
 
@@ -176,11 +176,11 @@ class RingFacts:
         """
         for ring_id, ring in self.by_id.items():
             ring.forwarded_ns = {}
-            # A node has an address on each link, and the latest time must win.
+            # A node has one address per link, so sort the addresses to keep the latest time.
             for address in sorted(ring.last_token_ns, key=ring.last_token_ns.__getitem__):
                 time_ns = ring.last_token_ns[address]
                 ring.forwarded_ns[node_at(address, time_ns)] = time_ns
-            if ring.is_reused:  # Its members are ambiguous.
+            if ring.is_reused:  # The ring's members are ambiguous.
                 continue
             seen = frozenset(node_at(address, ring.first_ns) for address in ring.addresses) - {UNKNOWN}
             candidates = {knet_hosts, *self._join_sets[ring_id.seq]}

@@ -1,7 +1,8 @@
 """Detection of nodes that don't answer (`Rule.SILENCE`).
 
 A running corosync answers each ping with a pong, and a join message with a join message. A node is silent if no capture
-has any packet from it, although it was asked repeatedly. Packets don't show whether it is off, paused, or isolated.
+contains a packet from it despite repeated requests. Packets don't show whether the node is offline, paused, or
+isolated.
 """
 
 from __future__ import annotations
@@ -29,7 +30,7 @@ If the network also loses other pings, the token timeout applies instead.
 """
 
 _MAX_TRANSIT_NS = 500 * MS
-"""A packet that arrives within this time after a silence began might have been sent before it."""
+"""A packet that arrives within this time after a silence began might have been sent before the silence."""
 
 
 class _Requests(msgspec.Struct):
@@ -67,7 +68,7 @@ def _report(time_ns: int, node: int, state: State) -> Inference:
 
 
 class _SilenceObserver:
-    """Follows the unanswered requests to each node. Any packet from the node answers them."""
+    """Tracks the unanswered requests to each node. Any packet from a node counts as a reply to all of them."""
 
     def __init__(self, traffic: Traffic) -> None:
         self._traffic = traffic
@@ -79,7 +80,7 @@ class _SilenceObserver:
         self._last_tokens: dict[int, bytes] = {}  # By the ID of the sender.
 
     def scan(self, gap_ends_ns: list[int]) -> Iterator[Inference]:
-        """Yield the statuses of all silences. `gap_ends_ns` has the Unix times at which the capture resumes."""
+        """Yield the statuses of all silences. `gap_ends_ns` lists the Unix times at which the capture resumes."""
         for time_ns, route, packet_type, data in self._traffic:
             if gap_ends_ns and time_ns >= gap_ends_ns[0]:
                 del gap_ends_ns[0]

@@ -1,4 +1,4 @@
-"""Detection of a pmxcfs synchronization that is waiting for a member, in captures (`Rule.CAPTURED_SYNC`).
+"""Capture-based detection of a pmxcfs synchronization that is waiting for a member (`Rule.CAPTURED_SYNC`).
 
 The pmxcfs processes replicate their database in the dcdb process group. A round of synchronization begins when one of
 them joins or leaves that group. The member with the lowest ID sends a request (SYNC_START), and every member answers
@@ -41,7 +41,7 @@ class _Multicast(msgspec.Struct, gc=False):
 
 
 class _GroupMessage(msgspec.Struct, gc=False):
-    """A message of `node` to the dcdb group at a Unix time. `dfsm_type` is None if the node joins or leaves."""
+    """A message from `node` to the dcdb group, with its Unix time. `dfsm_type` is None for a join or leave."""
 
     time_ns: int
     node: int
@@ -50,13 +50,13 @@ class _GroupMessage(msgspec.Struct, gc=False):
 
 
 class _Round(msgspec.Struct):
-    """One attempt to exchange the states, between two Unix times.
+    """One attempt to exchange states. All times are Unix times.
 
     Attributes:
         members: The IDs of the members of the ring, except for those whose pmxcfs has left the group.
         senders: The members that are known to be in the group, because they have sent something to it.
         answered: The members that have sent the request or their state in time.
-        last_answer_ns: The time of the latest such message, or else the start of the round.
+        last_answer_ns: The time of the latest timely answer, or the start of the round if there is none.
         late_answers_ns: The times of the answers that came too late.
         is_complete: Whether the synchronization ends with this round.
     """
@@ -90,8 +90,8 @@ class _Round(msgspec.Struct):
         """Return the members that might be holding up the round."""
         if self.answered:  # The node with the lowest ID either sent the request or isn't in the group.
             return self.members - self.answered - {min(self.members)}
-        # The request is missing. It is due from the lowest node in the group, but any lower node that has sent nothing
-        # might be in the group too.
+        # The request is missing. The group member with the lowest ID should have sent it. That member is either the
+        # lowest known sender or a node with a lower ID that hasn't sent anything yet.
         lowest_sender = min(self.senders, default=0)
         return {node for node in self.members if node <= lowest_sender}
 

@@ -28,7 +28,7 @@ def find_token_run(traffic: Traffic, start_row: int, end_row: int, node: int) ->
 
     Args:
         traffic: The packets of a capture that was made on the node.
-        start_row: The row that begins the series, which must be a token without requests that arrives at the node.
+        start_row: The first row of the run. It must be an incoming token without retransmit requests.
         end_row: The row at which to stop searching.
         node: The ID of the node.
 
@@ -67,7 +67,7 @@ class _Run:
         self.rows: list[int] = []
         self.complete_count = 0
         self._message_seq, token_seq, self._ring, _ = _TOKEN.unpack(first_token)
-        self._token_seq = token_seq - 1  # The first token is passed to `add_token` too, and must count as new.
+        self._token_seq = token_seq - 1  # The first token is also passed to `add_token` and must count as new.
         self._max_visit_ns = max_visit_ns
         self._has_token = False
         self._arrived_ns = 0

@@ -5,8 +5,8 @@ loss. A token was lost if its receiver did nothing until a later copy arrived, a
 capture shows both ends of the hop, the only sign is that the ring resumes exactly when a retransmit timer expires.
 
 A hop is one pass of the token to the next node, and a lap is one rotation. In an idle ring, the representative (the
-member with the lowest ID) holds the token for a while in each lap, until a node asks for it with a hold cancel message.
-A row is the index of a packet in the message table.
+member with the lowest ID) holds the token for a while in each lap, unless a node requests it with a hold cancel
+message. A row is the index of a packet in the message table.
 """
 
 from __future__ import annotations
@@ -40,8 +40,8 @@ class _Hop(msgspec.Struct, gc=False):
 
     Attributes:
         route: The route on which the token was first seen.
-        first_ns: When it was first seen.
-        active_ns: The last time at which the token is known to have been moving, or was asked to move.
+        first_ns: When the token was first seen.
+        active_ns: The last time at which the token is known to have been moving or was requested.
         departure_rows: The row of each copy that was seen leaving the sender.
         has_arrived: Whether a capture on the receiver has shown a copy.
         is_idle: Whether the previous lap was slow enough to include a hold, and no node has asked for the token since.
@@ -89,7 +89,6 @@ class _RingObserver:
         self._ring = traffic.rings.by_id[ring_id]
         self._timeouts_known_until_ns = until_ns
         self._hop: _Hop | None = None
-        """The latest hop."""
         self._hops_by_target: dict[int, _Hop] = {}
         """The latest hop to each node."""
         self._longest_wait_ns = traffic.retransmit_ns - _EARLY_TIMER_NS
@@ -165,7 +164,7 @@ class _RingObserver:
             self._check_timer(before, after)
 
     def _infer_loss_from_forwarding(self, hop: _Hop, forwarded_ns: int) -> None:
-        """Look for a loss on a hop whose arrival no capture shows, given when its receiver forwarded the token."""
+        """Infer a loss from the time at which the receiver forwarded the token, if no capture shows the arrival."""
         hop.resent_ns = self._report_loss_before(hop, forwarded_ns) or hop.resent_ns
         might_have_been_held = hop.route.target == self._ring_id.rep
         if might_have_been_held and not hop.resent_ns:
@@ -184,7 +183,7 @@ class _RingObserver:
         return route.seen_only_in_transit and len(self._traffic.identities.nodes) == 2
 
     def _report_loss_before(self, hop: _Hop, arrived_ns: int) -> int:
-        """Report a lost token if the first copy to arrive, at `arrived_ns`, is one that was sent much later.
+        """Report a lost token if the first copy to arrive, at `arrived_ns`, was sent much later than the original.
 
         Returns:
             The time at which that copy replaced the lost one, or 0 if nothing was lost.
@@ -211,7 +210,7 @@ class _RingObserver:
         # Any other node's timer started only after the hold, so less time has elapsed.
         is_from_representative = before.route.source == self._ring_id.rep
         elapsed_with_hold_ns = stall_ns + hold_ns if is_from_representative else stall_ns - hold_ns
-        # The capture doesn't show whether the token was really held, so both cases count.
+        # The capture doesn't show whether the token was really held, so check both cases.
         if self._is_timer_due(stall_ns) or self._is_timer_due(elapsed_with_hold_ns):
             self._report(before.active_ns, WORLD, State.TOKEN_LOST, self._ring.members)
             self._report(after.first_ns, WORLD, State.TOKEN_RESENT)
@@ -246,7 +245,7 @@ class _RingObserver:
             self.findings.append(Inference(hop.first_ns, WORLD, StallEnded(self._longest_wait_ns), Rule.RING))
 
     def _check_lateness(self, since_ns: int, moved_ns: int) -> None:
-        """Report a late token if it stopped between two Unix times for almost the whole token timeout."""
+        """Report a late token if the stall from `since_ns` to `moved_ns` lasted almost the whole token timeout."""
         warning_ns = round(LATE_FRACTION * self._traffic.token_ns)
         is_late = warning_ns < moved_ns - since_ns < self._traffic.token_ns
         if not is_late or moved_ns > self._timeouts_known_until_ns:

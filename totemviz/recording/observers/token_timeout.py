@@ -1,8 +1,8 @@
 """Estimation of the token timeout if a capture has no corosync.conf, and detection of reloads that might change it.
 
-corosync derives the time for which an idle ring holds the token from the token timeout
-(`totemconfig.c: totem_volatile_config_read`), so the holds in a capture reveal the timeout. Both can also be set
-independently, which is why the estimate guides only the inference and is never shown.
+corosync derives an idle ring's token hold time from the token timeout
+(`totemconfig.c: totem_volatile_config_read`), so the holds in a capture reveal the timeout. The two values can also be
+set independently, so the estimate is used only for inference and is never shown.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ from totemviz.recording.packets import knet
 from totemviz.recording.rules import Rule
 from totemviz.units import MS, SECOND
 
-# A pause of an idle token counts as a hold if its length is between these limits.
+# A pause in an idle ring counts as a hold if its length is between these limits.
 MIN_HOLD_NS = 100 * MS
 MAX_HOLD_NS = 30 * SECOND
 
@@ -43,20 +43,20 @@ def estimate_token_ms(messages: MessageTable, default: TotemConfig) -> int:
     if len(holds_ns) < MIN_HOLDS:
         return default.token_ms
     hold_ms = median_low(holds_ns) / MS
-    retransmit_ms = (hold_ms + 10) / 0.8  # This reverses corosync's formula, hold = 0.8 * token_retransmit - 10.
+    retransmit_ms = (hold_ms + 10) / 0.8  # Invert corosync's formula, hold = 0.8 * token_retransmit - 10.
     token_ms = retransmit_ms * default.token_ms / default.timeouts_ms["token_retransmit"]
     return round(token_ms / _ROUNDING_MS) * _ROUNDING_MS
 
 
 def _iter_holds_ns(messages: MessageTable, idle_hops: int) -> Iterator[int]:
     """Yield the length of each pause of a token that has made at least `idle_hops` hops without any message."""
-    # These are kept by ring ID, because the captures can be from the rings of several partitions.
+    # These tables are keyed by ring ID, because the captures might cover several partitions.
     idle_from_seqs: dict[bytes, int] = {}  # The token_seq from which the ring counts as idle.
     last_hops: dict[bytes, tuple[int, int]] = {}  # The (Unix time, token_seq) of the latest token.
     has_been_busy = False
     packets = zip(messages.times_ns, messages.types, messages.data, strict=True)
     for time_ns, packet_type, data in islice(packets, _MAX_SCANNED_MESSAGES):
-        if packet_type in (knet.PING, knet.PONG, wire.MERGE_DETECT):  # An idle ring sends these too.
+        if packet_type in (knet.PING, knet.PONG, wire.MERGE_DETECT):  # These packets also occur in an idle ring.
             continue
         if packet_type != wire.ORF_TOKEN:
             idle_from_seqs.clear()

@@ -1,7 +1,7 @@
 """Inference of the token visits at a captured node (`Rule.RING`; `totemsrp.c: message_handler_orf_token`).
 
 A visit lasts from the arrival of the token until the node forwards it. The difference between the incoming and the
-outgoing token is exactly what the node did in that time. In an idle ring, the representative (the member with the
+outgoing token shows exactly what the node did in that time. In an idle ring, the representative (the member with the
 lowest ID) holds the token for a while, unless a node cancels the hold.
 """
 
@@ -32,7 +32,8 @@ class _SentMessage(msgspec.Struct):
 class _OpenVisit(msgspec.Struct):
     """A visit in which the node has received the token, but hasn't forwarded it.
 
-    `start` is the `TokenReceived` event, `sent` has the multicasts so far, and `canceled` is the request to end a hold.
+    `start` is the `TokenReceived` event, `sent` lists the multicasts so far, and `canceled` is the request to end a
+    hold.
     """
 
     token: wire.Token
@@ -120,13 +121,13 @@ class TokenVisits:
             self._finish_visit(visit, token, event, target, can_hold=can_hold)
         elif token.token_seq == 0 and token.ring_id.rep == self._node:
             return False  # The representative creates the initial token instead of forwarding it.
-        else:  # The capture lacks the token's arrival.
+        else:  # The token's arrival wasn't captured.
             passing = totem.TokenPassed(*get_token_event_fields(token), UNKNOWN, target, held=False)
             self._add_passing(event, passing, cause=None)
         return True
 
     def _add_passing(self, sent: PendingEvent, body: totem.Observation, cause: PendingEvent | None) -> None:
-        """Add the event that passes or resends the token, as the cause of the packet's `DatagramSent` event."""
+        """Add an event for passing or resending the token, and make it the cause of the `DatagramSent` event."""
         self.passed = self._pending.add_before(sent, body, cause)
         sent.set_cause(self.passed)
 
@@ -186,7 +187,7 @@ class RecoveryCounters:
         return self._complete_visits == 2
 
     def count_visit(self, outgoing: wire.Token) -> None:
-        """Count the visit in which the node sent the token `outgoing`. The thresholds are those of `totemsrp.c`."""
+        """Count the visit in which the node sent the token `outgoing`. The thresholds come from `totemsrp.c`."""
         self._clean_visits = 0 if outgoing.retrans_flg else self._clean_visits + 1
         if self._clean_visits == 2:
             self._install_seq = outgoing.seq

@@ -170,7 +170,7 @@ class Traffic:
             if header in recent_headers:
                 continue
             if len(recent_headers) >= _RECENT_MULTICAST_COUNT:
-                recent_headers.clear()  # This limits the memory use.
+                recent_headers.clear()  # Limit memory use.
             recent_headers.add(header)
             rows.append(row)
         return rows

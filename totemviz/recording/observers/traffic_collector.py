@@ -80,7 +80,7 @@ class TrafficCollector:
 
         is_bare = is_bare_totem_message(payload)
         is_duplicate = flow.duplicates.record(payload, time_ns)
-        # knet numbers its packets, so only a message without a knet header can be resent with the same bytes.
+        # knet numbers its packets, so identical bytes can be a real resend only if there is no knet header.
         if is_duplicate and not is_bare:
             return
         port.datagram_count += 1
@@ -126,7 +126,7 @@ class TrafficCollector:
             return payload
         packet = self._keys.decrypt(payload)
         is_unsigned = packet is payload  # `decrypt` returns a packet without an HMAC unchanged.
-        # After one valid HMAC, a packet without one can only be damaged.
+        # After a valid HMAC has been seen on this port, a packet without an HMAC must be damaged.
         if packet is None or (is_unsigned and port.verified_count):
             raise knet.KnetError("its HMAC is invalid, so it is damaged or was encrypted with another key")
         if is_unsigned:
@@ -142,7 +142,7 @@ class TrafficCollector:
             self._add_message(time_ns, flow, data, host, seq)
             return
         if not knet.is_knet_packet(packet):
-            self._add_message(time_ns, flow, packet)  # This fails unless it is a Totem message after all.
+            self._add_message(time_ns, flow, packet)  # This raises an error unless the packet is a Totem message.
             return
         decoded = knet.decode_knet_packet(packet)
         if decoded.control_type:

@@ -1,9 +1,9 @@
 """The writes to /etc/pve in a capture, and what becomes of them when the membership changes (`Rule.WRITES`).
 
 A commit token lists how far each member got in its old ring (`totemsrp.c: memb_state_commit_token_update`). When nodes
-rejoin, the pmxcfs with the highest version leads, and sends the entries that differ (`dcdb.c`).
+rejoin, the pmxcfs with the highest version becomes the leader and sends the entries that differ (`dcdb.c`).
 
-A node's tree is its copy of /etc/pve. dcdb is the process group in which pmxcfs replicates it.
+A node's tree is its replica of /etc/pve. dcdb is the process group in which pmxcfs replicates it.
 """
 
 from __future__ import annotations
@@ -106,7 +106,7 @@ def find_writes(traffic: Traffic) -> Iterator[Inference]:
 
 
 def _extract_write(time_ns: int, message: wire.Mcast) -> _Write | None:
-    """Return the first change in a message that writes or renames a file other than a routine one, or None."""
+    """Return a message's first write or rename of a nonroutine file, or None if there is none."""
     for change in iter_file_changes(message):
         path = change.target or change.path
         if change.operation in (DcdbMessageType.WRITE, DcdbMessageType.RENAME) and not _ROUTINE_PATH.match(path):
@@ -115,7 +115,7 @@ def _extract_write(time_ns: int, message: wire.Mcast) -> _Write | None:
 
 
 class _WriteObserver:
-    """Follows the writes. Pass it all messages, and then call the two `report` methods for each ring in order."""
+    """Tracks writes. Pass it all messages, and then call the two `report` methods for each ring in order."""
 
     def __init__(self, traffic: Traffic) -> None:
         self._rings = traffic.rings
@@ -124,7 +124,7 @@ class _WriteObserver:
         self._last_writes: dict[tuple[RingId, int], _Write] = {}
         """The latest write, by (ring, sender)."""
         self._reported_ns: dict[int, int] = {}
-        """When a write of each node was last reported."""
+        """The time of the last reported write, by node ID."""
         self._recovered: set[tuple[RingId, int]] = set()
         """The (old ring, sequence number) of each message that was resent during a recovery."""
         self._unreplicated: dict[int, _Write] = {}
@@ -190,7 +190,7 @@ class _WriteObserver:
             return
         unreplicated_writes = [self._unreplicated.pop(node) for node in ring.members if node in self._unreplicated]
         partitions = list(ring.origins.values())
-        # The updates don't name their receivers, so these are known only if two partitions merge.
+        # The updates don't name their receivers, so the receivers are known only if exactly two partitions merge.
         if len(partitions) != 2:
             return
         followers, leader_partition = partitions

@@ -67,8 +67,8 @@ class _CaptureIndex:
 
     Args:
         capture: The capture, which is read in a separate pass.
-        offsets: The corrections to apply while reading. The default keeps all timestamps as they are. If this is empty,
-            `Capture` corrects backward jumps.
+        offsets: The corrections to apply while reading. The default keeps all timestamps as they are. If `offsets` is
+            empty, `Capture` corrects backward jumps.
         on_read: Called regularly with the number of bytes that were read since the previous call.
 
     Attributes:
@@ -149,7 +149,7 @@ class _CaptureIndex:
             previous = segment
 
     def _find_clock_step(self, after_frame: int, until_frame: int, step_ns: int) -> int:
-        """Return the frame in a range whose timestamp jumps the most in the direction of `step_ns`."""
+        """Within a range of frames, return the frame whose timestamp jumps the most in the direction of `step_ns`."""
         frames = range(after_frame + 1, until_frame + 1)
         if step_ns > 0:
             return max(frames, key=self._get_frame_interval_ns)
@@ -166,7 +166,7 @@ class _CaptureIndex:
     def count_disagreements(self, indexes: Sequence[_CaptureIndex]) -> tuple[int, int]:
         """Return a sort key that is lowest for the most reliable clock.
 
-        It consists of the number of times that this clock was set, and the number of other clocks that differ from it.
+        The key is the number of times that this clock was set, followed by the number of clocks that disagree with it.
         """
         own_steps = 0
         differing_clocks = 0
@@ -224,7 +224,7 @@ def synchronize_clocks(
 def _find_measurable(
     unsynchronized: list[_CaptureIndex], synchronized: list[_CaptureIndex]
 ) -> tuple[_CaptureIndex, list[ClockOffset]] | None:
-    """Return an unsynchronized capture that shares datagrams with a synchronized one, and its offsets, or else None."""
+    """Return (capture, offsets) for an unsynchronized capture that overlaps a synchronized one, or None."""
     for candidate, other in product(unsynchronized, synchronized):
         if offsets := candidate.measure_offsets(other):
             return candidate, offsets
@@ -245,7 +245,7 @@ def _iter_clock_warnings(
 
 
 def _score_directions(matches: list[tuple[_Sighting, int]]) -> Counter[tuple[str, str]]:
-    """Return a score for each (source, target) of the (datagram, offset) pairs. Incoming traffic scores higher.
+    """Score each (source, target) direction in the (datagram, offset) pairs. Incoming traffic scores higher.
 
     An incoming datagram has a larger offset than the previous datagram in the opposite direction.
     """
@@ -266,7 +266,7 @@ def _score_directions(matches: list[tuple[_Sighting, int]]) -> Counter[tuple[str
 def _split_by_offset(shared: Sequence[_SharedDatagram]) -> Iterator[list[_SharedDatagram]]:
     """Split the shared datagrams into consecutive segments that each fit a single clock offset.
 
-    An incoming datagram is an upper bound for the clock offset, and an outgoing datagram is a lower bound.
+    An incoming datagram gives an upper bound on the clock offset, and an outgoing datagram gives a lower bound.
     """
     segment: list[_SharedDatagram] = []
     low_ns = -_UNBOUNDED_NS
@@ -290,7 +290,7 @@ def _estimate_offset(segment: Sequence[_SharedDatagram]) -> int:
     """Return the offset that equalizes the latency in both directions, or 0 if it is within jitter."""
     incoming_ns = [datagram.offset_ns for datagram in segment if datagram.is_incoming]
     outgoing_ns = [datagram.offset_ns for datagram in segment if not datagram.is_incoming]
-    # If all datagrams have the same direction, their one bound serves as both.
+    # If all datagrams have the same direction, use the only known bound as both the upper and the lower bound.
     high_ns = min(incoming_ns) if incoming_ns else max(outgoing_ns)
     low_ns = max(outgoing_ns, default=high_ns)
     might_be_zero = low_ns - TIMESTAMP_JITTER_NS <= 0 <= high_ns + TIMESTAMP_JITTER_NS

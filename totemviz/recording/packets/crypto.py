@@ -73,7 +73,7 @@ class _CipherSuite:
         return packet if is_knet_packet(packet) else None
 
     def _decrypt(self, datagram: bytes) -> bytes:
-        """Decrypt a verified datagram, and strip the salt and the padding. Return no bytes if it isn't valid.
+        """Decrypt a verified datagram, and strip the salt and the padding. Return empty bytes if it is invalid.
 
         The salt is the first block, and the last byte gives the length of the padding. In CBC mode, each block depends
         only on the previous one and the salt is discarded, so one cipher context can serve all datagrams.
@@ -118,7 +118,7 @@ class Keyring:
         for path in paths:
             with open(path, "rb") as file:
                 key = file.read(MAX_KEY_BYTES)
-            is_pem_file = key.startswith(b"-----BEGIN")  # Proxmox VE also has a PEM file that is named authkey.
+            is_pem_file = key.startswith(b"-----BEGIN")  # Proxmox VE also has a PEM file named authkey.
             if is_pem_file or len(key) < MIN_KEY_BYTES:
                 raise UserError(f"{path}: This isn't a corosync key. Copy /etc/corosync/authkey from a cluster node.")
             keys.append(key)

@@ -1,7 +1,7 @@
 """Decoding of knet packets: the header, fragmentation, and compression (libknet: `onwire.h`).
 
 knet is the transport library below corosync 3. Its data packets carry Totem messages, and its control packets, such as
-pings, monitor the links. Its word for a compression algorithm is a model.
+pings, monitor the links. In knet, a compression algorithm is called a model.
 """
 
 from __future__ import annotations
@@ -121,9 +121,9 @@ def is_knet_packet(payload: bytes) -> bool:
 
 
 def unpack_simple_message(packet: bytes) -> tuple[int, int, bytes] | None:
-    """Return the (sender, sequence number, message) of a packet that has a whole, uncompressed message, or else None.
+    """Return the (sender, sequence number, message) of an unfragmented, uncompressed packet, or None for any other.
 
-    Almost all packets are of this kind, and this is faster than `decode_knet_packet`.
+    Almost all packets are of this kind, and this function is faster than `decode_knet_packet`.
     """
     if not _SIMPLE_DATA_HEADER.match(packet):
         return None
@@ -252,5 +252,5 @@ def read_link_id(packet: bytes) -> int:
 
 
 def read_echoed_bytes(packet: bytes) -> bytes:
-    """Return the part of a ping or pong that is the same in both, which starts with the time of the ping."""
+    """Return the bytes that a pong echoes from its ping. They start with the ping's timestamp."""
     return packet[_ECHOED_FIELDS]

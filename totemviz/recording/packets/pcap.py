@@ -126,7 +126,7 @@ class Capture:
                 ahead_ns = upcoming_offsets.pop(0).ahead_ns
             time_ns = raw_time_ns - ahead_ns
             has_jumped_back = last_ns - time_ns > SECOND
-            if has_jumped_back and not self.clock_offsets:  # Offsets from other captures would already correct this.
+            if has_jumped_back and not self.clock_offsets:  # Offsets from other captures already correct the jump.
                 # A jump to before the first frame suggests concatenated files instead of a clock change.
                 ahead_ns -= self._handle_backward_jump(last_ns - time_ns, was_clock_set=time_ns > first_ns)
                 time_ns = raw_time_ns - ahead_ns

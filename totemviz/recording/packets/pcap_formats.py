@@ -1,7 +1,7 @@
 """The two formats of capture files: classic pcap (microseconds or nanoseconds, in either byte order) and pcapng.
 
-A timestamp counts ticks, whose length the file states. A link type says which link layer a frame begins with, such as
-Ethernet.
+Timestamps are measured in ticks, and the file specifies the length of a tick. The link type identifies a frame's
+link-layer header, such as Ethernet.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ from totemviz.units import SECOND, US
 Record: TypeAlias = tuple[int, int, bytes]
 """The (Unix time in nanoseconds, link type, bytes) of a captured frame."""
 
-# The constants of pcapng
+# pcapng constants
 SECTION_BLOCK = 0x0A0D0D0A
 INTERFACE_BLOCK = 1
 PACKET_BLOCK = 6
@@ -48,7 +48,7 @@ class CorruptCaptureError(Exception):
 
 
 def find_record_reader(start: bytes) -> Callable[[BinaryIO], Iterator[Record]] | None:
-    """Return the function that reads a file that begins with `start`, or None if the file isn't a capture.
+    """Return the reader function for a file that begins with `start`, or None if the file isn't a capture.
 
     If the file is damaged, that function raises `CorruptCaptureError`, `struct.error`, or `IndexError`.
     """
@@ -121,7 +121,7 @@ def _parse_interface_block(body: bytes, byte_order: str) -> tuple[int, int]:
 
 
 def _decode_resolution(exponent: int) -> int:
-    """Return the ticks per second, which are a power of ten, or a power of two if the exponent's top bit is set."""
+    """Return the number of ticks per second. The base is 2 if the exponent's top bit is set, and 10 otherwise."""
     if exponent & _BINARY_RESOLUTION_FLAG:
         return 1 << (exponent - _BINARY_RESOLUTION_FLAG)
     return int(10**exponent)

@@ -37,7 +37,7 @@ def is_bare_totem_message(payload: bytes) -> bool:
 def is_legacy_packet(payload: bytes) -> bool:
     """Return whether a UDP payload resembles a packet of corosync 1 or 2.
 
-    One in 128 encrypted knet packets passes this check too, so only a majority of packets is evidence.
+    One in 128 encrypted knet packets passes this check too, so the result is meaningful only if most packets pass.
     """
     if _LEGACY_MESSAGE_HEADER.match(payload):
         return True

@@ -81,12 +81,12 @@ class IpReassembler:
         """
         fragments = self._incomplete.setdefault(key, {})
         offset = (fragment_field & _FRAGMENT_OFFSET_MASK) * _FRAGMENT_OFFSET_UNIT_BYTES
-        if offset not in fragments:  # Otherwise, this is a duplicate.
+        if offset not in fragments:  # Ignore duplicates.
             fragments[offset] = _Fragment(data, is_last=not fragment_field & _MORE_FRAGMENTS)
             if offset == 0:
                 self.unfinished[_read_target_port(data)] += 1
 
-        # Join the fragments that follow each other from offset 0.
+        # Join the contiguous fragments, starting at offset 0.
         assembled = b""
         while fragment := fragments.pop(len(assembled), None):
             assembled += fragment.data
@@ -156,7 +156,7 @@ class FrameDecoder:
         if len(packet) < _IPV4.size:
             return None
         first_byte, size, identification, fragment_field, protocol, source, target = _IPV4.unpack_from(packet)
-        version, header_words = divmod(first_byte, 16)  # Each has four bits.
+        version, header_words = divmod(first_byte, 16)  # Each field is 4 bits wide.
         if version == 6:
             return _parse_ipv6_packet(packet)
         header_size = 4 * header_words

@@ -60,7 +60,7 @@ class HostStorage:
         self._waiting: dict[Callable[[], None], pmxcfs.DiskIo] = {}
         """The pending request of each blocked process, keyed by the callback that resumes the process."""
         self._flusher_ns: int | None = None
-        """When the kernel's flusher thread next writes dirty data to the disk, or None if none is scheduled."""
+        """When the kernel's flusher thread next writes dirty data to the disk, or None if no flush is scheduled."""
         self.effect_handlers: EffectHandlers = {
             totem.StoreRingId: self._store_ring_id,
             pmxcfs.DiskIo: self._handle_disk_io,
@@ -150,7 +150,7 @@ class HostStorage:
         cause: EventId,
         done: Callable[[], None] | None = None,
     ) -> None:
-        """Block a process for `cost_ns`, or until a repair if that is None, and then call `done`."""
+        """Block a process for `cost_ns` (or until the disk is repaired, if it is None), and then call `done`."""
         is_stalled = self.disk.device.is_unresponsive(self._processes.now_ns)
         long_wait_ns = NOTICEABLE_BLOCK_NS if is_stalled else LONG_WAIT_NS
         is_long = cost_ns is None or cost_ns >= long_wait_ns

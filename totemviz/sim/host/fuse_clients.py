@@ -33,10 +33,10 @@ class _OpenWrite(msgspec.Struct):
     """A write that hasn't ended.
 
     Attributes:
-        number: The ID of the write in its events.
+        number: The ID that identifies this write in events.
         started_ns: The virtual time of its first system call.
         call: Its latest system call.
-        result: The result of `failed_call` if there is one, because later calls only clean up, or else of `call`.
+        result: The result of `call`, or of `failed_call` if it is set, because later calls only clean up.
         failed_call: The call that has failed, unless a retry has succeeded.
         failure_event: The ID of the last event of `failed_call`.
     """
@@ -234,7 +234,7 @@ class FuseClients:
         """Record a system call as part of the program's current write or of a new write, and return the event's ID."""
         if client.write is not None:
             involves_lock = pve_commands.LockCall in (type(call), type(client.write.call))
-            if involves_lock:  # A call that manages a lock is a write of its own.
+            if involves_lock:  # Each lock call is recorded as a separate write.
                 cause = self._end_write(client, cause)
         host = self.hosts[client.node]
         if client.write is None:

@@ -183,7 +183,7 @@ class GuestManager:
             host.schedule_job(STOP_NS, partial(stop, partial(on_done, None)))
         elif call.live or not self.is_running(guest, nodeid):
             move()
-        else:  # A relocation stops the guest before it moves it.
+        else:  # A relocation stops the guest before moving it.
             host.schedule_job(STOP_NS, partial(stop, move))
 
     def migrate(

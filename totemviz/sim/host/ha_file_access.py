@@ -58,7 +58,7 @@ class HaFileAccess:
         self._guests = guests
         self._resume = resume
         self._blocked_calls: list[Callable[[], None]] = []
-        """The function that retries each call that is waiting for a blocked pmxcfs."""
+        """A retry callback for each call that is waiting for a blocked pmxcfs."""
 
     def handle_call(self, task: HaTask, call: syscalls.Syscall) -> Any:
         """Execute a file, quorum, or cluster status call that an HA daemon's `task` has yielded.

@@ -39,7 +39,7 @@ class HaProcess:
 
     Attributes:
         last_event: The ID of the event that caused the process's current activity.
-        alive: Whether the process has started, and hasn't exited.
+        alive: Whether the process has started and hasn't exited.
         on_exit: Called when the process exits.
         in_call: Whether the process is waiting for an operation on /etc/pve.
         is_watched: Whether the process has an open connection to watchdog-mux.
@@ -48,7 +48,7 @@ class HaProcess:
         name: The name of the node that the process runs on.
         manager: The CRM or LRM object, which handles SIGTERM. None for watchdog-mux and for workers.
         fed_at_ns: The virtual time at which the process last fed the watchdog.
-        fed_at_s: The same time by the host's wall clock.
+        fed_at_s: The same moment according to the host's wall clock.
         first_round_s: The maximum duration of the first iteration of its main loop, or 0 for the normal duration.
         tasks: The main program, followed by any active signal handler. Only the last task runs.
         deferred_resume: Resumes the main program, if its call has returned while a signal handler was running.
@@ -129,7 +129,7 @@ class HaTask:
     Attributes:
         alarm_id: The number of the latest sleep, which is used to ignore stale wake-ups.
         until_s: The wall-clock time until which the task sleeps, as a Unix time, or 0 if it has no such deadline.
-        is_sleeping: Whether the task is waiting for a time to pass.
+        is_sleeping: Whether the task is waiting for a timer.
     """
 
     def __init__(self, process: HaProcess, program: syscalls.HaCoroutine[Any]) -> None:

@@ -1,7 +1,7 @@
 """IPC between pmxcfs and corosync on one host: two CPG connections and quorum notifications.
 
 CPG (closed process groups) is corosync's messaging service. Over a connection, pmxcfs sends requests, and corosync
-sends CPG events, which are delivered messages and changes of the group.
+sends CPG events, which are delivered messages and group membership changes.
 
 A connection uses shared memory, so queuing a request or an event takes no time. Waking the other process takes
 `IPC_NS`, and works only if that process can run. Events therefore accumulate while pmxcfs is blocked, and requests
@@ -47,7 +47,7 @@ _KEPT_ZERO_BYTES = 64
 
 
 class _QueuedRequest(NamedTuple):
-    """A request of pmxcfs that corosync hasn't read yet."""
+    """A request from pmxcfs that corosync hasn't read yet."""
 
     run: CpgRequest
     cause: EventId
@@ -69,7 +69,7 @@ def _omit_trailing_zeros(payload: bytes) -> bytes:
 
 
 class _CpgConnection:
-    """One `cpg_initialize` handle of pmxcfs, which is opened by the first join.
+    """One of pmxcfs's `cpg_initialize` handles, which is opened by the first join.
 
     Events are delivered in order, and pmxcfs makes one call at a time. Once `closed` is set, nothing from corosync is
     delivered.

@@ -1,8 +1,8 @@
 """Simulation of knet's link monitoring and failover.
 
-As in knet's log, a host is the peer at the other end of a node's link. Each corosync judges each of its links to each
-host separately (see `heartbeat`). It sends over the best link that it considers to be up, even if that link has failed
-in the meantime. While no link to a host is up, knet sends nothing to that host and discards the packets from it.
+As in knet's log, a host is the peer at the other end of a node's link. Each corosync monitors every link to every host
+separately (see `heartbeat`). It sends over the best link that it considers to be up, even if that link has failed in
+the meantime. While no link to a host is up, knet sends nothing to that host and discards the packets from it.
 
 At the start of a run, all links are already up, so that the cluster forms within milliseconds. A corosync that starts
 later must bring its links up first. MTU discovery isn't simulated.

@@ -28,7 +28,7 @@ MAX_FUSE_WRITE_BYTES = 128 * 1024
 DEFAULT_GUEST_CONFIG = b"cores: 2\nmemory: 2048\n"
 LOCK_TIMEOUT_S = 10
 _LOCK_SLEEP_DIVISOR = 10
-"""Between two tries, `$cfs_lock` sleeps for the remaining time divided by this number."""
+"""Between attempts, `$cfs_lock` sleeps for the remaining time divided by this number."""
 _OPEN_TRIES = 3
 _JIFFY_NS = 10 * MS
 """The unit of a process's start time in a task ID."""
@@ -179,7 +179,7 @@ def replace_file(read_file: ReadFile, path: str, temporary: str, content: bytes)
 
 
 def _write(path: str, content: bytes, result: int = 0) -> ClientProgram:
-    """Write `content` in FUSE-sized pieces, and return the last call's result, or `result` if it is empty."""
+    """Write `content` in FUSE-sized chunks. Return the last call's result, or `result` if `content` is empty."""
     for offset in range(0, len(content), MAX_FUSE_WRITE_BYTES):
         result = yield SystemCall("write", path, data=content[offset : offset + MAX_FUSE_WRITE_BYTES], offset=offset)
         if result < 0:

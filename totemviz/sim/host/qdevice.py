@@ -2,13 +2,13 @@
 
 `corosync.qnetd` decides who gets the vote, and this module simulates the timing. A node's daemon registers with
 votequorum, connects to QNetd, and reports each new membership. It polls votequorum when it gets an answer, and then at
-half the device timeout.
+intervals of half the device timeout.
 
 Each side detects failures on its own. The node gives up if a heartbeat is unanswered when the next one is due. QNetd
 gives up after 1.5 heartbeat intervals of silence. The sources are `qdevice-net-*.c` and `qnetd-client-dpd-timer.c` in
 corosync-qdevice 3.0.3.
 
-Event IDs grow over time, so `max` picks the most recent of several possible causes.
+Event IDs increase over time, so `max` picks the most recent of several possible causes.
 """
 
 from __future__ import annotations
@@ -34,7 +34,7 @@ from totemviz.units import MS, SECOND
 QDEVICE_NAME = "Qdevice"
 QDEVICE_PROCESS = "corosync-qdevice"
 RETRY_NS = SECOND
-"""How long the daemon waits before it retries something that corosync has refused or blocked."""
+"""How long the daemon waits before it retries a request that corosync has rejected or blocked."""
 
 # The initial TCP retransmission timeouts for data and for a SYN. They double on each retry.
 RESEND_NS = 200 * MS
@@ -97,7 +97,7 @@ class QnetdConnection:
             self._server.scheduler.after(retry_ns, self._transmit, 2 * retry_ns)
             return
         scheduler = self._server.scheduler
-        # TCP keeps the order of the messages, even if the delay has just become shorter.
+        # TCP preserves message order, even if the delay has just decreased.
         self._last_arrival_ns = max(self._last_arrival_ns, scheduler.now_ns + outbound.delay_ns)
         for handler, args in self._unsent:
             scheduler.at(self._last_arrival_ns, handler, self, *args)

@@ -72,7 +72,7 @@ class Systemd:
         """Restart a daemon whose unit has `Restart=on-failure`, unless it keeps failing or is masked."""
         processes = self._processes
         daemons = START_ORDER[process]
-        main_daemon = daemons[0]  # For the QDevice daemon, this is corosync, with which it starts.
+        main_daemon = daemons[0]  # The QDevice daemon starts with corosync, so its main daemon is corosync.
         if not processes.powered or main_daemon in self.masked:
             return
 
@@ -93,7 +93,7 @@ class Systemd:
         self._failures_ns.clear()
 
     def _start_in_order(self, daemons: Sequence[str], cause: EventId) -> None:
-        """Start the daemons that aren't running or masked. Those that follow pmxcfs start after a delay."""
+        """Start the daemons that aren't running or masked. Any daemons after pmxcfs start with a delay."""
         stopped = [name for name in daemons if not self._processes.is_alive(name) and name not in self.masked]
         while stopped:
             name = stopped.pop(0)

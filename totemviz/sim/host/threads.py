@@ -33,13 +33,14 @@ HOST = "host"
 """The process name that selects all processes on a host."""
 
 EffectHandlers: TypeAlias = dict[type, Callable[[str, Any, EventId], EventId | None]]
-"""Handlers by the type of effect, which is an action that a daemon requests, such as sending a packet.
+"""Handlers, by effect type. An effect is an action that a daemon requests, such as sending a packet.
 
-Each takes the process name, the effect, and its cause, and returns the ID of the event that it recorded, or None.
+Each handler takes the process name, the effect, and its cause, and returns the ID of the event that it recorded, or
+None.
 """
 
 ObservationListeners: TypeAlias = dict[type, Callable[[Any, EventId], None]]
-"""Callbacks by the type of observation, which is a fact that a daemon reports. Each takes it and its event ID."""
+"""Callbacks, by observation type. Each takes the observation (a fact that a daemon reports) and its event ID."""
 
 _TimerKey: TypeAlias = tuple[str, str]
 """The name of a process, and the name of one of its timers."""
@@ -102,7 +103,7 @@ class ThreadTask(msgspec.Struct, eq=False):
 
 
 class PendingEffects(NamedTuple):
-    """The rest of a list of effects that was interrupted. The fields are the arguments of `continue_effects`."""
+    """The effects that remain after an interruption. The fields are the arguments of `continue_effects`."""
 
     process: str
     outputs: tuple[Any, ...]
@@ -145,7 +146,7 @@ class SimulatedThread:
         paused: Whether the thread is stopped, for example by SIGSTOP.
         paused_until_ns: The virtual time at which the latest pause ends.
         wait: The current disk wait, or None.
-        blocked_event: The ID of the event that recorded the blocking, or `NO_CAUSE`.
+        blocked_event: The ID of the event at which the thread became blocked, or `NO_CAUSE`.
         blocked_since_ns: The virtual time at which the thread last became blocked.
         inbox: The tasks that arrived while the thread was blocked.
         due_timers: The (process name, timer name) pairs that expired while the thread was blocked.

@@ -25,7 +25,7 @@ class WatchdogDevice:
     """The /dev/watchdog device of the kernel's softdog driver, which resets the host 10 seconds after the last `ping`.
 
     The device is disarmed until the first `ping`. It also records a `WatchdogChanged` event whenever the time of the
-    reset changes, so it must be notified of what the clients of watchdog-mux do.
+    reset changes, so it must be notified of the activity of watchdog-mux's clients.
 
     Args:
         processes: The host's process table.
@@ -48,7 +48,7 @@ class WatchdogDevice:
         self._updates_ns: dict[str, int] = {}
         """The wall-clock time of each client's last update, by daemon name."""
         self._certain_reset_ns: int | None = None
-        """The time of a reset that no update can prevent anymore, or None."""
+        """The time of a reset that can no longer be prevented, or None."""
         self._last_recorded = ev.WatchdogChanged("idle")
 
     @property
@@ -140,14 +140,14 @@ class WatchdogDevice:
         return ev.WatchdogChanged("armed", max(reset_ns, earliest_reset_ns))
 
     def _postpone_while_frozen(self, reset_ns: int) -> int:
-        """Return the time of a reset that is due at `reset_ns`. On a frozen host, it waits until the freeze ends."""
+        """Return `reset_ns`, postponed until the end of the freeze if the host is frozen."""
         mux = self._processes.threads.get(WATCHDOG_MUX)
         if mux is not None and self._is_host_frozen(mux):
             return max(reset_ns, mux.paused_until_ns)
         return reset_ns
 
     def _is_host_frozen(self, mux: SimulatedThread) -> bool:
-        """Return whether the whole host is paused, which is assumed if both watchdog-mux and corosync are."""
+        """Return whether the whole host is paused, which is assumed if watchdog-mux and corosync are both paused."""
         return mux.paused and self._processes.threads[COROSYNC].paused
 
     def _check_timeout(self) -> None:

@@ -52,9 +52,9 @@ def _find_unknown_endpoint_error(endpoint: Endpoint, conf: CorosyncConf) -> str:
 
 
 class NoEffect(NamedTuple):
-    """The `reason` why an intervention changes nothing, and any `advice` on what to do instead.
+    """The `reason` that an intervention has no effect, and any `advice` on what to do instead.
 
-    The timeline records only the reason. If the intervention is refused, the error message also has the advice.
+    The timeline records only the reason. If the intervention is refused, the error message also includes the advice.
     """
 
     reason: str
@@ -197,8 +197,8 @@ class Intervention(
     def explain_inapplicable(self, plan: ClusterPlan) -> str:
         """Return why the intervention can't have an effect in any run of this cluster, or "" if it might have one.
 
-        The user's own interventions are refused for this reason, even if they are scheduled for later. Those of saved
-        runs and other prepared scenarios aren't. The intervention must be valid.
+        The user's own interventions are refused for this reason, even if they are scheduled for later. Interventions in
+        saved runs and other prepared scenarios aren't refused. The intervention must be valid.
         """
         return ""
 

@@ -1,4 +1,4 @@
-"""What is known about a cluster before it is simulated, so that a fault without any possible effect can be refused.
+"""Holds what is known about a cluster before the simulation starts, to reject faults that would have no effect.
 
 An intervention is a fault or a command, and its action is the name of its type, such as `power_loss`.
 """
@@ -34,8 +34,8 @@ class ClusterPlan(NamedTuple):
         has_local_disks: Whether some guests can start only on their own node.
         has_ha: Whether the cluster starts with HA-managed guests.
         has_idle_lrm: Whether pve-ha-lrm runs even without HA-managed guests.
-        is_stable: Whether the network, the disks, and the protocol rules are the defaults, with which nothing fails
-            unless an action causes it.
+        is_stable: Whether the network, the disks, and the protocol rules use their defaults, so that only an action can
+            cause a failure.
         earlier_actions: The names of the actions that come before the intervention, such as `power_loss`.
         all_actions: The names of all actions of the run, including the later ones.
     """
@@ -69,7 +69,7 @@ class ClusterPlan(NamedTuple):
 
     @property
     def is_undisturbed(self) -> bool:
-        """Whether nothing can have stopped a node or moved a guest yet."""
+        """Whether it is certain that no node has stopped and no guest has moved yet."""
         return self.is_stable and not self.earlier_actions
 
     def might_have_link(self, is_selected: Callable[[int, int], bool]) -> bool:
@@ -87,7 +87,7 @@ class ClusterPlan(NamedTuple):
         return self.has_ha or self.follows("ha_manager")
 
     def explain_missing_daemon(self, process: str) -> str:
-        """Return why the simulator doesn't run the daemon with this name, or "" if it might."""
+        """Return why the simulator doesn't run the daemon with this name, or "" if the daemon might run."""
         is_idle_lrm = process == PVE_HA_LRM and self.has_idle_lrm
         if process not in HA_DAEMONS or self.might_use_ha or is_idle_lrm:
             return ""
@@ -96,7 +96,7 @@ class ClusterPlan(NamedTuple):
         return f"{process} is simulated only with HA-managed guests; enable HA"
 
     def explain_missing_guest(self, vmid: int, nodeid: int = 0) -> str:
-        """Return why a guest can't be on a node, or "" if it might be. A `vmid` or `nodeid` of 0 stands for any."""
+        """Return why a guest can't be on a node, or "" if it might be. A `vmid` or `nodeid` of 0 is a wildcard."""
         if self.has_unknown_guests or self.follows_write:
             return ""
         guests = self.initial_guests

@@ -54,7 +54,7 @@ def _get_link_id(endpoint: Endpoint) -> int:
 
 
 def _matches_endpoint(selected: Endpoint, link_id: int) -> bool:
-    """Return whether `selected`, where 0 stands for any endpoint, includes the endpoint with the ID `link_id`."""
+    """Return whether `selected` matches the endpoint with the ID `link_id`. A value of 0 matches any endpoint."""
     return selected == 0 or _get_link_id(selected) == link_id
 
 
@@ -74,7 +74,7 @@ def _explain_missing_link(plan: ClusterPlan, is_selected: Callable[[int, int], b
 
 
 def _explain_missing_packets(plan: ClusterPlan, is_selected: Callable[[int, int], bool] = lambda *_: True) -> str:
-    """Return why a fault of single packets selects no link between two nodes, or "" if it might select one."""
+    """Return why a packet-level fault selects no link between two nodes, or "" if it might select one."""
     if reason := _explain_missing_link(plan, is_selected):
         return reason
     if plan.might_have_link(lambda *link: is_selected(*link) and QNETD_ID not in link):
@@ -175,7 +175,8 @@ class RestoreLinks(LinkIntervention, frozen=True, kw_only=True, tag="heal"):
 
     def explain_no_effect(self, world: SimulationApi) -> NoEffect | None:
         links = [link for pair, link in world.network.links.items() if self.selects(*pair)]
-        might_have_failed_switch = len(world.conf.links) > 1  # With a redundant link, a switch failure cuts no link.
+        # With a redundant link, a switch failure doesn't mark any link as cut.
+        might_have_failed_switch = len(world.conf.links) > 1
         if might_have_failed_switch or any(link.cut for link in links):
             return None
         return _describe_intact_links(is_lossy=any(link.loss_percent for link in links))
@@ -291,7 +292,7 @@ class FailSwitch(Intervention, frozen=True, kw_only=True, tag="fail_switch"):
         if knet is not None:
             link = world.conf.select_best_link(world.conf.links)
             knet.fail_switch(link, self.node, event)
-            world.scheduler.after(int(self.duration), knet.repair_switches, event, event)  # It ends only this failure.
+            world.scheduler.after(int(self.duration), knet.repair_switches, event, event)  # Repair only this failure.
 
 
 class FlapLink(Intervention, frozen=True, kw_only=True, tag="flap_link"):

@@ -127,7 +127,7 @@ class PingRoute(NamedTuple):
 
 
 class _Conditions(NamedTuple):
-    """Everything that decides whether a heartbeat has to be simulated."""
+    """The conditions that determine whether a heartbeat must be simulated."""
 
     timers: PingTimers
     own_status: CorosyncStatus
@@ -179,7 +179,7 @@ class LinkHeartbeat:
         self._was_cut = False
         """Whether the route was cut after the link last worked, and both hosts have kept running."""
         self._backoff_since_ns = scheduler.now_ns
-        if is_up:  # The backoff of a link that has been up for a long time is over.
+        if is_up:  # The link has been up for a long time, so its backoff has expired.
             self._backoff_since_ns -= MAX_BACKOFF * SECOND
         # knet adds twice the mean latency to the timeout. The mean covers 2048 pongs, so it hardly changes in a run.
         self._mean_round_trip_ns = route.round_trip_ns

@@ -37,7 +37,7 @@ _ALL_NODES = 0
 """The target of a multicast, or of a drop rule that applies to every copy of a packet."""
 
 _Recorder: TypeAlias = Callable[[EventId, LinkChanged], EventId]
-"""Records the change of a link, given its cause and body, and returns the event ID."""
+"""Records a link change, given its cause and body, and returns the event ID."""
 
 
 class NetworkSpec(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True):
@@ -183,7 +183,7 @@ class Network:
         self.drops: dict[int, DropRule] = {}
         self._rngs: dict[tuple[int, int], Random] = {}
         self._held: dict[tuple[int, int], list[PacketInFlight]] = {}
-        """The packets that wait to be overtaken by the next packet, by link."""
+        """The packets that are held back until the next packet overtakes them, by link."""
         for source, target in permutations((*self._nodeids, *self._qnetd_ids), 2):
             self._create_link(source, target)
 

@@ -48,7 +48,7 @@ class StatusBoard:
     Attributes:
         listeners: The functions to notify of each type of event.
         has_updates: Whether `publish` has anything to do.
-        event_cause: The cause of the event that the listeners are being notified of.
+        event_cause: The cause of the event that the listeners are handling.
     """
 
     def __init__(self, world: ReportedWorld) -> None:

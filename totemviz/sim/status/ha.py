@@ -152,7 +152,7 @@ class MasterReporter(Reporter):
     def _select_master(self) -> Host | None:
         """Return the master, or the last one if there is none now.
 
-        Of several masters, one on the larger side of a partition is preferred, and then the most recent one.
+        If there are several masters, prefer one on the larger side of a partition, and then the most recent one.
         """
         last_master = self._world.hosts.get(self._last_master)
         masters = [host for host in self._world.hosts.values() if host.ha.is_master]

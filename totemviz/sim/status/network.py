@@ -1,6 +1,6 @@
 """The status of each node's network connection, of its knet links, and of the QDevice.
 
-`NETWORK` is the true state of the wires, and `KNET` is what corosync's link monitoring has noticed so far.
+`NETWORK` is the actual state of the network, and `KNET` is what corosync's link monitoring has detected so far.
 """
 
 from __future__ import annotations
@@ -50,7 +50,7 @@ class NetworkReporter(Reporter):
                 self._board.report(node, self._read_quality(node, lossy[node], slow[node]))
 
     def _find_faulty_peers(self, is_faulty: Callable[[Link], bool]) -> dict[int, tuple[int, ...]]:
-        """Return the peers of the faulty links that are attributed to each node. Either direction can be faulty."""
+        """Map each node to the peers of the faulty links that are attributed to it. Either direction counts."""
         links = self._world.network.links
 
         def has_faulty_link(node: int, peer: int) -> bool:

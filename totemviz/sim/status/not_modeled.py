@@ -21,7 +21,7 @@ class NotModeledReporter(Reporter):
         super().__init__(board)
         self._recorded_subjects: set[str] = set()
         self._checked_conf: CorosyncConf | None = None
-        """The configuration that was checked last. Most nodes have the same one."""
+        """The most recently checked configuration. Most nodes share the same configuration."""
         board.watch_cluster(self._check_confs, ev.ProcessStarted, ev.TimeoutsChanged, ConfigReloaded)
         board.watch_nodes(self._check_files, TreeLoaded)
         board.listen(self._on_write, ev.WriteFinished)

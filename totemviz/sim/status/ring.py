@@ -1,7 +1,7 @@
 """The status of each node's token, membership, and quorum.
 
 A ring is a membership, around which the token circulates. While a ring is idle, its representative holds the token for
-a while before it passes the token on. A corosync is stalled if it is paused or has to wait long for the disk.
+a while before it passes the token on. A corosync is stalled if it is paused or is in a long disk wait.
 """
 
 from __future__ import annotations
@@ -152,7 +152,7 @@ class RingReporter(Reporter):
             self._board.refresh(self._report_token, node)
 
     def _on_retransmit_check(self, node: int, body: totem.RetransmitChecked) -> None:
-        """Report what a token visit shows: that the token has arrived, and that it or a message was resent."""
+        """Report the token's arrival, and any token or message retransmission that the visit reveals."""
         observed = self._observed[node]
         if observed.is_token_late:
             observed.is_token_late = False

@@ -38,7 +38,7 @@ class RoutineWriteReporter(Reporter):
         super().__init__(board)
         self._reports_successes = reports_successes
         self._paths: dict[int, str] = {}
-        """The path of each unfinished write of the user, by write ID."""
+        """The path of each unfinished write that the user started, by write ID."""
         self._last_writes: dict[int, _FinishedWrite] = {}
         """The latest write of each node, by node ID."""
         self._unreplicated: dict[int, TreeEntry] = {}

@@ -57,7 +57,7 @@ class WriteReporter(Reporter):
         self._pending: dict[int, _Write] = {}
         """The user's unfinished writes, by write ID."""
         self._slow_returned_ns: dict[int, int] = {}
-        """When a slow write last returned on each node. This ends `WRITE_SLOW`, even if newer writes still wait."""
+        """When a slow write last returned on each node. This ends `WRITE_SLOW`, even if newer writes are pending."""
         self._successful: dict[TreeEntry, _Write] = {}
         """The user's successful writes that haven't been overwritten, by the entry that each one produced."""
         self._trees: dict[int, dict[int, TreeEntry]] = {}

@@ -40,7 +40,7 @@ class BlockDevice:
 
     Args:
         profile: The performance characteristics of the device.
-        rng: The random generator for how long the creation of a file waits during a backup.
+        rng: The random generator for file creation delays during a backup.
 
     Attributes:
         stuck: Whether the device has stopped responding until it is repaired.

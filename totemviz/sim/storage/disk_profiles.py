@@ -26,7 +26,7 @@ import msgspec
 _DECIMAL_CONTEXT = Context(prec=18)
 _MAX_FLOAT_ERROR = 1e-12  # About a thousand times the relative error of any C library.
 _RANDOM_BITS = 32
-_FIXED_POINT_ONE = 1 << _RANDOM_BITS  # A random integer stands for a fraction of this number.
+_FIXED_POINT_ONE = 1 << _RANDOM_BITS  # A random integer represents a fraction of this number.
 _UNIFORM_COUNT = 12  # The sum of this many uniform fractions is nearly normal, with a standard deviation of 1.
 _P99_SCORE = Decimal("2.303")  # The 99th percentile of a sum of 12 uniform values, in standard deviations.
 

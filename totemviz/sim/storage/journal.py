@@ -43,11 +43,12 @@ class FileSystemJournal:
     Report each fsync with `note_sync`, and call `must_wait` for each other change while the disk hangs.
 
     Args:
-        rng: Chooses when the periodic journal commits happen. Without it, they happen at multiples of `commit_ns`.
+        rng: Chooses when the periodic journal commits happen. If `rng` is None, they happen at multiples of
+            `commit_ns`.
 
     Attributes:
         commit_ns: The commit interval, or None if no other process writes to the disk.
-        create_ns: How long after the disk hangs the recreation of a file starts to block.
+        create_ns: The time from the start of a disk hang until re-creating a file blocks.
     """
 
     def __init__(self, rng: Random | None = None) -> None:
@@ -65,7 +66,7 @@ class FileSystemJournal:
         self._last_sync_ns = now_ns
 
     def must_wait(self, *, creates: bool, unresponsive_since_ns: int, now_ns: int) -> bool:
-        """Return whether a change to a file blocks, because the journal is waiting for a disk that hangs.
+        """Return whether a change to a file blocks, because the journal is waiting for a hung disk.
 
         Args:
             creates: Whether the change creates, truncates, or deletes a file. Such a change is remembered, because it
