@@ -114,3 +114,10 @@ async def test_header_of_a_recording_or_a_lesson_opens_no_dialog() -> None:
         await user.settle()
         await user.click(user.app.size.width - 5, 0)
         assert not isinstance(user.app.screen, ClusterDialog)
+
+
+async def test_chosen_cluster_can_be_resumed_after_quitting() -> None:
+    async with drive(open_sandbox()) as user:
+        await start_cluster(user, "2")
+    user.workspace.save_all()  # The program also does this after the app has ended.
+    assert sorted(autosave.content.cluster.nodes for autosave in list_autosaves()) == [2, 3]

@@ -25,6 +25,11 @@ MAX_NUMBER_CHARS = 20
 _ON_OFF = {"on": "On", "off": "Off"}
 
 
+def _create_number_field(field_id: str, value: int, *, default: int) -> Input:
+    """Return a text field that shows `default` while it is empty, because an empty field selects that value."""
+    return Input(str(value), placeholder=str(default), id=field_id, compact=True, max_length=MAX_NUMBER_CHARS)
+
+
 class ClusterDialog(Dialog[Simulation | None]):
     """A form with the options of a cluster. Its result is a new simulation, or None if the user cancels.
 
@@ -52,7 +57,7 @@ class ClusterDialog(Dialog[Simulation | None]):
         disks = {profile.name: profile.title for profile in (*DISK_PROFILES.values(), disk)}
         with Grid(classes="form"):
             yield Label("Nodes")
-            yield Input(str(len(conf.nodes)), id="node-count", compact=True, max_length=MAX_NUMBER_CHARS)
+            yield _create_number_field("node-count", len(conf.nodes), default=len(default_conf.nodes))
             yield Label("HA")
             yield ChoiceField(_ON_OFF, "on" if scenario.has_ha(conf) else "off", id="ha")
             yield Label("QDevice")
@@ -60,9 +65,10 @@ class ClusterDialog(Dialog[Simulation | None]):
             yield Label("Disk type")
             yield ChoiceField(disks, disk.name, id="disk")
             yield Label("Token timeout (ms)")
-            yield Input(str(conf.totem.token_base_ms), id="token", compact=True, max_length=MAX_NUMBER_CHARS)
+            yield _create_number_field("token", conf.totem.token_base_ms, default=default_conf.totem.token_base_ms)
         added_ms = default_conf.totem.token_coefficient_ms
-        yield Label(f"Each node after the second adds {added_ms} ms to the token timeout.", classes="note")
+        yield Label(f"Each node after the second adds {added_ms} ms to the token timeout.")
+        yield Label("All other settings return to their defaults.", classes="note")
         yield Label(id="error")
 
     def on_input_changed(self) -> None:
@@ -102,14 +108,17 @@ class ClusterDialog(Dialog[Simulation | None]):
 
 
 def choose_cluster(workspace: Workspace) -> None:
-    """Let the user choose a cluster, and open it. The previous simulation is autosaved, even if it has no changes."""
+    """Let the user choose a cluster, and open it. Both simulations are autosaved, even if they have no changes."""
 
     def open_cluster(simulation: Simulation) -> None:
-        if workspace.autosaver is not None:
-            workspace.autosaver.save_even_if_unchanged()
-            if not workspace.autosaver.error:
-                workspace.screen.notify(f"To return to the previous run, press {workspace.keymap.describe('resume')}.")
+        previous = workspace.autosaver
+        if previous is not None:
+            previous.keeps_unchanged = True
         workspace.open(simulation)
+        assert workspace.autosaver is not None
+        workspace.autosaver.keeps_unchanged = True
+        if previous is not None and not previous.error:
+            workspace.screen.notify(f"To return to the previous run, press {workspace.keymap.describe('resume')}.")
 
     # The options of a lesson's cluster could give away the answer to a challenge.
     is_own_simulation = workspace.session.can_intervene and workspace.lesson is None
