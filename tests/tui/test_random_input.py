@@ -228,6 +228,16 @@ async def test_menu_survives_every_narrow_width(key: str) -> None:
 
 
 @pytest.mark.slow
+async def test_click_on_the_palette_just_before_the_terminal_shrinks_is_harmless() -> None:
+    async with drive(TotemvizApp(started()), (80, 24)) as user:
+        await user.press("ctrl+p")
+        palette = user.app.screen
+        palette.post_message(events.Click(palette, 84, 1, 0, 0, 1, False, False, False))
+        await user.settle()
+        assert user.app.screen is palette
+
+
+@pytest.mark.slow
 async def test_second_enter_after_choosing_a_theme_is_harmless() -> None:
     async with drive(TotemvizApp(started())) as user:
         await user.press("ctrl+p", *"theme", "enter", "down", "enter", "enter")

@@ -7,6 +7,7 @@ from collections.abc import Callable, Sequence
 from enum import IntEnum, auto
 from typing import Any, NamedTuple
 
+from textual import events
 from textual.await_complete import AwaitComplete
 from textual.command import CommandPalette, DiscoveryHit, Hit, Hits, Provider
 from textual.content import Content
@@ -107,6 +108,11 @@ class SearchPalette(CommandPalette):
 
         BoundProvider.entries = entries
         super().__init__([BoundProvider], placeholder=placeholder)
+
+    def on_click(self, event: events.Click) -> None:
+        """Ignore a click that is outside the screen because the terminal has shrunk. Textual would crash on it."""
+        if not self.size.contains_point(event.screen_offset):
+            event.prevent_default()
 
     def dismiss(self, result: Any = None) -> AwaitComplete:
         """Close the palette, unless it is already closed. Textual asks twice if Enter is pressed twice."""
