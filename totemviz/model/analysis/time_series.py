@@ -27,7 +27,10 @@ class PeakSeries:
         self._times_ns: list[int] = []
         # Level 0 has the samples. Each higher level has the maximum of each block of the level below it.
         self._levels: list[list[int]] = [[] for _ in range(_LEVEL_COUNT)]
-        self._samples = self._levels[0]
+
+    @property
+    def _samples(self) -> list[int]:
+        return self._levels[0]
 
     def add(self, time_ns: int, value: int) -> None:
         """Add a sample at the virtual time `time_ns`, which must not be earlier than that of the previous sample.
