@@ -257,3 +257,17 @@ def test_every_state_is_whole_from_a_phone_to_a_large_terminal() -> None:
                 assert choose_note(run) in text
                 assert text.count("expires") == text.count("timeout") == len(run.clusters), size
                 assert text.count("removed") >= len(run.clusters), size
+
+
+def test_tiny_picture_can_be_drawn_with_the_token_anywhere() -> None:
+    run = StallRun()
+    for width, height, tenths in product(range(1, 30), (1, 4, 40), range(10)):
+        run.token_laps = tenths / 10
+        canvas = draw_stall(run, width, height, statuses=[[]], note="")
+        assert (canvas.width, canvas.height) == (width, height)
+    run.toggle_disk()
+    while not run.clusters[0].chain.is_removed:
+        run_job(run.skip_job())
+    for width, tenths in product(range(1, 30), range(10)):
+        run.token_laps = tenths / 10
+        assert draw_stall(run, width, 24, statuses=[[]], note="").width == width

@@ -155,6 +155,8 @@ class Figure:
         bottom = self._ring.bottom - 1
         # Once node C is removed, the ring closes to the left of its name.
         closed_right = right - 2 - len(self._name_of_c) // 2
+        if closed_right <= left:  # A tiny terminal has no room for a ring.
+            return
         middle = (left + closed_right + 1) // 2
         c_place = Offset(right, self._middle_y)
         places = {Offset(middle, top): "A", Offset(middle, bottom): "B", c_place: self._name_of_c}
