@@ -124,7 +124,7 @@ def test_token_that_is_lost_out_of_sight_has_a_step_when_it_is_resent(tmp_path: 
 
 @pytest.mark.slow
 def test_repair_that_keeps_failing_takes_few_presses(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(network, "DropRule", lambda _, target, event: DropRule(200, target, event))
+    monkeypatch.setattr(network, "DropRule", lambda count, **fields: DropRule(count=200, **fields))
     session = capture_node(tmp_path, 3, "drop_message target=3 at=8s", "send node=1 at=8s")
     checks = [event.body for event in session.timeline if isinstance(event.body, RetransmitChecked)]
     assert sum(bool(check.requested) for check in checks) > 50
@@ -133,7 +133,7 @@ def test_repair_that_keeps_failing_takes_few_presses(tmp_path: Path, monkeypatch
 
 @pytest.mark.slow
 def test_failing_repair_does_not_hide_a_membership_change(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(network, "DropRule", lambda _, target, event: DropRule(10_000, target, event))
+    monkeypatch.setattr(network, "DropRule", lambda count, **fields: DropRule(count=10_000, **fields))
     faults = "drop_message target=3 at=8s", "send node=1 at=8s", "power_loss node=2 at=8100ms"
     session = capture_node(tmp_path, 1, *faults)
     bodies = [session.cursor.event.body for _ in Stepper(session, ALL_LAYERS).iter_steps()]

@@ -81,7 +81,7 @@ async def test_membership_lesson_shows_the_sets_the_loop_and_a_ring_that_lasts(s
 
         await play_step(user)
         assert get_totem(user, B).state == GATHER
-        assert find_all(user, r"makes (\w) gather") == ["C", "B"]
+        assert find_all(user, r"(\w) now enters gather") == ["C", "B"]
         assert find_all(user, r"new membership ([\d.]+)")[-1] == str(get_totem(user, A).ring_id)
 
         await play_step(user)

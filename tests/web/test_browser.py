@@ -348,7 +348,10 @@ def check_cluster_dialog_on_a_phone(user: BrowserUser) -> None:
     page.get_by_label("QDevice").select_option("On")
     page.tap("#dialog >> text=start")
     page.wait_for_selector("#dialog", state="hidden")
-    wait_until(lambda: "QDevice" in user.visible_text and "pve3" not in user.visible_text, "the cluster didn't change")
+    user.wait_for_text("receives the token")
+    page.tap("#toolbar >> text=Ring/rack")
+    user.wait_for_text("QDevice")
+    assert "pve2" in user.visible_text and "pve3" not in user.visible_text
 
 
 def check_log_scrolls_on_a_phone(user: BrowserUser) -> None:
