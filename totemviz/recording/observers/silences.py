@@ -1,7 +1,7 @@
 """Detection of nodes that don't answer (`Rule.SILENCE`).
 
 A running corosync answers each ping with a pong, and a join message with a join message. A node is silent if no capture
-contains a packet from it despite repeated requests. Packets don't show whether the node is offline, paused, or
+contains a packet from it despite repeated requests. Packets don't show whether the node is powered off, paused, or
 isolated.
 """
 

@@ -71,7 +71,7 @@ def _describe_tile(surface: RunCanvas, tile: Tile) -> TextLine:
 
 
 def _wrap(surface: RunCanvas, reason: Reason) -> list[TextLine]:
-    """Wrap a reason's text, followed by its meaning. The meaning is stored as the remark of each line."""
+    """Wrap a reason's text, followed by its meaning. Each line stores its part of the meaning as its remark."""
     lines = []
     remaining = len(reason.text)  # The number of characters before the meaning starts.
     width = max(_MIN_TEXT_WIDTH, surface.canvas.width - _TEXT_X - 1)

@@ -36,7 +36,7 @@ RIGHT = 1.0
 _UNBREAKABLE_SPACE = re.compile(
     r"(?<=\d) (?=(?:[mµ]?s|min)\b)| (?=left|[A-Z]\b)|(?<=VM|CT) |(?<=version) |(?<=[✕✓●■≈]) "
 )
-"""Matches nonbreaking spaces, as in `5 s`, `5 s left`, `for A`, `VM 100`, and `version 7`, or after a symbol."""
+"""Matches spaces that can't end a line: in `5 s`, `5 s left`, `for A`, `VM 100`, `version 7`, or after a symbol."""
 
 
 class Urgency(IntEnum):
