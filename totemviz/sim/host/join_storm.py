@@ -29,7 +29,7 @@ LOOP_COMMITS = 16
 LOOP_WINDOW_NS = SECOND
 
 MAX_COMMIT_DELAY_NS = MS
-"""The upper limit of the random delay of a commit token during a merge loop."""
+"""The maximum random delay of a commit token during a merge loop."""
 
 
 class JoinStormLimiter:

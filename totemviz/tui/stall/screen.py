@@ -39,7 +39,7 @@ Destination: TypeAlias = StallCluster | Literal["dial"] | None
 """Where the user wants to go: to one cluster's run in the simulator, to the dial, or back."""
 
 _MAX_SHORT_HEIGHT = 24
-"""The maximum screen height at which the heading of a lesson step moves to the status line."""
+"""If the screen has this many rows or fewer, the heading of a lesson step moves to the status line."""
 
 
 class StallView(CanvasWidget):
