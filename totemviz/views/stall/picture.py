@@ -109,7 +109,7 @@ def draw_stall(
 
 
 def _divide_rows(rows: int, cluster_count: int, note_rows: int, *, is_narrow: bool, has_ended: bool) -> _Heights:
-    """Divide the rows between the clusters and the note. During a run, omit the note if it barely fits."""
+    """Divide the rows between the clusters and the note. During a run, omit the note if it doesn't fit."""
     spacings = _NARROW_SPACINGS if is_narrow else _SPACINGS
     fitting = [spacing for spacing in spacings if cluster_count * spacing.height + note_rows <= rows]
     if note_rows and not fitting and not has_ended:
