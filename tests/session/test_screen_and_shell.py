@@ -67,10 +67,11 @@ def step_to_last_outcome(options: ClusterOptions) -> Simulation:
 
 @pytest.mark.slow
 @settings(max_examples=100 if IS_NIGHTLY else 6, phases=[Phase.explicit, Phase.generate])  # Shrinking is too slow.
-@given(faults=draw_faults(), seed=st.integers(1, 20))
-@example(faults=("loss percent=8",), seed=2)
-def test_same_nodes_are_fenced_and_same_guests_are_down(faults: tuple[str, ...], seed: int) -> None:
-    options = ClusterOptions(fault=faults, seed=seed)
+@given(faults=draw_faults(), seed=st.integers(1, 20), filesystem=st.sampled_from(["ext4", "zfs"]))
+@example(faults=("loss percent=8",), seed=2, filesystem="ext4")
+@example(faults=("disk_fault node=3 fault=stuck",), seed=1, filesystem="zfs")
+def test_same_nodes_are_fenced_and_same_guests_are_down(faults: tuple[str, ...], seed: int, filesystem: str) -> None:
+    options = ClusterOptions(fault=faults, seed=seed, filesystem=filesystem)
     shell = Run(create_simulation(*build_scenario(options))).finish()
 
     state = step_to_last_outcome(options).cursor.state
@@ -78,3 +79,5 @@ def test_same_nodes_are_fenced_and_same_guests_are_down(faults: tuple[str, ...],
     fenced = {state.nodes[span.node].info.name for span in select_spans(state.spans, State.FENCED)}
     guests_down = {span.status.name for span in select_spans(state.spans.list_current(), State.GUEST_DOWN)}
     assert (fenced, guests_down) == (set(shell.fenced), set(shell.guests_down))
+    if len(faults) == 1 and "fault=stuck" in faults[0]:
+        assert fenced, "neither run may end before the hung disk has had its effect"

@@ -17,6 +17,7 @@ from totemviz.errors import UserError
 from totemviz.events import events as ev
 from totemviz.events.state_table import get_row
 from totemviz.events.status import State
+from totemviz.protocols.pmxcfs.effects import DiskIo
 from totemviz.session.simulation import Simulation
 from totemviz.sim.interventions import INTERVENTION_TYPES, BreakWatchdog
 from totemviz.sim.scenario import iter_inapplicable_interventions, load_scenario
@@ -42,6 +43,7 @@ ALWAYS_ACCEPTED = (
     "edit_conf node=1 key=totem.token value=5000 file=/etc/corosync/corosync.conf",
     "expected_votes node=1 votes=1",
     "fail_switch duration=5s",
+    "fill_wal node=1",
     "flap_link node=1",
     "kill node=1",
     "kill node=1 process=pve-ha-lrm",
@@ -125,7 +127,7 @@ ALWAYS_REFUSED = (
 )
 FAULTS = (*ALWAYS_ACCEPTED, *NEED_HA, *NEED_NO_HA, *NEED_QDEVICE, *ALWAYS_REFUSED)
 
-BEHAVIOR = (ev.DatagramSent, ev.DatagramReceived, ev.ProcessStarted, ev.GuestStopped, ev.ToolAnswered)
+BEHAVIOR = (ev.DatagramSent, ev.DatagramReceived, ev.ProcessStarted, ev.GuestStopped, ev.ToolAnswered, DiskIo)
 """What the cluster does, as opposed to the events that only repeat a fault, such as `LinkChanged`."""
 
 CLUSTERS = pytest.mark.parametrize(("ha", "qdevice"), [(True, True), (True, False), (False, True), (False, False)])

@@ -83,6 +83,7 @@ class _Settings(msgspec.Struct, forbid_unknown_fields=True):
     qdevice: bool = False
     ha: bool | None = None
     idle_writes: bool | None = None
+    filesystem: str | None = None
     host_model: str | None = None
     seed: int | None = None
     token: int | None = None

@@ -32,7 +32,8 @@ async def start_cluster(user: User, keys: Sequence[str]) -> None:
         ((), ClusterOptions()),
         (("2", "down", "down", "right"), ClusterOptions(nodes=2, qdevice=True)),
         (("tab", "space"), ClusterOptions(ha=False)),
-        (("up", *"10000", "up", "left", "left"), ClusterOptions(disk=("sd-card",), totem=("token=10000",))),
+        (("up", "up", "right"), ClusterOptions(filesystem="zfs")),
+        (("up", *"10000", "up", "up", "left", "left"), ClusterOptions(disk=("sd-card",), totem=("token=10000",))),
     ],
 )
 async def test_cluster_is_that_of_the_command_line(keys: Sequence[str], options: ClusterOptions) -> None:
@@ -47,6 +48,7 @@ async def test_cluster_is_that_of_the_command_line(keys: Sequence[str], options:
 
 async def test_fields_begin_with_the_options_of_the_current_cluster() -> None:
     options = ClusterOptions(nodes=4, qdevice=True, ha=False, disk=("250 fsyncs/s",), totem=("token=5000",))
+    options = options._replace(filesystem="zfs")
     async with drive(TotemvizApp(Simulation(*build_scenario(options)))) as user:
         await start_cluster(user, ())
         assert user.workspace.simulation.scenario == build_scenario(options)[0]

@@ -11,6 +11,7 @@ from msgspec.structs import replace
 
 from totemviz.api.arguments import parse_duration
 from totemviz.errors import UserError, suggest_names
+from totemviz.events.events import FileSystem
 from totemviz.fileio.input_streams import read_small_text
 from totemviz.lessons.paper_scenarios import find_scenario_path
 from totemviz.protocols.corosync.conf import ConfError, CorosyncConf, load
@@ -70,6 +71,7 @@ class ClusterOptions(NamedTuple):
     totem: tuple[str, ...] = ()
     ha: bool | None = None
     disk: tuple[str, ...] = ()
+    filesystem: str | None = None
     host_model: str | None = None
     without: tuple[str, ...] = ()
     fault: tuple[str, ...] = ()
@@ -107,11 +109,15 @@ def _apply_options(scenario: Scenario, conf: CorosyncConf, options: ClusterOptio
     scenario, conf = _configure_corosync(extract_current_branch(scenario), conf, options)
     if options.host_model is not None and options.host_model not in list(HostModel):
         raise UserError(f"Unknown host model {options.host_model!r}; {suggest_names(HostModel)}.")
+    filesystem = str(scenario.filesystem if options.filesystem is None else options.filesystem).lower()
+    if filesystem not in list(FileSystem):
+        raise UserError(f"Can't simulate the file system {options.filesystem!r}; {suggest_names(FileSystem)}.")
     if options.ha is not None:
         scenario = _configure_ha(scenario, conf, options)
     scenario = replace(
         scenario,
         disks=_configure_disks(scenario, conf, options),
+        filesystem=FileSystem(filesystem),
         seed=scenario.seed if options.seed is None else options.seed,
         host_model=HostModel(options.host_model or scenario.host_model),
         session=session,

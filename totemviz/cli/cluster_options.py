@@ -23,6 +23,7 @@ _OPTIONS = (
         help="Set the disk of all nodes or of one node to nvme, ssd-plp, sata-ssd, hdd-2.5, usb-stick, sd-card, "
         "network, or the FSYNCS/SECOND figure from pveperf.",
     ),
+    click.option("--filesystem", metavar="NAME", help="Set the file system of the disks to ext4 (the default) or zfs."),
     click.option("--totem", multiple=True, metavar="KEY=VALUE", help="Override a totem setting, such as token=10000."),
     click.option(
         "--fault",

@@ -14,6 +14,7 @@ been renamed, its `tag` or its `name` argument keeps the older name.
 
 from __future__ import annotations
 
+from enum import StrEnum
 from functools import reduce
 from operator import or_
 from typing import TYPE_CHECKING, Any, TypeAlias, TypeGuard
@@ -39,6 +40,23 @@ UNNAMED_NODE = "this node"
 """The name of the node whose log has no host name."""
 WORLD = 0
 """The `node` of an event that doesn't belong to any node."""
+
+
+class FileSystem(StrEnum):
+    """The file system of the system disks, which determines which calls wait for a hung disk.
+
+    Attributes:
+        EXT4: Within seconds, even a buffered write waits for the journal.
+        ZFS: Only a sync waits, unless another program writes heavily.
+    """
+
+    EXT4 = "ext4"
+    ZFS = "zfs"
+
+    @property
+    def label(self) -> str:
+        """The usual spelling of the name."""
+        return "ZFS" if self is FileSystem.ZFS else self.value
 
 
 class NodeInfo(msgspec.Struct, frozen=True):
@@ -132,6 +150,12 @@ class RulesSwitchedOff(Observation, frozen=True, tag="rules_switched_off"):
     """
 
     rules: tuple[ProtocolRule, ...]
+
+
+class FileSystemChosen(Observation, frozen=True, tag="file_system_chosen"):
+    """The system disks of a simulation use the file system `name`. For the default, ext4, this event doesn't occur."""
+
+    name: FileSystem
 
 
 class LineWatched(Observation, frozen=True, tag="line_watched"):
@@ -445,7 +469,7 @@ class DiskRepaired(Observation, frozen=True, gc=False, tag="disk_mended"):
 
 
 class DiskWrittenBack(Observation, frozen=True, gc=False, tag="disk_written_back"):
-    """The kernel wrote back files that had been dirty for more than 30 seconds, making them durable."""
+    """The kernel wrote back files that had been dirty for some time, making them durable."""
 
     files: tuple[str, ...]
 

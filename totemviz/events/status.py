@@ -115,6 +115,7 @@ class State(StrEnum):
 
     # Disks
     FSYNC_STALLED = auto()
+    WAL_FILLING = auto()
     DISK_HUNG = auto()
     DISK_STALLED = auto()
     DISK_FULL = auto()

@@ -117,4 +117,5 @@ def test_every_alarm_can_be_withdrawn():
         State.TOKEN_TIMEOUT,
         State.TOKEN_STUCK,
         State.FSYNC_STALLED,  # pmxcfs resumes.
+        State.WAL_FILLING,  # An fsync stalls, or the disk responds.
     }

@@ -25,6 +25,8 @@ SIDES = "│┃║┆┤"
 CORNERS = "╭╮╰╯┏┓┗┛╔╗╚╝┬┴"
 FIXED_KINDS = {
     COROSYNC: ("visiting_token", "own_members", "off", "bar", *(stage.term for stage in STAGES)),
+    PMXCFS: ("bar",),
+    CACHE: ("bar",),
     DISK: ("healthy",),
     HA: ("bar",),
 }
@@ -34,8 +36,8 @@ FIXED_KINDS = {
 def list_box_labels(node: NodeScene) -> dict[Box, tuple[Label, ...]]:
     return {
         COROSYNC: (*node.corosync, node.stage, node.timeout, node.queued_change, node.ring_id_write.caption),
-        PMXCFS: (node.values.memory, *node.pmxcfs, node.version, node.value_notice),
-        CACHE: (node.values.cache,),
+        PMXCFS: (node.values.memory, *node.pmxcfs, node.log, node.version, node.value_notice),
+        CACHE: (node.values.cache, node.log),
         DISK: (node.values.disk, *node.disk),
         HA: (node.ha_role, node.ha, node.ha_daemon, node.lock, node.watchdog),
         GUESTS: (*node.guests, node.guest_problem),
@@ -48,7 +50,7 @@ def list_places(node: NodeScene, server: Server, client: Region) -> dict[str, li
     for box, labels in list_box_labels(node).items():
         for kind in (*(label.kind for label in labels), *FIXED_KINDS.get(box, ())):
             places[kind].append(server.find_box(box))
-    news = {PMXCFS: [node.pmxcfs.state], DISK: [node.disk.state]} | {
+    news = {PMXCFS: [node.pmxcfs.state], CACHE: [node.log], DISK: [node.disk.state]} | {
         box: list_box_labels(node)[box] for box in (HA, GUESTS)
     }
     overflow = [label for box, labels in news.items() if box not in server.boxes for label in labels]

@@ -35,6 +35,7 @@ from totemviz.events.timeline import Timeline
 from totemviz.lessons.recordings import find_recording
 from totemviz.model.narration.glossary import GLOSSARY
 from totemviz.model.steps.layers import ALL_LAYERS, PICTURE_LAYERS, SHOW_NAMES, Picture, resolve_layers
+from totemviz.protocols.pmxcfs.effects import CHECKPOINT_PAGES
 from totemviz.protocols.totem import effects as totem
 from totemviz.session.session import Session
 from totemviz.sim import interventions as do
@@ -44,7 +45,6 @@ from totemviz.views.cluster.rack.layout import lay_out_rack
 from totemviz.views.cluster.scene import ClusterScene, Flow, MarkedPacket, PacketScene, TokenMotion, create_label
 from totemviz.views.cluster.scene_builder import build_scene
 from totemviz.views.cluster.scene_renderer import draw_scene
-from totemviz.views.cluster.write_labels import CHECKPOINT_BYTES
 from totemviz.views.drawing.context import RenderContext
 from totemviz.views.drawing.palette import Tone
 
@@ -184,18 +184,41 @@ def test_red_chain_leads_from_the_watchdog_to_the_hung_disk_and_the_other_nodes_
     assert not any(each.has_problem for each in healthy)
 
 
+@pytest.mark.parametrize("size", [PHONE, SMALL, LARGE])
+def test_rack_shows_the_log_of_a_hung_disk_on_zfs_filling_up(size: tuple[int, int]):
+    actions = do.FillWal(at=at(3), node=3, percent=90), do.InjectDiskFault(at=at(4), node=3, fault="stuck")
+    session = simulate(3.5, *actions, ha=True, filesystem=ev.FileSystem.ZFS)
+    percents = []
+    for _ in range(6):
+        picture = render(RenderContext(session, session.cursor_time_ns), size)
+        percents.append([int(percent) for percent in re.findall(r"log (\d+)%", picture)])
+        session.advance(at(12))
+    [], [first], [second], *_, [last] = percents
+    assert 90 <= first < second < last == 100
+    assert "blocked" in picture
+
+
+@pytest.mark.parametrize("size", [LESSON, SMALL, LARGE])
+def test_log_fills_in_the_page_cache_and_not_on_the_disk(size: tuple[int, int]):
+    session = simulate(4, do.WriteFile(at=at(3), node=1))
+    rack = DrawnRack(build_scene(RenderContext(session, session.cursor_time_ns), resolve_layers(["wal", "disk"])), size)
+    for nodeid, server in rack.layout.servers.items():
+        [gauge] = rack.find(nodeid, State.WAL_FILLING)
+        assert server.find_box(CACHE).overlaps(gauge.region)
+
+
 @pytest.mark.slow
 def test_log_gauge_is_full_when_sqlite_calls_fsync_and_then_starts_over():
     writes = do.WriteFile(at=at(3), node=1, content="{n}" * 2000, count=400, interval=at(0.01))
     session = seek(simulate(3.1, writes, nodes=1), ev.FsyncStarted)
-    assert 1 <= session.cursor.state.nodes[1].wal_bytes / CHECKPOINT_BYTES < 1.02
+    assert 1 <= session.cursor.state.nodes[1].wal_pages / CHECKPOINT_PAGES < 1.02
     for file, is_copying in ("config.db-wal", False), ("config.db", True):
         assert session.cursor.event.body.file == file
         picture = render(RenderContext(session, session.cursor_time_ns), SMALL, resolve_layers(["wal"]))
         assert "fsync" in picture and ("checkpoint" in picture) == is_copying
         seek(session, ev.FsyncStarted)
     seek(session, ev.WriteFinished, times=2)
-    assert session.cursor.state.nodes[1].wal_bytes / CHECKPOINT_BYTES < 0.1
+    assert session.cursor.state.nodes[1].wal_pages / CHECKPOINT_PAGES < 0.1
 
 
 @pytest.mark.parametrize("picture", Picture)

@@ -40,6 +40,11 @@ def on_rules_switched_off(state: ClusterData, event: ev.Event, body: ev.RulesSwi
     state.missing_rules = body.rules
 
 
+def on_file_system_chosen(state: ClusterData, event: ev.Event, body: ev.FileSystemChosen) -> None:
+    """Record the file system of the system disks."""
+    state.filesystem = body.name
+
+
 def on_not_modeled(state: ClusterData, event: ev.Event, body: ev.NotModeled) -> None:
     """Record something that the simulation ignores."""
     state.not_modeled += (body.subject,)

@@ -143,8 +143,8 @@ class NodeSnapshot(msgspec.Struct):
     last_fsync_ns: int = NO_TIME
     """How long the last fsync took."""
     last_disk_io_ns: int = NO_TIME
-    wal_bytes: int = 0
-    """How much of SQLite's write-ahead log is in use. A checkpoint empties the log."""
+    wal_pages: int = 0
+    """How many pages SQLite's write-ahead log holds. The first write after a checkpoint starts an empty log."""
     last_wrote_wal: bool = True
     """Whether the latest disk write went to the write-ahead log. Only a checkpoint writes to config.db itself."""
     only_wal_header_written: bool = False

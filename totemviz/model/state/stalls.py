@@ -2,8 +2,11 @@
 
 from __future__ import annotations
 
-from totemviz.events.status import Part
+from totemviz.events.events import FileSystem
+from totemviz.events.status import Part, State
+from totemviz.model.state.cluster_data import ClusterData
 from totemviz.model.state.spans import Span, SpanLog
+from totemviz.protocols.pmxcfs.effects import CHECKPOINT_PAGES
 
 
 def find_stall(spans: SpanLog, nodeid: int, *daemons: Part) -> Span | None:
@@ -13,3 +16,13 @@ def find_stall(spans: SpanLog, nodeid: int, *daemons: Part) -> Span | None:
         if span is not None and span.row.is_stall:
             return span
     return None
+
+
+def depends_on_checkpoint(state: ClusterData, nodeid: int) -> bool:
+    """Return whether a node's hung disk can block pmxcfs only at a checkpoint, as on ZFS, or is doing so."""
+    if state.filesystem is not FileSystem.ZFS or state.is_article_model:
+        return False
+    if state.spans.get_state(nodeid, Part.DISK) not in (State.DISK_HUNG, State.DISK_STALLED):
+        return False
+    is_log_full = state.nodes[nodeid].wal_pages >= CHECKPOINT_PAGES
+    return is_log_full or state.spans.get_state(nodeid, Part.PMXCFS) is State.OK

@@ -84,7 +84,7 @@ def on_disk_io(state: ClusterData, event: ev.Event, body: pmxcfs.DiskIo) -> None
     node.last_wrote_wal = is_wal
     node.only_wal_header_written = is_wal and body.offset == 0
     if is_wal and body.op != "sync":
-        node.wal_bytes = body.offset + body.length
+        node.wal_pages = body.wal_pages
 
 
 def on_fsync_started(state: ClusterData, event: ev.Event, body: ev.FsyncStarted) -> None:

@@ -5,6 +5,7 @@ Timers and log messages use the structs in `totemviz.protocols.totem.effects`.
 
 from __future__ import annotations
 
+import math
 import re
 from typing import TypeAlias
 
@@ -12,6 +13,12 @@ import msgspec
 
 from totemviz.protocols.pmxcfs.tree_entry import TreeEntry
 from totemviz.protocols.totem.effects import CancelTimer, Observation, SetTimer
+
+CHECKPOINT_PAGES = 1000
+"""The size of the write-ahead log at which SQLite runs a checkpoint (`SQLITE_DEFAULT_WAL_AUTOCHECKPOINT`)."""
+_WAL_HEADER_BYTES = 32
+_WAL_FRAME_BYTES = 24 + 4096
+"""The size of a page in the write-ahead log, including the header of its frame."""
 
 
 class CpgCall(msgspec.Struct, frozen=True, gc=False):
@@ -51,6 +58,11 @@ class DiskIo(Observation, frozen=True, gc=False, tag="disk_io"):
     file: str
     offset: int
     length: int
+
+    @property
+    def wal_pages(self) -> int:
+        """For a write to the write-ahead log, the number of pages that the log then holds (`wal.c: walFrameOffset`)."""
+        return math.ceil((self.offset + self.length - _WAL_HEADER_BYTES) / _WAL_FRAME_BYTES)
 
 
 class FuseCalled(Observation, frozen=True, gc=False, tag="fuse_called"):

@@ -277,8 +277,8 @@ class HostStorage:
     def power_off(self, rng: Random | None) -> None:
         """Drop pending I/O, and replace `disk` with a disk that holds only the content that was durable.
 
-        If `rng` is given, each unsynced write is randomly kept, lost, or partly written, unless the drive has
-        power-loss protection. Otherwise, all of them are lost.
+        If `rng` is given, each unsynced write is randomly kept, lost, or partly written, as `Disk.crash`
+        describes. Otherwise, all of them are lost.
         """
         self._waiting.clear()
         self._flusher_ns = None

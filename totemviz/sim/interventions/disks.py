@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING, Literal
 
 from totemviz.events.events import EventId
 from totemviz.protocols.corosync.conf import CorosyncConf
+from totemviz.protocols.pmxcfs.effects import CHECKPOINT_PAGES
 from totemviz.sim.interventions.base import FieldError, Intervention, NoEffect
 from totemviz.sim.storage.disk_profiles import find_profile_error, get_profile
 from totemviz.units import SECOND, Duration
@@ -98,6 +99,23 @@ class InjectDiskFault(DiskIntervention, frozen=True, kw_only=True, tag="disk_fau
 
     def apply(self, world: SimulationApi, event: EventId) -> None:
         world.hosts[self.node].storage.inject_fault(self.fault, self.factor, event)
+
+
+class FillWal(Intervention, frozen=True, kw_only=True, tag="fill_wal"):
+    """Fill the write-ahead log of config.db on `node` to `percent`, as earlier writes would have done.
+
+    No data changes. When the log is full, the next change makes pmxcfs run a checkpoint, which calls fsync.
+    """
+
+    needs_power = True
+
+    node: int
+    percent: float = 90
+
+    def apply(self, world: SimulationApi, event: EventId) -> None:
+        pages = min(round(self.percent / 100 * CHECKPOINT_PAGES), CHECKPOINT_PAGES - 1)
+        host = world.hosts[self.node]
+        host.processes.post_pmxcfs(event, lambda _: host.disk.fill_wal(pages))
 
 
 class RepairDisk(Intervention, frozen=True, kw_only=True, tag="repair_disk"):

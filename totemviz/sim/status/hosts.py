@@ -7,13 +7,16 @@ from totemviz.events.status import Part, State, Status
 from totemviz.protocols.corosync.effects import ConfigReloaded, CpgConfchg, DaemonExited
 from totemviz.protocols.pmxcfs.effects import DfsmModeChanged, PmxcfsExited
 from totemviz.sim.host.host import Host
-from totemviz.sim.host.threads import COROSYNC, HA_DAEMONS, PMXCFS
+from totemviz.sim.host.threads import COROSYNC, HA_DAEMONS, PMXCFS, HostModel
 from totemviz.sim.status.board import Reporter, StatusBoard
+from totemviz.units import SECOND
 
 LIFECYCLE_EVENTS = (ev.ProcessStarted, ev.ProcessKilled, DaemonExited, PmxcfsExited)
 PROCESS_EVENTS = (*LIFECYCLE_EVENTS, ev.ProcessBlocked, ev.ProcessResumed)
 
 _DISK_EVENTS = (ev.DiskChanged, ev.DiskLoadStarted, ev.DiskFaulted, ev.DiskRepaired)
+_WAL_FILLING_DELAY_NS = 30 * SECOND
+"""How long a disk must be unresponsive before it is worth reporting that pmxcfs still works."""
 
 
 class HostReporter(Reporter):
@@ -25,6 +28,7 @@ class HostReporter(Reporter):
         """The status of each daemon that has stopped since its host booted, by node ID and process name."""
         board.watch_nodes(self._report_host, *PROCESS_EVENTS, *_DISK_EVENTS, ev.ClockSet, DfsmModeChanged)
         board.listen(self._on_intervention, ev.Intervened)
+        board.listen(self._on_disk_fault, ev.DiskChanged, ev.DiskFaulted)
         board.listen(self._on_lifecycle_event, *LIFECYCLE_EVENTS, ev.NodeBooted)
         board.listen(self._on_group_change, CpgConfchg)
         board.listen(self._on_reload, ConfigReloaded)
@@ -35,6 +39,10 @@ class HostReporter(Reporter):
         self._board.refresh(self._report_host, node)
         if duration_ns := body.arguments.get("duration"):  # A stall, a load, or a freeze ends without an event.
             self._board.refresh_after(duration_ns + 1, self._report_host, node)
+
+    def _on_disk_fault(self, node: int, body: ev.Body) -> None:
+        if self._world.hosts[node].disk.filesystem is ev.FileSystem.ZFS:
+            self._board.refresh_after(_WAL_FILLING_DELAY_NS, self._report_host, node)
 
     def _on_lifecycle_event(self, node: int, body: ev.Body) -> None:
         match body:
@@ -168,5 +176,17 @@ def _read_fsync(host: Host) -> Status:
     if not host.processes.powered:
         return Status(Part.FSYNC, State.INACTIVE)
     wait = host.processes.threads[PMXCFS].long_wait
-    is_stalled = wait is not None and wait.is_sync
-    return Status(Part.FSYNC, State.FSYNC_STALLED if is_stalled else State.OK)
+    if wait is not None and wait.is_sync:
+        return Status(Part.FSYNC, State.FSYNC_STALLED)
+    return Status(Part.FSYNC, State.WAL_FILLING if _works_without_disk(host) else State.OK)
+
+
+def _works_without_disk(host: Host) -> bool:
+    """Return whether pmxcfs has outlasted a long stall on ZFS, because it hasn't called fsync yet."""
+    disk = host.disk
+    processes = host.processes
+    if disk.filesystem is not ev.FileSystem.ZFS or processes.model is not HostModel.MEASURED:
+        return False
+    is_running = host.pmxcfs is not None and not host.pmxcfs.has_failed and not processes.threads[PMXCFS].paused
+    has_lasted = processes.now_ns >= disk.device.unresponsive_since_ns + _WAL_FILLING_DELAY_NS
+    return is_running and disk.device.is_unresponsive(processes.now_ns) and has_lasted

@@ -15,23 +15,32 @@ import itertools
 import math
 from collections import deque
 from collections.abc import Mapping
+from contextlib import suppress
 from random import Random
 
 import apsw
 
+from totemviz.events.events import FileSystem
 from totemviz.protocols.pmxcfs.effects import DiskIo
 from totemviz.protocols.pmxcfs.linux_errno import Errno, strerror
 from totemviz.sim.storage.block_device import BlockDevice
 from totemviz.sim.storage.disk_profiles import DiskProfile
 from totemviz.sim.storage.file_content import FileContent
-from totemviz.sim.storage.journal import DIRTY_EXPIRE_NS, FLUSHER_INTERVAL_NS, FileSystemJournal
+from totemviz.sim.storage.journal import FileSystemJournal
 from totemviz.sim.storage.sqlite_vfs import DiskOperation, DiskVfs, FileContents
+from totemviz.units import SECOND
 
 _PAGE_BYTES = 4096
 _SECTOR_BYTES = 512
 
 PAGE_WRITE_NS = 3_000
 """The time to write one page to the page cache, which doesn't depend on the device."""
+
+FLUSHER_INTERVAL_NS = 5 * SECOND
+"""The interval between writeback runs (`dirty_writeback_centisecs` = 500, or `zfs_txg_timeout` = 5)."""
+
+DIRTY_EXPIRE_NS = {FileSystem.EXT4: 30 * SECOND, FileSystem.ZFS: 0}
+"""The age at which dirty data is written back (`dirty_expire_centisecs` = 3000). ZFS writes all of it in each run."""
 
 
 class Disk:
@@ -45,7 +54,8 @@ class Disk:
         rng: The random generator for the sync latencies.
         files: The initial content, by file name.
         device: The request queue, which holds the faults that cause delays. By default, a new one is created.
-        journal: The file system journal. By default, a new one is created.
+        journal: The journal of ext4. By default, a new one is created.
+        filesystem: The file system, which determines which operations wait for a hung device.
 
     Attributes:
         full: Whether writes that need new space fail with ENOSPC. Overwriting still works.
@@ -60,9 +70,11 @@ class Disk:
         files: Mapping[str, bytes | FileContent] | None = None,
         device: BlockDevice | None = None,
         journal: FileSystemJournal | None = None,
+        filesystem: FileSystem = FileSystem.EXT4,
     ) -> None:
         self.device = device or BlockDevice(profile, Random(0))
         self.journal = journal or FileSystemJournal()
+        self.filesystem = filesystem
         self.full = False
         self.io_error = False
         self.lies = False
@@ -153,11 +165,24 @@ class Disk:
         self._undrained = []
         return drained
 
+    def fill_wal(self, pages: int) -> list[DiskIo]:
+        """Make the write-ahead log of the latest connection hold `pages` pages, and return the operations.
+
+        The data doesn't change. A log that is already that full grows by one page. A disk error ends the work early.
+        """
+        with suppress(apsw.Error):
+            while True:
+                self._vfs.connections[-1].execute("PRAGMA user_version=0")  # This appends one page to the log.
+                wal_writes = (io for io in reversed(self._undrained) if io.op == "write" and io.file.endswith("-wal"))
+                if next(wal_writes).wal_pages >= pages:
+                    break
+        return self.drain_io()
+
     def start_io(self, io: DiskIo, now_ns: int) -> int | None:
         """Start `io`, and return for how many nanoseconds it blocks its process.
 
         A sync joins the device queue and consumes random numbers. Other operations run
-        at memory speed, unless they must wait for the journal.
+        at memory speed, unless they must wait for the journal or for a backup.
 
         The result is None if the operation must wait for a device that is stuck.
         """
@@ -166,14 +191,16 @@ class Disk:
             self.journal.note_sync(now_ns)
             return device.enqueue(now_ns, self.profile.sample_sync_ns(self._rng))
         creates = io.op != "write"
-        if device.is_unresponsive(now_ns):
+        if not device.is_unresponsive(now_ns):
+            waits = creates and device.is_saturated(now_ns)
+        elif self.filesystem is FileSystem.ZFS:
+            waits = False  # ZFS keeps collecting changes in memory.
+        else:
             waits = self.journal.must_wait(
                 creates=creates,
                 unresponsive_since_ns=device.unresponsive_since_ns,
                 now_ns=now_ns,
             )
-        else:
-            waits = creates and device.is_saturated(now_ns)
         if waits:
             return device.enqueue(now_ns, PAGE_WRITE_NS, sync=False)
         return max(1, math.ceil(io.length / _PAGE_BYTES)) * PAGE_WRITE_NS
@@ -205,25 +232,22 @@ class Disk:
         return operation
 
     def get_next_writeback_ns(self, now_ns: int) -> int | None:
-        """Return the time of the kernel's next writeback, or None if no data is dirty.
-
-        The flusher wakes every 5 seconds (`dirty_writeback_centisecs`), and writes the files that have been dirty for
-        more than 30 seconds (`dirty_expire_centisecs`).
-        """
+        """Return the time of the kernel's next writeback, or None if no data is dirty."""
         if not self._dirty_since_ns:
             return None
-        expired_ns = max(min(self._dirty_since_ns.values()) + DIRTY_EXPIRE_NS, now_ns)
+        expired_ns = max(min(self._dirty_since_ns.values()) + DIRTY_EXPIRE_NS[self.filesystem], now_ns)
         previous_wakeup_ns = expired_ns - expired_ns % FLUSHER_INTERVAL_NS
         return previous_wakeup_ns + FLUSHER_INTERVAL_NS
 
     def write_back(self, now_ns: int) -> list[str]:
-        """Make the files that have been dirty for over 30 seconds at `now_ns` durable, and return their names.
+        """Make the files that have been dirty for long enough at `now_ns` durable, and return their names.
 
         Nothing is written while the device is unresponsive or has I/O errors.
         """
         if self.io_error or self.device.is_unresponsive(now_ns):
             return []
-        expired = [name for name, since_ns in self._dirty_since_ns.items() if since_ns + DIRTY_EXPIRE_NS < now_ns]
+        expire_ns = DIRTY_EXPIRE_NS[self.filesystem]
+        expired = [name for name, since_ns in self._dirty_since_ns.items() if since_ns + expire_ns < now_ns]
         for name in expired:
             self.device.enqueue(now_ns, self.profile.sync_median_ns)
             self._sync(name)
@@ -253,13 +277,14 @@ class Disk:
         """Simulate a power loss. Close this disk, and return a new one with only the durable content.
 
         With `rng`, each unsynced operation is randomly lost, kept, or torn at sector boundaries, unless the drive has
-        power-loss protection.
+        power-loss protection, or the file system is ZFS, which never overwrites data in place.
         """
-        if rng is not None and not self.profile.power_loss_protection:
+        can_tear = self.filesystem is FileSystem.EXT4 and not self.profile.power_loss_protection
+        if rng is not None and can_tear:
             _apply_random_subset(self._unsynced, self._durable, rng)
         self.close()
         self.device.power_cut()
-        disk = Disk(self.profile, self._rng, self._durable, self.device, self.journal)
+        disk = Disk(self.profile, self._rng, self._durable, self.device, self.journal, self.filesystem)
         disk.full = self.full
         disk.io_error = self.io_error
         disk.lies = self.lies

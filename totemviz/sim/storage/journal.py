@@ -1,11 +1,11 @@
-"""A model of the file system journal, which determines when a buffered write blocks.
+"""A model of the journal of ext4, which determines when a buffered write blocks.
 
 A write normally goes only to memory, but the journal must record it, if only to update the file's mtime. If the disk
 hangs during a journal commit, every later write waits. A hung disk therefore blocks pmxcfs within seconds.
 
 The constants were measured on Linux 6.18, with real file systems on a disk that could be stalled or slowed. The
-workloads were a program that writes like corosync and pmxcfs, and a node of a real HA cluster. Driver timeouts and ZFS
-were not measured.
+workloads were a program that writes like corosync and pmxcfs, and a node of a real HA cluster. Driver timeouts were
+not measured.
 """
 
 from __future__ import annotations
@@ -14,12 +14,6 @@ import math
 from random import Random
 
 from totemviz.units import SECOND
-
-FLUSHER_INTERVAL_NS = 5 * SECOND
-"""The interval between the kernel's writeback runs (`dirty_writeback_centisecs` = 500)."""
-
-DIRTY_EXPIRE_NS = 30 * SECOND
-"""The age at which dirty data is written back (`dirty_expire_centisecs` = 3000). ZFS uses 5 s."""
 
 COMMIT_INTERVAL_NS = 5 * SECOND
 """The journal commit interval of ext4 with Debian's mount options (`commit` in ext4(5)).

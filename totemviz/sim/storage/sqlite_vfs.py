@@ -79,8 +79,9 @@ class DiskVfs(apsw.VFS):
         """The names of the databases that are currently open."""
         self.touched: set[str] = set()
         """The names of all files that SQLite has opened, including journals and WALs."""
+        self.connections: list[apsw.Connection] = []
+        """All connections that were ever opened, oldest first."""
         self._issue = issue
-        self._connections: list[apsw.Connection] = []
         super().__init__(self.name)
 
     def connect(self, name: str) -> apsw.Connection:
@@ -93,7 +94,7 @@ class DiskVfs(apsw.VFS):
         if connection.pragma("locking_mode", "exclusive") != "exclusive":  # pragma: no cover
             raise RuntimeError("SQLite refused locking_mode=exclusive")
         connection.pragma("temp_store", "memory")  # Avoid temporary files.
-        self._connections.append(connection)
+        self.connections.append(connection)
         return connection
 
     def abandon(self) -> None:
@@ -102,7 +103,7 @@ class DiskVfs(apsw.VFS):
         All connections are closed without a checkpoint, and the VFS is unregistered.
         """
         self._issue = lambda _: 0  # Accept any further operations without reporting them.
-        for connection in self._connections:
+        for connection in self.connections:
             with suppress(apsw.ConnectionClosedError):  # The connection might already be closed.
                 connection.config(apsw.SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, 1)
                 connection.close(force=True)

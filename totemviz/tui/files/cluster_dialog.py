@@ -12,6 +12,7 @@ from textual.widgets import Input, Label
 
 from totemviz.api.scenario_builder import ClusterOptions, build_scenario
 from totemviz.errors import UserError
+from totemviz.events.events import FileSystem
 from totemviz.model.narration.formatting import format_sentence
 from totemviz.protocols.corosync.conf import CorosyncConf
 from totemviz.session.simulation import Simulation
@@ -64,6 +65,8 @@ class ClusterDialog(Dialog[Simulation | None]):
             yield ChoiceField(_ON_OFF, "on" if conf.quorum.device else "off", id="qdevice")
             yield Label("Disk type")
             yield ChoiceField(disks, disk.name, id="disk")
+            yield Label("File system")
+            yield ChoiceField({name.value: name.label for name in FileSystem}, scenario.filesystem, id="filesystem")
             yield Label("Token timeout (ms)")
             yield _create_number_field("token", conf.totem.token_base_ms, default=default_conf.totem.token_base_ms)
         added_ms = default_conf.totem.token_coefficient_ms
@@ -95,6 +98,8 @@ class ClusterDialog(Dialog[Simulation | None]):
             options = options._replace(ha=False)
         if (disk := self._read_choice("disk")) != default.default_disk_profile.name:
             options = options._replace(disk=(disk,))
+        if (filesystem := self._read_choice("filesystem")) != default.filesystem:
+            options = options._replace(filesystem=filesystem)
         token_ms = self._read_text("token")
         if token_ms and token_ms != str(default_conf.totem.token_base_ms):
             options = options._replace(totem=(f"token={token_ms}",))
