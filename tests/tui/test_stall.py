@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable
+from pathlib import Path
 
 import pytest
 from syrupy.assertion import SnapshotAssertion
@@ -11,6 +12,7 @@ from syrupy.assertion import SnapshotAssertion
 from tests.tui.harness import User, drive
 from tests.tui.lesson_player import answer_question, finish_phase, open_lesson, play_live_task
 from tests.tui.snapshots import matches
+from totemviz.events.events import FileSystem
 from totemviz.events.status import State
 from totemviz.lessons.live_tasks import NO_SPEED
 from totemviz.lessons.phases import Phase
@@ -28,6 +30,21 @@ from totemviz.tui.widgets.dialogs import PromptDialog
 from totemviz.units import MS, SECOND
 
 SMALL = (80, 24)
+LIVE_STEP_AND_RECORDING = """
+title = "From a live step to a recording"
+
+[[steps]]
+title = "Stall the disk"
+live = { show = "article", until = "stuck" }
+text = "This step runs in real time."
+task = "Watch the token."
+why = "The token is stuck."
+
+[[steps]]
+title = "Watch the recording"
+recording = "one-write"
+text = "This step shows a recording."
+"""
 
 
 class FakeClock:
@@ -68,7 +85,7 @@ def list_stages(run: StallRun) -> list[Stage]:
 
 
 async def skip_until(user: User, condition: Callable[[], object]) -> None:
-    for _ in range(15):
+    for _ in range(20):
         if condition():
             return
         await user.press("right")
@@ -181,9 +198,45 @@ async def test_without_ha_the_real_node_stays_a_member_and_recovers(monkeypatch:
         assert (user.app.screen.run.has_ha, user.app.screen.run.stalled_ns) == (False, None)
 
 
-@pytest.mark.slow
-async def test_enter_opens_the_same_run_in_the_simulator_and_escape_returns() -> None:
+async def test_key_or_click_switches_the_file_system_of_the_lower_cluster() -> None:
     async with drive(open_stall(), SMALL) as user:
+        await user.press("z", "h", "x", "r")
+        run = user.app.screen.run
+        assert [cluster.simulation.scenario.filesystem for cluster in run.clusters] == ["ext4", "zfs"]
+        assert not run.has_ha
+        await user.click_text("(ZFS)")
+        assert "(ext4)" in user.text
+        assert (user.app.screen.run.filesystem, user.app.screen.run.has_ha) == (FileSystem.EXT4, False)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("size", [(45, 30), (80, 24), (120, 40), (200, 60)], ids="{0[0]}x{0[1]}".format)
+async def test_stall_on_zfs(size: tuple[int, int], snapshot: SnapshotAssertion) -> None:
+    async with drive(open_stall(), size) as user:
+        await user.press("z", "x")
+        run = user.app.screen.run
+        await skip_until(user, lambda: run.clusters[0].chain.is_removed)
+        assert matches(user, snapshot, "log"), user.text
+        await skip_until(user, lambda: run.has_ended)
+        assert matches(user, snapshot, "ending"), user.text
+
+
+@pytest.mark.slow
+async def test_ending_leads_to_the_lessons() -> None:
+    async with drive(open_stall(), SMALL) as user:
+        await user.press("x")
+        await skip_until(user, lambda: user.app.screen.run.has_ended)
+        assert "l lessons" in user.lines[-1]
+        await user.press("l", "enter")
+        assert user.app.screen is user.simulator
+        assert user.workspace.lesson is not None
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("setup_keys", [(), ("z",)], ids=["ext4", "zfs"])
+async def test_enter_opens_the_same_run_in_the_simulator_and_escape_returns(setup_keys: tuple[str, ...]) -> None:
+    async with drive(open_stall(), SMALL) as user:
+        await user.press(*setup_keys)
         run = user.app.screen.run
         await user.press("enter")
         assert isinstance(user.app.screen, StallScreen), "there is nothing to step through yet"
@@ -226,11 +279,14 @@ async def test_rescue_that_is_too_early_or_too_late_gets_feedback_and_another_tr
         await user.press("x")
         await clock.play(user, lambda: lesson.phase is Phase.EXPLAIN)
         await user.press("enter")
-        stuck_ns = lesson.live.run.now_ns
-        await clock.wait(user, 20)
-        assert lesson.live.run.now_ns == stuck_ns, "the countdown waits until the learner has read the task"
+        start_ns = lesson.live.run.now_ns
+        await clock.wait(user, 10)
+        assert lesson.live.run.now_ns > start_ns, "the rescue doesn't start paused"
+        assert lesson.live.run.is_healthy, "the countdown waits until the learner has read the task"
 
-        await user.press("space", "x")
+        await user.press("x")
+        await clock.wait(user, 1)
+        await user.press("x")
         await clock.wait(user, 1)
         await user.press("h")
         assert "too early" in user.text
@@ -242,7 +298,7 @@ async def test_rescue_that_is_too_early_or_too_late_gets_feedback_and_another_tr
         assert "too late" in user.text
         await user.press("r")
         assert "too late" not in user.text
-        await user.press("space")
+        await user.press("x")
         await clock.play(user, lambda: lesson.live.run.clusters[0].chain.stage is Stage.TIMED_OUT)
         await user.press("x")
         await clock.play(user, lambda: lesson.phase is Phase.EXPLAIN)
@@ -283,14 +339,17 @@ async def test_lesson_continues_after_the_menu_and_leads_to_its_puzzle() -> None
 
 
 @pytest.mark.slow
-async def test_recording_is_drawn_although_a_live_frame_has_replaced_its_redraw() -> None:
-    async with drive(open_lesson("hung-disk"), SMALL) as user:
+async def test_recording_is_drawn_although_a_live_frame_has_replaced_its_redraw(tmp_path: Path) -> None:
+    path = tmp_path / "lesson.toml"
+    path.write_text(LIVE_STEP_AND_RECORDING, encoding="utf-8")
+    async with drive(open_lesson(str(path)), SMALL) as user:
         lesson = user.workspace.lesson
-        while (lesson.index, lesson.phase) != (3, Phase.EXPLAIN):
+        while lesson.phase is not Phase.EXPLAIN:
             await finish_phase(user)
         draw = user.app.throttle.draw_when_ready
         user.app.throttle.draw_when_ready = lambda redraw: user.app.screen is user.simulator and draw(redraw)
         await user.press("enter")
+        assert lesson.session.cursor.state.is_recorded
         assert user.simulator.render_context.session is lesson.session
 
 

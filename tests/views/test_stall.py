@@ -10,10 +10,11 @@ from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
 from tests.tiers import IS_NIGHTLY
+from totemviz.events.events import FileSystem
 from totemviz.events.status import State
 from totemviz.lessons.stall.cluster import VICTIM, WITNESS, StallCluster
 from totemviz.lessons.stall.run import StallRun
-from totemviz.lessons.stall.text import TITLES, choose_note, describe_cluster
+from totemviz.lessons.stall.text import choose_note, describe_cluster, format_title
 from totemviz.model.state.spans import Span
 from totemviz.session.jobs import run_job
 from totemviz.units import MS, SECOND
@@ -41,7 +42,7 @@ def read_lines(run: StallRun, width: int, height: int) -> list[str]:
 def read_figures(run: StallRun) -> list[list[str]]:
     """Return the lines of each cluster's figure."""
     lines = read_lines(run, *SIZE)
-    starts = [next(y for y, line in enumerate(lines) if TITLES[each.model] in line) for each in run.clusters]
+    starts = [next(y for y, line in enumerate(lines) if format_title(each) in line) for each in run.clusters]
     return [lines[start : start + starts[1] - starts[0]] for start in starts]
 
 
@@ -96,6 +97,8 @@ def check_sentence(cluster: StallCluster, sentence: str) -> None:
         "has reset": is_in(cluster, State.FENCED),
         "wasn't reset": not is_in(cluster, State.FENCED),
         "behaves as": not list_spans(cluster, State.DISK_HUNG),
+        "will start with a nearly full log": cluster.filesystem is FileSystem.ZFS,
+        "keeps working": is_in(cluster, State.DISK_HUNG) and not is_in(cluster, State.PMXCFS_BLOCKED),
         "agreeing": cluster.simulation.cursor.state.nodes[WITNESS].state != "OPERATIONAL",
         "Nothing is waiting": not is_in(cluster, State.PMXCFS_BLOCKED) and not is_in(cluster, State.COROSYNC_BLOCKED),
         "Nothing is blocked": not is_in(cluster, State.PMXCFS_BLOCKED) and not is_in(cluster, State.COROSYNC_BLOCKED),
@@ -110,6 +113,12 @@ def check_sentence(cluster: StallCluster, sentence: str) -> None:
         assert sentence.startswith("The token") == (timeout_ns < reset_ns)
 
 
+def has_expired_before_release(cluster: StallCluster) -> bool:
+    stalls = list_spans(cluster, State.DISK_HUNG)
+    expiries = list_spans(cluster, State.WATCHDOG_EXPIRED)
+    return any(stall.start_ns < expiry.start_ns < (stall.end_ns or 0) for stall, expiry in product(stalls, expiries))
+
+
 def check_verdict(run: StallRun) -> None:
     article, real = run.clusters
     claims = {
@@ -119,7 +128,12 @@ def check_verdict(run: StallRun) -> None:
         ),
         "blocks the node's writes": real.list_writes(VICTIM)[-1].finished_ns < 0,
         "stays a member": not list_spans(real, State.REMOVED) and not list_spans(real, State.FENCED),
-        "in time for a real node": not list_spans(real, State.FENCED) and is_in(article, State.FENCED),
+        "saved the lower node": not list_spans(real, State.FENCED) and is_in(article, State.FENCED),
+        "had already expired": has_expired_before_release(article),
+        "sooner": has_expired_before_release(article) and not list_spans(real, State.WATCHDOG_EXPIRED),
+        "before it could rejoin": bool(list_spans(article, State.REMOVED)) and not has_expired_before_release(article),
+        "On ZFS": real.filesystem is FileSystem.ZFS,
+        "an fsync stalls": bool(list_spans(real, State.FSYNC_STALLED)),
     }
     found = {claim: is_true for claim, is_true in claims.items() if claim in choose_note(run)}
     assert found, "add a check for this verdict"
@@ -181,12 +195,27 @@ class BarChecker:
             assert not is_in(cluster, State.WATCHDOG_OVERDUE)
             assert not is_in(cluster, State.WATCHDOG_EXPIRED)
             assert is_in(cluster, State.REMOVED) or not is_in(cluster, State.TOKEN_STUCK)
+        self._check_log(cluster, text)
         if "to spare" in text:
             stalled_ns = list_spans(cluster, State.DISK_HUNG)[-1].start_ns
             assert not is_in(cluster, State.REMOVED)
             assert not is_in(cluster, State.FENCED)
             if "token timeout" in text:
                 assert all(span.start_ns < stalled_ns for span in list_spans(cluster, State.REMOVED))
+
+    def _check_log(self, cluster: StallCluster, text: str) -> None:
+        """Check that a stall on ZFS always has a bar, and that its pages are those of the file on the disk."""
+        if cluster.filesystem is not FileSystem.ZFS or not is_in(cluster, State.DISK_HUNG):
+            assert "checkpoint in" not in text
+        elif match := re.search(r"checkpoint in (\d+) page", text):
+            assert not is_in(cluster, State.PMXCFS_BLOCKED)
+            if len(list_spans(cluster, State.DISK_HUNG)) == 1:  # After a checkpoint, the file keeps its size.
+                wal = cluster.simulation.world.hosts[VICTIM].disk.read_file("config.db-wal")
+                assert int(match[1]) == 1000 - len(wal) // (24 + 4096)
+        elif "checkpoint waits" in text:
+            assert cluster.simulation.cursor.state.nodes[VICTIM].is_in_fsync
+        else:
+            assert "┃" in text or is_in(cluster, State.FENCED)
 
 
 def check_picture(run: StallRun, bars: BarChecker) -> None:
@@ -212,13 +241,17 @@ TICKS = st.one_of(st.integers(0, 3), st.integers(0, 160), st.integers(0, 1200))
 
 @pytest.mark.slow
 @settings(max_examples=100 if IS_NIGHTLY else 8)
-@given(has_ha=st.booleans(), waits=st.lists(TICKS, min_size=1, max_size=5))
-@example(has_ha=True, waits=[40, 1090, 400])  # The release saves only one cluster.
-@example(has_ha=True, waits=[0, 240, 0])  # A double press follows the removal.
-@example(has_ha=False, waits=[7, 100, 30])  # The first stall ends between the two timeouts.
-def test_picture_agrees_with_the_spans_after_any_series_of_stalls(has_ha: bool, waits: list[int]) -> None:
+@given(filesystem=st.sampled_from(FileSystem), has_ha=st.booleans(), waits=st.lists(TICKS, min_size=1, max_size=5))
+@example(filesystem=FileSystem.EXT4, has_ha=True, waits=[40, 1090, 400])  # The release saves only one cluster.
+@example(filesystem=FileSystem.EXT4, has_ha=True, waits=[0, 240, 0])  # A double press follows the removal.
+@example(filesystem=FileSystem.EXT4, has_ha=False, waits=[7, 100, 30])  # A release between the two timeouts.
+@example(filesystem=FileSystem.ZFS, has_ha=True, waits=[30, 60, 20])  # The first stall ends before the checkpoint.
+@example(filesystem=FileSystem.ZFS, has_ha=True, waits=[30, 1300, 400])  # The upper watchdog has already expired.
+def test_picture_agrees_with_the_spans_after_any_series_of_stalls(
+    filesystem: FileSystem, has_ha: bool, waits: list[int]
+) -> None:
     """Each wait is a number of ticks before a key press. The disk is finally left stalled until the ending."""
-    run = StallRun(has_ha=has_ha)
+    run = StallRun(filesystem=filesystem, has_ha=has_ha)
     bars = BarChecker()
     for tick_count in waits:
         for _ in range(tick_count):
@@ -241,8 +274,9 @@ def test_picture_agrees_with_the_spans_after_any_series_of_stalls(has_ha: bool, 
 
 
 @pytest.mark.slow
-def test_every_state_is_whole_from_a_phone_to_a_large_terminal() -> None:
-    run = StallRun()
+@pytest.mark.parametrize("filesystem", FileSystem)
+def test_every_state_is_whole_from_a_phone_to_a_large_terminal(filesystem: FileSystem) -> None:
+    run = StallRun(filesystem=filesystem)
     run.toggle_disk()
     while not run.has_ended:
         run_job(run.skip_job())
@@ -251,12 +285,28 @@ def test_every_state_is_whole_from_a_phone_to_a_large_terminal() -> None:
         for size in (45, 18), (45, 29), (60, 17), (80, 17), (80, 23), (120, 39), (200, 59):
             text = " ".join(" ".join(read_lines(run, *size)).split())
             assert "…" not in text, size
+            assert f"({filesystem.label})" in text
             assert text.count("stalled") + text.count("off") >= len(run.clusters)
             assert run.has_ended or text.count("╝") == len(run.clusters)
             if run.has_ended:
                 assert choose_note(run) in text
                 assert text.count("expires") == text.count("timeout") == len(run.clusters), size
                 assert text.count("removed") >= len(run.clusters), size
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("idle_ticks", [0, 70, 170])
+def test_ending_on_zfs_takes_less_than_a_minute_and_little_of_it_follows_the_expiry(idle_ticks: int) -> None:
+    run = StallRun(filesystem=FileSystem.ZFS)
+    for _ in range(idle_ticks):
+        run.tick()
+    run.toggle_disk()
+    can_release = []
+    while not run.has_ended:
+        run.play(0.1)
+        can_release.append(run.can_toggle)
+    assert len(can_release) * 0.1 < 60
+    assert can_release.count(False) * 0.1 < 7
 
 
 def test_tiny_picture_can_be_drawn_with_the_token_anywhere() -> None:

@@ -525,11 +525,13 @@ def test_stall_reaches_its_ending(site: Path, size: tuple[int, int]) -> None:
         user.page.wait_for_selector("body.running")  # Until then, the terminal has text but is hidden.
         user.wait_for_text("writes on C")
         if is_phone:
+            user.tap_terminal_text("(ext4)")
+            user.wait_for_text("(ZFS)")
             user.tap_terminal_text("disk ═")
         else:
             user.press("x")
-        user.wait_for_text("C is reset in", "not the token.")  # On a busy computer, one wait would be too short.
-        user.wait_for_text("not the token.")
+        user.wait_for_text("C is reset in", "not the token")  # On a busy computer, one wait would be too short.
+        user.wait_for_text("not the token")
         user.page.wait_for_selector("#headline:has-text('was reset first')", state="attached")
         user.check_accessibility()
 

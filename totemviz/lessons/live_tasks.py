@@ -13,6 +13,7 @@ from typing import Literal, NamedTuple, TypeAlias
 
 import msgspec
 
+from totemviz.events.events import FileSystem
 from totemviz.events.status import State
 from totemviz.lessons.dials.cache import RunCache
 from totemviz.lessons.dials.dial import find_dial
@@ -31,6 +32,8 @@ DISK_DIAL = "system-disk"
 SLOW_DISK = "40 fsyncs/s and 5 MB/s"
 """A disk that is slow enough to cause its node to be fenced."""
 NOTICEABLE_WAIT_NS = SECOND // 2
+MIN_WATCHING_NS = 4 * SECOND
+"""How long the learner watches a stall, even if pmxcfs blocks sooner."""
 CLOSE_CALL_NS = 10 * SECOND
 """A release counts as a close call if less than this much time remains on the countdown."""
 
@@ -44,6 +47,7 @@ class Goal(StrEnum):
     """The condition that completes a live task. The guide "Write a lesson" describes each goal."""
 
     STUCK = "stuck"
+    BLOCKED = "blocked"
     RESCUED = "rescued"
     REMOVED = "removed"
     REJOINED = "rejoined"
@@ -68,18 +72,25 @@ class LiveSetup(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_de
         show: The host model of the cluster, `both` for two clusters, or `disks` for the disk race.
         until: The goal of the task.
         ha: Whether the clusters have HA-managed guests.
+        filesystem: The file system of the cluster with the measured model.
         continues: Whether the step begins where the previous step ended.
     """
 
     show: Literal["article", "measured", "both", "disks"]
     until: Goal
     ha: bool = False
+    filesystem: FileSystem = FileSystem.EXT4
     continues: bool = False
 
     @property
     def subtask(self) -> str:
         """The instruction to start or end the fault, or "" if there is none. It precedes the step's own task."""
         return _SUBTASKS.get(self.until, "Press {key:fault} to stall the disk.")
+
+    @property
+    def clusters(self) -> tuple[str, bool, FileSystem]:
+        """The values that two steps must share if one continues the other."""
+        return self.show, self.ha, self.filesystem
 
     @property
     def is_race(self) -> bool:
@@ -91,11 +102,25 @@ class LiveSetup(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_de
         """The host model of each cluster. The step must not show the disk race."""
         return BOTH_MODELS if self.show == "both" else (HostModel(self.show),)
 
+    def create_run(self) -> StallRun:
+        """Return a new run for the stall screen. The step must not show the disk race."""
+        return StallRun(self.models, self.filesystem, has_ha=self.ha)
+
+
+def _is_write_hanging(cluster: StallCluster, nodeid: int) -> bool:
+    last_write = cluster.list_writes(nodeid)[-1]
+    return not last_write.is_finished and cluster.now_ns - last_write.started_ns >= NOTICEABLE_WAIT_NS
+
 
 def _has_waited_for_token(cluster: StallCluster) -> bool:
-    last_write = cluster.list_writes(WITNESS)[-1]
-    is_write_hanging = not last_write.is_finished and cluster.now_ns - last_write.started_ns >= NOTICEABLE_WAIT_NS
-    return cluster.chain.is_token_stuck and is_write_hanging
+    return cluster.chain.is_token_stuck and _is_write_hanging(cluster, WITNESS)
+
+
+def _has_waited_for_disk(cluster: StallCluster) -> bool:
+    if not cluster.chain.is_pmxcfs_blocked or not cluster.chain.is_disk_stalled:
+        return False
+    has_watched = cluster.list_stalls()[-1].get_duration_ns(cluster.now_ns) >= MIN_WATCHING_NS
+    return has_watched and cluster.chain.queued > 0 and _is_write_hanging(cluster, VICTIM)
 
 
 def _can_write(cluster: StallCluster, nodeid: int) -> bool:
@@ -140,7 +165,7 @@ _Test: TypeAlias = Callable[[StallCluster], bool]
 
 
 class _Rule(NamedTuple):
-    """The tests for one goal. Each test applies to the first cluster, which must have the host model `model`.
+    """The tests for one goal. Each test applies to the cluster that has the host model `model`.
 
     Attributes:
         is_met: Whether the goal is reached.
@@ -156,6 +181,7 @@ class _Rule(NamedTuple):
 
 _RULES = {
     Goal.STUCK: _Rule(HostModel.ARTICLE, _has_waited_for_token),
+    Goal.BLOCKED: _Rule(HostModel.MEASURED, _has_waited_for_disk),
     Goal.RESCUED: _Rule(
         HostModel.ARTICLE, _has_survived_timeout, should_release=_has_timed_out, is_missed=_was_removed
     ),
@@ -173,13 +199,15 @@ def validate_live_setup(setup: LiveSetup, previous: LiveSetup | None) -> None:
     if setup.is_race and setup.ha:
         raise LessonFieldError(("ha",), "The race always has HA. Remove ha from this table.")
     rule = _RULES.get(setup.until)
-    if rule is not None and setup.models[0] is not rule.model:
+    if rule is not None and rule.model not in setup.models:
         raise LessonFieldError(("show",), f'The goal "{setup.until}" needs show = "{rule.model.value}".')
     if setup.until is Goal.CLOSE_CALL and not setup.ha:
         raise LessonFieldError(("until",), 'The goal "close-call" needs a watchdog. Add ha = true.')
-    has_same_clusters = previous is not None and (previous.show, previous.ha) == (setup.show, setup.ha)
+    if setup.filesystem is not FileSystem.EXT4 and setup.show not in ("measured", "both"):
+        raise LessonFieldError(("filesystem",), 'A file system needs show = "measured" or "both".')
+    has_same_clusters = previous is not None and previous.clusters == setup.clusters
     if setup.continues and not has_same_clusters:
-        raise LessonFieldError(("continues",), "The previous step must have a live table with the same show and ha.")
+        raise LessonFieldError(("continues",), "The previous step must have a live table with the same clusters.")
 
 
 class StallTask:
@@ -188,7 +216,8 @@ class StallTask:
     def __init__(self, setup: LiveSetup, previous: StallTask | None = None) -> None:
         self._setup = setup
         self._previous = previous
-        self._adopt(previous.run if previous else StallRun(setup.models, has_ha=setup.ha))
+        self._rule = _RULES.get(setup.until)
+        self._adopt(previous.run if previous else setup.create_run())
 
     def _adopt(self, run: StallRun) -> None:
         self.run = run
@@ -197,9 +226,9 @@ class StallTask:
     @property
     def is_done(self) -> bool:
         """Whether the goal is reached."""
-        if self._setup.until is Goal.ENDED:
+        if self._rule is None:  # The goal is the end of the run.
             return self.run.has_ended and self.run.is_stalled
-        return _RULES[self._setup.until].is_met(self.run.clusters[0])
+        return self._rule.is_met(self.run.get_cluster(self._rule.model))
 
     @property
     def is_subtask_done(self) -> bool:
@@ -212,9 +241,9 @@ class StallTask:
     def feedback(self) -> str:
         """The advice (with key placeholders) if the disk was released too early or too late. Otherwise, ""."""
         run = self.run
-        rule = _RULES.get(self._setup.until)
+        rule = self._rule
         is_over = run.has_ended and not run.can_toggle
-        has_missed_goal = rule is not None and rule.is_missed(run.clusters[0])
+        has_missed_goal = rule is not None and rule.is_missed(run.get_cluster(rule.model))
         if is_over or has_missed_goal:
             return TOO_LATE
         has_released = run.released_ns is not None and run.released_ns >= self._start_ns
@@ -224,7 +253,7 @@ class StallTask:
     def restart(self) -> None:
         """Go back to the start of the task."""
         if self._previous is None:
-            self._adopt(StallRun(self._setup.models, has_ha=self._setup.ha))
+            self._adopt(self._setup.create_run())
         else:
             run_job(self._previous.solve_job())
             self._adopt(self._previous.run)
@@ -233,12 +262,12 @@ class StallTask:
         """Return a job that restarts and completes the task. The job yields its progress after each tick."""
         self.restart()
         run = self.run
-        rule = _RULES.get(self._setup.until)
+        rule = self._rule
         if not run.is_stalled:
             run.toggle_disk()
         limit_ns = 2 * LONGEST_STALL_NS
         while not self.is_done and run.now_ns - self._start_ns < limit_ns:
-            if run.is_stalled and rule is not None and rule.should_release(run.clusters[0]):
+            if run.is_stalled and rule is not None and rule.should_release(run.get_cluster(rule.model)):
                 run.toggle_disk()
             run.tick()
             yield (run.now_ns - self._start_ns) / limit_ns

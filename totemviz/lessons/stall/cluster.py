@@ -9,6 +9,7 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
+from totemviz.events.events import FileSystem
 from totemviz.events.status import State
 from totemviz.model.analysis.disk_chain import MIN_WAIT_NS, Countdown, list_fallen_dominoes, read_disk_chain
 from totemviz.model.state.spans import Span
@@ -16,7 +17,7 @@ from totemviz.model.state.writes import WriteProgress
 from totemviz.session.simulation import Simulation
 from totemviz.sim.host.threads import HostModel
 from totemviz.sim.interventions import AnyIntervention
-from totemviz.sim.interventions.disks import InjectDiskFault, RepairDisk, StallDisk
+from totemviz.sim.interventions.disks import FillWal, InjectDiskFault, RepairDisk, StallDisk
 from totemviz.sim.interventions.files import WriteInPlace
 from totemviz.sim.scenario import HaSpec, Scenario, build_cluster_conf
 from totemviz.units import SECOND, Duration
@@ -31,6 +32,8 @@ START_NS = 8 * SECOND
 """The simulated time at which the learner first sees the cluster."""
 TURN_NS = SECOND // 2
 """The two clients take turns, so each one writes once per second unless its previous write is still pending."""
+NEARLY_FULL_PERCENT = 96
+"""How full the write-ahead log is when a stall on ZFS begins. From there, the clients fill it in about 10 seconds."""
 
 
 class Rescue(NamedTuple):
@@ -50,15 +53,17 @@ class StallCluster:
 
     Attributes:
         model: The host model, which determines how a disk stall affects corosync.
+        filesystem: The file system, which determines how soon a disk stall blocks pmxcfs.
         chain: The current state of node C and the ring, which shows how far the stall's effects have spread.
         laps: The number of laps that the token has completed.
         rescue: The last countdown since the latest stall, if it stopped in time. Otherwise, None.
     """
 
-    def __init__(self, model: HostModel, *, has_ha: bool) -> None:
+    def __init__(self, model: HostModel, filesystem: FileSystem, *, has_ha: bool) -> None:
         ha = HaSpec(nodes=(1, 2, 3), boot_time=Duration(0), managed=has_ha)
-        scenario = Scenario(seed=7, host_model=model, ha=ha)
+        scenario = Scenario(seed=7, host_model=model, ha=ha, filesystem=filesystem)
         self.model = model
+        self.filesystem = filesystem
         self.simulation = Simulation(scenario, build_cluster_conf(scenario))
         self.laps = 0.0
         self.rescue: Rescue | None = None
@@ -89,6 +94,8 @@ class StallCluster:
         if self.chain.is_fenced:
             return
         if is_stalled:
+            if self.filesystem is FileSystem.ZFS:
+                self.simulation.intervene(FillWal(node=VICTIM, percent=NEARLY_FULL_PERCENT))
             self.simulation.intervene(InjectDiskFault(node=VICTIM, fault="stuck"))
         else:
             self.simulation.intervene(RepairDisk(node=VICTIM))
@@ -145,6 +152,10 @@ class StallCluster:
         scenario = self.simulation.to_scenario().without_positions()
         writes = [action for action in scenario.interventions if isinstance(action, WriteInPlace)]
         interventions: list[AnyIntervention] = [*self._select_blocking_writes(writes)]
+        if self.filesystem is FileSystem.ZFS:
+            interventions += [action for action in scenario.interventions if isinstance(action, FillWal)]
+            for start_ns in self._list_block_starts_ns():  # This replaces the omitted writes, which filled the log.
+                interventions.append(FillWal(at=Duration(start_ns - MIN_WAIT_NS), node=VICTIM, percent=100))
         for stall in self.list_stalls():
             duration = Duration(stall.get_duration_ns(self.now_ns))
             if stall.end_ns is None:  # Round up, so that the stall lasts beyond the end of the scenario.
@@ -158,6 +169,9 @@ class StallCluster:
 
     def _select_blocking_writes(self, writes: list[WriteInPlace]) -> list[WriteInPlace]:
         """Return the writes that were immediately followed by pmxcfs blocking for a noticeable time."""
-        blocks = [span for span in self.simulation.cursor.state.spans if span.state is State.PMXCFS_BLOCKED]
-        starts_ns = [block.start_ns for block in blocks if block.get_duration_ns(self.now_ns) >= MIN_WAIT_NS]
+        starts_ns = self._list_block_starts_ns()
         return [write for write in writes if any(0 <= start_ns - write.at < MIN_WAIT_NS for start_ns in starts_ns)]
+
+    def _list_block_starts_ns(self) -> list[int]:
+        blocks = [span for span in self.simulation.cursor.state.spans if span.state is State.PMXCFS_BLOCKED]
+        return [block.start_ns for block in blocks if block.get_duration_ns(self.now_ns) >= MIN_WAIT_NS]

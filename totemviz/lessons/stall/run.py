@@ -9,8 +9,9 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from typing import NamedTuple
 
+from totemviz.events.events import FileSystem
 from totemviz.lessons.stall.cluster import START_NS, StallCluster
-from totemviz.model.analysis.disk_chain import Stage
+from totemviz.model.analysis.disk_chain import Countdown, Stage
 from totemviz.session.jobs import Job
 from totemviz.sim.host.threads import HostModel
 from totemviz.units import MS, SECOND
@@ -21,12 +22,14 @@ TICK_NS = 50 * MS
 """The clusters advance in steps of this length at any speed, so slow and fast computers produce the same states."""
 
 FAST_SPEED = 10
+ENDING_SPEED = 3
+"""The speed between a watchdog's expiry and the ending, which still lets the user see the order of the events."""
 READING_TIME_S = 6.0
 """How long the clock runs in real time after a key press or a state change."""
 LAST_CHANCE_NS = 6 * SECOND
 """How long the clock runs in real time before a watchdog expires."""
 LONGEST_STALL_NS = 90 * SECOND
-"""Without HA, the run ends when a stall has lasted this long. With HA, the node would have been reset by then."""
+"""Without HA, the run ends when a stall has lasted this long. With HA, the watchdog would have expired by then."""
 IDLE_PAUSE_S = 120.0
 """The clock pauses after this long without a key press or a state change, because memory use keeps growing."""
 MAX_FRAME_S = 0.25
@@ -53,15 +56,24 @@ class StallRun:
     """One cluster for each host model, with a shared clock and a shared fault.
 
     Attributes:
+        filesystem: The file system in the measured model. The article model always has ext4.
         stalled_ns: When the disk last stalled, or None.
         released_ns: When the disk was released from that stall, or None.
         token_laps: The number of laps that the animated token has completed. It moves slowly enough to follow.
         should_stop: An extra condition that stops the clock, such as the goal of a lesson's task.
     """
 
-    def __init__(self, models: Sequence[HostModel] = BOTH_MODELS, *, has_ha: bool = True) -> None:
+    def __init__(
+        self,
+        models: Sequence[HostModel] = BOTH_MODELS,
+        filesystem: FileSystem = FileSystem.EXT4,
+        *,
+        has_ha: bool = True,
+    ) -> None:
         self.has_ha = has_ha
-        self.clusters = [StallCluster(model, has_ha=has_ha) for model in models]
+        self.filesystem = filesystem
+        filesystems = {HostModel.ARTICLE: FileSystem.EXT4, HostModel.MEASURED: filesystem}
+        self.clusters = [StallCluster(model, filesystems[model], has_ha=has_ha) for model in models]
         self.now_ns = START_NS
         self.stalled_ns: int | None = None
         self.released_ns: int | None = None
@@ -78,6 +90,10 @@ class StallRun:
 
     # The state
 
+    def get_cluster(self, model: HostModel) -> StallCluster:
+        """Return the cluster with a host model, which must be one of the run's models."""
+        return next(cluster for cluster in self.clusters if cluster.model is model)
+
     @property
     def is_stalled(self) -> bool:
         """Whether the user has stalled the disk and hasn't released it."""
@@ -92,6 +108,18 @@ class StallRun:
     def can_toggle(self) -> bool:
         """Whether stalling or releasing the disk can still affect any cluster."""
         return not all(cluster.chain.is_doomed for cluster in self.clusters)
+
+    @property
+    def awaits_checkpoint(self) -> bool:
+        """Whether a pmxcfs keeps working on the stalled disk until its write-ahead log is full."""
+        chains = [cluster.chain for cluster in self.clusters]
+        return any(chain.wal_pages is not None and not chain.is_pmxcfs_blocked for chain in chains)
+
+    @property
+    def is_decided(self) -> bool:
+        """Whether a node will be reset or has been, and no other node is still in danger."""
+        affected = [cluster.chain for cluster in self.clusters if cluster.chain.stage is not Stage.HEALTHY]
+        return bool(affected) and all(chain.is_doomed for chain in affected)
 
     @property
     def has_ended(self) -> bool:
@@ -114,10 +142,13 @@ class StallRun:
 
     @property
     def _situation(self) -> _Situation:
-        chains = [cluster.chain for cluster in self.clusters]
-        watchdogs = [chain.watchdog for chain in chains if chain.watchdog and not chain.is_doomed]
+        watchdogs = self._list_stoppable_watchdogs()
         is_last_chance = any(watchdog.end_ns - self.now_ns <= LAST_CHANCE_NS for watchdog in watchdogs)
-        return _Situation([chain.stage for chain in chains], len(watchdogs), is_last_chance)
+        return _Situation([cluster.chain.stage for cluster in self.clusters], len(watchdogs), is_last_chance)
+
+    def _list_stoppable_watchdogs(self) -> list[Countdown]:
+        chains = [cluster.chain for cluster in self.clusters]
+        return [chain.watchdog for chain in chains if chain.watchdog and not chain.is_doomed]
 
     # The speed
 
@@ -125,28 +156,27 @@ class StallRun:
     def fast_in_s(self) -> float | None:
         """The wall-clock time until the clock speeds up, 0 if it already has, or None if it isn't going to.
 
-        The clock speeds up only while the disk is stalled, the token is circulating in every cluster, and no deadline
-        is near.
+        The clock speeds up only while the disk is stalled, the token is circulating in every cluster, and no other
+        change is near.
         """
         chains = [cluster.chain for cluster in self.clusters]
         is_waiting = self.is_stalled and any(chain.stage in _WAITING_STAGES for chain in chains)
         is_any_token_stopped = not all(chain.is_circulating for chain in chains)
-        if not is_waiting or is_any_token_stopped or self.has_ended:
+        is_countdown_near = self.has_ha and any(chain.stage is Stage.BLOCKED for chain in chains)
+        is_change_near = is_any_token_stopped or is_countdown_near or self.awaits_checkpoint
+        if not is_waiting or is_change_near or self.is_decided or self.has_ended:
             return None
-        slowdown_times_ns = [chain.watchdog.end_ns - LAST_CHANCE_NS for chain in chains if chain.watchdog]
+        slowdown_times_ns = [watchdog.end_ns - LAST_CHANCE_NS for watchdog in self._list_stoppable_watchdogs()]
         left_ns = min(slowdown_times_ns, default=self._longest_stall_end_ns) - self.now_ns
         reading_s = max(0.0, READING_TIME_S - self._unchanged_s)
         return reading_s if left_ns > reading_s * SECOND else None
 
     @property
-    def is_fast(self) -> bool:
-        """Whether the clock has sped up."""
-        return self.fast_in_s == 0
-
-    @property
     def speed(self) -> int:
         """The number of simulated seconds per wall-clock second."""
-        return FAST_SPEED if self.is_fast else 1
+        if self.is_decided:
+            return ENDING_SPEED
+        return FAST_SPEED if self.fast_in_s == 0 else 1
 
     @property
     def is_lagging(self) -> bool:
@@ -178,7 +208,7 @@ class StallRun:
             return
         self._record_frame(elapsed_s)
         elapsed_s = min(elapsed_s, MAX_FRAME_S)
-        lap_s = FAST_LAP_S if self.is_fast else LAP_S
+        lap_s = FAST_LAP_S if self.speed > 1 else LAP_S
         self.token_laps += elapsed_s / lap_s
         self._due_ns += round(elapsed_s * self.speed * SECOND)
         self._unchanged_s += elapsed_s

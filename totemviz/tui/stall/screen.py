@@ -13,11 +13,12 @@ from typing import ClassVar, Literal, TypeAlias
 
 from textual.binding import Binding, BindingType
 
+from totemviz.events.events import FileSystem
 from totemviz.lessons.live_tasks import StallTask
 from totemviz.lessons.runner import LessonRun
 from totemviz.lessons.stall.cluster import StallCluster
 from totemviz.lessons.stall.run import StallRun
-from totemviz.lessons.stall.text import TITLES, choose_note, describe_cluster
+from totemviz.lessons.stall.text import choose_note, describe_cluster, format_title
 from totemviz.tui.lesson.controller import LessonController
 from totemviz.tui.lesson.host_screen import LessonHostScreen
 from totemviz.tui.terminal.delayed_call import call_after_delay
@@ -28,7 +29,7 @@ from totemviz.tui.workspace.state import Workspace
 from totemviz.views.drawing.canvas import Canvas
 from totemviz.views.drawing.palette import Tone
 from totemviz.views.drawing.text import Line
-from totemviz.views.stall.picture import draw_stall
+from totemviz.views.stall.picture import SWITCH_COMMAND, draw_stall
 
 FRAME_S = 0.05
 
@@ -38,6 +39,7 @@ BUTTONS = {"fault": "Stall/release", "step.next": "Next change", "lesson.back": 
 Destination: TypeAlias = StallCluster | Literal["dial"] | None
 """Where the user wants to go: to one cluster's run in the simulator, to the dial, or back."""
 
+_LESSONS_KEY = "l"
 _MAX_SHORT_HEIGHT = 24
 """If the screen has this many rows or fewer, the heading of a lesson step moves to the status line."""
 
@@ -68,8 +70,9 @@ class StallScreen(LessonHostScreen[Destination]):
         "Each diagram is a live simulation of three nodes, with node C in detail. The token is shown in slow motion, "
         "but the lap count is exact. The clients on A and C write to /etc/pve once per second. ✓ marks a successful "
         "write, a red line marks a wait, and ✕ marks an error. A red arrow points from a blocked part to what it is "
-        "waiting for. The bar shows the time left until C is removed or reset. The real nodes in our tests used ext4. "
-        "Real corosync does wait for the disk if the membership changes during the stall."
+        "waiting for. The bar shows the time left until C is removed or reset. On ZFS, it first shows the "
+        "write-ahead log, which each stall starts nearly full. An empty log lasts for several minutes. On ext4, "
+        "corosync does wait for the disk if the membership changes during the stall."
     )
 
     view: StallView
@@ -201,28 +204,50 @@ class StallScreen(LessonHostScreen[Destination]):
 class FreeStallScreen(StallScreen):
     """The stall screen outside a lesson. It suggests the next action, explains its terms, and gives the verdict."""
 
+    def __init__(self, run: StallRun, workspace: Workspace) -> None:
+        super().__init__(run, workspace)
+        self.keymap["lessons"] = self.keymap["lessons"]._replace(keys=_LESSONS_KEY)  # Elsewhere, it has no key.
+
+    @property
+    def _other_filesystem(self) -> FileSystem:
+        return FileSystem.ZFS if self.run.filesystem is FileSystem.EXT4 else FileSystem.EXT4
+
     def describe(self) -> tuple[list[Line], str]:
         """Return the variants of the prompt for the suggested next action, and the note."""
         run = self.run
-        if run.has_ended and run.has_ha:
-            prompts = ["Now try it without HA."]
-            if not self.keymap.is_touch_screen:
-                prompts.insert(0, "Press {lesson.hint} to try it without HA, or {lesson.back} to start over.")
-        elif run.is_paused and not run.is_healthy and not run.has_ended:
+        if run.has_ended:
+            prompts = self._list_final_prompts()
+        elif run.is_paused and not run.is_healthy:
             prompts = ["Press {step.next} for the next change, or {play} to run.", "Press {step.next} to continue."]
         elif not run.can_toggle:
             prompts = ["It is too late to release the disk.", "It is too late."]
-        elif run.has_ended:
-            prompts = ["Press {fault} to release the disk."]
+        elif run.is_decided:
+            prompts = ["The release came too late for the upper node.", "It was too late for the upper node."]
         else:
             verb = "release" if run.is_stalled else "stall"
             prompts = [f"Press {{fault}} or click the disk to {verb} it.", f"Click the disk to {verb} it."]
         return [[("▸ ", Tone.DATA), *self.format_prompt(prompt)] for prompt in prompts], choose_note(run)
 
+    def _list_final_prompts(self) -> list[str]:
+        """Return the variants of a prompt that suggests another experiment and the lessons."""
+        if not self.run.has_ha:
+            command_id, experiment = "fault", "release the disk"
+        elif self.run.filesystem is FileSystem.EXT4:
+            command_id, experiment = SWITCH_COMMAND, "try it on ZFS"
+        else:
+            command_id, experiment = "lesson.hint", "try it without HA"
+        if self.keymap.is_touch_screen:
+            return [f"Now {experiment}, or take the lessons.", f"Now {experiment}."]
+        instruction = f"Press {{{command_id}}} to {experiment}"
+        return [f"{instruction}, or {{lessons}} to take the lessons.", f"{instruction}."]
+
     def list_own_hints(self) -> list[KeyHint]:
         """Return hints for the available keys."""
         run = self.run
         hints = super().list_own_hints()
+        hints.append(KeyHint(SWITCH_COMMAND, self._other_filesystem.label, priority=RAISED_PRIORITY))
+        if run.has_ended:
+            hints.append(KeyHint("lessons", "lessons", priority=RAISED_PRIORITY))
         hints.append(KeyHint("lesson.hint", "HA off" if run.has_ha else "HA on"))
         if self._has_ever_stalled:
             priority = RAISED_PRIORITY if run.has_ended else LOW_PRIORITY
@@ -230,13 +255,16 @@ class FreeStallScreen(StallScreen):
         return [*hints, KeyHint("packets", "dial")]
 
     def action_start_over(self) -> None:
-        self._show_new_run(has_ha=self.run.has_ha)
+        self._show_new_run(self.run.filesystem, has_ha=self.run.has_ha)
 
     def action_toggle_ha(self) -> None:
-        self._show_new_run(has_ha=not self.run.has_ha)
+        self._show_new_run(self.run.filesystem, has_ha=not self.run.has_ha)
 
-    def _show_new_run(self, *, has_ha: bool) -> None:
-        self.view.run = StallRun(has_ha=has_ha)
+    def action_switch_filesystem(self) -> None:
+        self._show_new_run(self._other_filesystem, has_ha=self.run.has_ha)
+
+    def _show_new_run(self, filesystem: FileSystem, *, has_ha: bool) -> None:
+        self.view.run = StallRun(filesystem=filesystem, has_ha=has_ha)
         self.run.set_paused(self.starts_paused)
         self.redraw()
 
@@ -247,7 +275,7 @@ class FreeStallScreen(StallScreen):
             self.notify("Stall the disk first. You can then step through what happened.")
             return
         run.set_paused(True)
-        items = [MenuItem(cluster, TITLES[cluster.model], describe_cluster(run, cluster)) for cluster in run.clusters]
+        items = [MenuItem(cluster, format_title(cluster), describe_cluster(run, cluster)) for cluster in run.clusters]
         menu = MenuDialog("Step through one cluster's run", items, {"enter": "open"}, run.clusters[-1])
         self.workspace.show_dialog(menu, lambda choice: self.dismiss(choice.value))
 
@@ -257,6 +285,8 @@ class FreeStallScreen(StallScreen):
 
     BINDINGS: ClassVar[list[BindingType]] = [
         Binding("h", "toggle_ha", "Turn HA on or off", id="lesson.hint"),
+        Binding("z", "switch_filesystem", "Switch between ext4 and ZFS", id=SWITCH_COMMAND),
+        Binding(_LESSONS_KEY, "app.choose_lesson", "Choose a lesson"),
         Binding("enter", "open_run", "Step through this run", id="lesson.next"),
         Binding("d", "open_dial", "Open the dial", id="packets"),
     ]
@@ -278,15 +308,14 @@ class LessonStallScreen(StallScreen):
         self.lesson_panel.set_class(self.size.height <= _MAX_SHORT_HEIGHT, "-untitled")
 
     def redraw(self) -> None:
-        """Show the task's run. If a countdown is already running, start paused so that the user has time to read."""
+        """Show the task's run. A new task starts the clock, unless animations are off."""
         run = self.view.run = self.step_task.run
         run.should_stop = self._is_held_by_lesson
         if self._started_task != self.step_task or self._started_run != run:
-            has_countdown = any(cluster.chain.countdown for cluster in run.clusters)
             if self.is_in_control:
                 self._started_task = self.step_task
                 self._started_run = run
-                run.set_paused(self.starts_paused or has_countdown)
+                run.set_paused(self.starts_paused)
             elif self.starts_paused:
                 run.set_paused(True)
         super().redraw()

@@ -8,10 +8,12 @@ from __future__ import annotations
 from typing import NamedTuple
 
 from totemviz.events.status import State
-from totemviz.lessons.stall.cluster import StallCluster
+from totemviz.formatting import format_count
+from totemviz.lessons.stall.cluster import NEARLY_FULL_PERCENT, StallCluster
 from totemviz.lessons.stall.text import format_wait
 from totemviz.model.analysis.disk_chain import Countdown
-from totemviz.views.drawing.canvas import Canvas
+from totemviz.protocols.pmxcfs.effects import CHECKPOINT_PAGES
+from totemviz.views.drawing.canvas import Canvas, Hotspot
 from totemviz.views.drawing.geometry import Region
 from totemviz.views.drawing.palette import Paint, Tone
 from totemviz.views.drawing.wires import IDLE_COLOR
@@ -35,11 +37,14 @@ _STOPPED_COLORS = _Colors(Tone.SUCCESS, Tone.SUCCESS, Tone.SUCCESS)
 
 
 def draw_countdown(canvas: Canvas, row: Region, cluster: StallCluster, *, is_faded: bool) -> None:
-    """Draw a cluster's active countdown. If there is none, draw any countdown that was stopped in time, in green."""
+    """Draw a cluster's active countdown, or else its write-ahead log, or a countdown that was stopped in time."""
     if countdown := cluster.chain.countdown:
         reached_ns = cluster.now_ns
         label = f"{_LIMIT_LABELS[countdown.limit]} in {format_wait(max(0, countdown.end_ns - reached_ns))}"
         colors = _FADED_COLORS if is_faded else _RUNNING_COLORS
+    elif cluster.chain.wal_pages is not None:
+        _draw_log(canvas, row, cluster.chain.wal_pages)
+        return
     elif stopped := cluster.rescue:
         countdown = stopped.countdown
         reached_ns = stopped.time_ns
@@ -54,6 +59,27 @@ def draw_countdown(canvas: Canvas, row: Region, cluster: StallCluster, *, is_fad
     timeout_label = "┃ token timeout " if row.width >= _MIN_WIDTH_WITH_LONG_LABEL else "┃ timeout "
     _draw_bar(canvas, bar, countdown, reached_ns, timeout_label, colors)
     canvas.put(bar.right, row.y, f"┃ {label}", colors.label, bold=not is_faded)
+
+
+def _draw_log(canvas: Canvas, row: Region, pages: int) -> None:
+    """Draw the last few percent of the write-ahead log, and how many pages remain until the checkpoint."""
+    pages_left = CHECKPOINT_PAGES - pages
+    name = "log"
+    label = "checkpoint"
+    label_width = len(" 100% ┃ checkpoint")
+    if row.width >= _MIN_WIDTH_WITH_LONG_LABEL:
+        name = "write-ahead log"
+        label += f" in {format_count(pages_left, 'page')}" if pages_left > 0 else " waits"
+        label_width += len(" in 00 pages")
+    x = canvas.put(row.x, row.y, f"{name} ", Tone.TEXT)
+    x = canvas.put(x, row.y, f"{NEARLY_FULL_PERCENT}% ", Tone.DIM)
+    bar = Region.from_corners(x, row.y, row.right - label_width, row.bottom)
+    first_page = CHECKPOINT_PAGES * NEARLY_FULL_PERCENT // 100
+    share = (pages - first_page) / (CHECKPOINT_PAGES - first_page)
+    _draw_progress(canvas, bar, share, Tone.DATA if pages_left > 0 else Tone.PROBLEM)
+    x = canvas.put(bar.right, row.y, " 100% ", Tone.DIM)
+    canvas.put(x, row.y, f"┃ {label}", Tone.HEAD, bold=True)
+    canvas.hotspots.append(Hotspot(row, "checkpoint"))
 
 
 def _draw_bar(

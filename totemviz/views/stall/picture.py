@@ -11,8 +11,9 @@ from typing import NamedTuple
 
 from totemviz.lessons.stall.cluster import StallCluster
 from totemviz.lessons.stall.run import FAST_SPEED, StallRun
-from totemviz.lessons.stall.text import MAX_NOTE_LENGTH, TITLES, describe_cluster, format_wait
-from totemviz.views.drawing.canvas import Canvas
+from totemviz.lessons.stall.text import MAX_NOTE_LENGTH, describe_cluster, describe_setup, format_title, format_wait
+from totemviz.sim.host.threads import HostModel
+from totemviz.views.drawing.canvas import Canvas, Hotspot
 from totemviz.views.drawing.geometry import Region
 from totemviz.views.drawing.palette import TINT, Blend, Tone
 from totemviz.views.drawing.text import Line, choose_label, measure_line, wrap_text
@@ -20,11 +21,12 @@ from totemviz.views.stall.bar import draw_countdown
 from totemviz.views.stall.ending import draw_ending
 from totemviz.views.stall.figure import Figure
 
+SWITCH_COMMAND = "zoom"
+"""The ID of the command whose key switches the file system on this screen."""
 MAX_WIDTH = 108
 _MIN_WIDTH_WITH_MARGINS = 56
 _MIN_WIDTH_FOR_ONE_LINE = 76
 """The minimum width at which a cluster's description appears beside its title."""
-_TITLE_WIDTH = max(map(len, TITLES.values())) + 3
 _NARROW_ENDING_HEIGHT = 17
 _GAP = 2
 """The minimum number of columns between two pieces of text in a row."""
@@ -124,14 +126,13 @@ def _divide_rows(rows: int, cluster_count: int, note_rows: int, *, is_narrow: bo
 
 def _draw_heading(canvas: Canvas, area: Region, run: StallRun, cluster: StallCluster) -> None:
     """Draw the title, description, and model name. If there is room, the description goes beside the title."""
-    title = TITLES[cluster.model]
+    title = format_title(cluster)
     sentence = describe_cluster(run, cluster)
-    setup = f"{cluster.model.value} model"
-    if run.has_ha:
-        setup += " with HA"
+    setup = describe_setup(run, cluster)
+    title_width = max(len(format_title(each)) for each in run.clusters)
     can_wrap_below_title = area.shrink(top=1).height > 1
     if area.width >= _MIN_WIDTH_FOR_ONE_LINE:
-        canvas.put(area.x + _TITLE_WIDTH, area.y, sentence, Tone.HEAD)
+        canvas.put(area.x + title_width + _GAP, area.y, sentence, Tone.HEAD)
         canvas.put(area.x, area.y + 1, setup, Tone.FAINT)
     elif len(sentence) <= area.width or can_wrap_below_title:
         canvas.put_right(area.right, area.y, choose_label([setup], area.width - len(title) - _GAP), Tone.FAINT)
@@ -139,6 +140,8 @@ def _draw_heading(canvas: Canvas, area: Region, run: StallRun, cluster: StallClu
     else:
         _draw_text(canvas, area, f"{title}: {sentence}")
     canvas.put(area.x, area.y, title, Tone.HEAD, bold=True)
+    if cluster.model is HostModel.MEASURED:
+        canvas.hotspots.append(Hotspot(Region(area.x, area.y, len(title), 1), command=SWITCH_COMMAND))
 
 
 def _draw_text(canvas: Canvas, area: Region, text: str) -> None:
@@ -182,15 +185,14 @@ def _draw_status(canvas: Canvas, row: Region, inset: int, run: StallRun, statuse
 def _describe_clock(run: StallRun) -> tuple[str, bool]:
     """Return the clock's label, and whether to emphasize it because the clock isn't running in real time."""
     until_fast_s = run.fast_in_s
-    is_fast = until_fast_s == 0
     if run.is_stopped:
         return "", False
     if run.is_paused:
         return "‖ paused", True
     if run.is_lagging:
         return "▶ slowed by a busy CPU", True
-    if is_fast:
-        return f"▶▶ {FAST_SPEED}× speed", True
+    if run.speed > 1:
+        return f"▶▶ {run.speed}× speed", True
     if until_fast_s is not None and until_fast_s <= _ANNOUNCEMENT_S:
         return f"{FAST_SPEED}× speed in {ceil(until_fast_s)} s", True
     return "▶ real time", False
