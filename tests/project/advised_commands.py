@@ -15,7 +15,7 @@ READ_ONLY_COMMANDS = (
     "corosync-cpgtool",
     "corosync-quorumtool -s",
     "date",
-    "df -h",
+    "df -h DIRECTORY",
     "du -xsh /*",
     "ethtool NIC",
     "ethtool -S NIC",
@@ -54,6 +54,8 @@ READ_ONLY_COMMANDS = (
 
 SMALL_STEPS = {
     "corosync-cfgtool -r": "can delay",
+    "dd if=/dev/urandom of=/var/tmp/disk-test bs=1M count=1024 conv=excl,fsync": "fenced",
+    "rm /var/tmp/disk-test": "delete",
     "systemctl restart pve-cluster": "fenced",
     "systemctl stop corosync": "fenced",
 }
@@ -65,4 +67,4 @@ ADMIN_PROGRAMS = (
     "poweroff", "proxmox-boot-tool", "pveceph", "pvesh", "pvesr", "qm", "qmrestore", "reboot", "rm", "rmdir", "rsync",
     "scp", "sed", "shutdown", "sqlite3", "sudo", "sysctl", "umount", "update-grub", "zfs",
 )  # fmt: skip
-"""Programs that are never recommended. The test recognizes them even if no word such as "run" introduces them."""
+"""Programs that are recommended only as listed above. The test recognizes them even if no word such as "run" introduces them."""
