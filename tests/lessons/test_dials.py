@@ -20,11 +20,12 @@ from tests.paths import ROOT
 from totemviz import version
 from totemviz.events.status import State
 from totemviz.fileio.filetypes import FileType
+from totemviz.lessons.catalog import find_lesson
 from totemviz.lessons.dials import background, cache
 from totemviz.lessons.dials import experiment as experiment_module
 from totemviz.lessons.dials.cache import RunCache, encode_run
-from totemviz.lessons.dials.dial import find_dial, list_dial_names
-from totemviz.lessons.dials.disks import Verdict, find_slowest_write_ns, judge_disk, parse_pveperf
+from totemviz.lessons.dials.dial import DialError, find_dial, list_dial_names
+from totemviz.lessons.dials.disks import Verdict, judge_disk, parse_pveperf
 from totemviz.lessons.dials.dominoes import Domino
 from totemviz.lessons.dials.experiment import Chain, DialExperiment
 from totemviz.lessons.dials.text import choose_note, describe_worst_fall, format_margin
@@ -316,21 +317,30 @@ def test_worst_run_decides_the_verdict_on_a_disk() -> None:
 def test_verdicts_agree_with_the_lesson() -> None:
     positions = json.loads(run_totemviz("dial", "system-disk", "--json").stdout)["positions"]
     verdicts = [Verdict(position["verdict"]).name for position in positions]
-    assert verdicts == ["GOOD", "GOOD", "USABLE", "USABLE", "WEAK", "UNFIT", "UNFIT"]
+    assert verdicts == ["GOOD", "GOOD", "USABLE", "USABLE", "USABLE", "UNFIT", "UNFIT"]
 
 
 @pytest.mark.parametrize("rate", [48, 50, 3066])
 def test_write_speed_comes_from_the_user_and_not_from_the_fsync_rate(rate: int) -> None:
     text = f"BUFFERED READS:    84.20 MB/sec\nAVERAGE SEEK TIME: 0.1 ms\nFSYNCS/SECOND:     {rate}"
-    assert get_profile(parse_pveperf(text)).transfer_mb_per_second == 84
     assert get_profile(parse_pveperf(text, "20")).transfer_mb_per_second == 20
+    with pytest.raises(ValueError, match="write speed"):
+        parse_pveperf(text, "")
 
-    experiment = DialExperiment(find_dial("system-disk"))
-    experiment.set_own_value(parse_pveperf(str(rate)))
-    assert judge_disk(experiment.chain) is (Verdict.WEAK if rate < 100 else Verdict.UNKNOWN)
-    assert find_slowest_write_ns(experiment.chain) is None
+
+def test_dial_with_verdicts_rejects_a_disk_without_a_write_speed(example: Path) -> None:
+    text = (ROOT / "lessons/dials/system-disk.toml").read_text(encoding="utf-8")
+    example.write_text(text.replace('"nvme"', '"250"'), encoding="utf-8")
+    with pytest.raises(DialError, match="write speed"):
+        find_dial(str(example))
+
+
+def test_lesson_ends_with_the_recommendation_of_the_manual() -> None:
+    guide = (ROOT / "assets/docs/guides/system-disk.md").read_text(encoding="utf-8")
+    recommendation = guide.split("## Recommendation\n\n")[1].split("\n\n")[0]
+    assert find_lesson("system-disk").answer.split() == recommendation.split()
 
 
 def test_rate_with_a_comma_is_rejected_because_of_the_comma() -> None:
     with pytest.raises(ValueError, match="comma"):
-        parse_pveperf("1,850")
+        parse_pveperf("1,850", "300")

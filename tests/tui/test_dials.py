@@ -6,12 +6,16 @@ import re
 from itertools import product
 
 import pytest
+from hypothesis import given
+from hypothesis import strategies as st
+from msgspec.structs import replace
 
 from tests.tui.harness import drive
 from tests.tui.lesson_player import read_boxes
+from totemviz.events.status import State
 from totemviz.lessons.dials.cache import RunCache
 from totemviz.lessons.dials.dial import find_dial
-from totemviz.lessons.dials.disks import describe_verdict, find_slowest_write_ns, judge_disk
+from totemviz.lessons.dials.disks import Verdict, describe_verdict, find_slowest_write_ns, judge_disk
 from totemviz.lessons.dials.experiment import DialExperiment
 from totemviz.lessons.dials.text import format_time_left
 from totemviz.sim.host.threads import HostModel
@@ -19,6 +23,7 @@ from totemviz.tui.app import TotemvizApp
 from totemviz.tui.start_screen import StartScreen
 from totemviz.units import MS, SECOND
 from totemviz.views.dial.picture import draw_dial
+from totemviz.views.drawing.canvas import Canvas
 from totemviz.views.drawing.palette import Tone
 
 
@@ -75,8 +80,9 @@ async def test_run_on_the_users_own_disk_ends_with_the_verdict() -> None:
     experiment = DialExperiment(find_dial("system-disk"), 1)
     async with drive(TotemvizApp(on_start=lambda app: app.dials.show(experiment)), (80, 24)) as user:
         await user.click_text("Add your own disk")
-        await user.submit("900")
-        await user.paste("BUFFERED READS: 90.5 MB/sec\nFSYNCS/SECOND:     60.18")
+        await user.paste("BUFFERED READS: 500.5 MB/sec\nFSYNCS/SECOND:     60.18")
+        await user.press("enter", "tab")
+        await user.submit("90")
         assert [chains[0].position.value for chains in experiment.results[-2:]] == [
             "usb-stick",
             "60.18 fsyncs/s and 90 MB/s",
@@ -125,6 +131,12 @@ def test_domino_that_did_not_fall_is_not_highlighted() -> None:
     assert {color for character, color, *_ in cells if character == "╭"} == {Tone.LINE}
 
 
+def measure_drawn_bar(canvas: Canvas, y: int) -> int:
+    """Return the number of cells of the bar in a row of the disk race, including those of a label inside it."""
+    cells = canvas.read((x, y) for x in range(canvas.width)).values()
+    return sum(character == "▆" or color is Tone.INK for character, color, *_ in cells)
+
+
 def test_disks_race_on_a_linear_scale_and_get_their_verdicts_as_they_finish() -> None:
     experiment = DialExperiment(find_dial("system-disk"), cache=RunCache())
     for race_s in (0, 10, 40, 60):
@@ -135,10 +147,43 @@ def test_disks_race_on_a_linear_scale_and_get_their_verdicts_as_they_finish() ->
             line = picture.canvas.get_text(row.y)
             write_s = find_slowest_write_ns(chain) / SECOND
             lane_width = line.index("┃") - re.search("[▆┄]", line).start()
-            cells = picture.canvas.read((x, row.y) for x in range(80)).values()
-            length = sum(character == "▆" or color is Tone.INK for character, color, *_ in cells)
+            length = measure_drawn_bar(picture.canvas, row.y)
             assert length == pytest.approx(lane_width * min(race_s, write_s) / 60, abs=1)
             assert (judge_disk(chain) in line) == (write_s <= race_s)
+
+    experiment.race_ns = None
+    assert not draw_dial(experiment, 120, 40).chains, "no panel is added after the race"
+
+
+@pytest.fixture(scope="module")
+def disk_race() -> DialExperiment:
+    return DialExperiment(find_dial("system-disk"), cache=RunCache())
+
+
+@given(
+    write_s=st.floats(0.01, 2) | st.floats(0.01, 90),
+    fsync_rate=st.integers(1, 200) | st.integers(1, 10_000),
+    failed_writes=st.integers(0, 1),
+    states=st.sets(st.sampled_from([State.TOKEN_TIMEOUT, State.REMOVED, State.FENCED])),
+)
+def test_disk_with_a_shorter_bar_never_gets_a_worse_verdict(
+    disk_race: DialExperiment, write_s: float, fsync_rate: int, failed_writes: int, states: set[State]
+) -> None:
+    run = disk_race.results[0][0].runs[0]
+    outcome = replace(
+        run.outcome,
+        writes=replace(run.outcome.writes, longest_s=write_s, failed=failed_writes),
+        states_s=dict.fromkeys(states, 1.0),
+        fenced=("pve3",) if State.FENCED in states else (),
+    )
+    disk_race.set_own_value(f"{fsync_rate} fsyncs/s and 100 MB/s")
+    disk_race.chain.runs = [run._replace(outcome=outcome)] * disk_race.run_count
+    picture = draw_dial(disk_race, 120, 23)
+    bars_and_ranks = []
+    for chain, row in zip(disk_race.list_all_chains(), picture.positions, strict=True):
+        bars_and_ranks.append((measure_drawn_bar(picture.canvas, row.y), list(Verdict).index(judge_disk(chain))))
+    ranks = [rank for _, rank in sorted(bars_and_ranks)]
+    assert ranks == sorted(ranks)
 
 
 @pytest.mark.slow

@@ -14,7 +14,6 @@ from tests.tui.lesson_player import answer_question, finish_phase, open_lesson, 
 from tests.tui.snapshots import matches
 from totemviz.events.events import FileSystem
 from totemviz.events.status import State
-from totemviz.lessons.live_tasks import NO_SPEED
 from totemviz.lessons.phases import Phase
 from totemviz.lessons.progress import ProgressStore
 from totemviz.lessons.stall.run import FAST_SPEED, MAX_FRAME_S, READING_TIME_S, StallRun
@@ -354,25 +353,16 @@ async def test_recording_is_drawn_although_a_live_frame_has_replaced_its_redraw(
 
 
 @pytest.mark.slow
-async def test_disk_can_be_added_although_its_key_also_injects_faults() -> None:
-    app = TotemvizApp(settings=Settings(keys={"fault": "f"}), on_start=lambda app: app.dials.open("system-disk"))
-    async with drive(app, SMALL) as user:
-        await user.press("f")
-        assert isinstance(user.app.screen, PromptDialog)
-
-
-@pytest.mark.slow
 async def test_race_hides_its_result_until_the_learner_has_run_it() -> None:
     async with drive(open_lesson("system-disk"), SMALL) as user:
         lesson = user.workspace.lesson
-        await user.press("x", "f")
+        await user.press("x")
         await answer_question(user)
-        await user.press("f")
-        assert isinstance(user.app.screen, DialScreen), "adding a disk is the next task"
         assert not re.search(r"avoid|\d\.\d s", user.text)
-        await user.press("x", "enter", "f", "tab", "backspace", "enter")
-        assert lesson.guide.near_miss_text == NO_SPEED
-        await user.press("f", "tab")
+        await user.press("x", "x")
+        assert isinstance(user.app.screen, DialScreen), "adding a disk is the next task"
+        await user.press("enter", "x", "tab", "backspace", "enter")
+        assert isinstance(user.app.screen, PromptDialog), "the write speed is required"
         await user.submit("500")
         await user.wait_until(lambda: lesson.guide.near_miss_text)
         assert user.app.screen.experiment.chain.position.value == "40 fsyncs/s and 500 MB/s"

@@ -39,7 +39,6 @@ CLOSE_CALL_NS = 10 * SECOND
 
 TOO_EARLY = "You released the disk too early. Try again."
 NOT_FENCED = "That disk's node wasn't fenced. Try a lower write speed."
-NO_SPEED = "A backup can't be simulated without a write speed. Fill in both fields."
 TOO_LATE = "It is too late now. Press {key:lesson.back} to try again."
 
 
@@ -294,8 +293,6 @@ class RaceTask:
     @property
     def feedback(self) -> str:
         """The advice if the learner's disk didn't cause its node to be fenced. Otherwise, ""."""
-        if not all(chain.can_be_simulated for chain in self.experiment.custom_chains):
-            return NO_SPEED
         return NOT_FENCED if any(chain.is_final for chain in self.experiment.custom_chains) else ""
 
     @property

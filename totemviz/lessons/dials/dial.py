@@ -233,6 +233,8 @@ def _iter_errors(dial: Dial) -> Iterator[tuple[list[str], str]]:
         yield ["field"], "this dial changes the cluster, so it can't use your corosync.conf; remove --conf"
     yield from _iter_domino_errors(file)
     yield from _iter_position_errors(dial)
+    if file.disk_verdicts and any(get_profile(str(value)).is_speed_guessed for value in file.values):
+        yield ["values"], 'a verdict needs a write speed; write a disk like "250 fsyncs/s and 90 MB/s"'
 
 
 def _iter_domino_errors(file: DialFile) -> Iterator[tuple[list[str], str]]:

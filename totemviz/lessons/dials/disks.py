@@ -10,7 +10,6 @@ import re
 from collections.abc import Iterator
 from enum import StrEnum
 
-from totemviz.events.status import State
 from totemviz.formatting import format_duration
 from totemviz.lessons.dials.experiment import Chain, DialExperiment
 from totemviz.protocols.ha.daemon_base import ROUND_S
@@ -18,7 +17,6 @@ from totemviz.protocols.ha.watchdog_mux import CLIENT_TIMEOUT_S
 from totemviz.sim.storage.disk_profiles import (
     DISK_PROFILES,
     HIGH_FSYNCS_PER_SECOND,
-    LOW_FSYNCS_PER_SECOND,
     MAX_FSYNCS_PER_SECOND,
     DiskProfile,
     find_profile_error,
@@ -28,33 +26,25 @@ from totemviz.units import SECOND
 
 SLOW_WRITE_NS = SECOND
 
-_CLUSTER_PROBLEMS = frozenset({State.TOKEN_TIMEOUT, State.REMOVED, State.FENCED})
 _PVEPERF_RATE = re.compile(r"FSYNCS/SECOND:\s*(\S+)")
-_PVEPERF_READS = re.compile(r"BUFFERED READS:\s*([0-9]+(?:\.[0-9]+)?) MB")
 _SPEED = re.compile(r"([1-9][0-9]{0,4})(?:\.[0-9]+)?(?: ?MB/s)?")
 
 
 class Verdict(StrEnum):
-    """A disk's suitability as a system disk, based on how writes to /etc/pve perform during a backup.
+    """A disk's suitability as a system disk, based only on the length of its bar (see `measure_bar_ns`).
 
-    With a `GOOD` disk, no write is slow. A disk is `UNFIT` if the cluster is affected, or if a write fails or takes as
-    long as an HA round. Any other disk is `USABLE`, or `WEAK` if it has a low fsync rate. Without a write speed, no
-    backup is simulated, so a disk is either `WEAK` or `UNKNOWN`.
+    With a `GOOD` disk, no write is slow. A disk is `UNFIT` if its bar is at least as long as an HA round.
     """
 
     GOOD = "good"
     USABLE = "usable"
-    WEAK = "low fsync rate"
     UNFIT = "avoid"
-    UNKNOWN = "unknown"
 
 
 _VERDICT_PHRASES = {
-    Verdict.GOOD: "is good enough",
+    Verdict.GOOD: "is fast enough",
     Verdict.USABLE: "is usable if backups stay off it",
-    Verdict.WEAK: f"is a poor choice (under {LOW_FSYNCS_PER_SECOND} fsyncs/s)",
-    Verdict.UNFIT: "isn't good enough",
-    Verdict.UNKNOWN: "can't be judged by its fsync rate alone",
+    Verdict.UNFIT: "is too slow",
 }
 
 
@@ -81,27 +71,31 @@ def is_fenced(chain: Chain) -> bool:
     return any(run.outcome.fenced for run in chain.runs)
 
 
+def measure_bar_ns(chain: Chain) -> int:
+    """Return the length of a disk's bar in the race, which is its slowest write, capped at the watchdog timeout.
+
+    If a write didn't succeed or a node was fenced, the bar has the full length.
+    """
+    full_ns = CLIENT_TIMEOUT_S * SECOND
+    write_ns = find_slowest_write_ns(chain)
+    if write_ns is None or is_fenced(chain):
+        return full_ns
+    return min(write_ns, full_ns)
+
+
 def find_race_end_ns(experiment: DialExperiment) -> int:
-    """Return the length of the disk race, which is the slowest write's duration, capped at the watchdog timeout."""
-    writes_ns = [find_slowest_write_ns(chain) or 0 for chain in experiment.list_all_chains()]
-    return min(max(writes_ns, default=0), CLIENT_TIMEOUT_S * SECOND)
+    """Return the length of the disk race, which is the longest bar among the disks that have a result."""
+    return max((measure_bar_ns(chain) for chain in experiment.list_all_chains() if chain.runs), default=0)
 
 
 def judge_disk(chain: Chain) -> Verdict | None:
     """Return the verdict of a chain's worst run, or None until all of its runs have finished."""
     if not chain.is_complete:
         return None
-    disk = get_disk(chain)
-    has_low_rate = disk.fsync_per_second < LOW_FSYNCS_PER_SECOND
-    if disk.is_speed_guessed:
-        return Verdict.WEAK if has_low_rate else Verdict.UNKNOWN
-    write_ns = find_slowest_write_ns(chain)
-    affects_cluster = any(_CLUSTER_PROBLEMS.intersection(run.outcome.states_s) for run in chain.runs)
-    if affects_cluster or write_ns is None or write_ns >= ROUND_S * SECOND:
+    bar_ns = measure_bar_ns(chain)
+    if bar_ns >= ROUND_S * SECOND:
         return Verdict.UNFIT
-    if has_low_rate:
-        return Verdict.WEAK
-    return Verdict.GOOD if write_ns < SLOW_WRITE_NS else Verdict.USABLE
+    return Verdict.GOOD if bar_ns < SLOW_WRITE_NS else Verdict.USABLE
 
 
 def describe_verdict(chain: Chain) -> str:
@@ -112,8 +106,6 @@ def describe_verdict(chain: Chain) -> str:
     disk = get_disk(chain)
     subject = f"This {disk.title}" if _is_built_in(disk) else "Your disk"
     sentence = f"{subject} {_VERDICT_PHRASES[verdict]}."
-    if disk.is_speed_guessed:
-        return sentence
     if is_fenced(chain):
         return f"{sentence} Its node was fenced."
     write_ns = find_slowest_write_ns(chain)
@@ -128,8 +120,8 @@ def format_fsync_time(disk: DiskProfile) -> str:
 
 
 def format_write_speed(disk: DiskProfile) -> str:
-    """Return the assumed write speed in MB/s without the unit, or `?` if the speed is unknown."""
-    return "?" if disk.is_speed_guessed else f"{disk.transfer_mb_per_second:,}"
+    """Return the assumed write speed in MB/s, without the unit."""
+    return f"{disk.transfer_mb_per_second:,}"
 
 
 def format_slowest_write(chain: Chain) -> str:
@@ -143,23 +135,17 @@ def format_slowest_write(chain: Chain) -> str:
 def iter_assumptions(chain: Chain) -> Iterator[str]:
     """Yield sentences that describe the assumptions behind a disk's verdict."""
     disk = get_disk(chain)
-    if disk.is_speed_guessed:
-        yield "The effect of a backup depends on the write speed, which is unknown."
-    else:
-        yield f"The verdict assumes a write speed of {format_write_speed(disk)} MB/s."
+    yield f"The verdict assumes a write speed of {format_write_speed(disk)} MB/s."
     if _is_built_in(disk):
         yield chain.dial.file.note
-        return
-    if not disk.is_speed_guessed:
-        yield "If you pasted a read rate, real writes can take much longer."
-    if disk.fsync_per_second > HIGH_FSYNCS_PER_SECOND:
+    elif disk.fsync_per_second > HIGH_FSYNCS_PER_SECOND:
         yield "Unless the disk is a fast NVMe SSD or has a protected cache, it might be skipping flushes."
 
 
-def parse_pveperf(text: str, write_speed: str = "") -> str:
+def parse_pveperf(text: str, write_speed: str) -> str:
     """Return the name of a disk profile, given the output of `pveperf` or only its FSYNCS/SECOND figure.
 
-    `write_speed` is in MB/s. If it is empty and `text` contains a read rate, the read rate is used instead.
+    `write_speed` is in MB/s. It is required because `pveperf` doesn't measure it.
 
     Raises:
         ValueError: The text doesn't have exactly one valid figure, or the speed is invalid.
@@ -174,11 +160,6 @@ def parse_pveperf(text: str, write_speed: str = "") -> str:
     starts_with_digit = rate[:1].isdigit()
     if not starts_with_digit or find_profile_error(name):
         raise ValueError(f"Enter a number from 1 to {MAX_FSYNCS_PER_SECOND}, such as 250.")
-    speed = write_speed
-    if not speed and (read_rate := _PVEPERF_READS.search(text)):
-        speed = read_rate[1]
-    if not speed:
-        return name
-    if match := _SPEED.fullmatch(speed):
+    if match := _SPEED.fullmatch(write_speed):
         return f"{name} and {match[1]} MB/s"
-    raise ValueError("Enter a write speed from 1 to 99999 MB/s, such as 300.")
+    raise ValueError("In the second field, enter a write speed from 1 to 99999 MB/s.")

@@ -171,11 +171,11 @@ def choose_note(experiment: DialExperiment) -> str:
     if sentences and len(experiment.chains) > 1:
         sentences.insert(0, f"{chain.model.value.capitalize()} model:")
     if experiment.dial.file.disk_verdicts:
-        sentences += iter_assumptions(chain)
+        sentences = [describe_result(chain), *sentences, *iter_assumptions(chain)]
     elif unfinished := [other for other in experiment.chains if not other.is_final]:
         sentences.append(describe_progress(unfinished[0]))
     elif not sentences and chain.next_limit and chain.next_limit.is_close_call:
         sentences.append("A close call means that the domino might fall with other timing.")
     if chain.runs and (omissions := chain.runs[0].outcome.not_modeled):
         sentences.append(f"Not modeled: {'; '.join(omissions)}.")
-    return " ".join(sentences) or experiment.dial.file.note
+    return " ".join(filter(None, sentences)) or experiment.dial.file.note

@@ -105,8 +105,6 @@ DISK_PROFILES = _load_profiles()
 """All disk profiles by name, roughly from most to least suitable for a cluster node."""
 
 MAX_FSYNCS_PER_SECOND = 100_000
-LOW_FSYNCS_PER_SECOND = 100
-"""A lower rate is typical of a hard disk or a USB stick, and is a warning sign for a system disk."""
 HIGH_FSYNCS_PER_SECOND = 1_000
 """Higher rates require a fast NVMe SSD or a protected cache. On other disks, they suggest that flushes are skipped."""
 

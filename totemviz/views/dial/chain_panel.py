@@ -20,7 +20,6 @@ from totemviz.lessons.dials.text import (
     format_time_left,
     name_domino,
 )
-from totemviz.views.dial.disk_race import OWN_DISK_KEY
 from totemviz.views.dial.plots import TokenWaitPlot
 from totemviz.views.drawing.canvas import Canvas, Hotspot
 from totemviz.views.drawing.geometry import Region
@@ -212,8 +211,6 @@ class ChainPanel:
         self._canvas.hotspots.append(Hotspot(region, tooltip=tooltip))
 
     def _describe_progress(self) -> str:
-        if self._chain.is_complete:  # There are no runs, because the write speed of the user's disk is unknown.
-            return f"To simulate a backup, press {OWN_DISK_KEY} and enter the write speed too."
         if self._chain.is_delegated:  # The chain runs in another process, which doesn't report progress.
             return "Simulating…"
         return f"Simulating… {self._chain.progress:.0%}"

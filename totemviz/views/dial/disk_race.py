@@ -10,12 +10,12 @@ from math import ceil
 
 from totemviz.lessons.dials.disks import (
     Verdict,
-    find_slowest_write_ns,
     format_slowest_write,
     format_write_speed,
     get_disk,
     is_fenced,
     judge_disk,
+    measure_bar_ns,
 )
 from totemviz.lessons.dials.experiment import Chain, DialExperiment
 from totemviz.lessons.stall.text import format_wait
@@ -28,20 +28,15 @@ from totemviz.views.drawing.palette import CURSOR_BACKGROUND, TINT, Blend, Tone
 from totemviz.views.drawing.text import choose_label, truncate
 from totemviz.views.drawing.wires import IDLE_COLOR
 
-OWN_DISK_KEY = "f"
-
 _VERDICT_MARKS = {
     Verdict.GOOD: ("✓", Tone.SUCCESS),
     Verdict.USABLE: ("~", Tone.TEXT),
-    Verdict.WEAK: ("!", Tone.TEXT),
     Verdict.UNFIT: ("✗", Tone.PROBLEM),
-    Verdict.UNKNOWN: ("?", Tone.TEXT),
 }
 _INDENT = len("▶ ")
 _NAME_WIDTH = 12
-_VERDICT_WIDTH = len("┃ ! low fsync rate")
-_NARROW_VERDICT_WIDTH = len("┃ ? unknown")
-_MIN_WIDTH_WITH_LONG_VERDICTS = 72
+_VERDICT_WIDTH = len("┃ watchdog")
+_MIN_WIDTH_WITH_LONG_HEADINGS = 72
 _MIN_SPACIOUS_HEIGHT = 26
 
 
@@ -50,7 +45,7 @@ def draw_disk_race(canvas: Canvas, area: Region, experiment: DialExperiment) -> 
 
     The scale is linear. The watchdog countdown starts up to one HA round before a write, so its timeout is a zone.
     """
-    is_narrow = area.width < _MIN_WIDTH_WITH_LONG_VERDICTS
+    is_narrow = area.width < _MIN_WIDTH_WITH_LONG_HEADINGS
     is_spacious = area.height >= _MIN_SPACIOUS_HEIGHT
     is_stacked = is_narrow and is_spacious  # On a phone, each lane is below its disk's statistics.
     is_racing = experiment.race_ns is not None
@@ -59,7 +54,7 @@ def draw_disk_race(canvas: Canvas, area: Region, experiment: DialExperiment) -> 
     rate_x = area.x + _NAME_WIDTH + len("4,000")
     speed_x = rate_x + len(" 1,000")
     left = area.x + _INDENT if is_stacked else speed_x + 1
-    right = area.right - (_NARROW_VERDICT_WIDTH if is_narrow else _VERDICT_WIDTH)
+    right = area.right - _VERDICT_WIDTH
     length = max(1, right - left)
 
     # The headings
@@ -95,7 +90,7 @@ def draw_disk_race(canvas: Canvas, area: Region, experiment: DialExperiment) -> 
         _draw_lane(canvas, Region(left, row.bottom - 1, length, 1), chain, experiment.race_ns)
     has_own_disk = len(chains) >= row_count
     if not has_own_disk and not is_racing:
-        canvas.put(area.x, rows[-1].y, f"+ Add your own disk (press {OWN_DISK_KEY})", Tone.DATA)
+        canvas.put(area.x, rows[-1].y, "+ Add your own disk", Tone.DATA)
     return rows
 
 
@@ -112,10 +107,10 @@ def _draw_watchdog_zone(canvas: Canvas, lanes: Region) -> None:
 
 def _draw_lane(canvas: Canvas, lane: Region, chain: Chain, race_ns: int | None) -> None:
     """Draw a disk's slowest write and its duration. When the write completes, draw the verdict after the lane."""
-    write_ns = find_slowest_write_ns(chain)
+    bar_ns = measure_bar_ns(chain)
     verdict = judge_disk(chain)
     canvas.put(lane.x, lane.y, "┄" * lane.width, IDLE_COLOR)
-    if race_ns is not None and (write_ns is None or race_ns < write_ns):  # The write is still waiting.
+    if race_ns is not None and race_ns < bar_ns:  # The write is still waiting.
         if race_ns > 0:
             _draw_bar(canvas, lane, race_ns, format_wait(race_ns), Tone.DATA)
     elif verdict is None:
@@ -125,14 +120,14 @@ def _draw_lane(canvas: Canvas, lane: Region, chain: Chain, race_ns: int | None) 
         canvas.put_chip(x, lane.y, "fenced", Tone.PROBLEM)
     else:
         mark, tone = _VERDICT_MARKS[verdict]
-        _draw_bar(canvas, lane, write_ns or 0, format_slowest_write(chain), tone)
+        _draw_bar(canvas, lane, bar_ns, format_slowest_write(chain), tone)
         x = lane.right + len("┃ ")
         canvas.put(x, lane.y, choose_label([f"{mark} {verdict}", mark], canvas.width - x), tone)
 
 
 def _draw_bar(canvas: Canvas, lane: Region, duration_ns: int, label: str, tone: Tone) -> None:
     """Draw a bar and its label. If the label would overlap the watchdog zone, draw it inside the bar if it fits."""
-    share = min(1, duration_ns / (CLIENT_TIMEOUT_S * SECOND))
+    share = duration_ns / (CLIENT_TIMEOUT_S * SECOND)
     x = canvas.put(lane.x, lane.y, "▆" * ceil(lane.width * share), tone)
     padded = f" {label} "
     reaches_zone = x + len(padded) > lane.right - _measure_zone(lane)

@@ -64,7 +64,8 @@ def draw_dial(
     note_lines = wrap_text(note, area.shrink(left=1, right=1).width, _MAX_NOTE_HEIGHT) if note else []
     panels_y = positions[-1].bottom + blank_rows
     panels = area.shrink(top=panels_y - area.y, bottom=len(note_lines) + blank_rows)
-    chains = _draw_panels(canvas, panels, experiment) if panels.height >= _MIN_PANEL_HEIGHT else []
+    has_panels = panels.height >= _MIN_PANEL_HEIGHT and not experiment.is_disk_table
+    chains = _draw_panels(canvas, panels, experiment) if has_panels else []
     note_y = chains[-1].bottom + blank_rows if chains else panels_y + 1
     for y, line in enumerate(note_lines, note_y):
         canvas.put(area.x + 1, y, line, Tone.DIM)
