@@ -67,4 +67,4 @@ ADMIN_PROGRAMS = (
     "poweroff", "proxmox-boot-tool", "pveceph", "pvesh", "pvesr", "qm", "qmrestore", "reboot", "rm", "rmdir", "rsync",
     "scp", "sed", "shutdown", "sqlite3", "sudo", "sysctl", "umount", "update-grub", "zfs",
 )  # fmt: skip
-"""Programs that are recommended only as listed above. The test recognizes them even if no word such as "run" introduces them."""
+"""Programs that are allowed only as listed above. The test finds them even without a word such as "run" before them."""
