@@ -28,7 +28,7 @@ SOLUTIONS = {
     "break-lost-token": (tamper("drop", 8192, "A", kind=CueKind.TOKEN),),
     "break-freeze": (when_quiet("cut_power", "C"), when_quiet("write", "A")),
     "break-recovery": (tamper("drop", 8192, "B"), CUT_C_AT_OK),
-    "break-two-laps": (tamper("drop", 4096, "C"), CUT_A_AT_OK),
+    "break-second-reading": (tamper("drop", 4096, "C"), CUT_A_AT_OK),
     "break-catch-up": (when_quiet("cut_power", "C"), when_quiet("write", "A"), when_quiet("boot", "C")),
     "break-quorum": (when_quiet("isolate", "C"), when_quiet("write", "A"), when_quiet("write", "C")),
     "break-fencing": (when_quiet("isolate", "C"),),

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
-from totemviz.lessons.catalog import find_lesson
+from totemviz.lessons.catalog import find_lesson, find_level
 from totemviz.lessons.phases import Phase
 from totemviz.lessons.progress import ProgressStore
 from totemviz.lessons.runner import LessonRun
@@ -260,6 +260,16 @@ def test_merged_lessons_count_toward_their_replacement(
     assert progress.get_glyph(lesson) == glyph
     progress.save(progress.resume(lesson))
     assert (name in ProgressStore(tmp_path).finished_names) == (glyph == "✓")
+
+
+def test_renamed_level_keeps_its_old_name_and_its_solution(tmp_path: Path) -> None:
+    ProgressStore(tmp_path).save_solution("break-two-laps", 2)
+    level = find_level("break-two-laps")
+    assert level.name == "break-second-reading"
+    progress = ProgressStore(tmp_path)
+    assert progress.get_glyph(level) == "✓"
+    progress.save_solution(level.name, 3)
+    assert progress.get_fewest_moves(level.name) == 2
 
 
 @pytest.mark.slow

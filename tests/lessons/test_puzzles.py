@@ -104,7 +104,7 @@ def test_exhaustive_search_finds_no_problem(name: str) -> None:
         ("break-lost-token", [tamper("drop", 8192, "A")], MomentKind.REQUESTED),
         ("break-recovery", [tamper("drop", 8192, "B")], MomentKind.REQUESTED),
         ("break-recovery", [CUT_C_AT_OK], None),
-        ("break-two-laps", [tamper("drop", 4096, "B"), CUT_A_AT_OK], MomentKind.WARNED),
+        ("break-second-reading", [tamper("drop", 4096, "B"), CUT_A_AT_OK], MomentKind.WARNED),
         ("break-lost-ok", [tamper("drop", 6144, "C"), CUT_B_AT_OK], MomentKind.RECOVERED),
     ],
 )
@@ -133,7 +133,7 @@ def test_a_membership_change_repairs_the_files(name: str) -> None:
     assert len(run_longer(attack, 10, do.CutPower(node=1))) == 1
 
 
-@pytest.mark.parametrize("name", ["break-recovery", "break-two-laps"])
+@pytest.mark.parametrize("name", ["break-recovery", "break-second-reading"])
 def test_state_transfer_would_hide_the_damage(name: str) -> None:
     attack = PuzzleAttack.play(msgspec.structs.replace(LEVELS[name], also_without=()), SOLUTIONS[name])
     assert not attack.is_won
@@ -142,7 +142,7 @@ def test_state_transfer_would_hide_the_damage(name: str) -> None:
 
 @pytest.mark.parametrize(("has_rule", "kind"), [(False, MomentKind.DISCARDED), (True, MomentKind.KEPT)])
 def test_passing_the_token_is_not_a_reading_of_aru(has_rule: bool, kind: MomentKind) -> None:
-    attack = PuzzleAttack.play(LEVELS["break-two-laps"], SOLUTIONS["break-two-laps"], has_rule=has_rule)
+    attack = PuzzleAttack.play(LEVELS["break-second-reading"], SOLUTIONS["break-two-laps"], has_rule=has_rule)
     readings = [moment for moment in attack.moments if moment.kind in (MomentKind.KEPT, MomentKind.DISCARDED)]
     assert [(moment.kind, moment.nodes) for moment in readings] == [(kind, ("B",))]
 
@@ -225,8 +225,8 @@ def test_progress_keeps_the_fewest_moves(tmp_path: Path) -> None:
 
 
 def test_a_shared_solution_opens_from_a_line_or_a_link() -> None:
-    moves = SOLUTIONS["break-two-laps"]
-    line = encode_solution("break-two-laps", moves)
+    moves = SOLUTIONS["break-second-reading"]
+    line = encode_solution("break-second-reading", moves)
     assert re.fullmatch(r"[\w:-]+", line)
     name, code = split_solution(f"https://example.org/#lesson={line}")
     assert (name, code) == split_solution(line)

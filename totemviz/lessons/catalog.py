@@ -65,6 +65,7 @@ def find_level(name: str) -> Level | None:
     Raises:
         LevelError: The level is invalid.
     """
+    name = MERGED_LESSONS.get(name, name)
     if name in PUZZLE_TRACK.lessons:
         return load_level(find_lessons_dir() / f"{name}.toml")
     return load_level(Path(name)) if _is_level_file(name) else None

@@ -159,7 +159,7 @@ class ProgressStore:
 
     def get_fewest_moves(self, name: str) -> int:
         """Return the length of the learner's shortest solution of a level, or 0 if the level is unsolved."""
-        return self.records.get(name, _NOT_STARTED).fewest_moves
+        return (self._find_record(name) or _NOT_STARTED).fewest_moves
 
     def save_solution(self, name: str, move_count: int) -> None:
         """Record that the learner has solved a level. A write error sets `warning`, as it does in `save`."""

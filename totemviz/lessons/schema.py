@@ -27,7 +27,7 @@ from totemviz.lessons.outage_variants import LessonVariant
 from totemviz.lessons.placeholders import find_placeholder_error, format_key_placeholder
 from totemviz.lessons.quiz import CHOICE_KEYS, Question, validate_question
 from totemviz.lessons.recordings import find_recording
-from totemviz.lessons.tracks import PUZZLE_TRACK
+from totemviz.lessons.tracks import MERGED_LESSONS, PUZZLE_TRACK
 from totemviz.model.debugger.conditions import ConditionError, compile_condition
 from totemviz.model.debugger.speeds import SPEEDS
 from totemviz.protocols.corosync.conf import ConfError, CorosyncConf
@@ -343,11 +343,12 @@ def parse_lesson(text: str, path: Path) -> Lesson:
         "scenario": msgspec.structs.replace(scenario, interventions=_mark_scripted(scenario.interventions)),
         "steps": tuple(msgspec.structs.replace(step, meanwhile=_mark_scripted(step.meanwhile)) for step in file.steps),
         "answer": " ".join(file.answer.split()),
+        "levels": tuple(MERGED_LESSONS.get(name, name) for name in file.levels),
     }
     lesson = Lesson(**fields, path=path, conf=conf, variants=variants)
     try:
         _check_run_times(file)
-        if unknown := next((name for name in file.levels if name not in PUZZLE_TRACK.lessons), ""):
+        if unknown := next((name for name in lesson.levels if name not in PUZZLE_TRACK.lessons), ""):
             advice = suggest_names(PUZZLE_TRACK.lessons, unknown)
             raise LessonFieldError(("levels",), f"unknown level {unknown!r}; {advice}")
         # Questions get their choices from a variant, so validate them with the first variant.

@@ -139,7 +139,7 @@ def free_messages(node: TotemInstance, token_aru: int) -> int:
     """
     release_to = token_aru
     # A node later in the lap might still lower the aru. Without the second reading,
-    # a message could be freed while that node needs it (puzzle `break-two-laps`).
+    # a message could be freed while that node needs it (puzzle `break-second-reading`).
     if seq_lt(node.last_aru, release_to) and node.config.rules.second_aru_reading:
         release_to = node.last_aru
     if seq_lt(node.high_delivered, release_to):

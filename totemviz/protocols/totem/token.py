@@ -57,7 +57,7 @@ def receive(node: TotemInstance, token: Token) -> None:
     if node.state is OPERATIONAL:
         freed = ordering.free_messages(node, token.aru)
 
-    # One reading of the aru isn't enough (puzzle `break-two-laps`).
+    # One reading of the aru isn't enough (puzzle `break-second-reading`).
     node.last_aru = token.aru
 
     flush_packer(node)
