@@ -30,7 +30,6 @@ from totemviz.lessons.progress import ProgressStore
 from totemviz.lessons.runner import LessonRun
 from totemviz.lessons.tracks import COURSE_ORDER, PUZZLE_TRACK, TRACKS
 from totemviz.model.steps.sizes import StepSize
-from totemviz.session.jobs import run_job
 from totemviz.session.stepper import Stepper
 from totemviz.session.storage_paths import write_private_file
 from totemviz.tui.app import TotemvizApp
@@ -337,15 +336,15 @@ async def test_headline_counts_the_writes_until_the_checkpoint() -> None:
         run = user.workspace.lesson
         await user.press("a", "w")
         pacer = run.create_pacer()
-        while not re.search(r"\b\d{3}\b", pacer.headline) and run.phase is Phase.TASK:
-            run_job(pacer.play_job(run.stepper, 1))
-            run.update()
-        latest = next(reversed(run.session.cursor.state.writes.values()))
-        assert re.findall(r"\d+", pacer.headline) == re.findall(r"\d+", latest.content.decode())[:1]
-        while not run.finished:
+        state = run.session.cursor.state
+        while len(state.writes) < 100:
+            next(pacer.play_job(run.stepper, 1), None)  # A slow computer interrupts the job to draw a frame.
+        latest = next(reversed(state.writes.values()))
+        assert re.findall(r"\d+", pacer.get_headline(state)) == re.findall(r"\d+", latest.content.decode())[:1]
+        while run.phase is not Phase.EXPLAIN:
             await finish_phase(user)
         assert re.search("log █+ ", read_boxes(user, "disk")[0]), "the gauge is full"
-        assert "checkpoint" in read_view(user), "the lesson ends while a checkpoint copies the log"
+        assert "checkpoint" in read_view(user), "the step ends while a checkpoint copies the log"
 
 
 @pytest.mark.slow
