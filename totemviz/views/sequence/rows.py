@@ -445,7 +445,8 @@ class RowBuilder:
         self._previous_joins[event.node] = sets
         proc = self._label_set("proc", sets.proc, is_changed=previous is None or sets.proc != previous.proc)
         failed = self._label_set("fail", sets.failed, is_changed=previous is None or sets.failed != previous.failed)
-        row = self._add_row(RowKind.JOIN, event, Tone.MEMBERSHIP, RowLabel("join"), proc, failed)
+        name = RowLabel(f"{format_node(self._state, event.node)}'s join")  # The label might be beside another node.
+        row = self._add_row(RowKind.JOIN, event, Tone.MEMBERSHIP, name, proc, failed)
         row.is_routine = sets == previous
         row.note = self._join_notes.pop(event.cause, None)
         return row

@@ -184,6 +184,7 @@ class TokenPlot:
         for token_ns, columns in self._list_timeout_lines():
             prefix = "shortest " if self._timeouts[columns[-1]].differs_by_node else ""
             labels = [f"{prefix}{name} {token_ns / SECOND:g} s" for name in ("token timeout", "timeout")]
+            labels.insert(0, f"{labels[0]} after the last token")  # The tiles count from the fault instead.
             self._surface.annotate(self._to_y(token_ns), columns, labels, Tone.DIM)
         self._label_calm_period()
 
