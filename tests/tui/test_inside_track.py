@@ -118,6 +118,11 @@ async def test_recovery_lesson_shows_that_one_lap_is_not_enough_and_fills_the_ga
         assert find_all(user, r"(first|second) lap") == ["first"] * 3 + ["second"] * 3
         entries = find_all(user, r"aru: B (\d+), C (\S+), D (\S+)")
         assert entries == [(arus[0], "?", "?"), (*arus[:2], "?"), *[arus] * 4]
+        joins = [line for line in read_picture(user) if "proc " in line]
+        assert len(joins) >= 3
+        for line in joins:
+            assert re.search(r"\w's join|●╌* proc|fail \w+ ╌*●", line), "a label names its sender, or is next to it"
+        assert not re.search(r"(?i)\b(all|every|only|neither)\b", user.workspace.headline), "it suggests no answer"
 
         await play_step(user)
         assert find_all(user, r"(\d+)  memory: 4096")[-1] == arus[0]
@@ -147,18 +152,47 @@ async def test_key_of_a_later_task_is_not_offered_and_changes_nothing() -> None:
 
 
 @pytest.mark.slow
+@SIZES
+async def test_minority_wins_only_by_saving_more_often_and_both_changes_are_drawn(size: tuple[int, int]) -> None:
+    async with drive(open_lesson("catching-up"), size) as user:
+        shared_version = user.workspace.state.nodes[C].version
+        await play_step(user)
+        await play_step(user)
+        state = user.workspace.state
+        for nodeid in A, C:
+            saves = [write for write in state.writes.values() if write.node == nodeid and write.started_ns > 3 * SECOND]
+            assert state.nodes[nodeid].version - shared_version == 3 * len(saves)
+            changed_line = saves[-1].content.decode().splitlines()[0]
+            assert changed_line in read_boxes(user, "pmxcfs")[nodeid - 1]
+
+
+@pytest.mark.slow
+async def test_checkpoint_lesson_keeps_the_count_secret_and_ends_with_the_disks_behind() -> None:
+    async with drive(open_lesson("checkpoint"), (80, 24)) as user:
+        step = user.workspace.lesson.step
+        save_count = step.solution[0].count
+        assert str(save_count) not in step.text
+        await play_step(user)
+        at_checkpoint = re.findall(r"cores: \d+", " ".join(read_boxes(user, "pmxcfs")))
+        await play_step(user)
+        assert all(f"cores: {save_count}" in box for box in read_boxes(user, "pmxcfs"))
+        assert re.findall(r"cores: \d+", " ".join(read_boxes(user, "disk"))) == at_checkpoint
+
+
+@pytest.mark.slow
 async def test_write_that_could_let_the_majority_win_must_be_undone() -> None:
     async with drive(open_lesson("catching-up"), (80, 24)) as user:
         run = user.workspace.lesson
         await play_step(user)
         await play_step(user)
+        minority_config = read_vm_config(user, C)
         await user.press("enter")
         await finish_phase(user)
         await user.press("w")
         assert run.guide.has_failed
         await user.press("u")
         await play_step(user)
-        assert "memory: 2048" in read_vm_config(user, A)
+        assert read_vm_config(user, A) == read_vm_config(user, C) == minority_config
 
 
 @pytest.mark.slow
