@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import tomllib
 from itertools import permutations
 from pathlib import Path
@@ -13,7 +14,7 @@ from tests.commands import run_totemviz
 from tests.headlines import read_headline
 from tests.session.explain.reading import open_logs
 from tests.tiers import mark_all_but
-from totemviz.events.events import GuestStopped
+from totemviz.events.events import GuestStopped, NodeFenced
 from totemviz.lessons.catalog import find_lesson
 from totemviz.lessons.challenges import HA_MASTER, list_challenges
 from totemviz.lessons.event_patterns import EventMatcher
@@ -21,6 +22,7 @@ from totemviz.lessons.outage_variants import STARTUP_NS
 from totemviz.lessons.phases import Phase
 from totemviz.lessons.runner import LessonRun
 from totemviz.lessons.task_solver import complete_phase
+from totemviz.protocols.totem.effects import MembershipInstalled
 from totemviz.session.explain.report import build_explain_report
 from totemviz.session.export.logfiles import write_logs
 from totemviz.sim.interventions import RenameFile, RunHaManager, StartNode
@@ -88,7 +90,7 @@ def test_challenge_chain_is_complete_and_explain_agrees(name: str, tmp_path: Pat
 @pytest.mark.parametrize("number", mark_all_but({6, 9, 21}, range(1, len(EXPECTED_STATES) + 1), pytest.mark.nightly))
 @pytest.mark.slow
 def test_challenge_opens_with_its_question_and_states_its_fix_once(number: int) -> None:
-    """In challenge 6, a membership is still forming when the call comes. Challenge 21 asks for its fix."""
+    """In challenge 6, every node is off when the call comes. Challenge 21 asks for its fix."""
     run = LessonRun.open(find_lesson(f"challenge-{number}"))
     variant = run.lesson.variant
     assert run.question.of == "cause"
@@ -99,6 +101,34 @@ def test_challenge_opens_with_its_question_and_states_its_fix_once(number: int) 
     if variant.asks_fix:
         complete_phase(run)
     assert run.render_text(run.explanation).count(variant.fix.text) == 1
+
+
+@pytest.mark.slow
+def test_one_way_cut_forms_memberships_and_then_fences_one_node_after_the_other() -> None:
+    session = LessonRun.open(find_lesson("challenge-6")).session
+    events = [event for event in session.timeline if event.time_ns > STARTUP_NS]
+    assert sum(isinstance(event.body, MembershipInstalled) for event in events) > 10
+    resets = [event for event in events if isinstance(event.body, NodeFenced)]
+    assert len(resets) == 3, "the outage is over when the call comes"
+    viewer = session.create_viewer()
+    viewer.seek(resets[0].id, resets[0].time_ns + SECOND)
+    assert "first" not in read_headline(viewer), "one node has already been reset"
+
+
+def find_stems(text: str) -> set[str]:
+    """Return the first four letters of each word that is long enough to carry a meaning."""
+    return {word[:4] for word in re.findall("[a-z]{4,}", text.lower())} - {"ever", "with"}
+
+
+def test_no_call_shares_a_word_with_only_the_right_cause() -> None:
+    giveaways = {}
+    for challenge in list_challenges(DIAGNOSE):
+        choices = challenge.build_lesson().steps[0].saw.choices
+        right = find_stems(" ".join(choice.text for choice in choices if choice.right))
+        wrong = find_stems(" ".join(choice.text for choice in choices if not choice.right))
+        if stems := find_stems(challenge.summary) & (right - wrong):
+            giveaways[challenge.name] = stems
+    assert giveaways == {}
 
 
 def test_each_variant_is_a_challenge_with_a_name_that_hides_the_cause() -> None:

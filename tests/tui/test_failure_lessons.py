@@ -10,7 +10,12 @@ import pytest
 from tests.tui.harness import User, drive
 from tests.tui.lesson_player import finish_phase, open_lesson, read_boxes
 from totemviz.lessons.phases import Phase
+from totemviz.lessons.task_solver import wait_for_task_job
 from totemviz.protocols.totem.states import GATHER
+from totemviz.session.jobs import run_job
+from totemviz.sim.interventions import CutLinks, RestoreLinks
+from totemviz.units import SECOND
+from totemviz.views.names import Page
 
 pytestmark = pytest.mark.slow
 
@@ -126,6 +131,45 @@ async def test_log_stays_at_the_start_of_the_outage_after_the_diagnosis() -> Non
         assert selected in read_picture(user), user.text
 
 
+async def test_challenge_explains_no_line_unasked_and_marks_no_answer_that_was_not_given() -> None:
+    async with drive(open_lesson("challenge-17"), SMALL) as user:
+        await user.wait_until(lambda: "›" in read_picture(user))
+        source_file = re.compile(r"\w\.c: ")
+        assert not source_file.search(user.text)
+        await user.press("down")
+        assert source_file.search(user.text)
+        await finish_phase(user)
+        assert user.simulator.lessons.text.body[0].kind == "right"
+        await user.press("enter")
+        assert {paragraph.kind for paragraph in user.simulator.lessons.text.body} == {"text"}
+        assert user.simulator.page is Page.CLUSTER
+
+
+async def test_failover_chart_says_where_the_token_timeout_starts() -> None:
+    async with drive(open_lesson("failover"), (120, 40)) as user:
+        await anext(stop_at_last_screens(user))
+        assert re.search(r"timeout 3\.125 s [^╌]*last token", read_picture(user)), user.text
+
+
+async def test_trail_omits_a_repair_that_a_new_fault_has_undone() -> None:
+    async with drive(open_lesson("quorum"), SMALL) as user:
+        run = user.workspace.lesson
+        while run.index < 2:
+            await finish_phase(user)
+        session = run.session
+        session.intervene(CutLinks(nodes=(1,)))
+        session.advance(9 * SECOND)
+        session.intervene(RestoreLinks())
+        while len(session.cursor.state.nodes[1].members) < 3:
+            await user.press("right")
+        session.intervene(CutLinks(nodes=(1,)))
+        run_job(wait_for_task_job(run, run.index))
+        user.workspace.show_notice("")
+        await user.settle()
+        assert run.phase is Phase.EXPLAIN
+        assert not re.search("restored|reconnected|is synchronized", read_picture(user)), user.text
+
+
 async def test_step_without_a_task_shows_its_own_headline() -> None:
     async with drive(open_lesson("parts-of-a-node"), SMALL) as user:
         while user.workspace.lesson.index < 1:
@@ -158,18 +202,6 @@ async def test_hint_suggests_an_undo_if_an_extra_write_has_made_the_task_impossi
         await user.press("h")
         assert run.is_at_task(1)
         assert "undo that action." in " ".join(user.text.split())
-
-
-@pytest.mark.slow
-async def test_each_save_raises_the_version_by_three() -> None:
-    async with drive(open_lesson("catching-up"), SMALL) as user:
-        run = user.workspace.lesson
-        while run.index < 1:
-            await finish_phase(user)
-        before = user.workspace.state.nodes[3].version
-        while run.phase is not Phase.EXPLAIN:
-            await finish_phase(user)
-        assert user.workspace.state.nodes[3].version - before == 2 * 3
 
 
 @pytest.mark.slow

@@ -153,6 +153,8 @@ def _iter_body(run: LessonRun) -> Iterator[Paragraph]:
         yield Paragraph(f"The next step runs the same cluster again in the **{explained_model}**.")
     elif run.pages.shown is not None and not run.pages.shown.is_explanation:
         yield Paragraph(step.text)
+    elif run.phase is Phase.EXPLAIN and step.saw is not None and not step.saw.is_asked:
+        yield Paragraph(run.explanation)  # There is no answer to mark.
     elif run.phase is Phase.EXPLAIN:
         # A question after the task always ends with a correct answer.
         yield _mark_feedback(run.explanation, is_wrong=run.prediction_result is False and step.saw is None)

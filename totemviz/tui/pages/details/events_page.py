@@ -102,6 +102,7 @@ class EventListPage(ScrollingPage):
         super().__init__()
         self.index = FilteredEventIndex(predicate)
         self.browsed_row: int | None = None  # The row that the arrow keys have highlighted, if any.
+        self.has_browsed = False  # Whether the user has ever moved the highlight.
         self._drawn_position: int | None = None
 
     # Methods for subclasses
@@ -210,6 +211,7 @@ class EventListPage(ScrollingPage):
         if self.render_context is None or not len(self.index):
             return
         row = self._find_highlighted_row(self.render_context.position)
+        self.has_browsed = True
         self.browsed_row = max(0, min(len(self.index) - 1, row + rows))
         self.request_redraw()
 

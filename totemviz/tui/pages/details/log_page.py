@@ -111,8 +111,12 @@ class LogPage(EventListPage):
 
     def describe_highlighted(self, event: Event, context: RenderContext, width: int, height: int) -> list[Line]:
         full_text = super().describe_highlighted(event, context, width, height)
-        has_room = height >= MIN_HEIGHT_FOR_EXPLANATION
-        return [*full_text, *_explain_log_message(event, width)] if has_room else full_text
+        if height < MIN_HEIGHT_FOR_EXPLANATION:
+            return full_text
+        explanation = _explain_log_message(event, width)
+        if context.hides_cause and not self.has_browsed:  # The first line's meaning would often give away the cause.
+            explanation = [[], [(" Move through the log to see what each line means.", Tone.DIM)], []]
+        return [*full_text, *explanation]
 
 
 def _explain_log_message(event: Event, width: int) -> list[Line]:
