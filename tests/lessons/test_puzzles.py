@@ -142,7 +142,7 @@ def test_state_transfer_would_hide_the_damage(name: str) -> None:
 
 @pytest.mark.parametrize(("has_rule", "kind"), [(False, MomentKind.DISCARDED), (True, MomentKind.KEPT)])
 def test_passing_the_token_is_not_a_reading_of_aru(has_rule: bool, kind: MomentKind) -> None:
-    attack = PuzzleAttack.play(LEVELS["break-second-reading"], SOLUTIONS["break-two-laps"], has_rule=has_rule)
+    attack = PuzzleAttack.play(LEVELS["break-second-reading"], SOLUTIONS["break-second-reading"], has_rule=has_rule)
     readings = [moment for moment in attack.moments if moment.kind in (MomentKind.KEPT, MomentKind.DISCARDED)]
     assert [(moment.kind, moment.nodes) for moment in readings] == [(kind, ("B",))]
 
