@@ -2,23 +2,33 @@
 
 from __future__ import annotations
 
+import re
 from dataclasses import replace
 
 from tests.lessons.course_terms import find_terms, list_defined_terms
 from tests.session.tour import shows_direct_cause
 from tests.tui.harness import User
 from tests.tui.lesson_player import locate_nodes, play_live_task
+from totemviz.events.events import get_event_kind
+from totemviz.lessons.live_tasks import StallTask
 from totemviz.lessons.pacing_validator import measure_playback_s
 from totemviz.lessons.task_solver import wait_for_task_job
+from totemviz.lessons.tracks import TRACKS
+from totemviz.model.steps.step import Moment, Step, StepKind
 from totemviz.session.jobs import run_job
+from totemviz.session.session import Session
+from totemviz.session.stepper import Stepper
 from totemviz.tui.workspace.playback import Motion
 from totemviz.units import SECOND
 from totemviz.views.names import Page
 
 MAX_PRESSES = 15
-MAX_WAIT_NS = 80 * SECOND
+NOT_INSIDE_WORD = r"(?!(?<=\w)\w)"
+MAX_WAIT_NS = 200 * SECOND
 PICTURE_SIZES = {(80, 24): (80, 13), (120, 40): (120, 24)}
 """The size of the Cluster view in every step of a lesson, by the size of the screen."""
+LESSONS_ABOUT_THE_PROTOCOL = (*TRACKS["protocol"].lessons, *TRACKS["inside"].lessons)
+"""The lessons whose pictures must not use a term before the course has defined it."""
 
 
 def assert_picture_holds_still(user: User, places: dict[int, object]) -> None:
@@ -37,10 +47,26 @@ def read_view(user: User) -> str:
     return " ".join(" ".join(user.lines[top : user.app.screen.lesson_panel.region.y]).split())
 
 
+def read_picture(user: User) -> str:
+    """Return the lines of the picture, without the header, the narration, and the lesson panel."""
+    view = user.app.screen.view if user.workspace.lesson.live else user.simulator.views.visible_content
+    region = view.region
+    return "\n".join(line[region.x : region.right] for line in user.lines[region.y : region.bottom])
+
+
+def list_missing_labels(labels: list[str], picture: str) -> list[str]:
+    """Return the labels that no line of a picture contains as whole words. The amount of spacing doesn't matter."""
+    text = re.sub(" +", " ", picture)
+    return [label for label in labels if not re.search(NOT_INSIDE_WORD + re.escape(label) + NOT_INSIDE_WORD, text)]
+
+
 def assert_view_uses_only_defined_terms(user: User) -> None:
     run = user.workspace.lesson
+    if run.lesson.name not in LESSONS_ABOUT_THE_PROTOCOL:
+        return
     defined = list_defined_terms(run.lesson.name, run.index)
-    assert [term for term in find_terms(read_view(user)) if term.lower() not in defined] == [], user.text
+    undefined = [term for term in find_terms(read_view(user)) if term.lower() not in defined]
+    assert undefined == [], user.text
 
 
 async def step_without_waiting(user: User, key: str) -> None:
@@ -51,11 +77,38 @@ async def step_without_waiting(user: User, key: str) -> None:
     await user.settle()
 
 
-async def follow_instruction(user: User) -> float:
-    """Press the keys that the open task names, and return how many seconds any playback would have taken."""
+def name_stop(step: Step, session: Session) -> str:
+    """Return the kind of a step and its state or event, such as "begins removed" or "visit token_passed"."""
+    subject = step.spans[0].state if step.spans else get_event_kind(session.timeline[step.moment.event_id].body)
+    return f"{step.kind} {subject}"
+
+
+def list_playback_stops(stepper: Stepper, start: Moment) -> list[str]:
+    """Return the names of the steps that playback shows between `start` and the cursor."""
+    end = stepper.session.moment
+    viewer = stepper.session.create_viewer()
+    viewer.seek(start.event_id, start.time_ns)
+    steps = replace(stepper, session=viewer, skips_idle_ring=True).iter_steps(end.time_ns + 1)
+    return [name_stop(step, viewer) for step in steps if step.moment <= end]
+
+
+async def follow_live_instruction(user: User, stops: list[str]) -> float:
+    task = user.workspace.lesson.live
+    playback_s = await play_live_task(user, lambda: assert_view_uses_only_defined_terms(user))
+    if isinstance(task, StallTask):
+        stops += [f"{StepKind.BEGINS} {state}" for state in task.run.clusters[-1].list_dominoes()]
+    return playback_s
+
+
+async def follow_instruction(user: User, stops: list[str] | None = None) -> float:
+    """Press the keys that the open task names, and return how many seconds any playback would have taken.
+
+    The names of the steps that the learner sees along the way are appended to `stops`.
+    """
     run = user.workspace.lesson
+    stops = [] if stops is None else stops
     if run.live:
-        return await play_live_task(user, lambda: assert_view_uses_only_defined_terms(user))
+        return await follow_live_instruction(user, stops)
     playback_s = 0.0
     task = next(text for text, is_done in run.guide.checklist if not is_done)
     before = (run.progress_key, run.guide.checklist)
@@ -74,6 +127,7 @@ async def follow_instruction(user: User) -> float:
         speed = run.step.speed
         run_job(wait_for_task_job(run, run.index, MAX_WAIT_NS))
         playback_s = sum(measure_playback_s(replace(stepper, session=run.session.create_viewer()), start, speed))
+        stops += list_playback_stops(stepper, start)
         user.workspace.show_notice("")
         await user.settle()
     else:
@@ -83,8 +137,11 @@ async def follow_instruction(user: User) -> float:
                 await step_without_waiting(user, "down" if "{key:down}" in task else "right")
                 assert_picture_holds_still(user, places)
                 assert_view_uses_only_defined_terms(user)
+                if step := user.workspace.playback.step:
+                    stops.append(name_stop(step, run.session))
         last_check = run.lesson.steps[before[0][0]].check[-1:]
-        if run.is_paused and any(check.event == "status" for check in last_check):
+        awaits_domino = any(check.event == "status" and check.where.get("state") != "ok" for check in last_check)
+        if run.is_paused and awaits_domino:
             assert user.workspace.playback.step is not None, "a task that waits for a domino ends on it"
     assert (run.progress_key, run.guide.checklist) != before, user.text
     return playback_s

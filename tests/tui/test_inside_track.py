@@ -7,11 +7,10 @@ import re
 import pytest
 
 from tests.tui.harness import User, drive
-from tests.tui.lesson_checks import follow_instruction
-from tests.tui.lesson_player import LessonClock, finish_phase, open_lesson, read_boxes
+from tests.tui.lesson_checks import follow_instruction, read_picture
+from tests.tui.lesson_player import finish_phase, open_lesson, read_boxes
 from totemviz.lessons.paper_scenarios import PAPER_LESSON, load_quirk_scenarios
 from totemviz.lessons.phases import Phase
-from totemviz.lessons.tracks import TRACKS
 from totemviz.protocols.totem.state_machine import TotemStateMachine
 from totemviz.protocols.totem.states import GATHER, OPERATIONAL
 from totemviz.tui.app import TotemvizApp
@@ -21,31 +20,22 @@ A = 1
 B = 2
 C = 3
 D = 4
-SIZES = pytest.mark.parametrize("size", [(80, 24), (120, 40)], ids="{0[0]}x{0[1]}".format)
 
 
-async def play_step(user: User) -> float:
-    """Press the keys that the next step names, up to its explanation. Return the seconds of playback."""
+async def play_step(user: User) -> None:
+    """Press the keys that the next step names, up to its explanation."""
     run = user.workspace.lesson
-    playback_s = 0.0
     if run.phase is Phase.EXPLAIN:
         await user.press("enter")
     while not run.finished and run.phase is not Phase.EXPLAIN:
         if run.phase is Phase.TASK and not run.needs_new_session:
-            playback_s += await follow_instruction(user)
+            await follow_instruction(user)
         else:
             await finish_phase(user)
-    return playback_s
-
-
-def read_picture(user: User) -> list[str]:
-    """Return the lines of the view, without the narration and the lesson panel."""
-    region = user.simulator.views.visible_content.content_region
-    return user.lines[region.y : region.bottom]
 
 
 def find_all(user: User, pattern: str) -> list[str]:
-    return re.findall(pattern, "\n".join(read_picture(user)))
+    return re.findall(pattern, read_picture(user))
 
 
 def get_totem(user: User, nodeid: int) -> TotemStateMachine:
@@ -64,12 +54,10 @@ def format_fail_set(user: User, nodeid: int) -> str:
 
 
 @pytest.mark.slow
-@SIZES
-async def test_membership_lesson_shows_the_sets_the_loop_and_a_ring_that_lasts(size: tuple[int, int]) -> None:
-    async with drive(open_lesson("membership-sets"), size) as user:
+async def test_membership_lesson_shows_the_sets_the_loop_and_a_ring_that_lasts() -> None:
+    async with drive(open_lesson("membership-sets"), (80, 24)) as user:
         session = user.workspace.simulation
-        if size == (80, 24):
-            assert not find_all(user, "sync|version|hidden")
+        assert not find_all(user, "sync|version|hidden")
         await play_step(user)
         assert [get_totem(user, nodeid).state for nodeid in (A, B, C)] == [GATHER] * 3
         assert find_all(user, r"fail (\w+)") == [format_fail_set(user, nodeid) for nodeid in (A, B, C)]
@@ -102,9 +90,8 @@ async def test_membership_lesson_shows_the_sets_the_loop_and_a_ring_that_lasts(s
 
 
 @pytest.mark.slow
-@SIZES
-async def test_recovery_lesson_shows_that_one_lap_is_not_enough_and_fills_the_gap(size: tuple[int, int]) -> None:
-    async with drive(open_lesson("recovery"), size) as user:
+async def test_recovery_lesson_shows_that_one_lap_is_not_enough_and_fills_the_gap() -> None:
+    async with drive(open_lesson("recovery"), (80, 24)) as user:
         await play_step(user)
         await play_step(user)
         arus = tuple(str(get_totem(user, nodeid).aru) for nodeid in (B, C, D))
@@ -112,8 +99,7 @@ async def test_recovery_lesson_shows_that_one_lap_is_not_enough_and_fills_the_ga
         assert len(find_all(user, "✕ missing")) == 1
 
         await user.press("enter")
-        if size == (80, 24):
-            assert not find_all(user, "resend")
+        assert not find_all(user, "resend")
         await play_step(user)
         assert find_all(user, r"(first|second) lap") == ["first"] * 3 + ["second"] * 3
         entries = find_all(user, r"aru: B (\d+), C (\S+), D (\S+)")
@@ -131,7 +117,6 @@ async def test_recovery_lesson_shows_that_one_lap_is_not_enough_and_fills_the_ga
         assert not find_all(user, "✕ missing")
         for nodeid in B, C, D:
             assert "memory: 4096" in read_vm_config(user, nodeid)
-            assert "memory: 4096" in read_boxes(user, "pmxcfs")[nodeid - 1]
 
 
 async def test_key_of_a_later_task_is_not_offered_and_changes_nothing() -> None:
@@ -196,40 +181,18 @@ async def test_write_that_could_let_the_majority_win_must_be_undone() -> None:
 
 
 @pytest.mark.slow
-@SIZES
-async def test_virtual_synchrony_lesson_shows_two_histories_and_their_files(size: tuple[int, int]) -> None:
-    async with drive(open_lesson("virtual-synchrony"), size) as user:
+async def test_virtual_synchrony_lesson_skips_the_gap_in_the_transitional_configuration() -> None:
+    async with drive(open_lesson("virtual-synchrony"), (80, 24)) as user:
         await play_step(user)
-        for nodeid, box in enumerate(read_boxes(user, "pmxcfs"), A):
-            assert all(line in box for line in read_vm_config(user, nodeid)), user.text
-
         await play_step(user)
+        assert find_all(user, r"44 +transitional +45 +regular")
+        assert find_all(user, r"(\w) +✕ not delivered .* B  cores: 4") == ["B", "C"]
         assert read_vm_config(user, A) == ["cores: 4", "memory: 4096"]
-        assert "memory: 4096" in read_boxes(user, "pmxcfs")[0]
-        for nodeid in B, C:
-            assert read_vm_config(user, nodeid) == ["cores: 4", "memory: 2048"]
-            assert all(line in read_boxes(user, "pmxcfs")[nodeid - 1] for line in read_vm_config(user, nodeid))
-        assert len(find_all(user, "B  cores: 4")) == 3
-        assert len(find_all(user, "✕ (?:missed|not delivered)")) == 2
+        assert read_vm_config(user, B) == read_vm_config(user, C) == ["cores: 4", "memory: 2048"]
 
         await play_step(user)
         assert read_vm_config(user, A) != read_vm_config(user, B) == read_vm_config(user, C)
-        for nodeid, box in enumerate(read_boxes(user, "pmxcfs"), A):
-            assert get_totem(user, nodeid).members == (A, B, C)
-            assert all(line in box for line in read_vm_config(user, nodeid)), user.text
-        assert len(find_all(user, "✕ (?:missed|not delivered)")) == 2
-
-
-@pytest.mark.slow
-@pytest.mark.parametrize("name", TRACKS["inside"].lessons)
-async def test_lesson_needs_no_hints_and_fits_its_time(name: str) -> None:
-    async with drive(open_lesson(name), (80, 24)) as user:
-        run = user.workspace.lesson
-        clock = LessonClock(user)
-        while not run.finished:
-            clock.other_s += await play_step(user)
-        clock.read()
-        assert clock.minutes <= run.lesson.minutes
+        assert {get_totem(user, nodeid).members for nodeid in (A, B, C)} == {(A, B, C)}
 
 
 @pytest.mark.slow

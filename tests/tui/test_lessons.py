@@ -1,9 +1,10 @@
-"""Lessons in the UI: every lesson can be finished, and the frame follows the lesson."""
+"""Lessons in the UI: every lesson can be finished and shows its evidence, and the frame follows the lesson."""
 
 from __future__ import annotations
 
 import re
 import shutil
+import tomllib
 from itertools import pairwise
 from pathlib import Path
 
@@ -15,9 +16,12 @@ from tests.paths import TESTS
 from tests.tui.harness import User, drive
 from tests.tui.lesson_checks import (
     MAX_PRESSES,
+    PICTURE_SIZES,
     assert_picture_holds_still,
     assert_view_uses_only_defined_terms,
     follow_instruction,
+    list_missing_labels,
+    read_picture,
     read_view,
     step_without_waiting,
 )
@@ -30,6 +34,7 @@ from totemviz.lessons.progress import ProgressStore
 from totemviz.lessons.runner import LessonRun
 from totemviz.lessons.tracks import COURSE_ORDER, PUZZLE_TRACK, TRACKS
 from totemviz.model.steps.sizes import StepSize
+from totemviz.protocols.totem.states import GATHER
 from totemviz.session.stepper import Stepper
 from totemviz.session.storage_paths import write_private_file
 from totemviz.tui.app import TotemvizApp
@@ -43,6 +48,20 @@ from totemviz.views.names import Page
 FIRST_TRACK = TRACKS["protocol"].lessons
 MAX_STEPS = 6
 SUMMARY_S = 60
+SIZES = ((200, 60), (120, 40), (80, 24))
+"""The sizes at which the labels must be visible. Lessons are played at the last size."""
+
+EXPECTED_STOPS = tomllib.loads((TESTS / "lessons" / "data" / "expected_stops.toml").read_text())
+
+STEPS_WITHOUT_NEW_LABEL = {
+    ("parts-of-a-node", "How the nodes communicate"),  # This step only introduces the picture.
+    ("token", "Total order"),  # The result is that node B looks like the other nodes again.
+    ("write-safety", "One node loses power"),  # The result is that nothing has changed.
+}
+STEPS_WITHOUT_INSTRUCTIONS = {("quorum", "Change the majority")}  # The learner chooses the faults.
+
+# TEMPORARY: These lessons don't have their labels yet. Delete this exclusion when they do.
+UNLABELED_LESSONS = ("domino", "hung-disk", "system-disk", "catching-up", "checkpoint")
 
 
 def assert_prompt_is_visible(user: User) -> None:
@@ -56,24 +75,6 @@ def assert_prompt_is_visible(user: User) -> None:
     assert panel.region.y >= 10 if user.workspace.lesson.live else user.simulator.views.size.height >= 5, user.text
 
 
-@pytest.mark.parametrize("name", [name for name in COURSE_ORDER if name not in FIRST_TRACK])
-@pytest.mark.slow
-async def test_lesson_can_be_finished_on_a_small_screen(name: str) -> None:
-    async with drive(open_lesson(name), (80, 24)) as user:
-        places = {}
-        while not user.workspace.lesson.finished:
-            assert_picture_holds_still(user, places)
-            assert_prompt_is_visible(user)
-            assert "{" not in "".join(paragraph.text for paragraph in user.simulator.lessons.text.prompt)
-            assert_labels_are_visible(user, list_mentioned_labels(user.workspace.lesson))
-            if name != CHALLENGE_LESSON:  # The chain of events in a challenge is too long for a small screen.
-                assert not user.simulator.lesson_panel.can_scroll, user.text
-            assert_headline_names_a_result(user)
-            await finish_phase(user)
-        assert "finished" in user.text
-    assert ProgressStore().records[name].ever_finished
-
-
 def list_mentioned_labels(run: LessonRun) -> list[str]:
     """Return the `{see:...}` labels in the text that the learner is reading now."""
     step = run.step
@@ -84,12 +85,55 @@ def list_mentioned_labels(run: LessonRun) -> list[str]:
         texts = [question.question, question.because, *(choice.because for choice in question.choices)]
     else:
         texts = [step.text, question.question if question else ""]
-    return re.findall(r"\{see:([^}]+)\}", " ".join(texts))
+    return re.findall(r"\{see:([^}]+)\}", run.render_text(" ".join(texts)))
 
 
-def assert_labels_are_visible(user: User, labels: list[str]) -> None:
-    view = read_view(user)
-    assert [label for label in labels if label not in view] == [], user.text
+async def assert_labels_are_visible(user: User, places: dict[int, object]) -> None:
+    """Check that the picture has the labels that the current text mentions, at every size."""
+    labels = list_mentioned_labels(user.workspace.lesson)
+    if not labels:
+        return
+    for size in SIZES:
+        await user.resize(*size)
+        assert list_missing_labels(labels, read_picture(user)) == [], user.text
+        if size in PICTURE_SIZES:
+            assert_picture_holds_still(user, places)
+            assert_view_uses_only_defined_terms(user)
+
+
+def assert_explanation_names_a_result(user: User, picture_before_task: str) -> None:
+    """Check that an explanation mentions a label that wasn't in the picture before the task."""
+    run = user.workspace.lesson
+    if run.lesson.name in (CHALLENGE_LESSON, *UNLABELED_LESSONS):
+        return
+    labels = list_mentioned_labels(run)
+    assert labels, f"The explanation has no {{see:...}} label.\n{user.text}"
+    if (run.lesson.name, run.step.title) not in STEPS_WITHOUT_NEW_LABEL:
+        new_labels = list_missing_labels(labels, picture_before_task)
+        assert new_labels, f"The picture already had {labels} before the task.\n{picture_before_task}"
+
+
+def assert_no_node_is_in_gather(user: User) -> None:
+    """Check that a simulated step doesn't end while a membership is forming, unless it is meant to."""
+    run = user.workspace.lesson
+    state = user.workspace.state
+    if state.is_simulated and not run.live and not run.step.at_once:
+        assert not any(node.corosync_alive and node.state == GATHER for node in state.nodes.values()), user.text
+
+
+def assert_stops_include(stops: list[str], expected: list[str]) -> None:
+    """Check that the expected stops occur in order, with any other stops between them."""
+    remaining = iter(stops)
+    assert [stop for stop in expected if stop not in remaining] == [], ", ".join(stops)
+
+
+def assert_page_is_readable(user: User) -> None:
+    assert_prompt_is_visible(user)
+    assert_view_uses_only_defined_terms(user)
+    assert_headline_names_a_result(user)
+    assert "{" not in "".join(paragraph.text for paragraph in user.simulator.lessons.text.prompt)
+    if user.workspace.lesson.lesson.name != CHALLENGE_LESSON:  # Its chain of events is too long for a small screen.
+        assert not user.app.screen.lesson_panel.can_scroll, user.text
 
 
 def assert_headline_names_a_result(user: User) -> None:
@@ -102,37 +146,42 @@ def assert_headline_names_a_result(user: User) -> None:
         assert not re.search(r"so only \w+ can send|token is on its way|^The token keeps", headline), user.text
 
 
-@pytest.mark.parametrize("name", FIRST_TRACK)
+@pytest.mark.parametrize("name", COURSE_ORDER)
 @pytest.mark.slow
-async def test_first_track_needs_no_hints_mentions_only_what_is_visible_and_fits_its_time(name: str) -> None:
-    async with drive(open_lesson(name), (80, 24)) as user:
+async def test_lesson_shows_its_evidence_needs_no_hints_and_fits_its_time(name: str) -> None:
+    async with drive(open_lesson(name), SIZES[-1]) as user:
         run = user.workspace.lesson
         clock = LessonClock(user)
         checked = None
         places = {}
+        pictures_before_task = {}
+        stops = []
         while not run.finished:
+            is_at_task = run.phase is Phase.TASK and not run.needs_new_session
             assert_picture_holds_still(user, places)
-            assert_prompt_is_visible(user)
-            assert_view_uses_only_defined_terms(user)
-            assert_headline_names_a_result(user)
-            assert not user.app.screen.lesson_panel.can_scroll, user.text
-            if checked != run.progress_key and (labels := list_mentioned_labels(run)):
-                for size in (120, 40), (80, 24):
-                    await user.resize(*size)
-                    assert_picture_holds_still(user, places)
-                    assert_labels_are_visible(user, labels)
-                    assert_view_uses_only_defined_terms(user)
+            assert_page_is_readable(user)
+            if checked != run.progress_key:
+                await assert_labels_are_visible(user, places)
             checked = run.progress_key
+            if is_at_task:
+                pictures_before_task.setdefault(run.index, read_picture(user))
+            if run.phase is Phase.EXPLAIN:
+                picture_before_task = pictures_before_task[run.index] if run.step.task else ""
+                assert_explanation_names_a_result(user, picture_before_task)
+                assert_no_node_is_in_gather(user)
             clock.read()
-            if run.phase is Phase.TASK and not run.needs_new_session:
-                clock.other_s += await follow_instruction(user)
+            if is_at_task and (name, run.step.title) not in STEPS_WITHOUT_INSTRUCTIONS:
+                clock.other_s += await follow_instruction(user, stops)
             else:
                 await finish_phase(user)
+        assert "finished" in user.text
         clock.read()
-        if name == FIRST_TRACK[-1]:
-            clock.other_s += SUMMARY_S
-        assert clock.minutes <= run.lesson.minutes
-        assert len(run.lesson.steps) <= MAX_STEPS
+    if name == FIRST_TRACK[-1]:
+        clock.other_s += SUMMARY_S
+    assert_stops_include(stops, EXPECTED_STOPS[name])
+    assert clock.minutes <= run.lesson.minutes
+    assert len(run.lesson.steps) <= MAX_STEPS
+    assert ProgressStore().records[name].ever_finished
 
 
 @pytest.mark.slow
@@ -154,8 +203,8 @@ async def test_every_summary_fits_without_scrolling(size: tuple[int, int]) -> No
         assert too_long == []
 
 
-def test_every_step_of_the_first_track_ends_with_an_explanation() -> None:
-    assert [step.title for name in FIRST_TRACK for step in find_lesson(name).steps if not step.why] == []
+def test_every_step_ends_with_an_explanation() -> None:
+    assert [step.title for name in COURSE_ORDER for step in find_lesson(name).steps if not step.why] == []
 
 
 @pytest.mark.slow
@@ -167,7 +216,7 @@ async def test_menu_of_the_first_track_fits_on_a_small_screen() -> None:
 
 @pytest.mark.slow
 async def test_request_to_test_a_prediction_is_next_to_the_task() -> None:
-    async with drive(open_lesson("one-disk"), (80, 24)) as user:
+    async with drive(open_lesson("quorum"), (80, 24)) as user:
         await user.press("a")
         assert user.find("test your prediction")[1] == user.find("▸ Press")[1] - 1
 
@@ -255,7 +304,7 @@ async def test_defined_term_links_to_the_glossary() -> None:
 
 @pytest.mark.slow
 async def test_question_freezes_the_cluster_until_a_click_answers_it() -> None:
-    async with drive(open_lesson("one-disk")) as user:
+    async with drive(open_lesson("quorum")) as user:
         run = user.workspace.lesson
         position = user.workspace.session.cursor.position
         for key in ("right", "space", "w", "x", "end", "f"):
@@ -369,6 +418,7 @@ async def test_values_that_diverged_end_up_equal_with_the_token() -> None:
 @pytest.mark.slow
 async def test_hung_disk_is_shown_as_the_cause() -> None:
     async with drive(open_lesson("one-disk"), (80, 24)) as user:
+        await finish_phase(user)
         assert "blocked" in read_boxes(user, "pmxcfs")[-1]
         assert re.search("━+▶", read_view(user)), "a line leads from pmxcfs to the disk"
         assert "hangs" in read_boxes(user, "disk")[-1]
@@ -466,7 +516,7 @@ async def test_fault_that_the_task_names_needs_no_dialog(tmp_path: Path) -> None
 
 @pytest.mark.slow
 async def test_free_play_lifts_the_freeze_and_returns_to_the_question() -> None:
-    async with drive(open_lesson("one-disk")) as user:
+    async with drive(open_lesson("quorum")) as user:
         position = user.workspace.session.cursor.position
         await user.command("lesson.free")
         await user.press("right", "w")
