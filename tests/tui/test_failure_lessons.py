@@ -65,10 +65,8 @@ async def test_two_nodes_recover_a_guest_only_with_the_vote_of_the_qdevice() -> 
     [("watchdog", [["130"], [], ["130"], []]), ("maintenance", [[], [], ["130"]])],
 )
 async def test_guests_are_shown_where_they_run(name: str, guests_of_c: list[list[str]]) -> None:
-    seen = []
     async with drive(open_lesson(name), SMALL) as user:
-        async for _ in stop_at_last_screens(user):
-            seen.append(read_running_guests(user)[-1])
+        seen = [read_running_guests(user)[-1] async for _ in stop_at_last_screens(user)]
     assert seen == guests_of_c
 
 
