@@ -20,6 +20,7 @@ A = 1
 B = 2
 C = 3
 D = 4
+SIZES = pytest.mark.parametrize("size", [(80, 24), (120, 40)], ids="{0[0]}x{0[1]}".format)
 
 
 async def play_step(user: User) -> None:
@@ -54,10 +55,12 @@ def format_fail_set(user: User, nodeid: int) -> str:
 
 
 @pytest.mark.slow
-async def test_membership_lesson_shows_the_sets_the_loop_and_a_ring_that_lasts() -> None:
-    async with drive(open_lesson("membership-sets"), (80, 24)) as user:
+@SIZES
+async def test_membership_lesson_shows_the_sets_the_loop_and_a_ring_that_lasts(size: tuple[int, int]) -> None:
+    async with drive(open_lesson("membership-sets"), size) as user:
         session = user.workspace.simulation
-        assert not find_all(user, "sync|version|hidden")
+        if size == (80, 24):
+            assert not find_all(user, "sync|version|hidden")
         await play_step(user)
         assert [get_totem(user, nodeid).state for nodeid in (A, B, C)] == [GATHER] * 3
         assert find_all(user, r"fail (\w+)") == [format_fail_set(user, nodeid) for nodeid in (A, B, C)]
@@ -90,8 +93,9 @@ async def test_membership_lesson_shows_the_sets_the_loop_and_a_ring_that_lasts()
 
 
 @pytest.mark.slow
-async def test_recovery_lesson_shows_that_one_lap_is_not_enough_and_fills_the_gap() -> None:
-    async with drive(open_lesson("recovery"), (80, 24)) as user:
+@SIZES
+async def test_recovery_lesson_shows_that_one_lap_is_not_enough_and_fills_the_gap(size: tuple[int, int]) -> None:
+    async with drive(open_lesson("recovery"), size) as user:
         await play_step(user)
         await play_step(user)
         arus = tuple(str(get_totem(user, nodeid).aru) for nodeid in (B, C, D))
@@ -99,12 +103,13 @@ async def test_recovery_lesson_shows_that_one_lap_is_not_enough_and_fills_the_ga
         assert len(find_all(user, "✕ missing")) == 1
 
         await user.press("enter")
-        assert not find_all(user, "resend")
+        if size == (80, 24):
+            assert not find_all(user, "resend")
         await play_step(user)
         assert find_all(user, r"(first|second) lap") == ["first"] * 3 + ["second"] * 3
         entries = find_all(user, r"aru: B (\d+), C (\S+), D (\S+)")
         assert entries == [(arus[0], "?", "?"), (*arus[:2], "?"), *[arus] * 4]
-        joins = [line for line in read_picture(user) if "proc " in line]
+        joins = [line for line in read_picture(user).splitlines() if "proc " in line]
         assert len(joins) >= 3
         for line in joins:
             assert re.search(r"\w's join|●╌* proc|fail \w+ ╌*●", line), "a label names its sender, or is next to it"
@@ -181,8 +186,9 @@ async def test_write_that_could_let_the_majority_win_must_be_undone() -> None:
 
 
 @pytest.mark.slow
-async def test_virtual_synchrony_lesson_skips_the_gap_in_the_transitional_configuration() -> None:
-    async with drive(open_lesson("virtual-synchrony"), (80, 24)) as user:
+@SIZES
+async def test_virtual_synchrony_lesson_skips_the_gap_in_the_transitional_configuration(size: tuple[int, int]) -> None:
+    async with drive(open_lesson("virtual-synchrony"), size) as user:
         await play_step(user)
         await play_step(user)
         assert find_all(user, r"44 +transitional +45 +regular")

@@ -60,9 +60,6 @@ STEPS_WITHOUT_NEW_LABEL = {
 }
 STEPS_WITHOUT_INSTRUCTIONS = {("quorum", "Change the majority")}  # The learner chooses the faults.
 
-# TEMPORARY: These lessons don't have their labels yet. Delete this exclusion when they do.
-UNLABELED_LESSONS = ("domino", "hung-disk", "system-disk", "catching-up", "checkpoint")
-
 
 def assert_prompt_is_visible(user: User) -> None:
     panel = user.app.screen.lesson_panel
@@ -104,7 +101,7 @@ async def assert_labels_are_visible(user: User, places: dict[int, object]) -> No
 def assert_explanation_names_a_result(user: User, picture_before_task: str) -> None:
     """Check that an explanation mentions a label that wasn't in the picture before the task."""
     run = user.workspace.lesson
-    if run.lesson.name in (CHALLENGE_LESSON, *UNLABELED_LESSONS):
+    if run.lesson.name == CHALLENGE_LESSON:
         return
     labels = list_mentioned_labels(run)
     assert labels, f"The explanation has no {{see:...}} label.\n{user.text}"
@@ -392,7 +389,7 @@ async def test_headline_counts_the_writes_until_the_checkpoint() -> None:
         assert re.findall(r"\d+", pacer.get_headline(state)) == re.findall(r"\d+", latest.content.decode())[:1]
         while run.phase is not Phase.EXPLAIN:
             await finish_phase(user)
-        assert re.search("log █+ ", read_boxes(user, "disk")[0]), "the gauge is full"
+        assert "log 100%" in read_boxes(user, "page cache")[0], "the gauge is full"
         assert "checkpoint" in read_view(user), "the step ends while a checkpoint copies the log"
 
 

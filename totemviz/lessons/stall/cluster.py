@@ -20,7 +20,7 @@ from totemviz.sim.interventions import AnyIntervention
 from totemviz.sim.interventions.disks import FillWal, InjectDiskFault, RepairDisk, StallDisk
 from totemviz.sim.interventions.files import WriteInPlace
 from totemviz.sim.scenario import HaSpec, Scenario, build_cluster_conf
-from totemviz.units import SECOND, Duration
+from totemviz.units import MS, SECOND, Duration
 
 WITNESS = 1
 """The ID of node A, which stays healthy and runs one client."""
@@ -34,6 +34,8 @@ TURN_NS = SECOND // 2
 """The two clients take turns, so each one writes once per second unless its previous write is still pending."""
 NEARLY_FULL_PERCENT = 96
 """How full the write-ahead log is when a stall on ZFS begins. From there, the clients fill it in about 10 seconds."""
+FILL_NS = MS // 10
+"""The time that pmxcfs needs to fill the log."""
 
 
 class Rescue(NamedTuple):
@@ -99,7 +101,8 @@ class StallCluster:
             self.simulation.intervene(InjectDiskFault(node=VICTIM, fault="stuck"))
         else:
             self.simulation.intervene(RepairDisk(node=VICTIM))
-        self.run_until(self.now_ns)
+        is_filling = is_stalled and self.filesystem is FileSystem.ZFS
+        self.run_until(self.now_ns + (FILL_NS if is_filling else 0))
         if is_stalled:
             self.rescue = None
 
