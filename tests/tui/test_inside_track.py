@@ -192,7 +192,7 @@ async def test_virtual_synchrony_lesson_skips_the_gap_in_the_transitional_config
         await play_step(user)
         await play_step(user)
         assert find_all(user, r"44 +transitional +45 +regular")
-        assert find_all(user, r"(\w) +✕ not delivered .* B  cores: 4") == ["B", "C"]
+        assert find_all(user, r"(?m)^ *(\w) .*✕ not delivered .* B  cores: 4") == ["B", "C"]
         assert read_vm_config(user, A) == ["cores: 4", "memory: 4096"]
         assert read_vm_config(user, B) == read_vm_config(user, C) == ["cores: 4", "memory: 2048"]
 
