@@ -44,8 +44,8 @@ def tell_hung_disk(story: Story) -> None:
     story.do(HANG_DISK)
     story.run_until("node(C).blocked > 500ms")
     story.step(
-        "In the **measured model**, the disk on node C hangs again. Within seconds, pmxcfs blocks. The call that "
-        "hangs is a write to the log of config.db, not an `fsync`.",
+        "In the **measured model**, the disk on node C hangs again. On ext4, pmxcfs blocks within seconds. The "
+        "call that hangs is a write to the log of config.db, not an `fsync`.",
         story.state.nodes[C].last_wrote_wal and story.state.nodes[C].fsync_since_ns < 0,
         story.elapsed_s < 10,
         focus=[("pmxcfs", C), ("disk", C)],
@@ -166,7 +166,7 @@ def tell_ring_id(story: Story) -> None:
     story.do(HANG_DISK)
     story.wait(1)
     story.step(
-        "The disk on node C hangs while A's cluster services are stopped. B and C still pass the token.",
+        "The ext4 disk on node C hangs while A's cluster services are stopped. B and C still pass the token.",
         "not node(A).corosync and node(B).members == 2 and node(C).members == 2 and token.age < 1s",
         focus=[("disk", C)],
     )
