@@ -82,8 +82,9 @@ def test_pmxcfs_blocks_at_the_checkpoint_and_the_reset_follows(name: str) -> Non
     # The simulated HA daemons write 2.05 pages per second, and the stand-ins in the real runs wrote 2.45.
     assert blocked.start_ns / SECOND - HANG_S == pytest.approx(real.blocked_s * 2.45 / 2.05, abs=6)
     fenced = run_until_state(simulation, State.FENCED)
-    assert 60 <= real.reset_s - real.blocked_s <= 75
-    assert 60 <= (fenced.start_ns - blocked.start_ns) / SECOND <= 75
+    reset_delay_s = (fenced.start_ns - blocked.start_ns) / SECOND
+    assert 60 <= reset_delay_s <= 75
+    assert reset_delay_s == pytest.approx(real.reset_s - real.blocked_s, abs=12)  # HA renews its lock every 10 s.
     assert not list_spans(simulation, State.REMOVED, 3)
 
 
@@ -117,8 +118,9 @@ def test_write_is_durable_after_five_seconds_only_on_zfs(filesystem: str, surviv
     assert (simulation.world.hosts[1].processes.read_file("new.txt") is not None) == survives
 
 
-def test_filling_the_log_changes_no_data_and_calls_no_fsync() -> None:
-    simulation = simulate("fill_wal node=3 percent=100 at=7.5s")
+@pytest.mark.parametrize("host_model", ["measured", "article"])
+def test_filling_the_log_changes_no_data_and_calls_no_fsync(host_model: str) -> None:
+    simulation = simulate("fill_wal node=3 percent=100 at=7.5s", host_model=host_model)
     run_until(simulation, 7.51)
     state = simulation.cursor.state
     assert state.nodes[3].wal_pages == CHECKPOINT_PAGES - 1
@@ -152,8 +154,19 @@ def test_default_file_system_leaves_no_trace_in_a_run() -> None:
     assert default == ext4 != zfs
 
 
-def test_outcome_says_that_a_saturated_disk_on_zfs_is_not_modeled() -> None:
-    run = totemviz.simulate(filesystem="zfs", faults=["disk_load node=3 at=2s"]).advance("5s")
+def test_power_loss_tears_no_write_on_zfs() -> None:
+    def read_log_after_power_loss(*, torn: bool) -> bytes:
+        fault = f"power_loss node=1 torn_writes={str(torn).lower()} at=9s"
+        simulation = simulate("write node=1 size_kib=64 at=8s", fault)
+        run_until(simulation, 10)
+        return simulation.world.hosts[1].disk.read_file("config.db-wal")
+
+    assert read_log_after_power_loss(torn=True) == read_log_after_power_loss(torn=False)
+
+
+@pytest.mark.parametrize("fault", ["disk_load", *(f"disk_fault fault={name}" for name in ("slow", "full", "io_error"))])
+def test_outcome_says_that_other_disk_faults_on_zfs_are_not_modeled(fault: str) -> None:
+    run = totemviz.simulate(filesystem="zfs", faults=[f"{fault} node=3 at=2s"]).advance("5s")
     assert any("ZFS" in subject for subject in run.outcome().not_modeled)
 
 

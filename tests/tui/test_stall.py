@@ -31,6 +31,7 @@ from totemviz.units import MS, SECOND
 SMALL = (80, 24)
 LIVE_STEP_AND_RECORDING = """
 title = "From a live step to a recording"
+summary = "Is the recording drawn?"
 
 [[steps]]
 title = "Stall the disk"
@@ -43,6 +44,9 @@ why = "The token is stuck."
 title = "Watch the recording"
 recording = "one-write"
 text = "This step shows a recording."
+task = "Press {key:play}."
+check = [{ event = "messages_multicast" }]
+why = "A node has sent a message."
 """
 
 
@@ -221,6 +225,14 @@ async def test_stall_on_zfs(size: tuple[int, int], snapshot: SnapshotAssertion) 
 
 
 @pytest.mark.slow
+async def test_ending_does_not_offer_a_key_that_the_user_has_reassigned() -> None:
+    async with drive(open_stall(Settings(keys={"step.next": "right,l"})), (120, 40)) as user:
+        await user.press("x")
+        await skip_until(user, lambda: user.app.screen.run.has_ended)
+        assert "Ctrl+P ▸ All lessons" in user.text
+
+
+@pytest.mark.slow
 async def test_ending_leads_to_the_lessons() -> None:
     async with drive(open_stall(), SMALL) as user:
         await user.press("x")
@@ -246,7 +258,7 @@ async def test_enter_opens_the_same_run_in_the_simulator_and_escape_returns(setu
             await user.wait_until(lambda: not user.workspace.playback.is_booting)
             simulation = user.workspace.simulation
             assert simulation.scenario.host_model is cluster.model
-            assert simulation.cursor_time_ns == run.stalled_ns
+            assert simulation.cursor_time_ns == cluster.list_stalls()[0].start_ns
             simulation.advance(simulation.demo_end_ns - simulation.cursor_time_ns + SECOND)
             for state in State.REMOVED, State.FENCED:
                 span = next(span for span in simulation.cursor.state.spans if span.state is state)
@@ -350,6 +362,13 @@ async def test_recording_is_drawn_although_a_live_frame_has_replaced_its_redraw(
         await user.press("enter")
         assert lesson.session.cursor.state.is_recorded
         assert user.simulator.render_context.session is lesson.session
+
+
+async def test_help_of_the_race_explains_the_bars() -> None:
+    async with drive(open_lesson("system-disk"), SMALL) as user:
+        await user.press("question_mark")
+        assert "verdict" in user.text
+        assert "domino" not in user.text
 
 
 @pytest.mark.slow

@@ -12,11 +12,15 @@ from hypothesis import strategies as st
 from tests.tiers import IS_NIGHTLY
 from totemviz.events.events import FileSystem
 from totemviz.events.status import State
-from totemviz.lessons.stall.cluster import VICTIM, WITNESS, StallCluster
+from totemviz.lessons.stall.cluster import START_NS, VICTIM, WITNESS, StallCluster
 from totemviz.lessons.stall.run import StallRun
 from totemviz.lessons.stall.text import choose_note, describe_cluster, format_title
+from totemviz.model.state.periods import select_spans
 from totemviz.model.state.spans import Span
 from totemviz.session.jobs import run_job
+from totemviz.session.simulation import Simulation
+from totemviz.sim.host.threads import HostModel
+from totemviz.sim.scenario import build_cluster_conf
 from totemviz.units import MS, SECOND
 from totemviz.views.stall.picture import draw_stall
 
@@ -204,16 +208,16 @@ class BarChecker:
                 assert all(span.start_ns < stalled_ns for span in list_spans(cluster, State.REMOVED))
 
     def _check_log(self, cluster: StallCluster, text: str) -> None:
-        """Check that a stall on ZFS always has a bar, and that its pages are those of the file on the disk."""
+        """Check that a stall on ZFS always has a bar, and that its page count matches config.db-wal."""
         if cluster.filesystem is not FileSystem.ZFS or not is_in(cluster, State.DISK_HUNG):
             assert "checkpoint in" not in text
         elif match := re.search(r"checkpoint in (\d+) page", text):
             assert not is_in(cluster, State.PMXCFS_BLOCKED)
-            assert int(match[1]) <= 40, "the log is nearly full from the first frame on"
+            assert int(match[1]) <= 60, "the log is nearly full from the first frame on"
             if len(list_spans(cluster, State.DISK_HUNG)) == 1:  # After a checkpoint, the file keeps its size.
                 wal = cluster.simulation.world.hosts[VICTIM].disk.read_file("config.db-wal")
                 assert int(match[1]) == 1000 - len(wal) // (24 + 4096)
-        elif "checkpoint waits" in text:
+        elif "log is full" in text:
             assert cluster.simulation.cursor.state.nodes[VICTIM].is_in_fsync
         else:
             assert "┃" in text or is_in(cluster, State.FENCED)
@@ -308,6 +312,27 @@ def test_ending_on_zfs_takes_less_than_a_minute_and_little_of_it_follows_the_exp
         can_release.append(run.can_toggle)
     assert len(can_release) * 0.1 < 60
     assert can_release.count(False) * 0.1 < 7
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("has_ha", "presses_s"),
+    [(True, [8.2]), (True, [8.2, 74]), (False, [2]), (True, [1, 20, 20.3, 88]), (False, [1, 4, 30])],
+)
+def test_scenario_for_stepping_repeats_a_live_run_on_zfs(has_ha: bool, presses_s: list[float]) -> None:
+    cluster = StallCluster(HostModel.MEASURED, FileSystem.ZFS, has_ha=has_ha)
+    for index, press_s in enumerate(presses_s):
+        cluster.run_until(START_NS + round(press_s * SECOND))
+        cluster.set_disk(is_stalled=index % 2 == 0)
+    cluster.run_until(START_NS + 110 * SECOND)
+    scenario = cluster.create_scenario()
+    replay = Simulation(scenario, build_cluster_conf(scenario))
+    replay.advance(cluster.now_ns)
+    states = State.PMXCFS_BLOCKED, State.WATCHDOG_EXPIRED, State.FENCED
+    live, replayed = (select_spans(each.cursor.state.spans, *states) for each in (cluster.simulation, replay))
+    assert live
+    assert [span.state for span in replayed] == [span.state for span in live]
+    assert [span.start_ns for span in replayed] == pytest.approx([span.start_ns for span in live], abs=BRIEF_NS)
 
 
 def test_tiny_picture_can_be_drawn_with_the_token_anywhere() -> None:

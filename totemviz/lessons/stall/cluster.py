@@ -18,7 +18,7 @@ from totemviz.session.simulation import Simulation
 from totemviz.sim.host.threads import HostModel
 from totemviz.sim.interventions import AnyIntervention
 from totemviz.sim.interventions.disks import FillWal, InjectDiskFault, RepairDisk, StallDisk
-from totemviz.sim.interventions.files import WriteInPlace
+from totemviz.sim.interventions.files import WriteFile, WriteInPlace
 from totemviz.sim.scenario import HaSpec, Scenario, build_cluster_conf
 from totemviz.units import MS, SECOND, Duration
 
@@ -32,9 +32,9 @@ START_NS = 8 * SECOND
 """The simulated time at which the learner first sees the cluster."""
 TURN_NS = SECOND // 2
 """The two clients take turns, so each one writes once per second unless its previous write is still pending."""
-NEARLY_FULL_PERCENT = 96
+NEARLY_FULL_PERCENT = 94
 """How full the write-ahead log is when a stall on ZFS begins. From there, the clients fill it in about 10 seconds."""
-FILL_NS = MS // 10
+FILL_NS = MS
 """The time that pmxcfs needs to fill the log."""
 
 
@@ -98,11 +98,11 @@ class StallCluster:
         if is_stalled:
             if self.filesystem is FileSystem.ZFS:
                 self.simulation.intervene(FillWal(node=VICTIM, percent=NEARLY_FULL_PERCENT))
+                self._simulate_until(self.now_ns + FILL_NS)
             self.simulation.intervene(InjectDiskFault(node=VICTIM, fault="stuck"))
         else:
             self.simulation.intervene(RepairDisk(node=VICTIM))
-        is_filling = is_stalled and self.filesystem is FileSystem.ZFS
-        self.run_until(self.now_ns + (FILL_NS if is_filling else 0))
+        self.run_until(self.now_ns)
         if is_stalled:
             self.rescue = None
 
@@ -132,7 +132,10 @@ class StallCluster:
             path = f"nodes/pve{nodeid}/qemu-server/1{nodeid}0.conf"
             cores = self.now_ns // SECOND % 8 + 1  # Any value that changes each second will do.
             content = f"cores: {cores}\n"
-            self.simulation.intervene(WriteInPlace(node=nodeid, path=path, content=content))
+            if self.filesystem is FileSystem.ZFS:  # `create_scenario` needs an action that can repeat.
+                self.simulation.intervene(WriteFile(node=nodeid, path=path, content=content, replace=False))
+            else:
+                self.simulation.intervene(WriteInPlace(node=nodeid, path=path, content=content))
 
     def _simulate_until(self, time_ns: int) -> None:
         self.simulation.world.run_until(time_ns)
@@ -148,17 +151,17 @@ class StallCluster:
             self._token_seq = seq
 
     def create_scenario(self) -> Scenario:
-        """Return a scenario with the stalls so far, and with only those writes during which pmxcfs blocked.
+        """Return a scenario with the stalls so far, and with the writes that affected them.
 
-        The simulator follows each write step by step, so the routine writes would distract from the stall.
+        The simulator follows each write step by step, so the routine writes would distract from the stall. On ext4,
+        they are omitted. On ZFS, they fill the log, so they become series, of which only the first write has steps.
         """
         scenario = self.simulation.to_scenario().without_positions()
-        writes = [action for action in scenario.interventions if isinstance(action, WriteInPlace)]
-        interventions: list[AnyIntervention] = [*self._select_blocking_writes(writes)]
-        if self.filesystem is FileSystem.ZFS:
-            interventions += [action for action in scenario.interventions if isinstance(action, FillWal)]
-            for start_ns in self._list_block_starts_ns():  # This replaces the omitted writes, which filled the log.
-                interventions.append(FillWal(at=Duration(start_ns - MIN_WAIT_NS), node=VICTIM, percent=100))
+        actions = scenario.interventions
+        interventions: list[AnyIntervention] = [action for action in actions if isinstance(action, FillWal)]
+        interventions += _merge_into_series([action for action in actions if isinstance(action, WriteFile)])
+        single_writes = [action for action in actions if isinstance(action, WriteInPlace)]
+        interventions += self._select_blocking_writes(single_writes)
         for stall in self.list_stalls():
             duration = Duration(stall.get_duration_ns(self.now_ns))
             if stall.end_ns is None:  # Round up, so that the stall lasts beyond the end of the scenario.
@@ -172,9 +175,18 @@ class StallCluster:
 
     def _select_blocking_writes(self, writes: list[WriteInPlace]) -> list[WriteInPlace]:
         """Return the writes that were immediately followed by pmxcfs blocking for a noticeable time."""
-        starts_ns = self._list_block_starts_ns()
+        blocks = [span for span in self.simulation.cursor.state.spans if span.state is State.PMXCFS_BLOCKED]
+        starts_ns = [block.start_ns for block in blocks if block.get_duration_ns(self.now_ns) >= MIN_WAIT_NS]
         return [write for write in writes if any(0 <= start_ns - write.at < MIN_WAIT_NS for start_ns in starts_ns)]
 
-    def _list_block_starts_ns(self) -> list[int]:
-        blocks = [span for span in self.simulation.cursor.state.spans if span.state is State.PMXCFS_BLOCKED]
-        return [block.start_ns for block in blocks if block.get_duration_ns(self.now_ns) >= MIN_WAIT_NS]
+
+def _merge_into_series(writes: list[WriteFile]) -> list[WriteFile]:
+    """Replace each client's consecutive writes with one repeating action."""
+    merged: list[WriteFile] = []
+    for write in sorted(writes, key=lambda write: write.node):
+        last = merged[-1] if merged else None
+        if last is not None and (last.node, last.at + last.count * last.interval) == (write.node, write.at):
+            merged[-1] = replace(last, count=last.count + 1)
+        else:
+            merged.append(replace(write, content="cores: {n}\n"))
+    return merged

@@ -23,7 +23,7 @@ TICK_NS = 50 * MS
 
 FAST_SPEED = 10
 ENDING_SPEED = 3
-"""The speed between a watchdog's expiry and the ending, which still lets the user see the order of the events."""
+"""The speed after a watchdog expires. It is slow enough to show the order of the events."""
 READING_TIME_S = 6.0
 """How long the clock runs in real time after a key press or a state change."""
 LAST_CHANCE_NS = 6 * SECOND

@@ -14,8 +14,8 @@ from __future__ import annotations
 import itertools
 import math
 from collections import deque
-from collections.abc import Mapping
-from contextlib import suppress
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager, suppress
 from random import Random
 
 import apsw
@@ -40,7 +40,7 @@ FLUSHER_INTERVAL_NS = 5 * SECOND
 """The interval between writeback runs (`dirty_writeback_centisecs` = 500, or `zfs_txg_timeout` = 5)."""
 
 DIRTY_EXPIRE_NS = {FileSystem.EXT4: 30 * SECOND, FileSystem.ZFS: 0}
-"""The age at which dirty data is written back (`dirty_expire_centisecs` = 3000). ZFS writes all of it in each run."""
+"""The age at which dirty data is written back (`dirty_expire_centisecs` = 3000). ZFS doesn't let it age."""
 
 
 class Disk:
@@ -168,11 +168,13 @@ class Disk:
     def fill_wal(self, pages: int) -> list[DiskIo]:
         """Make the write-ahead log of the latest connection hold `pages` pages, and return the operations.
 
-        The data doesn't change. A log that is already that full grows by one page. A disk error ends the work early.
+        The data doesn't change, and nothing is synced. A log that is already that full grows by one page. A disk error
+        ends the work early.
         """
-        with suppress(apsw.Error):
+        connection = self._vfs.connections[-1]
+        with suppress(apsw.Error), _turn_off(connection, "synchronous"), _turn_off(connection, "wal_autocheckpoint"):
             while True:
-                self._vfs.connections[-1].execute("PRAGMA user_version=0")  # This appends one page to the log.
+                connection.execute("PRAGMA user_version=0")  # This appends one page to the log.
                 wal_writes = (io for io in reversed(self._undrained) if io.op == "write" and io.file.endswith("-wal"))
                 if next(wal_writes).wal_pages >= pages:
                     break
@@ -341,6 +343,17 @@ class Disk:
         self._unsynced = remaining
         dirty = {operation.io.file for operation in remaining}
         self._dirty_since_ns = {name: since_ns for name, since_ns in self._dirty_since_ns.items() if name in dirty}
+
+
+@contextmanager
+def _turn_off(connection: apsw.Connection, pragma: str) -> Iterator[None]:
+    """Return a context manager that temporarily sets a pragma to 0."""
+    previous = connection.pragma(pragma)
+    connection.pragma(pragma, 0)
+    try:
+        yield
+    finally:
+        connection.pragma(pragma, previous)
 
 
 def _is_written_out_of_order(issued: list[DiskIo]) -> bool:

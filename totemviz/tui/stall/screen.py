@@ -71,8 +71,8 @@ class StallScreen(LessonHostScreen[Destination]):
         "but the lap count is exact. The clients on A and C write to /etc/pve once per second. ✓ marks a successful "
         "write, a red line marks a wait, and ✕ marks an error. A red arrow points from a blocked part to what it is "
         "waiting for. The bar shows the time left until C is removed or reset. On ZFS, it first shows the "
-        "write-ahead log, which each stall starts nearly full. An empty log lasts for several minutes. On ext4, "
-        "corosync does wait for the disk if the membership changes during the stall."
+        "write-ahead log, which is nearly full when each stall starts. An empty log lasts for several minutes. "
+        "On ext4, corosync does wait for the disk if the membership changes during the stall."
     )
 
     view: StallView
@@ -206,7 +206,9 @@ class FreeStallScreen(StallScreen):
 
     def __init__(self, run: StallRun, workspace: Workspace) -> None:
         super().__init__(run, workspace)
-        self.keymap["lessons"] = self.keymap["lessons"]._replace(keys=_LESSONS_KEY)  # Elsewhere, it has no key.
+        is_key_taken = any(_LESSONS_KEY in command.key_names for command in self.keymap.values())
+        if not is_key_taken:  # On the other screens, this command has no key.
+            self.keymap["lessons"] = self.keymap["lessons"]._replace(keys=_LESSONS_KEY)
 
     @property
     def _other_filesystem(self) -> FileSystem:

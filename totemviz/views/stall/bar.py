@@ -62,23 +62,20 @@ def draw_countdown(canvas: Canvas, row: Region, cluster: StallCluster, *, is_fad
 
 
 def _draw_log(canvas: Canvas, row: Region, pages: int) -> None:
-    """Draw the last few percent of the write-ahead log, and how many pages remain until the checkpoint."""
+    """Draw the end of the write-ahead log, and how many pages remain until the checkpoint."""
     pages_left = CHECKPOINT_PAGES - pages
-    name = "log"
-    label = "checkpoint"
-    label_width = len(" 100% ┃ checkpoint")
+    shown_pages = CHECKPOINT_PAGES * (100 - NEARLY_FULL_PERCENT) // 100
+    name = "end of the log"
+    label = "checkpoint" if pages_left > 0 else "log full"
+    label_width = len("┃ checkpoint")
     if row.width >= _MIN_WIDTH_WITH_LONG_LABEL:
-        name = "write-ahead log"
-        label += f" in {format_count(pages_left, 'page')}" if pages_left > 0 else " waits"
+        name = f"last {shown_pages} pages of the log"
+        label = f"checkpoint in {format_count(pages_left, 'page')}" if pages_left > 0 else "log is full"
         label_width += len(" in 00 pages")
     x = canvas.put(row.x, row.y, f"{name} ", Tone.TEXT)
-    x = canvas.put(x, row.y, f"{NEARLY_FULL_PERCENT}% ", Tone.DIM)
     bar = Region.from_corners(x, row.y, row.right - label_width, row.bottom)
-    first_page = CHECKPOINT_PAGES * NEARLY_FULL_PERCENT // 100
-    share = (pages - first_page) / (CHECKPOINT_PAGES - first_page)
-    _draw_progress(canvas, bar, share, Tone.DATA if pages_left > 0 else Tone.PROBLEM)
-    x = canvas.put(bar.right, row.y, " 100% ", Tone.DIM)
-    canvas.put(x, row.y, f"┃ {label}", Tone.HEAD, bold=True)
+    _draw_progress(canvas, bar, 1 - pages_left / shown_pages, Tone.DATA if pages_left > 0 else Tone.PROBLEM)
+    canvas.put(bar.right, row.y, f"┃ {label}", Tone.HEAD, bold=True)
     canvas.hotspots.append(Hotspot(row, "checkpoint"))
 
 
