@@ -100,6 +100,16 @@ async def test_log_stays_at_the_start_of_the_outage_after_the_diagnosis() -> Non
         assert selected in read_picture(user), user.text
 
 
+async def test_diagnosis_returns_to_the_logs_of_all_nodes_and_lists_no_confusing_countdown() -> None:
+    async with drive(open_lesson("challenge-17"), (120, 40)) as user:
+        await user.wait_until(lambda: "›" in read_picture(user))
+        await user.press("n", "tab")
+        await finish_phase(user)
+        assert (user.simulator.page, user.simulator.selected_node) == (Page.LOG, 0)
+        await user.wait_until(lambda: "cmap_dispatch failed" in read_picture(user))
+        assert len(re.findall(r"\d\d The watchdog on", user.text)) == 1, user.text
+
+
 async def test_challenge_explains_no_line_unasked_and_marks_no_answer_that_was_not_given() -> None:
     async with drive(open_lesson("challenge-17"), SMALL) as user:
         await user.wait_until(lambda: "›" in read_picture(user))

@@ -14,6 +14,7 @@ from typing import Any, Literal, TypeAlias
 import msgspec
 
 from totemviz.events.events import Event, Intervened
+from totemviz.events.status import State
 from totemviz.events.timeline import Timeline
 from totemviz.lessons.event_patterns import EventMatcher, EventPattern
 from totemviz.lessons.repairs import Repair
@@ -120,7 +121,9 @@ class LessonVariant(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omi
         for topic in self._list_topics(history):
             for reason in explain(history, cursor, topic):
                 is_major = reason.tile is not None or reason.event is topic  # The Timeline view shows tiles.
-                if reason.event is not None and is_major:
+                # This countdown begins before it is reported, so its duration wouldn't match the times in the list.
+                is_countdown = reason.tile is not None and reason.tile.span.state is State.WATCHDOG_OVERDUE
+                if reason.event is not None and is_major and not is_countdown:
                     time = format_wall_time(cursor.state, reason.event.time_ns)[: len("HH:MM:SS")]
                     sentence = format_sentence(reason.text, history.names.values())
                     lines_by_event_id[reason.event.id] = f"- {time} {sentence}"

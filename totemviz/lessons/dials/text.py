@@ -126,7 +126,7 @@ def describe_result(chain: Chain) -> str:
 
 def describe_position(experiment: DialExperiment) -> str:
     """Return the selected position and its results so far, for screen readers."""
-    chains = [chain for chain in experiment.chains if chain.runs or chain.is_complete]
+    chains = [chain for chain in experiment.chains if chain.runs]
     results = [f"{chain.model.value.capitalize()} model: {describe_result(chain)}" for chain in chains]
     return " ".join([f"{experiment.chain.position.heading}.", *results, *iter_warnings(experiment.chain)])
 

@@ -137,6 +137,7 @@ class EventListPage(ScrollingPage):
         """Show only the events that match `predicate`, or all events if it is None."""
         self.index = FilteredEventIndex(predicate)
         self.browsed_row = None
+        self._drawn_position = None  # The new list starts at its own initial row.
         self.request_redraw()
 
     def describe_highlighted(self, event: Event, context: RenderContext, width: int, height: int) -> list[Line]:
