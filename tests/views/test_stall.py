@@ -214,6 +214,7 @@ class BarChecker:
         elif match := re.search(r"checkpoint in (\d+) page", text):
             assert not is_in(cluster, State.PMXCFS_BLOCKED)
             assert int(match[1]) <= 60, "the log is nearly full from the first frame on"
+            assert f" {(1000 - int(match[1])) // 10}% " in text
             if len(list_spans(cluster, State.DISK_HUNG)) == 1:  # After a checkpoint, the file keeps its size.
                 wal = cluster.simulation.world.hosts[VICTIM].disk.read_file("config.db-wal")
                 assert int(match[1]) == 1000 - len(wal) // (24 + 4096)

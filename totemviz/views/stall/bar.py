@@ -9,7 +9,7 @@ from typing import NamedTuple
 
 from totemviz.events.status import State
 from totemviz.formatting import format_count
-from totemviz.lessons.stall.cluster import NEARLY_FULL_PERCENT, StallCluster
+from totemviz.lessons.stall.cluster import StallCluster
 from totemviz.lessons.stall.text import format_wait
 from totemviz.model.analysis.disk_chain import Countdown
 from totemviz.protocols.pmxcfs.effects import CHECKPOINT_PAGES
@@ -62,20 +62,20 @@ def draw_countdown(canvas: Canvas, row: Region, cluster: StallCluster, *, is_fad
 
 
 def _draw_log(canvas: Canvas, row: Region, pages: int) -> None:
-    """Draw the end of the write-ahead log, and how many pages remain until the checkpoint."""
-    pages_left = CHECKPOINT_PAGES - pages
-    shown_pages = CHECKPOINT_PAGES * (100 - NEARLY_FULL_PERCENT) // 100
-    name = "end of the log"
-    label = "checkpoint" if pages_left > 0 else "log full"
+    """Draw how full the write-ahead log is, and how many pages remain until the checkpoint."""
+    pages_left = max(0, CHECKPOINT_PAGES - pages)
+    percent = min(100, 100 * pages // CHECKPOINT_PAGES)
+    name = "log"
+    label = "checkpoint"
     label_width = len("┃ checkpoint")
     if row.width >= _MIN_WIDTH_WITH_LONG_LABEL:
-        name = f"last {shown_pages} pages of the log"
-        label = f"checkpoint in {format_count(pages_left, 'page')}" if pages_left > 0 else "log is full"
+        name = "write-ahead log"
+        label = f"checkpoint in {format_count(pages_left, 'page')}"
         label_width += len(" in 00 pages")
-    x = canvas.put(row.x, row.y, f"{name} ", Tone.TEXT)
+    x = canvas.put(row.x, row.y, f"{name} {percent:>3}% ", Tone.TEXT)
     bar = Region.from_corners(x, row.y, row.right - label_width, row.bottom)
-    _draw_progress(canvas, bar, 1 - pages_left / shown_pages, Tone.DATA if pages_left > 0 else Tone.PROBLEM)
-    canvas.put(bar.right, row.y, f"┃ {label}", Tone.HEAD, bold=True)
+    _draw_progress(canvas, bar, pages / CHECKPOINT_PAGES, Tone.DATA if pages_left else Tone.PROBLEM)
+    canvas.put(bar.right, row.y, f"┃ {label if pages_left else 'log is full'}", Tone.HEAD, bold=True)
     canvas.hotspots.append(Hotspot(row, "checkpoint"))
 
 
