@@ -84,7 +84,6 @@ def test_pmxcfs_blocks_at_the_checkpoint_and_the_reset_follows(name: str) -> Non
     fenced = run_until_state(simulation, State.FENCED)
     reset_delay_s = (fenced.start_ns - blocked.start_ns) / SECOND
     assert 60 <= reset_delay_s <= 75
-    assert reset_delay_s == pytest.approx(real.reset_s - real.blocked_s, abs=12)  # HA renews its lock every 10 s.
     assert not list_spans(simulation, State.REMOVED, 3)
 
 

@@ -33,7 +33,7 @@ START_NS = 8 * SECOND
 TURN_NS = SECOND // 2
 """The two clients take turns, so each one writes once per second unless its previous write is still pending."""
 NEARLY_FULL_PERCENT = 94
-"""How full the write-ahead log is when a stall on ZFS begins. From there, the clients fill it in about 10 seconds."""
+"""How full the write-ahead log is when a stall on ZFS begins. From there, it fills in 10 to 15 seconds."""
 FILL_NS = MS
 """The time that pmxcfs needs to fill the log."""
 
@@ -154,7 +154,8 @@ class StallCluster:
         """Return a scenario with the stalls so far, and with the writes that affected them.
 
         The simulator follows each write step by step, so the routine writes would distract from the stall. On ext4,
-        they are omitted. On ZFS, they fill the log, so they become series, of which only the first write has steps.
+        they are omitted. On ZFS, they determine when the log is full, so they are merged into repeating actions. The
+        simulator follows only the first write of such an action.
         """
         scenario = self.simulation.to_scenario().without_positions()
         actions = scenario.interventions

@@ -19,7 +19,7 @@ def find_stall(spans: SpanLog, nodeid: int, *daemons: Part) -> Span | None:
 
 
 def depends_on_checkpoint(state: ClusterData, nodeid: int) -> bool:
-    """Return whether a node's hung disk can block pmxcfs only at a checkpoint, as on ZFS, or is doing so."""
+    """Return whether a node has a hung disk on ZFS, and its pmxcfs is still working or has a full write-ahead log."""
     if state.filesystem is not FileSystem.ZFS or state.is_article_model:
         return False
     if state.spans.get_state(nodeid, Part.DISK) not in (State.DISK_HUNG, State.DISK_STALLED):

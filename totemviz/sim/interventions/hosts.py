@@ -78,7 +78,7 @@ class CutPower(Intervention, frozen=True, kw_only=True, tag="power_loss"):
     """Cut the power of `node`. Data that hasn't reached its disk is lost.
 
     With `torn_writes`, the disk was in the middle of writing, so unsynced data is randomly kept, lost, or partly
-    written, unless the disk has power-loss protection. Use `restart` to boot the node again.
+    written, unless the disk has power-loss protection or uses ZFS. Use `restart` to boot the node again.
     """
 
     node: int

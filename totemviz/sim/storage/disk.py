@@ -40,7 +40,7 @@ FLUSHER_INTERVAL_NS = 5 * SECOND
 """The interval between writeback runs (`dirty_writeback_centisecs` = 500, or `zfs_txg_timeout` = 5)."""
 
 DIRTY_EXPIRE_NS = {FileSystem.EXT4: 30 * SECOND, FileSystem.ZFS: 0}
-"""The age at which dirty data is written back (`dirty_expire_centisecs` = 3000). ZFS doesn't let it age."""
+"""The age at which dirty data is written back (`dirty_expire_centisecs` = 3000). ZFS has no minimum age."""
 
 
 class Disk:

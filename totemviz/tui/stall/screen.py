@@ -233,11 +233,14 @@ class FreeStallScreen(StallScreen):
     def _list_final_prompts(self) -> list[str]:
         """Return the variants of a prompt that suggests another experiment and the lessons."""
         if not self.run.has_ha:
-            command_id, experiment = "fault", "release the disk"
+            command_id = "fault"
+            experiment = "release the disk"
         elif self.run.filesystem is FileSystem.EXT4:
-            command_id, experiment = SWITCH_COMMAND, "try it on ZFS"
+            command_id = SWITCH_COMMAND
+            experiment = "try it on ZFS"
         else:
-            command_id, experiment = "lesson.hint", "try it without HA"
+            command_id = "lesson.hint"
+            experiment = "try it without HA"
         if self.keymap.is_touch_screen:
             return [f"Now {experiment}, or take the lessons.", f"Now {experiment}."]
         instruction = f"Press {{{command_id}}} to {experiment}"
