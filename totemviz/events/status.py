@@ -180,6 +180,7 @@ class Status(Observation, frozen=True, gc=False, tag="status", omit_defaults=Tru
         detail: A short phrase for the state's text templates, such as `fsync of config.db`.
         rule: The name of the rule that inferred this state from a recording, or "" if the state was observed.
         has_unknown_start: Whether the state might have begun before a recording shows it, so that it has no duration.
+        is_requested: Whether a recording shows that the host or the daemon was stopped on request.
     """
 
     part: Part
@@ -192,3 +193,4 @@ class Status(Observation, frozen=True, gc=False, tag="status", omit_defaults=Tru
     detail: str = ""
     rule: str = ""
     has_unknown_start: bool = False
+    is_requested: bool = False

@@ -39,6 +39,7 @@ _OWN_PARTS = frozenset(Part) - {Part.MEMBERSHIP, Part.HA}
 _HOST_DOWN = (State.OFF, State.FENCED)
 _COROSYNC_STOPPED = (State.COROSYNC_DOWN, State.COROSYNC_EXITED, State.INACTIVE)
 _TOKEN_OK = Status(Part.TOKEN, State.OK)
+_STOPPED_CLEANLY = Status(Part.COROSYNC, State.COROSYNC_DOWN, detail="stopped cleanly", is_requested=True)
 _DAEMON_PARTS = {"corosync": Part.COROSYNC, "pmxcfs": Part.PMXCFS}
 
 _CAPTURE_RULES: dict[type, Rule] = {
@@ -242,7 +243,7 @@ class StatusWriter:
         if self._board.get_state(node, Part.COROSYNC) is State.COROSYNC_DOWN:
             return  # A log has already reported this, with more detail.
         was_requested = body.reason in ("signal", "stopped")
-        self._apply(node, Status(Part.COROSYNC, State.COROSYNC_DOWN if was_requested else State.COROSYNC_EXITED))
+        self._apply(node, _STOPPED_CLEANLY if was_requested else Status(Part.COROSYNC, State.COROSYNC_EXITED))
 
     # The ring
 

@@ -109,6 +109,7 @@ class StatedStatus(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
         detail: The `detail` of the status. If it contains `{peer}`, the status describes the node that logged the
             message.
         ends: If this isn't empty, the status applies only while the part is in one of these states.
+        is_requested: Whether the message shows that the host or the daemon was stopped on request.
     """
 
     part: Part
@@ -116,6 +117,7 @@ class StatedStatus(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     name: str = ""
     detail: str = ""
     ends: tuple[State, ...] = ()
+    is_requested: bool = False
 
 
 class Message(msgspec.Struct, frozen=True, forbid_unknown_fields=True, eq=False):

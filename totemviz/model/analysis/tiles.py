@@ -25,7 +25,8 @@ from totemviz.events.state_table import Severity, load_table
 from totemviz.events.status import Part, State
 from totemviz.events.wordings import NodeFormatter
 from totemviz.model.narration.status_text import SAME_TIME_NS, fill_wording
-from totemviz.model.state.periods import skip_transition
+from totemviz.model.state.periods import is_ordinary_use, skip_transition
+from totemviz.model.state.planned_stops import fold_stops
 from totemviz.model.state.spans import Span, SpanLog
 from totemviz.units import SECOND
 
@@ -103,7 +104,7 @@ class Tile:
     @property
     def is_problem(self) -> bool:
         """Whether the tile is the start of a fault or a warning."""
-        return self.edge is Edge.START and self.span.row.severity in (Severity.FAULT, Severity.WARNING)
+        return self.edge is Edge.START and self.span.is_problem
 
     @property
     def time_ns(self) -> int:
@@ -320,21 +321,14 @@ class _NotableEdge(NamedTuple):
 
 
 def _iter_notable_edges(spans: SpanLog, now_ns: int) -> Iterator[_NotableEdge]:
-    notable = [span for span in spans if span.is_notable(now_ns)]
-    if not all(_is_ordinary_use(span) for span in notable):
-        notable = [span for span in notable if not _is_ordinary_use(span)]
+    notable = fold_stops(spans, [span for span in spans if span.is_notable(now_ns)], now_ns)
+    # Ordinary use gets a tile only if nothing unplanned has happened.
+    if not all(is_ordinary_use(span) or span.is_planned for span in notable):
+        notable = [span for span in notable if not is_ordinary_use(span)]
     for span in notable:
         yield _NotableEdge(span.notable_ns, span.id, Edge.START, span.id)
         if span.has_recovered:
             yield _NotableEdge(Edge.END.get_time_ns(span), Edge.END.get_event_id(span), Edge.END, span.id)
-
-
-def _is_ordinary_use(span: Span) -> bool:
-    """Return whether a span is routine client activity, such as a successful write.
-
-    Such a span gets a tile only if nothing else has happened.
-    """
-    return span.status.part is Part.CLIENT and span.row.severity is Severity.INFO and not span.causes
 
 
 class _TileBuilder:
@@ -425,6 +419,8 @@ class _TileBuilder:
 def _is_same_step(earlier: Tile, tile: Tile) -> bool:
     """Return whether a new tile repeats an earlier one, or is the same step on another node."""
     if (earlier.edge, earlier.origin) != (tile.edge, tile.origin) or earlier.span.fact != tile.span.fact:
+        return False
+    if earlier.span.is_planned != tile.span.is_planned:
         return False
     if _is_simultaneous(earlier, tile):
         return True

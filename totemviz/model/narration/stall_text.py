@@ -27,9 +27,10 @@ def describe_longest_stall(state: ClusterState) -> str:
 
 
 def _has_worse_problem(state: ClusterState) -> bool:
-    """Return whether there was a fault, a longer outage, or a membership change that added no node."""
+    """Return whether there was an unplanned fault, a longer outage, or a new membership of the same nodes."""
+    periods = list_periods(state.spans, state.time_ns)
     return (
-        any(span.row.severity is Severity.FAULT for span in list_periods(state.spans, state.time_ns))
+        any(span.row.severity is Severity.FAULT and not span.is_planned for span in periods)
         or any(outage.duration_ns > state.longest_stall_ns for outage in list_outages(state.spans, state.time_ns))
-        or any(not membership.joined for membership in state.new_memberships.values())
+        or any(not (membership.joined or membership.left) for membership in state.new_memberships.values())
     )

@@ -13,6 +13,9 @@ from totemviz.units import SECOND
 MAX_UNLOGGED_NS = 60 * SECOND
 """The longest plausible outage with no log lines between its start and its end. Corosync logs during longer ones."""
 
+MIN_TOTAL_NS = 10 * SECOND
+"""The shortest total downtime that is worth reporting. One membership change can take nearly as long."""
+
 
 class Downtime(NamedTuple):
     """The downtime of a recorded ring. A duration is 0 if it is unknown or not worth reporting.
@@ -44,7 +47,7 @@ def measure_downtime(state: ClusterState, outcome: Step) -> Downtime:
         totals_ns[outage.node] += outage.duration_ns
     # The shortest total is reported for all named nodes, so name only those with at least half of the longest total.
     longest_total_ns = max(totals_ns.values(), default=0)
-    threshold_ns = max(wait_ns + SECOND, longest_total_ns // 2)
+    threshold_ns = max(wait_ns + SECOND, longest_total_ns // 2, MIN_TOTAL_NS)
     nodes = tuple(node for node in sorted(totals_ns) if totals_ns[node] >= threshold_ns)
     shortest_total_ns = min((totals_ns[node] for node in nodes), default=0)
     return Downtime(wait_ns, shortest_total_ns, nodes)

@@ -23,7 +23,7 @@ from totemviz.model.steps.recorded_messages import MAX_RETRANSMIT_LAPS, MessageS
 from totemviz.model.steps.recorded_phases import PHASE_TYPES, is_phase_step
 from totemviz.model.steps.recorded_repeats import MIN_REPEATS
 from totemviz.model.steps.stages import SENDING_STAGE, VISIT_STAGE_TYPES, create_step, find_stage
-from totemviz.model.steps.step import Step, StepKind
+from totemviz.model.steps.step import Moment, Step, StepKind
 from totemviz.protocols.totem import effects as totem
 from totemviz.protocols.totem.states import OPERATIONAL, RECOVERY
 
@@ -55,6 +55,8 @@ class RecordedStages:
         event = self.state.last_event
         assert event is not None
         if not self.selection.is_notable(event.time_ns):
+            return None
+        if self.cascade.is_within_stop(Moment(event.time_ns, event.id)):
             return None
         step = self._find_candidate(event)
         if step is not None and step.kind is StepKind.MEMBERSHIP:

@@ -181,7 +181,7 @@ class _HostReader:
     def _fill_in_status(self, stated: StatedStatus) -> tuple[int, Status]:
         """Return the ID of the node that a status describes, and the status filled in from the current line."""
         values = self._line.values
-        status = Status(stated.part, stated.state, stated.name, detail=stated.detail)
+        status = Status(stated.part, stated.state, stated.name, detail=stated.detail, is_requested=stated.is_requested)
         if "guest" in values:
             # A guest's status applies to the whole cluster and lists the guest's host in `peers`.
             peers = () if stated.state is State.UNKNOWN else (self._node,)

@@ -10,7 +10,6 @@ from __future__ import annotations
 from dataclasses import replace
 
 from totemviz.events.events import NodeAdded, RunStarted, StallEnded, TimeoutsChanged
-from totemviz.events.state_table import get_rank
 from totemviz.events.status import Part, State, Status
 from totemviz.model.analysis.tiles import Edge, Incident, Tile, list_incidents, list_outcomes
 from totemviz.model.narration.clauses import Phraser
@@ -29,8 +28,6 @@ from totemviz.units import SECOND
 MAX_STEPS = 16
 MAX_GUESTS = 10
 MAX_OTHER_INCIDENTS = 5
-_REQUESTED_STOPS = (State.SHUTTING_DOWN, State.COROSYNC_DOWN)
-_RESULTS_OF_STOPPING = (State.REMOVED, State.OFF)
 _MARGIN_NS = 15 * SECOND
 """How far an incident's time window extends before its first step and after its last step."""
 _MAX_HINTS = 2
@@ -61,9 +58,17 @@ class RecordedIncidents:
 
     @property
     def first_problem_id(self) -> int:
-        """The ID of the event with which the worst incident's first problem begins, or 0 if there is no problem."""
-        tiles = self.ranked[0].tiles if self.ranked else []
-        return min((tile.event_id for tile in tiles if tile.is_problem), default=0)
+        """The ID of the event with which the worst incident's first problem begins, or 0 if it has none.
+
+        A requested stop counts only if it led to another problem, or was still in effect when the first one began.
+        """
+        tiles = [tile for tile in self.ranked[0].tiles if tile.is_problem] if self.ranked else []
+        problems = [tile for tile in tiles if not tile.span.status.is_requested]
+        if not problems:
+            return 0
+        roots = {root for problem in problems for root in problem.roots}
+        involved = (tile for tile in tiles if tile in roots or not tile.span.has_ended(problems[0].time_ns))
+        return min(tile.event_id for tile in (*problems, *involved))
 
     def get_time_ns(self, incident: Incident) -> int:
         """Return the local time of the step with which an incident's summary opens."""
@@ -280,15 +285,8 @@ def _list_roots(incident: Incident) -> list[Tile]:
 
 
 def _rank_incident(incident: Incident) -> tuple[int, int]:
-    """Return a sort key that puts the worst incident first.
-
-    If a node left the membership on request, the incident ranks the same as a stopped corosync.
-    """
-    worst = _find_worst_tile(incident)
-    has_request = any(root.span.state in _REQUESTED_STOPS for root in worst.roots)
-    is_requested = has_request and worst.span.state in _RESULTS_OF_STOPPING
-    rank = get_rank(State.COROSYNC_DOWN) if is_requested else worst.span.rank
-    return rank, -incident.start_ns
+    """Return a sort key that puts the worst incident first."""
+    return _find_worst_tile(incident).span.rank, -incident.start_ns
 
 
 def _list_earlier_host_problems(incident: Incident) -> list[Tile]:
@@ -305,7 +303,8 @@ def _list_earlier_host_problems(incident: Incident) -> list[Tile]:
 def _list_unrelated_problems(incident: Incident) -> list[Tile]:
     """Return the problems that have no known cause and are unrelated to the worst step."""
     worst = _find_worst_tile(incident)
-    uncaused = (tile for tile in incident.tiles if tile.is_problem and not tile.causes)
+    unplanned = (tile for tile in incident.tiles if tile.is_problem and not tile.span.is_planned)
+    uncaused = (tile for tile in unplanned if not tile.causes)
     roots = _list_roots(incident)
     return [tile for tile in uncaused if tile.span.state is not worst.span.state and tile not in roots]
 

@@ -14,7 +14,7 @@ from totemviz.formatting import format_time_of_day
 from totemviz.model.analysis.history import History
 from totemviz.model.analysis.tiles import Incident, Tile
 from totemviz.model.analysis.why import Reason
-from totemviz.model.steps.step import Step
+from totemviz.model.steps.step import Step, StepKind
 from totemviz.units import SECOND
 
 
@@ -110,8 +110,19 @@ class TimelineScene:
 
     @cached_property
     def incidents(self) -> dict[DisplayedRun, Incident]:
-        """The incident at the cursor in each run."""
-        return {run: run.history.find_incident(self.cursor_ns + run.origin_ns) for run in self.runs}
+        """The incident at the cursor in each run. At the outcome of a recording, it is the one that the text names."""
+        incidents = {run: run.history.find_incident(self.cursor_ns + run.origin_ns) for run in self.runs}
+        for incident in self.main_run.history.incidents:
+            if any(tile in incident.tiles for tile in self._named_tiles[:1]):
+                incidents[self.main_run] = incident
+        return incidents
+
+    @cached_property
+    def _named_tiles(self) -> list[Tile]:
+        """The tiles that the outcome of a recording names, or [] at any other step."""
+        history = self.main_run.history
+        is_at_outcome = self.step is not None and self.step.kind is StepKind.OUTCOME
+        return history.list_summarized_tiles() if is_at_outcome and not history.is_simulation else []
 
     @cached_property
     def selected_tile(self) -> Tile | None:
@@ -128,7 +139,8 @@ class TimelineScene:
         """Return the tiles that a run can show, starting with the most important one."""
         ranking = self.incidents[run].ranking
         if self.explanation is None or run is not self.main_run:
-            return ranking
+            named = [tile for tile in self._named_tiles if tile in ranking]
+            return list(dict.fromkeys([*named, *ranking]))
         event_ids = [reason.tile.event_id for reason in self.explanation.reasons if reason.tile is not None]
         explained = [tile for tile in ranking if tile.event_id in event_ids]
         # The root cause and the explained event matter more than the steps between them.
