@@ -13,7 +13,7 @@ from typing import Any
 
 import msgspec
 
-from totemviz.events.events import NORMAL_DELAY_NS, WORLD, Intervened
+from totemviz.events.events import SLOW_LINK_NS, WORLD, Intervened
 from totemviz.events.labels import DISK_FAULT_LABELS, PACKET_LABELS
 from totemviz.events.wordings import NodeFormatter
 from totemviz.formatting import (
@@ -25,6 +25,8 @@ from totemviz.formatting import (
     join_with_and,
 )
 from totemviz.templating import TemplateEngine
+
+_VALUE_ARGUMENTS = ("percent", "delay", "jitter", "offset", "value")
 
 
 class ActionTopic(StrEnum):
@@ -109,13 +111,24 @@ def is_repair(action: Intervened) -> bool:
 
 
 def restores_default(action: Intervened) -> bool:
-    """Return whether an intervention sets a link or a clock back to its normal value."""
+    """Return whether an intervention sets a link, a clock, or a timeout back to its normal value."""
     match action.action, action.arguments:
-        case ("duplicate", {"percent": 0}) | ("skew_clock", {"offset": 0}):
+        case ("loss" | "duplicate", {"percent": 0}) | ("skew_clock", {"offset": 0}):
             return True
-        case "delay", {"delay": int(delay_ns), "jitter": 0}:
-            return delay_ns <= NORMAL_DELAY_NS
-    return False
+        case "delay", {"delay": int(delay_ns), "jitter": int(jitter_ns)}:
+            return delay_ns + jitter_ns < SLOW_LINK_NS
+    return action.restores_conf
+
+
+def identify_setting(action: Intervened) -> str:
+    """Return a key that is the same for interventions that differ only in the value that they set."""
+    target = {name: value for name, value in action.arguments.items() if name not in _VALUE_ARGUMENTS}
+    return f"{action.action} {target}"
+
+
+def is_maintenance(action: Intervened) -> bool:
+    """Return whether an intervention turns a node's maintenance mode on or off."""
+    return action.action == "ha_manager" and "node-maintenance" in action.arguments["command"].split()
 
 
 def changes_disk_speed(action: Intervened) -> bool:

@@ -29,7 +29,7 @@ from totemviz.events.status import Status as Status  # noqa: PLC0414
 from totemviz.protocols.pmxcfs.process_context import EPOCH_S
 from totemviz.protocols.totem.config import ProtocolRule
 from totemviz.protocols.totem.effects import Observation
-from totemviz.units import DAY, SECOND, US
+from totemviz.units import DAY, MS, SECOND, US
 
 EventId: TypeAlias = int
 """The ID of an event, which is its index in the timeline."""
@@ -198,7 +198,8 @@ class Intervened(Observation, frozen=True, tag="intervened", omit_defaults=True)
     the user. `arguments` holds the fields of the intervention, with times in nanoseconds. `has_no_effect` is true if
     there was nothing to act on, as when a process that isn't running is killed. `with_previous` is true if the user
     chose this intervention together with the previous one, as when all nodes lose power. `no_effect_reason` says why
-    the intervention had no immediate effect, if that is known.
+    the intervention had no immediate effect, if that is known. `restores_conf` is true if it set a key of corosync.conf
+    back to its initial value.
     """
 
     action: str
@@ -207,6 +208,7 @@ class Intervened(Observation, frozen=True, tag="intervened", omit_defaults=True)
     has_no_effect: bool = False
     with_previous: bool = False
     no_effect_reason: str = ""
+    restores_conf: bool = False
 
 
 # Packets
@@ -249,6 +251,9 @@ class DatagramReceived(Observation, frozen=True, gc=False, tag="datagram_receive
 
 NORMAL_DELAY_NS = 50 * US
 """The delay of a simulated link that has no fault."""
+
+SLOW_LINK_NS = MS
+"""The minimum one-way delay that is reported."""
 
 RANDOM_LOSS_REASON = "lost on the wire"
 """The `DatagramDropped.reason` of a packet that a lossy link dropped at random."""

@@ -154,6 +154,7 @@ class State(StrEnum):
     NEW_MASTER = auto()
     MAINTENANCE = auto()
     HA_DISARMED = auto()
+    SLIGHTLY_DELAYED = auto()
     GUEST_FROZEN = auto()
     ACTION = auto()
 

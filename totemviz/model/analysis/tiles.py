@@ -186,7 +186,7 @@ class Incident:
     def is_uncertain(self) -> bool:
         """Whether the causes are only likely, because the problems don't all stem from one known action."""
         effects = [tile for tile in self.tiles if tile.is_problem and tile.causes]
-        faults = {tile for tile in self.tiles if tile.is_action and tile.restated}
+        faults = {tile for tile in self.tiles if tile.is_action and any(span.is_problem for span in tile.restated)}
         for effect in effects:
             faults |= effect.roots
         is_single_action = len(faults) == 1 and all(fault.is_action for fault in faults)
@@ -283,7 +283,9 @@ def _rank_problem(tile: Tile) -> tuple[int, bool]:
 
 def list_outcomes(tiles: Iterable[Tile]) -> list[Tile]:
     """Return the tiles for the worst problems, followed by the worst membership problem and client problem."""
-    problems = [tile for tile in tiles if tile.is_problem and tile.span.is_outcome]
+    problems = [tile for tile in tiles if tile.is_problem]
+    unplanned = [tile for tile in problems if not tile.span.is_planned]
+    problems = [tile for tile in unplanned or problems if tile.span.is_outcome]
     if not problems:
         return []
     problems.sort(key=_rank_problem)

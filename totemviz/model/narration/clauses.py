@@ -113,6 +113,8 @@ class Phraser:
 
     def has_known_end(self, span: Span) -> bool:
         """Return whether the condition that a span describes is known to have ended with the span."""
+        if span.was_interrupted:
+            return False
         if span.status.part is Part.KNET and span.next_state is State.INACTIVE:
             return False  # The node has only stopped monitoring its links.
         # A node that was separated and then counts as removed is still apart from the others.

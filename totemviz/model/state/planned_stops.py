@@ -21,11 +21,6 @@ _MIN_EFFECT_NS = 10 * SECOND
 """An effect that is shorter than this only shows that the nodes didn't all stop at the same moment."""
 
 
-def is_unplanned_problem(span: Span) -> bool:
-    """Return whether a span is a problem that nobody asked for, and that is more than a detail of another one."""
-    return span.is_problem and not span.is_planned and (span.is_outcome or span.row.tile is not None)
-
-
 def fold_stops(log: SpanLog, spans: Sequence[Span], now_ns: int) -> list[Span]:
     """Return the notable `spans` without the planned ones that would distract from what mattered.
 
@@ -37,7 +32,7 @@ def fold_stops(log: SpanLog, spans: Sequence[Span], now_ns: int) -> list[Span]:
         return list(spans)
     kept_ids = {stop.id for stop in stops if not any(_includes(other, stop) for other in stops)}
     effects = [span for span in spans if span.is_planned and not span.status.is_requested]
-    if problems := list(filter(is_unplanned_problem, spans)):
+    if problems := [span for span in spans if span.is_unplanned_problem]:
         kept_ids.update(ancestor.id for problem in problems for ancestor in list_ancestors(log, problem))
     elif root_ids := collect_roots(_select_lasting(effects, stops, now_ns)):
         kept_ids.update(effect.id for effect in effects if root_ids.intersection(effect.roots))

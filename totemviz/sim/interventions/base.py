@@ -152,6 +152,7 @@ class Intervention(
             has_no_effect=no_effect is not None,
             with_previous=self.with_previous,
             no_effect_reason=reason,
+            restores_conf=world is not None and self.restores_conf(world),
         )
 
     def describe(self, format_nodes: NodeFormatter = format_node_ids) -> str:
@@ -161,6 +162,10 @@ class Intervention(
     def explain_delayed_effect(self, world: SimulationApi) -> str:
         """Return why the change takes effect only later, or "" if it acts now or a status already shows the delay."""
         return ""
+
+    def restores_conf(self, world: SimulationApi) -> bool:
+        """Return whether the intervention sets a key of corosync.conf back to its value at the start of the run."""
+        return False
 
     @property
     def is_random(self) -> bool:

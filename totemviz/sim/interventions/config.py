@@ -70,6 +70,12 @@ class SetTimeout(Intervention, frozen=True, kw_only=True, tag="set_timeout"):
         is_unchanged = self.get_resulting_conf(plan.conf).totem == plan.conf.totem
         return f"totem.token is already {self.value}; use another value" if is_unchanged else ""
 
+    def restores_conf(self, world: SimulationApi) -> bool:
+        try:
+            return self.get_resulting_conf(world.conf_at_start).totem == world.conf_at_start.totem
+        except ConfError:  # The value is valid only together with an earlier change.
+            return False
+
     def apply(self, world: SimulationApi, event: EventId) -> None:
         world.override_conf(partial(copy_with_totem_key, key=self.bare_key, value=self.value), event)
 

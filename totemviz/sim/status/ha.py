@@ -174,10 +174,10 @@ class MasterReporter(Reporter):
     def _read_former_master(self, old_master: Host) -> Status:
         """Return `MASTER_MISSING` once a node has had to wait for the manager lock, and `INACTIVE` until then."""
         waiting = next(filter(_is_quorate, self._world.hosts.values()), None)
-        deadline_ns = None if waiting is None else self._read_lock_deadline_ns(waiting, MANAGER_LOCK)
-        has_to_wait = deadline_ns is not None and not self._can_resume(old_master)
+        is_locked = waiting is not None and self._read_lock_deadline_ns(waiting, MANAGER_LOCK) is not None
+        has_to_wait = is_locked and not self._can_resume(old_master)
         if has_to_wait or self._is_master_missing:
-            return Status(Part.HA, State.MASTER_MISSING, deadline_ns=deadline_ns if has_to_wait else None)
+            return Status(Part.HA, State.MASTER_MISSING)
         return Status(Part.HA, State.INACTIVE)
 
     @property

@@ -17,8 +17,8 @@ from totemviz.sim.status.board import Reporter, StatusBoard
 from totemviz.sim.status.hosts import LIFECYCLE_EVENTS
 from totemviz.units import MS
 
-SLOW_LINK_NS = MS
-"""The minimum one-way delay at which a link is reported as slow."""
+MAX_HARMLESS_LAP_NS = 250 * MS
+"""The longest lap that counts as only slightly delayed, however long the timeouts are."""
 
 LONG_TOKEN_TIMEOUT_MS = 5000
 """With a token timeout at least this long, knet takes about 3 s or more to reuse a link, so the delay is reported."""
@@ -29,7 +29,7 @@ class NetworkReporter(Reporter):
 
     def __init__(self, board: StatusBoard) -> None:
         super().__init__(board)
-        board.watch_cluster(self._report_networks, ev.LinkChanged)
+        board.watch_cluster(self._report_networks, ev.LinkChanged, ev.TimeoutsChanged)
         if self._world.knet is not None:
             board.watch_nodes(self._report_knet, ev.HostLinkChanged, *LIFECYCLE_EVENTS)
             board.watch_cluster(self._report_knet_of_all_nodes, ev.LinkChanged)
@@ -42,7 +42,7 @@ class NetworkReporter(Reporter):
         cut_pairs = {pair for pair, link in self._world.network.links.items() if link.cut}
         cuts = classify_cuts(self._world.hosts, cut_pairs)
         lossy = self._find_faulty_peers(lambda link: link.loss_percent > 0)
-        slow = self._find_faulty_peers(lambda link: _get_delay_ns(link) >= SLOW_LINK_NS)
+        slow = self._find_faulty_peers(lambda link: _get_delay_ns(link) >= ev.SLOW_LINK_NS)
         for node in self._world.hosts:
             if node in cuts:
                 self._board.report(node, self._add_cut_cause(node, cuts[node]))
@@ -69,8 +69,15 @@ class NetworkReporter(Reporter):
             return Status(Part.NETWORK, State.LOSSY, peers=lossy, detail=f"{percent:g}%")
         if slow:
             delay_ns = max(map(_get_delay_ns, self._list_links(node, slow)))
-            return Status(Part.NETWORK, State.DELAYED, peers=slow, detail=f"{delay_ns / MS:g} ms")
+            state = State.SLIGHTLY_DELAYED if self._is_harmless_delay(delay_ns) else State.DELAYED
+            return Status(Part.NETWORK, state, peers=slow, detail=f"{delay_ns / MS:g} ms")
         return Status(Part.NETWORK, State.OK)
+
+    def _is_harmless_delay(self, delay_ns: int) -> bool:
+        """Return whether a lap with this delay on every hop is far shorter than the token's retransmit timeout."""
+        lap_ns = delay_ns * len(self._world.hosts)
+        retransmit_ns = self._world.conf.totem.token_retransmit_ms * MS
+        return lap_ns <= min(retransmit_ns // 4, MAX_HARMLESS_LAP_NS)
 
     def _list_links(self, node: int, peers: tuple[int, ...]) -> list[Link]:
         links = self._world.network.links

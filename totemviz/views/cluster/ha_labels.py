@@ -92,9 +92,6 @@ def label_ha(state: ClusterState, statuses: StatusLabels, problems: Sequence[Spa
     if label.kind in (State.AWAITING_LOCK, State.HA_MISSING):
         countdown = f"lock expires in {left}", f"lock: {left} left"
         return label._replace(wordings=countdown, share=None) if left else NO_LABEL
-    if label.kind == State.MASTER_MISSING and left:
-        countdown = f"no HA master, its lock expires in {left}", "no HA master"
-        return label._replace(wordings=countdown, share=None)
     if label or not is_master:
         return label
     return _label_awaited_locks(state, problems)

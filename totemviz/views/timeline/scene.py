@@ -139,7 +139,7 @@ class TimelineScene:
         """Return the tiles that a run can show, starting with the most important one."""
         ranking = self.incidents[run].ranking
         if self.explanation is None or run is not self.main_run:
-            named = [tile for tile in self._named_tiles if tile in ranking]
+            named = [tile for tile in ranking if tile in self._named_tiles]
             return list(dict.fromkeys([*named, *ranking]))
         event_ids = [reason.tile.event_id for reason in self.explanation.reasons if reason.tile is not None]
         explained = [tile for tile in ranking if tile.event_id in event_ids]

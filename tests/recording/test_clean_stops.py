@@ -1,0 +1,156 @@
+"""A requested stop ranks below every unplanned problem, and an outcome omits what explains nothing."""
+
+from __future__ import annotations
+
+import gzip
+from pathlib import Path
+
+import pytest
+
+from tests.commands import run_totemviz
+from tests.recording.recordings import DATA, LAB, open_paths
+from totemviz.events.status import State
+from totemviz.lessons.recordings import find_recording
+from totemviz.model.analysis.tiles import Tile
+from totemviz.model.narration.clauses import Phraser
+from totemviz.model.narration.summary import list_named_spans
+from totemviz.model.state.periods import collect_nodes, collect_states, list_periods
+from totemviz.model.state.spans import Span
+from totemviz.model.steps.layers import PICTURE_LAYERS, Picture
+from totemviz.model.steps.step import Step, StepKind
+from totemviz.session.session import Session
+from totemviz.session.stepper import Stepper
+from totemviz.units import SECOND
+from totemviz.views.timeline.scene import DisplayedRun, TimelineScene
+from totemviz.views.timeline.scene_renderer import draw_timeline
+
+TIMESTAMP_LENGTH = len("Dec 17 16:28:04.412")
+TILE_ROWS = 5
+
+
+def cut_before_shutdown(logs: list[Path], directory: Path) -> list[Path]:
+    """Return copies of the logs that end before the first node begins its final shutdown."""
+    lines = {log.stem: gzip.decompress(log.read_bytes()).decode().splitlines(keepends=True) for log in logs}
+    end = min(max(line for line in log if "shut down by" in line) for log in lines.values())[:TIMESTAMP_LENGTH]
+    for name, log in lines.items():
+        (directory / name).write_text("".join(line for line in log if line < end), encoding="utf-8")
+    return [directory / name for name in lines]
+
+
+def play(session: Session, picture: Picture = Picture.RACK) -> list[Step]:
+    """Step to the outcome, and return the steps before it."""
+    return list(Stepper(session, PICTURE_LAYERS[picture]).iter_steps())
+
+
+def read_outcome(session: Session) -> str:
+    play(session)
+    return " ".join(Stepper(session).headline)
+
+
+def list_named(session: Session) -> list[Span]:
+    """Return the spans that the outcome names."""
+    play(session)
+    state = session.cursor.state
+    periods = list_periods(state.spans, session.end_ns)
+    return list_named_spans(state.spans, periods, Phraser.with_labels(state, session.end_ns))
+
+
+def export_logs(directory: Path, *faults: str, duration: str) -> list[Path]:
+    options = [word for fault in faults for word in ("--fault", fault)]
+    assert run_totemviz("export", "--no-ha", *options, "--for", duration, "--logs", directory).returncode == 0
+    return sorted(directory.iterdir())
+
+
+@pytest.mark.parametrize("directory", [DATA / "two-links-logs", LAB / "kill"], ids=lambda path: path.name)
+def test_final_shutdown_doesnt_change_the_outcome(directory: Path, tmp_path: Path) -> None:
+    logs = sorted(directory.glob("*.log.gz"))
+    whole = open_paths(logs)
+    cut = open_paths(cut_before_shutdown(logs, tmp_path))
+    assert whole.cursor_time_ns == cut.cursor_time_ns
+    assert read_outcome(whole) == read_outcome(cut)
+    assert list_named(cut)
+
+
+def test_healthy_recording_opens_on_its_traffic_and_has_one_step_for_its_shutdown() -> None:
+    session = open_paths((LAB / "coldboot-busy").iterdir())
+    assert session.cursor_time_ns < SECOND
+    steps = play(session, Picture.RING)
+    stop = steps[-1]
+    assert collect_states(stop.spans) == {State.COROSYNC_DOWN}
+    assert collect_nodes(stop.spans) == {1, 2, 3}
+    assert steps[-2].moment.time_ns < stop.spans[0].start_ns
+    assert collect_states(list_named(session)) == {State.COROSYNC_DOWN}
+
+
+def test_replay_and_explain_both_lead_with_the_pause_before_a_reboot(tmp_path: Path) -> None:
+    logs = export_logs(tmp_path, "pause node=3 duration=5s", "shutdown node=1 reboot=true at=40s", duration="110s")
+    session = open_paths(logs)
+    reboot = [step for step in play(session) if step.kind is StepKind.BEGINS and 1 in collect_nodes(step.spans)]
+    assert [step.spans[0].state for step in reboot] == [State.TOKEN_TIMEOUT, State.SHUTTING_DOWN, State.CAUGHT_UP]
+    assert not any(span.is_planned for span in list_named(session))
+    _effect, cause, *_ = Stepper(session).headline
+    assert cause in session.build_report().headline
+
+
+def test_stop_isnt_merged_into_an_earlier_loss_of_a_node(tmp_path: Path) -> None:
+    stops = "stop_services node=1 at=30s", "stop_services node=2 at=33s"
+    session = open_paths(export_logs(tmp_path, "power_loss node=3 at=10s", *stops, duration="36s"))
+    worst, *others = list_named(session)
+    assert (worst.state, worst.node) == (State.REMOVED, 3)
+    assert all(span.start_ns < worst.start_ns + SECOND for span in others)
+
+
+def test_lasting_effect_of_a_stop_is_reported_if_nothing_else_happened(tmp_path: Path) -> None:
+    stops = "stop_services node=1 at=10s", "stop_services node=2 at=15s", "restart node=2 at=40s"
+    worst, *others = list_named(open_paths(export_logs(tmp_path, *stops, duration="50s")))
+    assert (worst.state, worst.node) == (State.NO_QUORUM, 3)
+    assert State.COROSYNC_DOWN in collect_states(others)
+
+
+def test_failure_during_a_planned_outage_is_an_incident(tmp_path: Path) -> None:
+    logs = export_logs(tmp_path, "stop_services node=1 at=10s", "power_loss node=2 at=20s", duration="40s")
+    worst, *others = list_named(open_paths(logs))
+    assert (worst.state, worst.node, worst.is_planned) == (State.NO_QUORUM, 3, False)
+    assert any(span.state is State.KNET_DOWN and 2 in span.status.peers for span in others)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("name", ["mtu-hole", "one-way-loss"])
+def test_outcome_explains_nothing_with_a_few_milliseconds(name: str) -> None:
+    named = list_named(open_paths((LAB / name).iterdir()))
+    durations_ns = [span.end_ns - span.start_ns for span in named if span.end_ns and not span.row.is_moment]
+    assert min(durations_ns) >= SECOND
+
+
+def test_outcome_names_an_isolation_without_the_silence_that_it_caused() -> None:
+    states = collect_states(list_named(find_recording("partition").open_session()))
+    assert State.ISOLATED in states
+    assert State.SILENT not in states
+
+
+def test_outcome_of_an_incident_has_only_its_effect_and_its_cause() -> None:
+    session = find_recording("one-disk-fences-all").open_session()
+    play(session)
+    assert len(Stepper(session).headline) == 2
+
+
+def list_drawn_tiles(session: Session, width: int) -> list[Tile]:
+    """Return the tiles that the Timeline view draws at the outcome."""
+    play(session)
+    session.history.update()
+    scene = TimelineScene((DisplayedRun(session.history),), session.end_ns, step=Stepper(session).step)
+    canvas = draw_timeline(scene, width, 24).canvas
+    top = " ".join(map(canvas.get_text, range(1, TILE_ROWS + 1)))
+    history = session.history
+    lines = {tile: tile.describe(history.abbreviate_nodes, history.end_ns) for tile in history.tiles}
+    return [tile for tile in history.tiles if all(line in top for line in lines[tile])]
+
+
+def test_last_picture_keeps_the_tiles_that_the_outcome_names() -> None:
+    tiles = list_drawn_tiles(find_recording("one-disk-fences-all").open_session(), 100)
+    assert {"pmxcfs_down", "pmxcfs_blocked", "pmxcfs_syncing", "fenced"} <= {tile.kind for tile in tiles}
+
+
+def test_last_picture_shows_the_incident_instead_of_a_much_later_reboot(tmp_path: Path) -> None:
+    logs = export_logs(tmp_path, "pause node=3 duration=5s", "shutdown node=1 at=240s", duration="250s")
+    assert "corosync_paused" in {tile.kind for tile in list_drawn_tiles(open_paths(logs), 100)}
