@@ -1,6 +1,6 @@
 """Build identifiers: the version and Git commit for bug reports, and a code digest for caches.
 
-The caches hold the simulated runs of dials. A dial is an interactive lesson that varies one setting.
+The caches hold the simulated runs of dials.
 """
 
 from __future__ import annotations

@@ -1,7 +1,6 @@
 """`totemviz lesson`: lists, starts, and checks lessons.
 
-The command also handles levels, which are the puzzles of "Break the protocol," and challenges, which are outages to
-diagnose.
+The command also handles levels and challenges.
 """
 
 from __future__ import annotations

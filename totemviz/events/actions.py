@@ -1,7 +1,4 @@
-"""Defines what each type of intervention affects and how to describe it. The data is in `actions.toml`.
-
-An intervention, or action, is a fault or a command. A tile is the two-line box that shows it as a step of an incident.
-"""
+"""Defines what each type of intervention affects and how to describe it. The data is in `actions.toml`."""
 
 from __future__ import annotations
 

@@ -3,9 +3,7 @@
 Most of a capture consists of tokens that request no retransmissions, and messages that reach every node. Their events
 are generated only when they are read.
 
-A visit is a node's handling of one token. It has four stages: the node receives the token, checks its retransmit list
-(`rtr`), multicasts new messages, and passes the token on. The token's `aru` ("all received up to") is the sequence
-number up to which the node `aru_addr` has every message.
+The token's `aru` ("all received up to") is the sequence number up to which the node `aru_addr` has every message.
 """
 
 from __future__ import annotations

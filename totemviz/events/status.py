@@ -1,8 +1,9 @@
 """The event with which a part of the cluster reports its own state.
 
-A simulated part reports whenever its state changes, and a recording produces reports for the states that are observed
-or inferred. `events/states.toml` describes each state, and `totemviz.model.state.spans` turns the reports into the
-time intervals that all views read.
+A *part* is something that is in one state at a time, such as a node's disk, its corosync, or its quorum. A simulated
+part reports whenever its state changes, and a recording produces reports for the states that are observed or inferred.
+`events/states.toml` describes each state, and `totemviz.model.state.spans` turns the reports into the spans that all
+views read.
 """
 
 from __future__ import annotations

@@ -1,6 +1,6 @@
 """The test cases for the exercises. Each one, called an attack, specifies the messages and the network faults.
 
-Time is measured in visits. A visit is one node's turn with the token, and a lap is one visit to each node.
+Time is measured in token visits.
 """
 
 from __future__ import annotations

@@ -1,7 +1,4 @@
-"""The six programming exercises and the finale, whose text is in `lessons/exercises/exercises.toml`.
-
-In the finale, the learner's code runs in the full simulator, with pmxcfs on top of it.
-"""
+"""The six programming exercises and the finale, whose text is in `lessons/exercises/exercises.toml`."""
 
 from __future__ import annotations
 

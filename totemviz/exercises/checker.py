@@ -1,7 +1,7 @@
-"""Finds the first exercise that the learner's code fails, and a small test case (attack) that exposes the mistake.
+"""Finds the first exercise that the learner's code fails, and a small attack that exposes the mistake.
 
-The quick tests run first, so that the learner gets an early result. The exercises are numbered in order, from `PASS`
-to `DISCARD`, and the finale then runs the code in the full simulator.
+The quick tests run first, so that the learner gets an early result. The exercises are numbered in order, from `PASS` to
+`DISCARD`, and are followed by the finale.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
 """Tracks the learner's progress through the exercises. Progress is derived from the learner's file, not saved.
 
-The result of a check is shown as slides, each of which is one screen with a headline, code, and a picture. The
-exercises are numbered from `PASS` to `DISCARD`, and are followed by the finale.
+The result of a check is shown as slides. The exercises are numbered from `PASS` to `DISCARD`, and are followed by the
+finale.
 """
 
 from __future__ import annotations

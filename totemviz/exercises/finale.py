@@ -1,8 +1,7 @@
 """The finale of the programming exercises, which simulates pmxcfs on top of the learner's Totem code.
 
 The scenario includes a lost packet, a power failure on one node, and that node's restart. Only a fixed set of moments
-(the highlights) is shown, so the number of steps doesn't depend on how the code works. A frame is the data for drawing
-one call to the learner's code.
+(the highlights) is shown, so the number of steps doesn't depend on how the code works.
 """
 
 from __future__ import annotations

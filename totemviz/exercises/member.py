@@ -1,8 +1,7 @@
 """One node that runs the learner's code, with the rules that can be checked without looking at other nodes.
 
 A member keeps its own record of what it has received and delivered, so the rules don't rely on the learner's variables.
-Invalid actions are rejected before they reach the network or the application. A visit is one node's turn with the
-token, and a stage is one of the four functions that the learner writes to handle a visit.
+Invalid actions are rejected before they reach the network or the application.
 """
 
 from __future__ import annotations

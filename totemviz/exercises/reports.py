@@ -1,7 +1,4 @@
-"""The data that the app exchanges, as lines of JSON, with the process that checks the learner's code.
-
-An attack is a test case. The finale follows the last exercise, and runs the learner's code in the full simulator.
-"""
+"""The data that the app exchanges, as lines of JSON, with the process that checks the learner's code."""
 
 from __future__ import annotations
 

@@ -1,7 +1,6 @@
 """The slides of the programming exercises. A slide is one screen, with a headline, a picture, and code.
 
-A test is drawn as a ring. The finale runs the learner's code in the full simulator and is drawn as a rack, which shows
-the software layers of each node. A stage is one of the four functions that handle a token visit.
+A test is drawn as a ring, and the finale is drawn as a rack.
 """
 
 from __future__ import annotations

@@ -1,7 +1,6 @@
-"""Runs one test case, called an attack, on a minimal ring on which every node runs the learner's code.
+"""Runs one attack on a minimal ring on which every node runs the learner's code.
 
-Time is measured in visits, each of which is one node's turn with the token. A duty is something that the code must do
-within a number of laps.
+Time is measured in token visits.
 """
 
 from __future__ import annotations

@@ -11,7 +11,6 @@ use `quiz` for questions, `task_tracker` to detect a completed task, `task_guide
 For lesson authors, `playthrough_validator` plays every path through a lesson. `paper_scenarios` defines the runs that
 show where corosync differs from the Totem paper. `assignments` checks the scenario files that students hand in.
 
-The subpackage `puzzles` has the levels of the track "Break the protocol," which are games rather than guided steps.
-The subpackage `dials` runs one scenario with several values of one field. The subpackage `stall` runs clusters in real
-time, and `live_tasks` defines the lesson tasks that use those clusters.
+The subpackage `puzzles` has the levels, which are games rather than guided steps, and `dials` has the dials. The
+subpackage `stall` runs clusters in real time, and `live_tasks` defines the lesson tasks that use those clusters.
 """

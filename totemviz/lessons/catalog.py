@@ -1,7 +1,6 @@
 """Lookup of the bundled lessons, levels, and demo scenarios.
 
-A level is one puzzle in the series "Break the protocol." A challenge is a lesson that is built from one of the outages
-in the `diagnose` lesson, so it has no file of its own.
+A challenge is built from the `diagnose` lesson, so it has no file of its own.
 """
 
 from __future__ import annotations

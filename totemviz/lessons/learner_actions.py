@@ -1,8 +1,7 @@
 """Learner actions, as written in a lesson file's solutions and example mistakes.
 
-The `action` key selects the type. An action is either one of the navigation actions defined here, or an intervention
-(a change to the cluster, such as a fault or a write). Interventions are written as in a scenario, but without `at`,
-because they are applied at the cursor.
+The `action` key selects the type. An action is either one of the navigation actions defined here, or an intervention.
+Interventions are written as in a scenario, but without `at`, because they are applied at the cursor.
 """
 
 from __future__ import annotations

@@ -1,7 +1,6 @@
 """A learner's position in a lesson, and what the lesson shows and allows at that point. `runner` changes this state.
 
-A lesson is a series of steps. Most steps have a task, which is complete when its checks have matched events in the run.
-The task of a live step runs in real time on a separate screen instead of in the simulator (see `live_tasks`).
+For the steps that run outside the simulator, see `live_tasks`.
 """
 
 from __future__ import annotations

@@ -1,8 +1,7 @@
 """Live tasks: the tasks of lesson steps that run on a screen with its own clock, instead of in the simulator.
 
-On the stall screen, the learner stalls and releases the disk of one node (the victim) in real time, while a healthy
-node (the witness) keeps writing. In the disk race, the same backup runs on several types of system disk, and the
-learner can add another disk.
+On the stall screen, the *victim* is the node whose disk stalls, and the *witness* is a healthy node that keeps writing.
+In the disk race, the same backup runs on several types of system disk, and the learner can add another disk.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
 """Validation of a task's pacing: when its items are checked off, where it stops, and how long it plays.
 
-A lesson step has a task, whose checks match events in the run. Before the task, the learner can be asked to predict one
-of those events. During playback, the simulation pauses at each notable event, so that the learner can read about it.
+Before the task, the learner can be asked to predict one of its events. During playback, the simulation pauses at each
+notable event, so that the learner can read about it.
 """
 
 from __future__ import annotations

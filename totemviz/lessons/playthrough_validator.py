@@ -1,8 +1,4 @@
-"""Validation of a lesson by playing it, to find unreachable steps and dead ends.
-
-Each step has a solution, which is a list of actions. Actions that change the cluster, such as faults and writes, are
-interventions. A near miss is an anticipated mistake for which the step provides feedback and an example.
-"""
+"""Validation of a lesson by playing it, to find unreachable steps and dead ends."""
 
 from __future__ import annotations
 

@@ -1,7 +1,7 @@
 """Where the arrow keys and playback stop in a lesson step.
 
-A lesson step shows only some layers (parts) of the cluster's picture, and the simulator stops at the events that those
-layers show. In this module, `index` is the zero-based index of a lesson step.
+A lesson step shows only some layers of the cluster's picture, and the simulator stops at the events that those layers
+show. In this module, `index` is the zero-based index of a lesson step.
 """
 
 from __future__ import annotations

@@ -1,7 +1,6 @@
 """Guidance for a lesson's task: the checklist, the hints, and the expected actions.
 
-An intervention is an action that changes the cluster, such as a fault or a write. The learner performs an intervention
-by pressing the key of a command. A near miss is a mistake for which the lesson provides feedback.
+The learner performs an intervention by pressing the key of a command.
 """
 
 from __future__ import annotations

@@ -1,8 +1,7 @@
 """Detection of completed lesson tasks, based on the events up to the cursor.
 
-A task is complete when all of its checks are met. A check requires events, a goal (a condition on the cluster's state),
-or a quiet period (an interval without a forbidden event). A near miss is a mistake for which the lesson provides
-feedback.
+A check requires events, a goal (a condition on the cluster's state), or a quiet period (an interval without a forbidden
+event).
 
 Checks can be met in any order, unless a check names a predecessor in `after`. A learner therefore never has to repeat
 an action because they did something else first.

@@ -1,7 +1,6 @@
 """The current status of each part of each recorded node, and the sources that show it.
 
-A part is a component of a node, such as its corosync or its quorum. A source, which is a log or a capture, covers a
-part as long as any change to the part would appear in that source.
+A source, which is a log or a capture, covers a part as long as any change to the part would appear in that source.
 """
 
 from __future__ import annotations

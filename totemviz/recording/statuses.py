@@ -4,10 +4,8 @@ A recording reports states, but never causes or deadlines. A state doesn't expir
 nothing for days. It becomes unknown when its node boots, when its source ends or has a gap, or when all witnesses to
 the state lose contact with the node.
 
-A status is the state of one part of a node, such as its corosync or its quorum. A source is a log or a capture, and it
-covers a part as long as any change to the part would appear in that source. To withdraw a part is to end that coverage.
-A witness is a node whose own memberships appear in a source. Everything about the other nodes is inferred from what the
-witnesses see.
+To withdraw a part is to end a source's coverage of it (see `status_board`). A witness is a node whose own memberships
+appear in a source. Everything about the other nodes is inferred from what the witnesses see.
 """
 
 from __future__ import annotations

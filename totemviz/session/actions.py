@@ -1,8 +1,8 @@
 """Applies the user's actions at the cursor, and moves to the first resulting step.
 
-A token visit has four stages, and the cursor can stop at each. However, corosync processes the whole visit as soon as
-the token arrives. If the user sends a test message from the node that holds the token, the message is therefore
-backdated to just before the arrival, and the cursor then returns to its previous stage (the *held stage*).
+The cursor can stop at each stage of a token visit. However, corosync processes the whole visit as soon as the token
+arrives. If the user sends a test message from the node that holds the token, the message is therefore backdated to just
+before the arrival, and the cursor then returns to its previous stage (the *held stage*).
 """
 
 from __future__ import annotations

@@ -1,7 +1,6 @@
 """The base class of the pictures in which the token and the messages slide from one step to the next.
 
-A `Still` is the finished picture of one step. Its sprites are the parts that can move, such as the token. In a time
-lapse, playback is too fast to show each step.
+A `Still` is the finished picture of one step. In a time lapse, playback is too fast to show each step.
 """
 
 from __future__ import annotations

@@ -4,8 +4,7 @@ Each action becomes a button with a `data-key` attribute (the Textual name of a 
 of a command), a `data-option` attribute (an index into a list), or a `data-node` attribute (a node in the fault menu).
 A glossary term becomes a button with a `data-definition` attribute, which works without Python.
 
-In addition to the simulator, three screens can show a lesson. The dial screen varies one setting, the stall screen
-simulates a stalled disk, and the puzzle screen lets the learner tamper with packets in a game level.
+In addition to the simulator, three screens can show a lesson: the dial screen, the stall screen, and the puzzle screen.
 """
 
 from __future__ import annotations

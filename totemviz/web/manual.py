@@ -26,7 +26,6 @@ from totemviz.web.pages import TEMPLATES, Addresses, render_shared_css
 
 NARROW_SUFFIX = "-narrow.svg"
 _LESSON_LINK = re.compile(r"\]\((?:\.\./)+lessons/([\w-]+)\.toml\)")
-# A dial is an experiment that shows the effect of one setting.
 _DIAL_LINK = re.compile(r"\]\((?:\.\./)+lessons/dials/([\w-]+)\.toml\)")
 _SIMULATOR_LINK = re.compile(r"\]\((#(?:lesson|dial|run)=)")
 _WEBSITE_ONLY = re.compile(r"<!-- website: (?P<text>.*?) -->", re.DOTALL)

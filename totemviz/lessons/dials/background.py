@@ -1,7 +1,4 @@
-"""Computes a dial's runs in the background, using the CPUs that the user interface doesn't need.
-
-A dial runs one scenario with several values of one field. A chain collects the repeated runs for one of those values.
-"""
+"""Computes a dial's runs in the background, using the CPUs that the user interface doesn't need."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A cache for the results of dials, which run one scenario with several values of one field.
+"""A cache for the results of dials.
 
 Runs are deterministic, so each result depends only on the inputs and the code.
 """

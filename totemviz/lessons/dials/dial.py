@@ -1,9 +1,4 @@
-"""The format of a dial's file, and a loader that validates it. The guide "Write a dial" describes every key.
-
-A dial runs one scenario with several values of one field, and each value is a position of the dial. The consequences
-that the dial tracks, such as a token timeout, are called dominoes. A dial can also compare host models, which are
-alternative assumptions about how a disk stall affects corosync.
-"""
+"""The format of a dial's file, and a loader that validates it. The guide "Write a dial" describes every key."""
 
 from __future__ import annotations
 

@@ -1,7 +1,7 @@
 """Verdicts on system disks, and the user's own `pveperf` figures.
 
-The `system-disk` dial runs the same backup on several types of disk. Each `Chain` holds the runs for one type. The
-verdicts describe the profiles in `disk_profiles.toml`, not real hardware.
+The `system-disk` dial runs the same backup on several types of disk. The verdicts describe the profiles in
+`disk_profiles.toml`, not real hardware.
 """
 
 from __future__ import annotations

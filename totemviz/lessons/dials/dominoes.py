@@ -1,9 +1,4 @@
-"""Determines which dominoes fell in a run, and how close the others came to falling.
-
-A dial runs one scenario with several values of one field, and tracks a chain of consequences, such as a token timeout
-followed by a node's removal. Each consequence is a state that is drawn as a domino, which falls if the state occurs. A
-span (also called a period) is an interval during which a node was in one state.
-"""
+"""Determines which dominoes fell in a run, and how close the others came to falling."""
 
 from __future__ import annotations
 

@@ -1,9 +1,4 @@
-"""The text for a dial's results, which the screen, the web page, and the command line share.
-
-A dial runs one scenario with several values of one field, and each value is a position. Each consequence that the dial
-tracks, such as a token timeout, is a domino, which falls if that consequence occurs. A chain holds the runs for one
-position.
-"""
+"""The text for a dial's results, which the screen, the web page, and the command line share."""
 
 from __future__ import annotations
 

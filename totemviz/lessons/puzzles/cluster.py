@@ -1,6 +1,5 @@
 """The three-node cluster on which every level is played, and the facts about it that goals depend on.
 
-A level is a puzzle in which the learner makes moves, such as dropping a packet, to cause a specific kind of damage.
 Each node has an admin who can set the memory of VM 100 to a value that is unique to that node.
 """
 

@@ -1,8 +1,6 @@
 """A learner's progress through one level: the attack, undo, hints, and the replay with the rule enabled.
 
-A level is a puzzle in which one protocol rule is disabled. In an attack, the learner makes moves on targets (packets
-or nodes) to cause damage. The attack records moments, which are the events that explain its result. After a win, the
-same moves are replayed with the rule enabled.
+After a win, the learner's moves are replayed with the rule enabled.
 """
 
 from __future__ import annotations

@@ -1,7 +1,6 @@
 """The goals that a level can set. Each is checked against the simulated daemons once the cluster has settled.
 
-A level is a puzzle in which the learner attacks a cluster of three nodes. A value is the `memory` setting of one VM,
-which each node's admin can write. A moment is a notable event of the attack.
+A value is the `memory` setting of one VM, which each node's admin can write.
 """
 
 from __future__ import annotations

@@ -1,8 +1,4 @@
-"""The exhaustive search that checks a level for `totemviz lesson --check`.
-
-A level is a puzzle in which one protocol rule is disabled. An attack is one attempt to solve a level. At each turn of
-an attack, the learner can make moves on targets, which are packets or nodes.
-"""
+"""The exhaustive search that checks a level for `totemviz lesson --check`."""
 
 from __future__ import annotations
 

@@ -1,1 +1,4 @@
-"""Clusters that run in real time, in which the learner stalls and releases one disk. `views.stall` draws them."""
+"""The clusters of the stall screen, on which the learner stalls and releases the disk of node C in real time.
+
+`views.stall` draws them.
+"""

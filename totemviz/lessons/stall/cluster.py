@@ -1,7 +1,4 @@
-"""One simulated cluster on the stall screen, with two clients that keep writing.
-
-On the stall screen, the learner stalls and releases the disk of node C while the simulation runs in real time.
-"""
+"""One simulated cluster on the stall screen, with two clients that keep writing."""
 
 from __future__ import annotations
 

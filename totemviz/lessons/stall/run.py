@@ -1,7 +1,7 @@
 """The clock of the stall screen, which keeps its clusters in sync and decides when to speed up and when to stop.
 
-On the stall screen, the user stalls and releases the disk of node C in one or two clusters. Each cluster has its own
-host model, which determines how a stall affects corosync. A cluster's `chain` shows how far the effects have spread.
+The screen has one or two clusters, each with its own host model. A cluster's `chain` shows how far the effects have
+spread.
 """
 
 from __future__ import annotations

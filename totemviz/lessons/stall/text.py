@@ -1,4 +1,4 @@
-"""The text of the stall screen, on which the user stalls the disk of node C and watches the effects in real time.
+"""The text of the stall screen.
 
 The screen can compare two clusters with different host models. One behaves the way popular articles describe, and the
 other behaves the way real nodes did in our tests. Each sentence about a cluster depends only on that cluster's own

@@ -1,8 +1,7 @@
 """How a problem differs in a rerun without one of the user's actions.
 
-A problem is a *span*, which is an interval during which a component is in one state, such as a node without quorum. The
-table of possible causes finds a path from an action to a problem, but it can't tell whether another action was needed
-too. A simulation can answer that by running again. `session/reruns.py` does the reruns.
+The table of possible causes finds a path from an action to a problem, but it can't tell whether another action was
+needed too. A simulation can answer that by running again. `session/reruns.py` does the reruns.
 """
 
 from __future__ import annotations

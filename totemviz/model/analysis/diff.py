@@ -1,6 +1,6 @@
 """Side-by-side comparison of two runs or two nodes.
 
-Faults and downtimes are read from *spans*, which are intervals during which a component was in one state.
+Faults and downtimes are read from the spans.
 """
 
 from __future__ import annotations

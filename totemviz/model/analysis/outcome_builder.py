@@ -1,7 +1,6 @@
 """Builds the `Outcome` of a simulation or a recording from its spans.
 
-A *span* is an interval during which a component is in one state, and its *owner* is the node or guest that it belongs
-to. A *period* joins consecutive spans of the same state. `totemviz.session.outcome` adds the figures that only a
+A span's *owner* is the node or guest that it belongs to. `totemviz.session.outcome` adds the figures that only a
 simulation can measure.
 """
 

@@ -1,8 +1,7 @@
 """Tiles, which group the notable spans into the numbered steps of an incident.
 
-A *span* is an interval during which a component is in one state, or an action by the user. It is *notable* if the state
-is abnormal and lasts longer than usual. A *tile* is a box in the Timeline view, such as "C disk hangs", and represents
-the start or the end of equivalent spans on one or more nodes.
+A *tile* is a box in the Timeline view, such as "C disk hangs", and represents an action, or the start or the end of
+equivalent spans on one or more nodes. An *incident* is a group of tiles that are related by cause or close in time.
 
 A tile is numbered when it first becomes notable, so later events never change its number. Everything that is specific
 to a state comes from its entry in `states.toml`, which is `Span.row`.

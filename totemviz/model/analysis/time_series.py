@@ -1,6 +1,6 @@
-"""Time series that can be appended to, and that summarize any period in logarithmic time.
+"""Time series that can be appended to, and that summarize any interval in logarithmic time.
 
-All periods include their start and exclude their end.
+All intervals include their start and exclude their end.
 """
 
 from __future__ import annotations

@@ -1,8 +1,7 @@
 """The "Explain why" command: what to explain, and its causes as lines of text.
 
-The *topic* of an explanation is a state change, or any other event. A *span* is an interval during which a component is
-in one state, and a change is explained by the spans that led to it. Any other event is explained by `packet_causes`. A
-*tile* is one numbered step of an incident in the Timeline view.
+The *topic* of an explanation is a state change, or any other event. A change is explained by the spans that led to it.
+Any other event is explained by `packet_causes`.
 """
 
 from __future__ import annotations

@@ -1,8 +1,7 @@
 """Advances a cursor until a breakpoint triggers.
 
 Breakpoints are edge-triggered. They pause playback when their condition changes from false to true, so resuming doesn't
-immediately pause again. A *cursor* is a position in a timeline of events, with the cluster state at that position. A
-*timed* condition, such as `token.age > 2s`, can also become true between two events.
+immediately pause again. A *timed* condition, such as `token.age > 2s`, can also become true between two events.
 """
 
 from __future__ import annotations

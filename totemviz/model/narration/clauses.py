@@ -1,7 +1,6 @@
 """Clauses and sentences about the states of the cluster, such as `pmxcfs on C was blocked for 20 s`.
 
-A *span* is an interval during which a part of the cluster is in one state. Its `row` is the state's entry in
-`events/states.toml`, which contains the text templates (*wordings*).
+The wordings come from a span's `row`, which is the state's entry in `events/states.toml`.
 """
 
 from __future__ import annotations

@@ -1,7 +1,6 @@
 """Names each multicast message after its purpose.
 
-One multicast can carry several *contents*, each of which is one message from a daemon. The *watched line* is the line
-of a file in /etc/pve that the screen shows on each node.
+One multicast can carry several *contents*, each of which is one message from a daemon.
 """
 
 from __future__ import annotations

@@ -1,7 +1,6 @@
 """Describes the current problems: the worst state, its cause, a running timer, and one additional state.
 
-A problem is a *span*, which is an interval during which a part of the cluster is in one state. A *group* is a list of
-problems with the same state, and the *roots* of a problem are its root causes.
+A *group* is a list of problems with the same state.
 """
 
 from __future__ import annotations

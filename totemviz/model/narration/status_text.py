@@ -1,7 +1,6 @@
-"""Fills in the text templates ("wordings") in `events/states.toml`.
+"""Fills in the wordings in `events/states.toml`.
 
-The values come from *spans*. A span is an interval during which a part of the cluster is in one state, and its *peers*
-are the other nodes involved in that state. The top of `states.toml` explains the placeholders.
+The values come from spans. The top of `states.toml` explains the placeholders.
 """
 
 from __future__ import annotations

@@ -1,7 +1,6 @@
 """The sentences about the token: where it is, and what a node did in each of the four stages of a visit.
 
-During a visit, a node receives the token, handles retransmit requests, sends new messages, and passes the token on. The
-token's *aru* (all received up to) is the sequence number up to which no node is known to be missing a message.
+The token's *aru* (all received up to) is the sequence number up to which no node is known to be missing a message.
 
 Each function returns the main sentence first. That sentence makes sense alone, and usually fits into 76 columns.
 """

@@ -1,4 +1,4 @@
-"""The text for the *watched line*, which is the line of a file in /etc/pve that the screen shows on each node."""
+"""The text for the watched line."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Describes the results of the writes in an *experiment*, which lasts from an action until its last effect.
+"""Describes the results of the writes in an experiment.
 
 The on-screen and command-line outcome summaries share these clauses.
 """

@@ -1,8 +1,8 @@
-"""Traces the causes of a span, either back to its root causes or through the spans that currently keep it open.
+"""Traces the causes of a span, either back to its roots or through the spans that currently keep it open.
 
-A span is an interval during which a component, such as a node's disk, is in one state. The states are known for
-certain, because the components report them. The causes are inferred from a table of possible causes, so they are
-uncertain if there are several faults.
+The *roots* of a span are the spans at which its chains of causes begin. A span without a cause is its own root. The
+states are known for certain, because the parts report them. The causes are inferred from a table of possible causes, so
+they are uncertain if there are several faults.
 """
 
 from __future__ import annotations

@@ -4,8 +4,7 @@
 
 The *delivery log* lists the messages that Totem has delivered on each node, and the membership changes
 (*configurations*) between them. A packet capture doesn't show deliveries, so they are inferred from each node's aru,
-the sequence number up to which the node has received all messages. A *replica* is one node's copy of /etc/pve. The
-*watched line* is the line of a file that the views display for every node.
+the sequence number up to which the node has received all messages. A *replica* is one node's copy of /etc/pve.
 """
 
 from __future__ import annotations

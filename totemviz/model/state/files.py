@@ -1,7 +1,7 @@
 """Tracks each node's copy (*replica*) of /etc/pve, and which replicas contain the user's writes.
 
 A simulation reports every change to a replica. A packet capture shows only the files that its messages write. In both
-cases, the views display one line of one file, called the *watched line*, for every node.
+cases, the views display the watched line for every node.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
 """Updates the cluster state for events about the run, the hosts, their daemons, and their links.
 
-A `Status` event reports the state of one *part* of a node, such as its corosync or its disk. `state.spans` keeps the
-history of these states. In a recording of a real cluster, a part can become unknown, for example when its log ends.
+`state.spans` keeps the history of the states that `Status` events report. In a recording of a real cluster, a part can
+become unknown, for example when its log ends.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
-"""Finds the outages of each node, which are the periods in which it had no working ring.
+"""Finds the outages of each node, which are the intervals in which it had no working ring.
 
-A *span* is an interval during which a component of a node is in one state. An outage consists of consecutive spans of
-one node. For example, the token times out, a new membership forms, and corosync synchronizes its services.
+An outage consists of consecutive spans of one node. For example, the token times out, a new membership forms, and
+corosync synchronizes its services.
 """
 
 from __future__ import annotations

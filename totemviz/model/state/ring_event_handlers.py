@@ -1,8 +1,7 @@
 """Updates the cluster state for events about the token, messages, and packets.
 
-A token *visit* at a node has four stages: the node receives the token, handles retransmit requests, sends messages, and
-passes the token on. The token's `seq` is the highest sequence number in use. Its `aru` ("all received up to") is lower
-than `seq` while a node is missing a message, and `aru_addr` then identifies that node.
+The token's `seq` is the highest sequence number in use. Its `aru` ("all received up to") is lower than `seq` while a
+node is missing a message, and `aru_addr` then identifies that node.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Determines from the spans, which record each component's states, whether corosync or pmxcfs is unable to run."""
+"""Determines from the spans whether corosync or pmxcfs is unable to run."""
 
 from __future__ import annotations
 

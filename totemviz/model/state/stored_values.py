@@ -1,7 +1,4 @@
-"""Reads the watched line from the three places where a node stores it: pmxcfs, the page cache, and the disk.
-
-The *watched line* is the line of a file in /etc/pve that the views display for every node, such as `memory: 4096`.
-"""
+"""Reads the watched line from the three places where a node stores it: pmxcfs, the page cache, and the disk."""
 
 from __future__ import annotations
 

@@ -1,7 +1,6 @@
 """Determines which line is watched, and reads its value on each node.
 
-The *watched line* is the line of a file in /etc/pve that the views display for every node, such as `memory: 4096`. Its
-*key* is its first word. A *replica* is one node's copy of /etc/pve.
+The line's *key* is its first word.
 """
 
 from __future__ import annotations

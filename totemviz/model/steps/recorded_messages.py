@@ -4,8 +4,8 @@ The first message of each kind is *followed*, which means that the cursor stops 
 messages are only counted in a *fold*. One step summarizes a fold, at the last captured token pass before a fault, a
 membership change, or the end of the capture.
 
-The selection also records the *notable* periods, which are the only times at which a step can occur. Their length is
-measured in token laps.
+The selection also records the only intervals in which a step can occur (the *notable* ones). Their length is measured
+in token laps.
 """
 
 from __future__ import annotations

@@ -1,9 +1,8 @@
-"""Finds the events of a recording at which the cursor stops to show the progress of a protocol (a *stage*).
+"""Finds the events of a recording that are protocol stages.
 
 A capture has too many messages to step through, so `recorded_messages` selects a few to *follow*, including the first
-lost message. For a captured node, the steps show the four stages of its token visits: it receives the token, handles
-retransmit requests, sends new messages, and passes the token on. For any other node, they show the packets that it
-sends. The entry point is `RecordedStages.find`.
+lost message. For a captured node, the steps show the four stages of its token visits. For any other node, they show the
+packets that it sends. The entry point is `RecordedStages.find`.
 """
 
 from __future__ import annotations

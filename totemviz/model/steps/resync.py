@@ -1,7 +1,7 @@
 """The steps of a resync, in which pmxcfs brings outdated nodes up to date.
 
 The nodes compare their versions and choose a leader. The leader sends the entries that differ, and the outdated nodes
-store them. The *watched file* is the file in /etc/pve that contains the line displayed for each node.
+store them. The *watched file* is the file in /etc/pve that contains the watched line.
 """
 
 from __future__ import annotations

@@ -1,8 +1,7 @@
 """Describes the state of the cluster when the cursor is between two steps.
 
 The text covers the worst ongoing problems. If there are none, it covers the outcome of the last incident or, failing
-that, the healthy ring. A problem is a *span*, which is an interval during which a part of the cluster is in one state.
-A *refusal* is a write or a command that has failed.
+that, the healthy ring. A *refusal* is a write or a command that has failed.
 """
 
 from __future__ import annotations

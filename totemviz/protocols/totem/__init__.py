@@ -5,6 +5,10 @@ numbers to messages and multicast them. As a result, every member delivers the s
 token is lost, the members *gather*, agree on a new membership with a *commit token*, *recover* the messages of the old
 ring that some of them missed, and install a new ring. This package uses the same wire format and timers as corosync.
 
+A *visit* is one node's turn with the token. It has four stages: the node receives the token, handles retransmit
+requests, sends new messages, and passes the token on. A *hop* is one pass of the token to the next node, and a *lap* is
+one rotation around the ring.
+
 Start with `state_machine.TotemStateMachine`. It takes packets, timer expirations, and messages as input, and returns an
 ordered list of effects (see `effects`). It looks up each input in `transitions.TRANSITIONS`, which maps an input and a
 state to a handler. The handlers are in these modules:

@@ -1,8 +1,7 @@
 """Conversion of the log lines of one host to events and status reports.
 
 The catalog (`totemviz.events.logcatalog`) has a row for each known message. A row can name a `LogEvent`, which this
-module handles. It can also specify statuses directly. A status is the state of one part of a node, such as its
-corosync.
+module handles. It can also specify statuses directly.
 """
 
 from __future__ import annotations

@@ -2,7 +2,7 @@
 
 `traffic_collector` stores the packets in a `message_table`, and counts them in `flows`. `traffic` maps their addresses
 to nodes. The observers in the following table read the packets and report `findings`, which `event_builder` sorts by
-using `pending_events`. A row is the index of a packet in the message table.
+using `pending_events`.
 
 | Rule | Modules |
 |---|---|

@@ -1,8 +1,7 @@
 """The periods in which the captures show each node, and the gaps between them (`Rule.PACKET_HEADERS`).
 
 A period without packets can mean that tcpdump wasn't running (a gap), or that the node itself was down (an outage).
-Sequence numbers tell the two apart. A row is the index of a packet in the message table, and a capture point is the
-number of a capture.
+Sequence numbers tell the two apart.
 """
 
 from __future__ import annotations

@@ -4,8 +4,8 @@ The unicast copies of one multicast, whether seen in one file or several, become
 that was seen only at its receiver gets an inferred `DatagramSent` at its arrival time. Events are written as soon as no
 earlier event can appear, and each packet is freed after it is converted.
 
-A row is the index of a packet in the message table. A transmission is one act of sending a message, with all of its
-copies. A token run is a series of uneventful token visits, which is stored as one event.
+A transmission is one act of sending a message, with all of its copies. A token run is a series of uneventful token
+visits, which is stored as one event.
 """
 
 from __future__ import annotations

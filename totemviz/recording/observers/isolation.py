@@ -1,7 +1,7 @@
 """Inference of what a captured node does while it has no links, and therefore sends nothing but pings (`Rule.RING`).
 
 Such a node times out and forms a single-node ring, but none of that appears in packets. Only its later messages reveal
-it. A proposal is a join message or a commit token that the node sent, and a lap is one rotation of the token.
+it. A proposal is a join message or a commit token that the node sent.
 """
 
 from __future__ import annotations

@@ -1,4 +1,7 @@
-"""Column-oriented storage of captured messages, which needs far less memory than one object for each message."""
+"""Column-oriented storage of captured messages, which needs far less memory than one object for each message.
+
+A *row* is the index of a packet in the table.
+"""
 
 from __future__ import annotations
 

@@ -1,7 +1,6 @@
 """The node that owns each address, and the node on which each capture was made (`Rule.PACKET_HEADERS`).
 
-An address can have several owners in succession, for example if a node is reinstalled with another ID. A flow is the
-traffic from one address to another, and a capture point is the number of a capture.
+An address can have several owners in succession, for example if a node is reinstalled with another ID.
 """
 
 from __future__ import annotations

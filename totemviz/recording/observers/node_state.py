@@ -3,9 +3,6 @@
 A join message means that the node is in GATHER. Its first and second commit tokens mean that it is in COMMIT and
 RECOVERY. It is OPERATIONAL when its tokens show that the recovery is complete, or when it sends an ordinary message.
 For a node without its own capture, only these states are inferred, not token visits or memberships.
-
-A visit is the interval during which the node has the token. A hop is one pass of the token to the next node, and a lap
-is one rotation around the ring.
 """
 
 from __future__ import annotations

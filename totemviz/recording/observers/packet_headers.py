@@ -1,7 +1,7 @@
 """The node IDs and ring IDs in packet headers, which `node_identity` uses to map addresses to nodes.
 
-A flow is the traffic from one address to another. Almost every packet repeats the IDs of an earlier packet in its
-flow. Such a packet is only counted, because decoding every packet would be too slow.
+Almost every packet repeats the IDs of an earlier packet in its flow. Such a packet is only counted, because decoding
+every packet would be too slow.
 """
 
 from __future__ import annotations

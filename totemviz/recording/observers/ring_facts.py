@@ -1,7 +1,7 @@
 """Facts about each ring that hold for its entire lifetime, collected from the whole capture (`Rule.RING`).
 
 A ring is one Totem membership. Its ID consists of a sequence number and the ID of its representative, which is the
-member with the lowest ID. A hop is one pass of the token to the next member.
+member with the lowest ID.
 """
 
 from __future__ import annotations

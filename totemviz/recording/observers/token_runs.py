@@ -1,7 +1,6 @@
 """Detection of uneventful token visits, which make up most of a capture and are stored in compact form.
 
-A visit lasts from the arrival of the token at a node until the node forwards it. A run is a series of visits in which
-nothing was lost, resent, or held. A row is the index of a packet in the message table.
+A run is a series of visits in which nothing was lost, resent, or held.
 """
 
 from __future__ import annotations

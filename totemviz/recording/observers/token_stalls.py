@@ -4,9 +4,8 @@ Until the token returns, every node resends the last token that it passed on, so
 loss. A token was lost if its receiver did nothing until a later copy arrived, and then continued immediately. If no
 capture shows both ends of the hop, the only sign is that the ring resumes exactly when a retransmit timer expires.
 
-A hop is one pass of the token to the next node, and a lap is one rotation. In an idle ring, the representative (the
-member with the lowest ID) holds the token for a while in each lap, unless a node requests it with a hold cancel
-message. A row is the index of a packet in the message table.
+In an idle ring, the representative (the member with the lowest ID) holds the token for a while in each lap, unless a
+node requests it with a hold cancel message.
 """
 
 from __future__ import annotations

@@ -1,8 +1,7 @@
 """Inference of the token visits at a captured node (`Rule.RING`; `totemsrp.c: message_handler_orf_token`).
 
-A visit lasts from the arrival of the token until the node forwards it. The difference between the incoming and the
-outgoing token shows exactly what the node did in that time. In an idle ring, the representative (the member with the
-lowest ID) holds the token for a while, unless a node cancels the hold.
+The difference between the incoming and the outgoing token shows exactly what the node did during the visit. In an idle
+ring, the representative (the member with the lowest ID) holds the token for a while, unless a node cancels the hold.
 """
 
 from __future__ import annotations

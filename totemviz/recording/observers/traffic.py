@@ -1,7 +1,4 @@
-"""The packets of all captures, with node IDs in place of addresses. All inferences are drawn from this data.
-
-A row is the index of a packet in the message table. A flow is the traffic from one address to another in one capture.
-"""
+"""The packets of all captures, with node IDs in place of addresses. All inferences are drawn from this data."""
 
 from __future__ import annotations
 

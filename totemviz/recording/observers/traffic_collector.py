@@ -3,8 +3,7 @@
 Datagrams are processed as they arrive. For each message, only its bytes and a few numbers are stored. Ports on which
 totemsrp messages appear belong to the cluster, and all other traffic is ignored.
 
-A flow is the traffic from one address to another in one capture. A bare message is a totemsrp message without a knet
-header, as the UDP and UDPU transports send it.
+A bare message is a totemsrp message without a knet header, as the UDP and UDPU transports send it.
 """
 
 from __future__ import annotations

@@ -1,8 +1,6 @@
-"""The parts of a report that describe incidents, which are groups of related problems in a recording.
+"""The parts of a report that describe the incidents of a recording.
 
-An incident consists of *tiles*, the numbered boxes of the Timeline view. A tile is the start or the end of one state,
-and has a *span* for each node that was in that state. The report lists the main tiles as *steps*. A *period* merges
-consecutive spans of the same state on one node.
+The report lists an incident's main tiles as *steps*.
 """
 
 from __future__ import annotations

@@ -1,7 +1,4 @@
-"""Describes a stalled membership change, which also blocks the healthy nodes.
-
-An incident's *spans* are the intervals during which a part of the cluster was in one state.
-"""
+"""Describes a stalled membership change, which also blocks the healthy nodes."""
 
 from __future__ import annotations
 

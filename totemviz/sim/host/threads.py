@@ -1,6 +1,6 @@
 """Threads, timers, and host models. A blocked thread queues its input.
 
-The host model determines which processes share a thread:
+The *host model* determines how often SQLite syncs, and which processes share a thread:
 
 * `article`: Each host has one blocking loop. During an fsync, nothing else runs, not even the token handler.
 * `measured`: Corosync and pmxcfs are separate processes, as on a real node. A system call enters pmxcfs on a FUSE

@@ -1,4 +1,4 @@
-"""Interventions: the faults and commands that can be applied to a simulated cluster.
+"""Interventions, or actions: the faults and commands that can be applied to a simulated cluster.
 
 Each intervention is a class that defines its fields, its validation (`validate_fields`), and its effect (`apply`). To
 add one, follow the recipe in `CONTRIBUTING.md`. `totemviz run --actions` shows the class and module docstrings to

@@ -1,4 +1,4 @@
-"""The base class for interventions (faults and commands), and the checks that several interventions share."""
+"""The base class for interventions, and the checks that several interventions share."""
 
 from __future__ import annotations
 

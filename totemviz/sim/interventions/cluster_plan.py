@@ -1,6 +1,6 @@
 """Holds what is known about a cluster before the simulation starts, to reject faults that would have no effect.
 
-An intervention is a fault or a command, and its action is the name of its type, such as `power_loss`.
+An intervention's `action` is the name of its type, such as `power_loss`.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""The status reports of the simulated parts. A `Part` is one aspect of a node, such as its disk or its quorum.
+"""The status reports of the simulated parts.
 
 A status is read from the part itself, at the end of each scheduler step in which an event might have changed it.
 

@@ -1,7 +1,7 @@
 """The collection of status reports during a scheduler step, and the base class of their reporters.
 
-A part is one aspect of a node, such as its disk or its quorum. A reporter registers listeners, which are called for
-each event, and readers, which report the status of some parts at the end of a step. The board records the changes.
+A reporter registers listeners, which are called for each event, and readers, which report the status of some parts at
+the end of a step. The board records the changes.
 """
 
 from __future__ import annotations

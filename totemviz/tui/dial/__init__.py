@@ -1,1 +1,1 @@
-"""The screen of a dial, which shows how the outcome of a fault depends on one parameter. `views.dial` draws it."""
+"""The screen of a dial. `views.dial` draws it."""

@@ -1,7 +1,7 @@
 """The screen for the "Write your own Totem" exercises, which watches the learner's file and shows the test results.
 
 The results are a series of slides. Each slide has a code listing, and can add a picture of the ring, a second listing
-for comparison, or the rack, which draws the parts of each node as boxes.
+for comparison, or the rack.
 """
 
 from __future__ import annotations

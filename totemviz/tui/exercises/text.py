@@ -1,8 +1,4 @@
-"""The text of the "Write your own Totem" screen: the progress line, the headline, the task, and the key hints.
-
-The learner passes numbered exercises, whose tests are shown as slides. The finale then runs pmxcfs on top of the same
-code.
-"""
+"""The text of the "Write your own Totem" screen: the progress line, the headline, the task, and the key hints."""
 
 from __future__ import annotations
 

@@ -1,7 +1,7 @@
 """The entries of the fault menus, and the parsing of what the user types into their prompts.
 
-Each entry builds an intervention, which is an action on the simulation, such as a fault or a repair. `catalog.toml`
-lists the entries. This module assigns the typed values to fields, and `sim.fault_syntax` checks them.
+Each entry builds an intervention. `catalog.toml` lists the entries. This module assigns the typed values to fields, and
+`sim.fault_syntax` checks them.
 """
 
 from __future__ import annotations

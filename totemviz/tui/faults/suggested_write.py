@@ -1,6 +1,6 @@
 """The default write, which changes one number in a guest's configuration and needs no input from the user.
 
-The Cluster view follows one line of one file in /etc/pve from node to node. That line holds the watched value.
+The number is on the watched line, so the Cluster view follows it from node to node.
 """
 
 from __future__ import annotations

@@ -1,7 +1,6 @@
 """The base class of the screens that can show a lesson's step instead of the simulator.
 
-The stall screen shows a disk that hangs while the clock runs. The dial screen simulates one fault with several values
-of a setting. Both also work outside a lesson.
+These are the stall screen and the dial screen. Both also work outside a lesson.
 """
 
 from __future__ import annotations

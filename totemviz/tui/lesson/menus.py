@@ -1,4 +1,4 @@
-"""The menus of lessons, puzzle levels, and challenges (exercises in diagnosing an outage)."""
+"""The menus of lessons, puzzle levels, and challenges."""
 
 from __future__ import annotations
 

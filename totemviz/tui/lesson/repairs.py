@@ -1,7 +1,7 @@
 """The last part of a challenge, in which the learner tests changes to the cluster against the same outage.
 
-A challenge is a lesson in which the learner diagnoses an outage. A repair is a change that might have prevented the
-outage, such as a redundant link. Damage is measured as guest downtime and time without quorum.
+A repair is a change that might have prevented the outage, such as a redundant link. Damage is measured as guest
+downtime and time without quorum.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
 """The content of the lesson panel, which the terminal and the web page both display.
 
-A lesson is a series of steps. Each step consists of text, an optional prediction, a task, an optional question about
-what the learner saw (`step.saw`), and an explanation. A challenge is a lesson in which the learner diagnoses an outage.
+Each step of a lesson consists of text, an optional prediction, a task, an optional question about what the learner saw
+(`step.saw`), and an explanation.
 """
 
 from __future__ import annotations

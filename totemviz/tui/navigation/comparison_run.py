@@ -1,7 +1,7 @@
 """The controller for the second run in the Timeline view.
 
 The second run is a simulation that shares the session's time axis. It can be another branch, the run without its fault,
-or the run in the other host model, which makes different assumptions about how daemons wait for the disk.
+or the run in the other host model.
 """
 
 from __future__ import annotations

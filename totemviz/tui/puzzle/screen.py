@@ -1,8 +1,6 @@
 """The screen on which a level of the puzzle "Break the protocol" is played.
 
-In a level, the learner attacks a cluster that lacks one rule of the protocol. At each turn, the learner can make a move
-on a target, which is a packet or a node. The attack is shown as a list of notable moments, and `game.review` is a
-cursor that steps through them. After a win, the same moves are replayed with the rule on.
+The attack is shown as a list of moments, and `game.review` is a cursor that steps through them.
 """
 
 from __future__ import annotations

@@ -1,9 +1,8 @@
 """The text and buttons of a "Break the protocol" level, which the terminal and the web page both display.
 
-The learner attacks a cluster that lacks one rule. At each turn, the learner can apply a verb, such as "drop," to a
-target, which is a packet or a node. A target's cue is what triggered the turn, such as a message in flight. The attack
-is shown as a list of moments, and `game.review` is a cursor in that list. `game.damage` is the moment at which the
-cluster broke. After a win, the same moves are replayed with the rule on.
+At each turn, the learner can apply a verb, such as "drop," to a target, which is a packet or a node. A target's cue is
+what triggered the turn, such as a message in flight. The attack is shown as a list of moments, and `game.review` is a
+cursor in that list. `game.damage` is the moment at which the cluster broke.
 """
 
 from __future__ import annotations

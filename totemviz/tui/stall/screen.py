@@ -1,7 +1,7 @@
 """The screens on which the user stalls and releases a disk while the clock runs. `views.stall` draws the picture.
 
-A run simulates the same stall in one cluster for each host model, which is an assumption about how daemons wait for
-the disk. Besides the clusters, the picture has a status line, and a note that explains what is happening.
+A run simulates the same stall in one cluster for each host model. Besides the clusters, the picture has a status line,
+and a note that explains what is happening.
 """
 
 from __future__ import annotations

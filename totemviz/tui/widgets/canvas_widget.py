@@ -1,7 +1,4 @@
-"""The base class of the widgets that draw the session on a canvas.
-
-A canvas is a grid of character cells. Its hotspots are the regions that respond to the mouse.
-"""
+"""The base class of the widgets that draw the session on a canvas."""
 
 from __future__ import annotations
 

@@ -1,9 +1,8 @@
 """The Cluster view, which shows the nodes in one of two pictures.
 
-The round ring arranges the nodes on a circle and is best for following the token. The rack draws each node as a row of
-boxes, one for each part, and is best for following writes and faults.
+The round ring is best for following the token, and the rack is best for following writes and faults.
 
-A layer is a part of the picture that can be shown or hidden, such as the disks. Rendering takes three steps:
+Rendering takes three steps:
 
 1. The table in `totemviz.model.steps.layers` defines which layers each picture has.
 2. `scene_builder` reads the cluster state and returns an immutable `ClusterScene`, with the help of the `*_labels`

@@ -1,8 +1,4 @@
-"""The labels for the token, the ring, and corosync on each node.
-
-A label is a short text with several wordings, from the longest to the shortest. A layer is a part of the picture that
-can be shown or hidden. A visit is the period during which a node has the token, and consists of the four `STAGES`.
-"""
+"""The labels for the token, the ring, and corosync on each node."""
 
 from __future__ import annotations
 

@@ -1,7 +1,6 @@
 """The labels for a node's HA role, guests, watchdog, and HA lock.
 
-A label has several wordings, from the longest to the shortest. A span is an interval during which a guest or a part of
-a node is in one state. The `problems` parameter lists the spans that are worth showing, worst first.
+The `problems` parameter lists the spans that are worth showing, worst first.
 """
 
 from __future__ import annotations

@@ -1,8 +1,7 @@
 """Lesson-only labels that each explain one mechanism. Each function yields at most one label per node.
 
 In the gather state, a node's proc set contains the nodes that it knows about, and its fail set contains the nodes that
-it considers failed. A watched line is a line in an /etc/pve file whose value is displayed. A solid label has a colored
-background.
+it considers failed.
 """
 
 from __future__ import annotations

@@ -1,7 +1,6 @@
 """The paths between nodes that are arranged on a circle. The Cluster view and the programming exercises both use them.
 
-A hop is the token's path from one node to the next, and a route is a packet's path to one recipient. A sprite
-describes how the token or a packet slides along its path when the picture changes.
+The token follows one path for each hop, and a packet follows one *route* to each recipient.
 """
 
 from __future__ import annotations

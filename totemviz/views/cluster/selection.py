@@ -1,7 +1,7 @@
 """The nodes and packets that the user can select in the Cluster view, in the simulator and in puzzles.
 
-Selections come from the picture's hotspots, which are its clickable regions, so anything visible can be selected in
-any layout. A multicast packet is drawn as one copy for each recipient.
+Selections come from the picture's hotspots, so anything visible can be selected in any layout. A multicast packet is
+drawn as one copy for each recipient.
 """
 
 from __future__ import annotations

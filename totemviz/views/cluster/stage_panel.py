@@ -1,6 +1,6 @@
 """Draws the panel beside the ring that lists the stages of a token visit or the phases of a membership change.
 
-The panel shows the phases of the ring's witness, which is the member with the most recent view of the membership.
+The panel shows the phases of the ring's witness (see `totemviz.model.state.rings`).
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
-"""The panel that shows one host model's result for a dial, which is an experiment with one adjustable setting.
+"""The panel that shows one host model's result for a dial.
 
-A domino is a possible consequence of the fault, and falls when that consequence occurs. A chain is a row of dominoes.
-Its limit is the first domino that is still standing, and the margin is the time that was left before it would fall.
+A chain's limit is the first domino that is still standing, and the margin is the time that was left before it would
+fall.
 """
 
 from __future__ import annotations

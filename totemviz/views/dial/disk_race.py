@@ -1,7 +1,7 @@
 """The disk table, which shows each disk's slowest write as a bar that races toward the watchdog timeout.
 
-A lane is the track for one bar, and a chain holds the simulated results for one disk. During the animated race, all
-bars grow as `race_ns` increases. Otherwise, `race_ns` is None, and the bars are drawn at their final lengths.
+Each disk has one chain, and one track (`lane`) for its bar. During the animated race, all bars grow as `race_ns`
+increases. Otherwise, `race_ns` is None, and the bars are drawn at their final lengths.
 """
 
 from __future__ import annotations

@@ -1,8 +1,4 @@
-"""Draws a complete dial: the heading, the positions, a panel for each host model, and a note.
-
-A dial repeats an experiment with several values of a setting. Each value is a position. A chain is the sequence of
-consequences for one host model at one position.
-"""
+"""Draws a complete dial: the heading, the positions, a panel for each host model, and a note."""
 
 from __future__ import annotations
 

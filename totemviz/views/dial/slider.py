@@ -1,4 +1,4 @@
-"""The slider for a dial, which repeats an experiment with several values (positions) of a setting."""
+"""The slider for a dial's positions."""
 
 from __future__ import annotations
 

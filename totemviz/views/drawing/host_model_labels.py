@@ -1,7 +1,4 @@
-"""The names of the host models, with brief explanations for newcomers.
-
-A host model is a set of assumptions about which processes a slow disk blocks.
-"""
+"""The names of the host models, with brief explanations for newcomers."""
 
 from __future__ import annotations
 

@@ -1,6 +1,6 @@
 """Sprites, which are the moving parts of a picture. `totemviz.views.drawing.transition` animates them.
 
-A moving sprite is drawn as a chip, which is a short text on a colored background.
+A moving sprite is drawn as a *chip*, which is a short text on a colored background.
 """
 
 from __future__ import annotations

@@ -1,8 +1,8 @@
 """The frames between two finished pictures, in which the sprites slide from their old places to their new ones.
 
-A sprite is a moving part, such as the token or a packet, and its leg is the stage of its journey. Its goal is the
-destination region, which keeps its old content until the sprite arrives. A transition only compares the sprites that
-the two pictures declare. If the pictures don't prove that a sprite traveled, it jumps to its new position.
+A sprite's leg is the stage of its journey. Its goal is the destination region, which keeps its old content until the
+sprite arrives. A transition only compares the sprites that the two pictures declare. If the pictures don't prove that a
+sprite traveled, it jumps to its new position.
 """
 
 from __future__ import annotations

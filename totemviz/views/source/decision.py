@@ -1,8 +1,4 @@
-"""Looks up the function responsible for the current step, and the event that provides the values to display.
-
-A step is the group of events that one key press advances through. A span is an interval during which a part of a node
-is in one state, such as `NO_QUORUM`. Some steps mark the start or end of a span.
-"""
+"""Looks up the function responsible for the current step, and the event that provides the values to display."""
 
 from __future__ import annotations
 

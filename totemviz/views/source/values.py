@@ -1,6 +1,6 @@
 """The values that the source panel shows below the code. Where possible, they use the code's variable names.
 
-Values that a recording doesn't provide are `UNKNOWN` and are omitted. A visit is one node's handling of the token.
+Values that a recording doesn't provide are `UNKNOWN` and are omitted.
 """
 
 from __future__ import annotations

@@ -1,7 +1,6 @@
 """The summary that appears for a cluster after the user has stalled node C's disk.
 
-Each consequence is drawn as a block, called a domino, above a time axis. A span is the interval during which a
-consequence lasted.
+The dominoes are drawn as blocks above a time axis.
 """
 
 from __future__ import annotations

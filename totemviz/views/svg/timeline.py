@@ -1,7 +1,4 @@
-"""Exports the Timeline view as a static SVG image that is tall enough for all of its rows.
-
-An incident is a fault together with its consequences.
-"""
+"""Exports the Timeline view as a static SVG image that is tall enough for all of its rows."""
 
 from __future__ import annotations
 

@@ -1,7 +1,6 @@
 """The Timeline view: a chain of tiles, state lanes, and plots on one time axis.
 
-A tile is a numbered box for one step of an incident, and a lane is a row that shows a component's states. `scene`
-describes what to draw, and `scene_renderer` draws it without a running app. The drawing follows these rules:
+`scene` describes what to draw, and `scene_renderer` draws it without a running app. The drawing follows these rules:
 
 - Each run has one row of tiles, which leads from the root cause to the outcome. Arrows indicate causation.
 - A tile has the same number at every size. If a tile doesn't fit, it is omitted rather than truncated.

@@ -1,7 +1,4 @@
-"""Draws the lines that connect the tiles of the Timeline view to their times in the lanes below.
-
-A tile is a numbered box for one step of an incident, and a lane is a row that shows a component's states over time.
-"""
+"""Draws the lines that connect the tiles of the Timeline view to their times in the lanes below."""
 
 from __future__ import annotations
 

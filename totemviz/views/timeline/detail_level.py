@@ -1,7 +1,4 @@
-"""The Timeline view's level of detail, which increases in a fixed order until no rows are left.
-
-A tile is a box for one step of an incident, and a lane is a row that shows a component's states over time.
-"""
+"""The Timeline view's level of detail, which increases in a fixed order until no rows are left."""
 
 from __future__ import annotations
 

@@ -1,6 +1,6 @@
 """The row of tiles for a simplified comparison of two runs, which shows only the steps of each incident.
 
-A tile is a box for one step. A domino is a tile that is drawn as a solid block, and falls when its step occurs.
+Each tile is drawn as a solid block that falls when its step occurs, like the dominoes of a dial.
 """
 
 from __future__ import annotations

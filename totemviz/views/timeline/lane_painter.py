@@ -1,8 +1,7 @@
-"""Draws the lanes of the Timeline view. A lane is a row that shows a component's states over time.
+"""Draws the lanes of the Timeline view.
 
-A span is an interval spent in one state, and a segment is the range of columns that a span occupies in a lane. A
-problem is drawn as a bar, and a neutral (healthy or inactive) span is drawn as a line or a gray bar. A label either
-overlays the span that it describes or points to it.
+A segment is the range of columns that a span occupies in a lane. A problem is drawn as a bar, and a neutral (healthy or
+inactive) span is drawn as a line or a gray bar. A label either overlays the span that it describes or points to it.
 """
 
 from __future__ import annotations

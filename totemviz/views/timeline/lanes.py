@@ -1,8 +1,4 @@
-"""Defines and selects the lanes of the Timeline view. A lane is a row that shows the states of one part over time.
-
-A part is a component of a node, such as its disk, and a span is an interval during which a part is in one state. A tile
-is a numbered box above the lanes that represents one step of an incident.
-"""
+"""Defines and selects the lanes of the Timeline view. A lane is a row that shows the states of one part over time."""
 
 from __future__ import annotations
 

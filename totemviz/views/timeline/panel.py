@@ -1,8 +1,4 @@
-"""The panel for one run in the Timeline view. From top to bottom, it contains the title, tiles, lanes, and plots.
-
-A tile is a numbered box for one step of an incident. A lane is a row that shows a component's states over time, along
-with the numbers of the related tiles.
-"""
+"""The panel for one run in the Timeline view. From top to bottom, it contains the title, tiles, lanes, and plots."""
 
 from __future__ import annotations
 

@@ -1,7 +1,4 @@
-"""The plots in the Timeline view: the time since the last token, and any relevant latencies, rates, and queues.
-
-A tile is a numbered box above the plots that represents one step of an incident.
-"""
+"""The plots in the Timeline view: the time since the last token, and any relevant latencies, rates, and queues."""
 
 from __future__ import annotations
 

@@ -1,7 +1,4 @@
-"""The drawing surface for one run in the Timeline view, along with shared colors and helper functions.
-
-A span is an interval during which a component is in one state. An incident is a fault and its consequences.
-"""
+"""The drawing surface for one run in the Timeline view, along with shared colors and helper functions."""
 
 from __future__ import annotations
 

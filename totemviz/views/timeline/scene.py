@@ -1,8 +1,4 @@
-"""Describes what the Timeline view shows, independent of its size.
-
-An incident is a fault and its consequences, and a tile is a numbered box for one step of an incident. A lane is a row
-that shows a component's states over time.
-"""
+"""Describes what the Timeline view shows, independent of its size."""
 
 from __future__ import annotations
 

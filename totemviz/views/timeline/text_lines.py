@@ -1,7 +1,4 @@
-"""The text at the bottom of the Timeline view: an explanation, the list of all steps, or a recording's log lines.
-
-A tile is a numbered box above the text that represents one step of an incident.
-"""
+"""The text at the bottom of the Timeline view: an explanation, the list of all steps, or a recording's log lines."""
 
 from __future__ import annotations
 

@@ -1,6 +1,6 @@
 """The row of tiles in the Timeline view, with arrows from causes to effects.
 
-A tile is a numbered box for one step of an incident. An arc is an arrow that passes over another tile.
+An arc is an arrow that passes over another tile.
 """
 
 from __future__ import annotations

@@ -1,7 +1,4 @@
-"""Defines the time axis, which maps times to columns, and fits the axis to an incident.
-
-An incident is a fault and its consequences, and a tile is a box for one step of an incident.
-"""
+"""Defines the time axis, which maps times to columns, and fits the axis to an incident."""
 
 from __future__ import annotations
 

@@ -1,6 +1,6 @@
 """The title of a run in the Timeline view. The title shows the run's source and outcome.
 
-The title appears above the tiles, which are boxes for the steps of an incident. The UI calls the tiles "steps."
+The title appears above the tiles. The UI calls the tiles "steps."
 """
 
 from __future__ import annotations

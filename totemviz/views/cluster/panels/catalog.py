@@ -1,4 +1,4 @@
-"""The list of panels, which are the tables below or beside the nodes in the Cluster view.
+"""The list of the Cluster view's panels.
 
 To add a panel, define it in a module in this package, and list it here.
 """

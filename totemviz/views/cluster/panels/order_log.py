@@ -3,7 +3,7 @@
 A configuration is corosync's notification of a new membership. A membership change delivers a transitional
 configuration and then a regular one. An edit is a message that changes a file in /etc/pve. The log omits routine
 messages, picks the most informative columns, and marks omissions with `⋯`. It is drawn either as a separate table or as
-an extension of the rack, which has one row per node.
+an extension of the rack.
 """
 
 from __future__ import annotations

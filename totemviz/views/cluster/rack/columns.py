@@ -2,8 +2,7 @@
 
 From left to right, a row consists of a margin, the network, a box for each part of the node, an optional end section (a
 side panel or the node's status), and another margin. Each element defines five `Widths`: one for a phone, and one each
-for terminals with about 80, 100, 120, and 160 columns. The actual width is interpolated between these values. Layers
-are the parts of the picture that are shown.
+for terminals with about 80, 100, 120, and 160 columns. The actual width is interpolated between these values.
 """
 
 from __future__ import annotations

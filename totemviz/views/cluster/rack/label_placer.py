@@ -1,6 +1,5 @@
-"""Fits labels into the rack (the picture with one row per node), and keeps them from overlapping.
+"""Fits labels into the rack, and keeps them from overlapping.
 
-A label is a short text with several wordings, from the longest to the shortest. A solid label has a colored background.
 The highlight is the label for the current step, and starts with a marker.
 """
 
