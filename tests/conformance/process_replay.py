@@ -38,7 +38,7 @@ from totemviz.protocols.totem.wire import (
     decode,
     peek_type,
 )
-from totemviz.recording.observers.traffic import FOREVER_NS
+from totemviz.sentinels import FOREVER_NS
 from totemviz.units import MS
 
 UNSEEN_RING_NS = 3000 * MS

@@ -17,8 +17,8 @@ from totemviz.protocols.totem.config import RING_SEQ_STEP, TotemConfig
 from totemviz.recording.capture_loader import load_recording
 from totemviz.recording.observers import links
 from totemviz.recording.observers.event_builder import EventBuilder
-from totemviz.recording.observers.traffic import FOREVER_NS
 from totemviz.recording.packets.crypto import Keyring
+from totemviz.sentinels import FOREVER_NS
 from totemviz.units import MS
 
 

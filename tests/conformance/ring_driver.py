@@ -51,7 +51,7 @@ from totemviz.protocols.totem.wire import (
     decode,
     peek_type,
 )
-from totemviz.recording.observers.traffic import FOREVER_NS
+from totemviz.sentinels import FOREVER_NS
 from totemviz.units import MS
 
 LOOPBACK_NS = 20_000

@@ -19,12 +19,13 @@ from totemviz.model.steps.layers import CASCADE_LAYERS, PICTURE_LAYERS, Picture
 from totemviz.model.steps.sizes import STEP_DESCRIPTIONS, StepSize
 from totemviz.model.steps.step import Step, StepKind
 from totemviz.protocols.totem import effects as totem
+from totemviz.sentinels import FOREVER_NS
 from totemviz.session.jobs import run_job
 from totemviz.session.pacer import FRAME_S, ROUTINE_HOLD_S, Pacer
 from totemviz.session.pictures import choose_opening_picture
 from totemviz.session.session import Session
 from totemviz.session.simulation import Simulation
-from totemviz.session.stepper import NO_LIMIT_NS, MoveResult, Stepper
+from totemviz.session.stepper import MoveResult, Stepper
 from totemviz.sim import interventions as do
 from totemviz.sim.host.threads import HostModel
 from totemviz.sim.scenario import build_cluster_conf, load_scenario, make_default_scenario
@@ -36,7 +37,7 @@ FAULT = CASCADE_LAYERS
 MAX_STEPS = 60
 
 
-def check_steps(stepper: Stepper, limit_ns: int = NO_LIMIT_NS, count: int = MAX_STEPS) -> list[Step]:
+def check_steps(stepper: Stepper, limit_ns: int = FOREVER_NS, count: int = MAX_STEPS) -> list[Step]:
     """Step forward and back again, check what every step promises, and return the steps."""
     session = stepper.session
     tour = Tour(stepper)

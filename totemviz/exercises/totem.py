@@ -21,10 +21,10 @@ from totemviz.protocols.totem.config import RETRANSMIT_ENTRIES_MAX
 from totemviz.protocols.totem.sort_queue import StoredMessage
 from totemviz.protocols.totem.state_machine import TotemStateMachine
 from totemviz.protocols.totem.states import OPERATIONAL
+from totemviz.sentinels import ALL_NODES
 
 NODE_NAMES = dict(enumerate(ascii_uppercase, 1))
 _NODE_IDS = {name: nodeid for nodeid, name in NODE_NAMES.items()}
-_ALL_NODES = 0
 _MESSAGE_TEXT = "data"
 """The text of every message that the learner's code sees. The real payloads stay in the built-in code."""
 _MAX_STEPS = 1_000_000
@@ -113,7 +113,7 @@ class _LearnerTotem(TotemStateMachine):
     def _retransmit(self, allowance: int) -> int:
         call = self._member.run_stage("retransmit")
         slots = self.regular.slots
-        self.out += (totem.SendPacket(_ALL_NODES, slots[seq].datagram) for seq in call.resent if seq in slots)
+        self.out += (totem.SendPacket(ALL_NODES, slots[seq].datagram) for seq in call.resent if seq in slots)
         requested = {*call.after.token.rtr} - {*self._member.arrived_token.rtr}
         self.out.append(totem.RetransmitChecked(tuple(call.resent), tuple(sorted(requested)), (), allowance))
         self._finish(call)

@@ -14,10 +14,9 @@ from totemviz.lint.conf_queries import is_proxmox, list_sections
 from totemviz.lint.fixes import QDEVICE_SECTION, ConfEdit, can_apply_edits, describe_edits
 from totemviz.lint.warning import LintWarning, make_warning
 from totemviz.protocols.corosync.conf import CorosyncConf
-from totemviz.protocols.corosync.conf_parser import ConfSection
+from totemviz.protocols.corosync.conf_parser import NO_LINE, ConfSection
 from totemviz.protocols.corosync.vote_table import compute_majority
 
-_NO_LINE = 0  # The line number of a warning about the whole file.
 _REMOVE_TWO_NODE = ConfEdit("quorum.two_node")
 _REMOVE_EXPECTED_VOTES = ConfEdit("quorum.expected_votes")
 _REMOVE_QDEVICE = ConfEdit(QDEVICE_SECTION)
@@ -106,7 +105,7 @@ def _check_two_node_cluster(conf: CorosyncConf) -> LintWarning | None:
     vote_resets = _reset_node_votes(conf) if has_uneven_votes else ()
     edits = (*vote_resets, *_add_qdevice(conf))
     values = {"critical": critical, "consequence": consequence, "vote_reset_advice": describe_edits(conf, vote_resets)}
-    return make_warning(conf, "two_nodes", _NO_LINE, *edits, **values)
+    return make_warning(conf, "two_nodes", NO_LINE, *edits, **values)
 
 
 def _check_two_node_option(conf: CorosyncConf) -> LintWarning | None:
@@ -190,7 +189,7 @@ def _check_even_votes(conf: CorosyncConf) -> LintWarning | None:
         edits = (_suggest_qdevice_fix(conf),)
         fix = describe_edits(conf, edits)
     return make_warning(
-        conf, "even_votes", _NO_LINE, *edits, votes=votes.total, half=votes.total // 2, quorum=votes.quorum, fix=fix
+        conf, "even_votes", NO_LINE, *edits, votes=votes.total, half=votes.total // 2, quorum=votes.quorum, fix=fix
     )
 
 
@@ -241,7 +240,7 @@ def _check_qdevice(conf: CorosyncConf) -> LintWarning | None:
     node_count = len(conf.nodes)
     line = _find_qdevice_section(conf).line
     if device_votes is None:
-        has_section = line != _NO_LINE
+        has_section = line != NO_LINE
         return make_warning(conf, "device.without_model", line, *_add_qdevice(conf)) if has_section else None
     if node_count == 2 and device_votes == 1:  # This is the setup that a QDevice is designed for.
         return None
@@ -286,7 +285,7 @@ def _check_qdevice_algorithm(conf: CorosyncConf) -> LintWarning | None:
 def _find_qdevice_section(conf: CorosyncConf) -> ConfSection:
     """Return the first `device` section, or an empty section without a line number if there is none."""
     sections = list_sections(conf, "quorum", "device")
-    return sections[0] if sections else ConfSection("device", _NO_LINE)
+    return sections[0] if sections else ConfSection("device", NO_LINE)
 
 
 QUORUM_RULES = (

@@ -44,13 +44,14 @@ from totemviz.recording.observers.silences import find_silences
 from totemviz.recording.observers.stalled_syncs import find_stalled_syncs
 from totemviz.recording.observers.token_stalls import find_token_stalls
 from totemviz.recording.observers.token_timeout import estimate_token_ms, find_reload
-from totemviz.recording.observers.traffic import FOREVER_NS, Traffic
+from totemviz.recording.observers.traffic import Traffic
 from totemviz.recording.observers.traffic_collector import TrafficCollector
 from totemviz.recording.observers.writes import find_writes
 from totemviz.recording.packets.clock_sync import synchronize_clocks
 from totemviz.recording.packets.crypto import Keyring
 from totemviz.recording.packets.pcap import Capture, CaptureError, merge_captures
 from totemviz.recording.rules import Rule
+from totemviz.sentinels import FOREVER_NS
 from totemviz.units import SECOND
 
 _BATCH_SIZE = 1024

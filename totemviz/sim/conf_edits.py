@@ -9,7 +9,7 @@ import msgspec
 
 from totemviz.errors import suggest_names
 from totemviz.protocols.corosync.conf import ConfError, CorosyncConf, parse
-from totemviz.protocols.corosync.conf_parser import ConfEntry, ConfSection, format_tree, parse_tree
+from totemviz.protocols.corosync.conf_parser import NO_LINE, ConfEntry, ConfSection, format_tree, parse_tree
 from totemviz.protocols.corosync.conf_schema import CONF_SCHEMA
 from totemviz.protocols.totem.config import TOTEM_KEYS
 
@@ -19,8 +19,6 @@ EDITABLE_KEY_PATTERN = re.compile(
 """Matches the keys that `edit_conf_text` accepts. Nodes and interfaces are numbered by their position, from 0."""
 
 _VERSION_KEY = "config_version"
-_NO_LINE = 0
-"""The line number of a generated entry or section."""
 
 
 def copy_quirks(conf: CorosyncConf, changed: CorosyncConf) -> CorosyncConf:
@@ -75,8 +73,8 @@ def copy_with_node(conf: CorosyncConf, nodeid: int) -> CorosyncConf:
     values = {"name": f"pve{nodeid}", "nodeid": str(nodeid), "quorum_votes": "1"}
     for link in conf.links:
         values[f"ring{link}_addr"] = f"fd77:{link}::{nodeid:x}" if is_ipv6 else f"10.77.{link}.{nodeid}"
-    entries = tuple(ConfEntry(key, value, _NO_LINE) for key, value in values.items())
-    node = ConfSection("node", _NO_LINE, entries)
+    entries = tuple(ConfEntry(key, value, NO_LINE) for key, value in values.items())
+    node = ConfSection("node", NO_LINE, entries)
 
     nodelist = next(conf.tree.find_sections("nodelist"))
     extended = msgspec.structs.replace(nodelist, sections=(*nodelist.sections, node))

@@ -10,7 +10,7 @@ from tests.recording.logs.formats import FORMATS
 from tests.session.explain.reading import open_logs
 from totemviz.recording.logs.line_reader import LogError
 from totemviz.recording.logs.parser import LogLine
-from totemviz.recording.logs.timestamps import NO_TIME
+from totemviz.sentinels import NO_TIME
 from totemviz.units import SECOND
 
 TEXT = "[QUORUM] Members[3]: 1 2 3"

@@ -7,8 +7,7 @@ from totemviz.events import events as ev
 from totemviz.events.timeline import Timeline
 from totemviz.model.debugger.conditions import ConditionError, compile_condition
 from totemviz.model.debugger.cursor import Cursor
-
-ANY_NODE = 0
+from totemviz.sentinels import ANY_NODE
 
 
 def find_last_event(timeline: Timeline, kind: str, node: int = ANY_NODE, until: int | None = None) -> int | None:

@@ -17,9 +17,9 @@ from totemviz.model.state.node import NodeSnapshot
 from totemviz.protocols.corosync.effects import QuorumChanged
 from totemviz.protocols.pmxcfs.linux_errno import get_errno_name, strerror
 from totemviz.protocols.totem.config import ProtocolRule
+from totemviz.sentinels import ALL_NODES
 from totemviz.units import SECOND
 
-ALL_NODES = 0
 MAX_LISTED_NODES = 5
 """Maximum number of nodes that are listed individually. Longer lists use ranges."""
 

@@ -22,6 +22,7 @@ from totemviz.model.state.copying import copy_with_fields
 from totemviz.model.state.multicasts import MessageKey
 from totemviz.protocols.totem import wire
 from totemviz.protocols.totem.effects import ConfigurationChange, PacketDelivered, RingId
+from totemviz.sentinels import ANY_NODE
 
 MAX_RECENT_DELIVERIES = 48
 MAX_NOTABLE_DELIVERIES = 24
@@ -31,7 +32,6 @@ MAX_SENT_MESSAGES = 2048
 UNSEEN_EVENT_ID = -1
 """The `Membership.event_id` of a membership whose installation wasn't seen."""
 
-_ANY_SENDER = 0
 _UNREADABLE_CONTENTS = (MessageContent(Purpose.UNREADABLE),)
 
 
@@ -192,10 +192,10 @@ class DeliveryLog:
         """Return the highest sequence number that a node has delivered in its membership, or 0."""
         return self._logs.get(nodeid, _EMPTY_LOG).highest_seq
 
-    def find_message(self, ring_id: RingId | None, seq: int, sender: int = _ANY_SENDER) -> Message | None:
+    def find_message(self, ring_id: RingId | None, seq: int, sender: int = ANY_NODE) -> Message | None:
         """Return the message with a sequence number in a ring, or None if it wasn't seen or has been forgotten."""
         for message in self._sent.get((ring_id, seq), ()):
-            if sender in (_ANY_SENDER, message.sender):
+            if sender in (ANY_NODE, message.sender):
                 return message
         return None
 

@@ -15,9 +15,9 @@ from totemviz.events.events import UNKNOWN
 from totemviz.events.message_contents import MessageContent, Purpose
 from totemviz.model.state.deliveries import Membership, Message
 from totemviz.model.state.node import NodeSnapshot
+from totemviz.sentinels import NO_NODE
 from totemviz.units import SECOND
 
-NO_LEADER = 0
 MAX_NAMED_UPDATES = 16
 RECENT_SYNC_NS = SECOND
 """How long a synchronization is still shown after it has ended."""
@@ -51,7 +51,7 @@ class FileSync(NamedTuple):
     Attributes:
         participants: The IDs of the nodes in the pmxcfs group. For a capture, these are all members of the ring.
         versions: The version that each participant has announced so far, by node ID.
-        leader: The ID of the node whose tree all others adopt, or `NO_LEADER` if the leader isn't decided or known yet.
+        leader: The ID of the node whose tree all others adopt, or `NO_NODE` if the leader isn't decided or known yet.
         updates: The names of the first entries that the leader has sent. The root entry holds only the version, and is
             left out.
         update_count: The number of entries that the leader has sent, without the root.
@@ -62,7 +62,7 @@ class FileSync(NamedTuple):
     membership: Membership
     participants: tuple[int, ...]
     versions: Mapping[int, TreeVersion]
-    leader: int = NO_LEADER
+    leader: int = NO_NODE
     updates: tuple[str, ...] = ()
     update_count: int = 0
     finished_ns: int = -1
@@ -101,7 +101,7 @@ class FileSync(NamedTuple):
 
         The `leader` attribute is set earlier, as soon as the last node has sent its version.
         """
-        if self.leader == NO_LEADER:
+        if self.leader == NO_NODE:
             return False
         if self.is_finished or self.update_count > 0:
             return True
@@ -157,11 +157,11 @@ def advance_sync(sync: FileSync | None, message: Message, group: Collection[int]
 
 
 def _select_leader(participants: Collection[int], versions: Mapping[int, TreeVersion]) -> int:
-    """Return the ID of the node with the newest tree, or `NO_LEADER` if any version is unknown."""
+    """Return the ID of the node with the newest tree, or `NO_NODE` if any version is unknown."""
     if not participants or any(nodeid not in versions for nodeid in participants):
-        return NO_LEADER
+        return NO_NODE
     if any(tree.version == UNKNOWN for tree in versions.values()):
-        return NO_LEADER
+        return NO_NODE
     # In a tie, `max` returns the lowest node ID (`dcdb.c: dcdb_select_leader`).
     return max(sorted(versions), key=lambda nodeid: versions[nodeid])
 

@@ -13,9 +13,10 @@ from totemviz.events.status import Part, State, Status
 from totemviz.model.state import ha_event_handlers
 from totemviz.model.state.cluster_data import ClusterData
 from totemviz.model.state.multicasts import MulticastTracker
-from totemviz.model.state.node import JOINED_MODES, NO_TIME, DaemonState
+from totemviz.model.state.node import JOINED_MODES, DaemonState
 from totemviz.model.state.token import TokenPosition
 from totemviz.protocols.corosync.effects import DaemonExited
+from totemviz.sentinels import NO_TIME
 
 # The run
 

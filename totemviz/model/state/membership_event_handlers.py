@@ -12,12 +12,13 @@ from msgspec.structs import replace
 from totemviz.events import events as ev
 from totemviz.events.multicast_dissector import decode_if_valid
 from totemviz.model.state.cluster_data import ClusterData
-from totemviz.model.state.node import FORMING_STATES, NO_TIME, DaemonState, NodeSnapshot
-from totemviz.model.state.token import NO_NODE, AruReadings
+from totemviz.model.state.node import FORMING_STATES, DaemonState, NodeSnapshot
+from totemviz.model.state.token import AruReadings
 from totemviz.protocols.corosync import effects as corosync
 from totemviz.protocols.totem import effects as totem
 from totemviz.protocols.totem import wire
 from totemviz.protocols.totem.states import GATHER, OPERATIONAL
+from totemviz.sentinels import NO_NODE, NO_TIME
 from totemviz.units import MS
 
 MAX_PENDING_JOINS = 1000

@@ -11,10 +11,8 @@ from totemviz.model.state.token import AruReadings
 from totemviz.protocols.totem import effects as totem
 from totemviz.protocols.totem import wire
 from totemviz.protocols.totem.states import COMMIT, GATHER, OPERATIONAL, RECOVERY, MembershipState
+from totemviz.sentinels import NO_TIME
 from totemviz.units import MS, SECOND
-
-NO_TIME = -1
-"""The timestamp for something that hasn't happened, or the deadline of a timer that isn't running."""
 
 STARTUP_NS = 5 * SECOND
 """The time within which the nodes of a new simulation find each other."""

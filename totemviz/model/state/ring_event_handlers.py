@@ -9,12 +9,12 @@ from __future__ import annotations
 from totemviz.events import events as ev
 from totemviz.model.state import kept_copies, membership_event_handlers
 from totemviz.model.state.cluster_data import ClusterData
-from totemviz.model.state.node import NO_TIME
-from totemviz.model.state.token import NO_NODE, InFlightPacket, TokenPosition, TokenVisit
+from totemviz.model.state.token import InFlightPacket, TokenPosition, TokenVisit
 from totemviz.protocols.totem import effects as totem
 from totemviz.protocols.totem.config import ProtocolRule
 from totemviz.protocols.totem.seq import U32_MASK, seq_lt
 from totemviz.protocols.totem.states import OPERATIONAL, RECOVERY
+from totemviz.sentinels import NO_NODE, NO_TIME
 
 # Token and messages
 

@@ -8,8 +8,9 @@ from __future__ import annotations
 
 from totemviz.events import events as ev
 from totemviz.model.state.cluster_data import ClusterData
-from totemviz.model.state.node import JOINED_MODES, NO_TIME, NodeSnapshot
+from totemviz.model.state.node import JOINED_MODES, NodeSnapshot
 from totemviz.protocols.pmxcfs import effects as pmxcfs
+from totemviz.sentinels import NO_TIME
 
 # pmxcfs
 

@@ -7,8 +7,9 @@ from typing import NamedTuple
 from totemviz.events.status import Part, State
 from totemviz.model.state.cluster_data import ClusterData
 from totemviz.model.state.followed_writes import list_recent_writes
-from totemviz.model.state.watched_line import NO_WRITER, Presence, WatchedLine, WatchedValue
+from totemviz.model.state.watched_line import Presence, WatchedLine, WatchedValue
 from totemviz.model.state.watched_values import read_from_tree, read_watched_value
+from totemviz.sentinels import NO_NODE
 
 
 class StoredValues(NamedTuple):
@@ -54,7 +55,7 @@ def read_stored_values(state: ClusterData, nodeid: int, line: WatchedLine) -> St
     def keep_writer_if_new(value: WatchedValue) -> WatchedValue:
         is_recent_and_unflushed = value in written and value != disk
         is_new = value == latest_written or is_recent_and_unflushed
-        return value if is_new else value._replace(writer=NO_WRITER)
+        return value if is_new else value._replace(writer=NO_NODE)
 
     return StoredValues(keep_writer_if_new(memory), keep_writer_if_new(cache), keep_writer_if_new(disk))
 

@@ -12,9 +12,7 @@ import msgspec
 
 from totemviz.events.events import UNKNOWN
 from totemviz.protocols.totem import effects as totem
-
-NO_NODE = 0
-"""The placeholder for a node ID field that doesn't refer to any node."""
+from totemviz.sentinels import NO_NODE
 
 
 class AruReadings(NamedTuple):

@@ -15,9 +15,9 @@ from typing import NamedTuple
 
 from totemviz.events.message_contents import MAX_KEPT_BYTES
 from totemviz.protocols.pmxcfs.vmlist import parse_guest_path
+from totemviz.sentinels import NO_NODE
 
 DEFAULT_KEY = "memory"
-NO_WRITER = 0
 
 _GUEST_HEADING = re.compile(r"(?:vm|ct): ?\d+")
 """The first line of a guest's section in the HA configuration, such as `vm: 110`."""
@@ -91,13 +91,13 @@ class WatchedValue(NamedTuple):
 
     Attributes:
         text: The line, or "" unless it is `PRESENT` or `REMOVED`. It is untrusted text.
-        writer: The ID of the node that last changed the file, or `NO_WRITER` if there is no file.
+        writer: The ID of the node that last changed the file, or `NO_NODE` if there is no file.
         section: The guest whose section of the HA configuration has the line, such as `vm:110`, or "".
     """
 
     presence: Presence
     text: str = ""
-    writer: int = NO_WRITER
+    writer: int = NO_NODE
     section: str = ""
 
     @property

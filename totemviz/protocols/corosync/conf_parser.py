@@ -21,6 +21,8 @@ LINE_BYTES_MAX = 510
 """The size of corosync's buffer for a line."""
 PATH_BYTES_MAX = 254
 """The size of corosync's buffer for the dotted path of a key or section."""
+NO_LINE = 0
+"""The line number of something that isn't on a line of the file, such as an entry that was added by code."""
 
 # Common mistakes in pasted text.
 _INVISIBLE_CHARACTER = re.compile(r"[^\S \t\r\n]|[\xad\u200b-\u200f\u2060\ufeff]")
@@ -91,7 +93,7 @@ class ErrorCollector:
 
 
 class ConfEntry(msgspec.Struct, frozen=True):
-    """A `key: value` line of corosync.conf. `line` is its number, from 1, or 0 if the entry was added by code."""
+    """A `key: value` line of corosync.conf. `line` is its number, from 1, or `NO_LINE`."""
 
     key: str
     value: str

@@ -17,7 +17,8 @@ from totemviz.fileio.input_streams import InputSource, InputWarning
 from totemviz.grouping import group_by
 from totemviz.recording.logs.line_reader import LogError
 from totemviz.recording.logs.parser import LogLine, parse_log
-from totemviz.recording.logs.timestamps import NO_TIME, has_date
+from totemviz.recording.logs.timestamps import has_date
+from totemviz.sentinels import NO_TIME
 from totemviz.units import DAY, SECOND, US
 
 MAX_NODES = 128

@@ -23,7 +23,8 @@ from totemviz.recording.logs.error_lines import is_notable_error
 from totemviz.recording.logs.line_reader import clean_line, read_numbered_lines
 from totemviz.recording.logs.structured_formats import find_structured_reader
 from totemviz.recording.logs.syslog_header import UNRELATED_PROCESS, SplitLogLine, split_log_line, strip_function_name
-from totemviz.recording.logs.timestamps import NO_TIME, TimestampParser
+from totemviz.recording.logs.timestamps import TimestampParser
+from totemviz.sentinels import NO_TIME
 from totemviz.units import SECOND
 
 _MAX_PASTED_LINES = 300

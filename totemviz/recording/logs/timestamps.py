@@ -12,11 +12,8 @@ import tomllib
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
+from totemviz.sentinels import MAX_TIME_NS, NO_TIME
 from totemviz.units import DAY, SECOND, US
-
-NO_TIME = -1
-"""The time of a line whose timestamp is missing or invalid."""
-
 
 _ZONE = r"(?:Z|[+-]\d\d:?\d\d)"
 _LETTER = r"[^\W\d_]"  # Matches a letter in any language.
@@ -50,7 +47,6 @@ _NUMBERS = re.compile(r"\d+")
 _WORD = re.compile(f"{_LETTER}+")
 _MAX_DAY_OF_MONTH = 31
 _NANOSECOND_DIGITS = 9
-_MAX_TIME_NS = 1 << 62  # The year 2116.
 _EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 _MICROSECOND = timedelta(microseconds=1)
 _ZONE_ABBREVIATIONS = {
@@ -115,7 +111,7 @@ class TimestampParser:
                     time_ns = self._parse_clock(stamp)
         except (ValueError, OverflowError, LookupError):
             return NO_TIME, None
-        return (time_ns, offset_ns) if 0 <= time_ns < _MAX_TIME_NS else (NO_TIME, None)
+        return (time_ns, offset_ns) if 0 <= time_ns < MAX_TIME_NS else (NO_TIME, None)
 
     def _parse_date_and_time(self, stamp: str) -> int:
         """Parse a timestamp such as `Oct 14 08:53:18`. See `_parse_date` for the supported date formats."""

@@ -17,8 +17,9 @@ from totemviz.events.link_status import classify_cuts
 from totemviz.events.status import Part, State, Status
 from totemviz.recording.observers.coverage import Coverage
 from totemviz.recording.observers.findings import Inference
-from totemviz.recording.observers.traffic import FOREVER_NS, Route, Traffic
+from totemviz.recording.observers.traffic import Route, Traffic
 from totemviz.recording.rules import Rule
+from totemviz.sentinels import FOREVER_NS
 from totemviz.units import MS
 
 MIN_LOST_PACKETS = 20

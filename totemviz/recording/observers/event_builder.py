@@ -31,9 +31,10 @@ from totemviz.recording.observers.node_state import NodeObserver
 from totemviz.recording.observers.pending_events import PendingEvent, PendingEventBuffer
 from totemviz.recording.observers.quorum import QuorumObserver
 from totemviz.recording.observers.token_runs import find_token_run
-from totemviz.recording.observers.traffic import FOREVER_NS, Route, Traffic
+from totemviz.recording.observers.traffic import Route, Traffic
 from totemviz.recording.packets import knet
 from totemviz.recording.rules import Rule
+from totemviz.sentinels import ALL_NODES, FOREVER_NS
 from totemviz.units import MS
 
 MULTICAST_COPY_WINDOW_NS = 45 * MS
@@ -43,7 +44,6 @@ MAX_TRANSIT_NS = 500 * MS
 """An arrival is matched to the latest identical datagram that was sent within this time."""
 
 _FLUSH_INTERVAL_MESSAGES = 4096
-_NO_SINGLE_TARGET = 0  # The target of a multicast in a `DatagramSent`.
 
 _decode_cached = lru_cache(maxsize=8)(wire.decode)  # The copies of a multicast are consecutive.
 
@@ -204,7 +204,7 @@ class EventBuilder:
         key = (drop.source, drop.knet_seq, drop.data)
         sent = next(self._iter_transmissions(drop.time_ns, key), None)
         if sent is None:
-            sent = self._add_transmission(drop.time_ns, key, receiver=_NO_SINGLE_TARGET)
+            sent = self._add_transmission(drop.time_ns, key, receiver=ALL_NODES)
         sent.reached.add(drop.target)  # A later arrival belongs to another transmission.
         kind = wire.peek_type_name(drop.data)
         body = ev.DatagramDropped(drop.source, drop.target, ev.UNKNOWN, kind, ev.UNKNOWN_LOSS_REASON)
@@ -342,7 +342,7 @@ class EventBuilder:
         """Add a `DatagramSent`, which counts as inferred until a capture shows the departure."""
         source, _, data = key
         message = _decode_cached(data)
-        target = receiver if isinstance(message, wire.Token | wire.CommitToken) else _NO_SINGLE_TARGET
+        target = receiver if isinstance(message, wire.Token | wire.CommitToken) else ALL_NODES
         body = ev.DatagramSent(source, target, wire.peek_type_name(data), data)
         sent = _Transmission(self._pending.add(time_ns, source, body, rule=Rule.PACKET_HEADERS))
         self._in_transit.setdefault(key, []).append(sent)

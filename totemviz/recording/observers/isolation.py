@@ -18,8 +18,9 @@ from totemviz.protocols.totem.effects import MembershipInstalled, RingId
 from totemviz.recording.observers.coverage import Coverage
 from totemviz.recording.observers.findings import Inference
 from totemviz.recording.observers.ring_facts import Proposal
-from totemviz.recording.observers.traffic import FOREVER_NS, Traffic
+from totemviz.recording.observers.traffic import Traffic
 from totemviz.recording.rules import Rule
+from totemviz.sentinels import FOREVER_NS
 from totemviz.units import MS, SECOND
 
 RECOVERY_LAPS = 4

@@ -17,9 +17,10 @@ import msgspec
 
 from totemviz.events.events import UNKNOWN, HostLinkChanged
 from totemviz.recording.observers.findings import Inference
-from totemviz.recording.observers.traffic import FOREVER_NS, Traffic
+from totemviz.recording.observers.traffic import Traffic
 from totemviz.recording.packets import knet
 from totemviz.recording.rules import Rule
+from totemviz.sentinels import FOREVER_NS
 from totemviz.units import MS, SECOND
 
 PONGS_TO_LINK_UP = 3

@@ -23,8 +23,9 @@ from totemviz.protocols.corosync.wire import PREFIX_SERVICES, VOTEQUORUM, NodeIn
 from totemviz.protocols.totem import wire
 from totemviz.protocols.totem.effects import MembershipInstalled, RingId
 from totemviz.recording.observers.findings import Inference
-from totemviz.recording.observers.traffic import FOREVER_NS, Traffic
+from totemviz.recording.observers.traffic import Traffic
 from totemviz.recording.rules import Rule
+from totemviz.sentinels import FOREVER_NS
 from totemviz.units import SECOND
 
 QDEVICE_WAIT_NS = 10 * SECOND

@@ -23,8 +23,9 @@ from totemviz.recording.logs.stalls import LATE_FRACTION
 from totemviz.recording.observers.coverage import Coverage
 from totemviz.recording.observers.findings import JUST_AFTER_NS, Drop, Inference
 from totemviz.recording.observers.token_visits import TIMER_TOLERANCE_NS
-from totemviz.recording.observers.traffic import FOREVER_NS, Route, Traffic
+from totemviz.recording.observers.traffic import Route, Traffic
 from totemviz.recording.rules import Rule
+from totemviz.sentinels import FOREVER_NS
 from totemviz.units import MS
 
 MAX_RESUME_NS = 10 * MS

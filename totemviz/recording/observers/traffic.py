@@ -19,10 +19,8 @@ from totemviz.recording.observers.flows import Flow
 from totemviz.recording.observers.node_identity import NodeIdentities
 from totemviz.recording.observers.traffic_collector import TrafficCollector
 from totemviz.recording.packets import knet
+from totemviz.sentinels import FOREVER_NS
 from totemviz.units import MS
-
-FOREVER_NS = 1 << 63
-"""A Unix time that is later than any packet."""
 
 _RECENT_MULTICAST_COUNT = 1024
 

@@ -19,6 +19,7 @@ import msgspec
 from totemviz.fileio.input_streams import InputSource, InputWarning, ignore_progress
 from totemviz.formatting import format_time_of_day
 from totemviz.recording.packets.pcap import Capture, ClockOffset
+from totemviz.sentinels import MAX_TIME_NS
 from totemviz.units import MS, SECOND, US
 
 TIMESTAMP_JITTER_NS = 100 * US
@@ -36,7 +37,6 @@ MIN_SEGMENT_DATAGRAMS = 4
 SAMPLING_THRESHOLD_BYTES = 8 << 20
 """File size above which only a sample of the datagrams is compared."""
 
-_UNBOUNDED_NS = 1 << 62
 _NO_OFFSET = ClockOffset(frame=0, ahead_ns=0)
 
 
@@ -269,15 +269,15 @@ def _split_by_offset(shared: Sequence[_SharedDatagram]) -> Iterator[list[_Shared
     An incoming datagram gives an upper bound on the clock offset, and an outgoing datagram gives a lower bound.
     """
     segment: list[_SharedDatagram] = []
-    low_ns = -_UNBOUNDED_NS
-    high_ns = _UNBOUNDED_NS
+    low_ns = -MAX_TIME_NS
+    high_ns = MAX_TIME_NS
     for datagram in shared:
         violation_ns = low_ns - datagram.offset_ns if datagram.is_incoming else datagram.offset_ns - high_ns
         if violation_ns > TIMESTAMP_JITTER_NS:
             yield segment
             segment = []
-            low_ns = -_UNBOUNDED_NS
-            high_ns = _UNBOUNDED_NS
+            low_ns = -MAX_TIME_NS
+            high_ns = MAX_TIME_NS
         if datagram.is_incoming:
             high_ns = min(high_ns, datagram.offset_ns)
         else:

@@ -11,15 +11,14 @@ from totemviz.recording.packets.clock_sync import synchronize_clocks
 from totemviz.recording.packets.crypto import Keyring
 from totemviz.recording.packets.pcap import Capture, merge_captures
 from totemviz.recording.packets.pcapng import describe_totem_message, encode_packet_block
+from totemviz.sentinels import MAX_TIME_NS
 
 DISSECTOR_PATH = Path(__file__).with_name("corosync3.lua")
 """The Wireshark dissector that makes the fields of each message available for filters and plots."""
 
-_FAR_FUTURE_NS = 1 << 62
-
 
 def iter_decrypted_packets(
-    paths: Sequence[Path | str | InputSource], keys: Keyring | None, since_ns: int = 0, until_ns: int = _FAR_FUTURE_NS
+    paths: Sequence[Path | str | InputSource], keys: Keyring | None, since_ns: int = 0, until_ns: int = MAX_TIME_NS
 ) -> Iterator[bytes]:
     """Yield the decrypted datagrams of capture files, in time order, as pcapng blocks for `write_capture`.
 

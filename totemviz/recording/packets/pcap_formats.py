@@ -10,6 +10,7 @@ import struct
 from collections.abc import Callable, Iterator
 from typing import BinaryIO, TypeAlias
 
+from totemviz.sentinels import MAX_TIME_NS
 from totemviz.units import SECOND, US
 
 Record: TypeAlias = tuple[int, int, bytes]
@@ -39,7 +40,6 @@ _PCAP_FORMATS = {
 }
 """The (byte order, nanoseconds per tick) of a classic pcap file, by its first four bytes."""
 
-_MAX_TIME_NS = 1 << 62  # The year 2116.
 _MAX_RECORD_SIZE = 1 << 24  # No link has larger frames, so a larger size means that the file is corrupt.
 
 
@@ -99,7 +99,7 @@ def _read_pcapng(file: BinaryIO) -> Iterator[Record]:
             link_type, ticks_per_second = interfaces[interface]
             time_ns = (ticks_high << 32 | ticks_low) * SECOND // ticks_per_second
             frame_end = _PACKET_HEADER_SIZE + length
-            if time_ns >= _MAX_TIME_NS or frame_end > len(body):
+            if time_ns >= MAX_TIME_NS or frame_end > len(body):
                 raise CorruptCaptureError("The file is damaged (invalid record)")
             yield time_ns, link_type, body[_PACKET_HEADER_SIZE:frame_end]
 

@@ -19,7 +19,7 @@ from totemviz.recording.logs.hosts import STARTUP_NS, Logs
 from totemviz.recording.logs.memberships import parse_changes
 from totemviz.recording.logs.parser import LogLine, select_lines
 from totemviz.recording.logs.stalls import MAX_ATTEMPT_NS, list_retransmissions
-from totemviz.recording.logs.timestamps import NO_TIME
+from totemviz.sentinels import NO_TIME
 from totemviz.units import MS, SECOND
 
 _MIN_STUCK_LISTS = 5

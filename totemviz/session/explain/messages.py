@@ -15,8 +15,8 @@ from totemviz.events.state_table import get_rank
 from totemviz.events.status import State
 from totemviz.recording.logs.hosts import Logs
 from totemviz.recording.logs.parser import LogLine
-from totemviz.recording.logs.timestamps import NO_TIME
 from totemviz.report.document import ReportItem, ReportSection
+from totemviz.sentinels import NO_TIME
 from totemviz.session.explain.clock import describe_time, format_time
 from totemviz.session.explain.conclusions import explain_line
 

@@ -17,6 +17,7 @@ from totemviz.protocols.ha.file_formats import RESOURCES_PATH, parse_resources
 from totemviz.protocols.pmxcfs.daemon import Pmxcfs
 from totemviz.protocols.pmxcfs.linux_errno import Errno
 from totemviz.protocols.pmxcfs.vmlist import parse_guest_path
+from totemviz.sentinels import ANY_NODE
 from totemviz.sim.host import pve_commands
 from totemviz.sim.host.fuse_clients import FuseClients
 from totemviz.units import MS, SECOND
@@ -35,8 +36,6 @@ REMOTE_COMMAND_NS = 100 * MS
 GuestTaskCallback: TypeAlias = Callable[[Any, EventId], None]
 """Called with the result of a task and the ID of its last event."""
 
-ANY_NODE = 0
-"""The node ID in `GuestManager.broken` for a guest that can't start anywhere."""
 
 # The service ID (SID) of a guest is a prefix and its VMID, such as `vm:100`.
 _SID_PREFIX_BY_TYPE = {"qemu": "vm", "lxc": "ct", "openvz": "ct"}

@@ -6,8 +6,8 @@ from typing import TYPE_CHECKING, Literal
 
 from totemviz.events.events import EventId
 from totemviz.protocols.corosync.conf import CorosyncConf
+from totemviz.sentinels import ANY_NODE
 from totemviz.sim.host import pve_commands
-from totemviz.sim.host.guests import ANY_NODE
 from totemviz.sim.interventions.base import FieldError, Intervention, NoEffect
 from totemviz.sim.interventions.ha import RunHaManager
 from totemviz.units import MS, Duration

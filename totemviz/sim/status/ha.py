@@ -14,6 +14,7 @@ from totemviz.protocols.ha.states import HaNodeState, ServiceState
 from totemviz.protocols.ha.watchdog_mux import RESET_AFTER_EXPIRY_S
 from totemviz.protocols.pmxcfs.dfsm_modes import DfsmMode
 from totemviz.protocols.pmxcfs.effects import DfsmModeChanged, LockExpired
+from totemviz.sentinels import NO_NODE
 from totemviz.sim.host.host import Host
 from totemviz.sim.status.board import Reporter, StatusBoard
 from totemviz.units import SECOND
@@ -27,7 +28,6 @@ RELAXED_UPDATE_LIMIT_NS = 2 * ROUND_S * SECOND
 This is longer because any membership change delays an update by a few seconds.
 """
 
-_NO_MASTER = 0
 
 _LOCK_STATES = {"held": State.OK, "lost": State.LOCK_LOST, "released": State.INACTIVE}
 _SERVICE_STATES: dict[str, State] = {ServiceState.ERROR: State.GUEST_ERROR, ServiceState.FREEZE: State.GUEST_FROZEN}
@@ -106,9 +106,9 @@ class MasterReporter(Reporter):
 
     def __init__(self, board: StatusBoard) -> None:
         super().__init__(board)
-        self._last_master = _NO_MASTER
-        """The ID of the node that most recently became the master, or `_NO_MASTER` if none has."""
-        self._node_states: dict[int, dict[str, State]] = {_NO_MASTER: {}}
+        self._last_master = NO_NODE
+        """The ID of the node that most recently became the master, or `NO_NODE` if none has."""
+        self._node_states: dict[int, dict[str, State]] = {NO_NODE: {}}
         """The state of each node, by master ID and node name. A forced quorum can lead to a second master."""
         board.watch_cluster(self._report_master, ev.HaStateChanged, ev.ClockSet, ev.WatchdogFed, DfsmModeChanged)
         board.listen(self._on_state_changed, ev.HaStateChanged)
@@ -117,7 +117,7 @@ class MasterReporter(Reporter):
     def _on_state_changed(self, node: int, body: ev.HaStateChanged) -> None:
         match body.subject:
             case "crm" if body.new == "master":
-                replaces_other_master = self._last_master not in (_NO_MASTER, node)
+                replaces_other_master = self._last_master not in (NO_NODE, node)
                 if replaces_other_master or self._is_master_missing:
                     self._board.report_moment(node, Status(Part.HA, State.NEW_MASTER, peers=(self._last_master,)))
                 self._node_states[node] = self._node_states[self._last_master].copy()

@@ -18,13 +18,11 @@ from textual.widgets import Input, Label, OptionList, Static
 
 from totemviz.errors import UserError
 from totemviz.model.state.node import NodeSnapshot
+from totemviz.sentinels import ALL_NODES
 from totemviz.sim.interventions import Intervention
 from totemviz.sim.storage.disk_profiles import DISK_PROFILES
 from totemviz.tui.faults.catalog import FaultMenuEntry, contains_search_terms
 from totemviz.tui.widgets.dialogs import Dialog, MenuItem, PromptDialog, PromptField, build_menu_options
-
-ALL_NODES = 0
-"""The node ID that selects all nodes in the menu."""
 
 
 class NodeButton(Static):
