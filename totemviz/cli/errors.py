@@ -28,26 +28,6 @@ ERRNO_HINTS = {
 }
 """The suggested fix for each file system error."""
 
-_IMAGE_OPTIONS = ("--timeline", "--animation", "--view", "--size", "--compare")
-_OUTPUT_OPTIONS = ("--transcript", "--narrate", "--pcap", "--force", *_IMAGE_OPTIONS)
-_MOVED_FROM_RUN = (*_OUTPUT_OPTIONS, "--share", "--kind", "--out", "--logs", "--export-db", "--from")
-_MOVED_FROM_REPLAY = (*_OUTPUT_OPTIONS, "--wireshark")
-
-REMOVED_FEATURES = {
-    **{f"run {option}": f"Use totemviz export {option} instead, without --headless." for option in _MOVED_FROM_RUN},
-    **{f"replay {option}": f"Use totemviz export {option} instead." for option in _MOVED_FROM_REPLAY},
-    "run --node": "To set the cluster size, use --nodes. To filter a transcript, use totemviz export --node.",
-    "run --why": "Press y in the simulator, or call the why method of a run in Python.",
-    "database": "To inspect a copy of config.db, open it with sqlite3.",
-    "explain --anonymous": "Replace private names and addresses in the report before you post it.",
-    "lint --anonymous": "Replace private names and addresses in the report before you post it.",
-    "explain --check": "In scripts, use the outcome field from totemviz explain --json.",
-    "run --diagram": "Use totemviz export --animation FILE --view sequence instead.",
-    "replay --diagram": "Use totemviz export --animation FILE --view sequence instead.",
-    "lesson --new": 'Copy a bundled lesson instead. See "Write a lesson" in the manual.',
-}
-"""What to use instead of each command and option that version 1.0 had."""
-
 
 def format_os_error(error: OSError) -> str:
     """Return a one-line message with the file name, the problem, and the suggested fix if there is one."""
@@ -80,10 +60,6 @@ def exit_on_error() -> Iterator[None]:
 
 
 def _format_usage_error(error: click.UsageError, command: str) -> str:
-    if isinstance(error, click.NoSuchOption):
-        usage = f"{command.removeprefix('totemviz ')} {error.option_name}"
-        if usage in REMOVED_FEATURES:
-            return f"{error.option_name} was removed. {REMOVED_FEATURES[usage]}"
     message = error.format_message()
     if not message.endswith((".", "?", "?)")):
         message += "."

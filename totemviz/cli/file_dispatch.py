@@ -12,7 +12,6 @@ from typing import TYPE_CHECKING
 
 import click
 
-from totemviz.cli.errors import REMOVED_FEATURES
 from totemviz.cli.output import show_progress_bar, track_fraction, warn
 from totemviz.errors import UserError
 from totemviz.fileio.filetypes import FileType
@@ -114,7 +113,7 @@ class FileDispatchGroup(click.Group):
             The name of the command, the command, and its arguments, as click expects.
 
         Raises:
-            UserError: The first argument is a removed command or a missing file, or the files have an unsupported type.
+            UserError: The first argument is a missing file, or the files have an unsupported type.
         """
         if args[0] not in self.commands and (name := _select_command(args)) is not None:
             return name, self.commands[name], args
@@ -133,7 +132,7 @@ def _select_command(args: list[str]) -> str | None:
     """Return the name of the command for the inputs in `args`, or None if `args` doesn't start with an input.
 
     Raises:
-        UserError: The first argument is a removed command, or looks like the path of a missing file.
+        UserError: The first argument looks like the path of a missing file.
     """
     from totemviz.session.serialize import is_share_string
 
@@ -142,8 +141,6 @@ def _select_command(args: list[str]) -> str | None:
         return "run"
     if _is_input(first):
         return open_inputs(filter(_is_input, args)).command
-    if first in REMOVED_FEATURES:
-        raise UserError(f"The {first} command was removed. {REMOVED_FEATURES[first]}")
     looks_like_path = bool(Path(first).suffix) or "/" in first
     if looks_like_path:
         raise UserError(f"{first}: No such file or command. For help, run: totemviz --help")
