@@ -154,6 +154,29 @@ def test_lesson_can_be_read_before_python_has_loaded(site: Path) -> None:
         assert not page.is_visible("#preview")
 
 
+@pytest.mark.parametrize(("link", "text"), [("#stall", "writes on C"), ("#run", "receives the token")])
+def test_first_screen_does_not_wait_for_the_later_bundle(site: Path, link: str, text: str) -> None:
+    with open_site(site, (1280, 800), uses_keyboard=True) as user:
+        user.page.context.route("**/later.bundle", lambda _: None)  # The request is never answered.
+        user.page.goto(".")
+        user.page.click(f"[href='{link}']")
+        user.page.wait_for_selector("body.running")
+        user.wait_for_text(text)
+
+
+def test_recording_on_the_home_page_is_hidden_only_while_the_simulator_loads(site: Path) -> None:
+    with open_site(site) as user:
+        page = user.page
+        page.context.route("**/*.wasm", lambda _: None)  # The request is never answered.
+        page.goto(".")
+        page.wait_for_selector("#recording svg")
+        page.tap("[href='#stall']")
+        page.wait_for_selector("#status.loading")
+        assert not page.is_visible("#recording")
+        page.go_back()
+        page.wait_for_selector("#recording svg")
+
+
 def test_menus_leave_the_ring_visible_on_a_small_phone(site: Path) -> None:
     with open_site(site, (390, 664)) as user:
         page = user.page
