@@ -1,6 +1,6 @@
-"""Tests that scenarios, lessons, and saved runs from versions 2.2 and 2.3 still load.
+"""Tests that scenarios, lessons, and saved runs from versions 2.2 to 2.4 still load.
 
-Version 2.2 used an older name for the rack. Version 2.3 wrote the files in `data/version-2.3`, so don't update them.
+Version 2.2 used an older name for the rack. Each version wrote its own files in `data`, so don't update them.
 """
 
 from __future__ import annotations
@@ -76,6 +76,11 @@ def test_only_a_new_fault_is_refused_in_a_saved_run() -> None:
     build_scenario(ClusterOptions(path, fault=("power_loss node=1",)))
     with pytest.raises(UserError, match="repair_guest"):
         build_scenario(ClusterOptions(path, fault=("repair_guest",)))
+
+
+def test_run_that_was_saved_after_timed_faults_is_exact() -> None:
+    """A saved intervention counts the scheduler steps before it, including those that only refresh a status."""
+    assert not restore_session(*load_scenario(FILES.with_name("version-2.4") / "timed-faults.toml")).warning
 
 
 def test_share_string_with_a_refused_fault() -> None:

@@ -16,11 +16,14 @@ from totemviz.api.scenario_builder import ClusterOptions, build_scenario
 from totemviz.errors import UserError
 from totemviz.events import events as ev
 from totemviz.events.state_table import get_row
-from totemviz.events.status import State
+from totemviz.events.status import Part, State, Status
 from totemviz.protocols.pmxcfs.effects import DiskIo
 from totemviz.session.simulation import Simulation
 from totemviz.sim.interventions import INTERVENTION_TYPES, BreakWatchdog
+from totemviz.sim.interventions.disks import DiskIntervention
+from totemviz.sim.interventions.simulation_api import SimulationApi
 from totemviz.sim.scenario import iter_inapplicable_interventions, load_scenario
+from totemviz.units import Duration
 
 FAULT_S = 5
 END_S = 30
@@ -279,6 +282,44 @@ def test_only_a_refusal_gives_advice() -> None:
 def test_a_repair_before_its_fault_is_refused() -> None:
     with pytest.raises(UserError, match="'heal': no link is cut"):
         build_scenario(ClusterOptions(fault=("partition nodes=3 at=30s", "heal")))
+
+
+class StutterDisk(DiskIntervention, frozen=True, kw_only=True, tag="stutter_disk"):
+    """A fault that the package doesn't know, which stalls a disk for the first 2 s of every 3 s."""
+
+    undone_by = "repair_disk"
+
+    duration: Duration = seconds(9)
+
+    def apply(self, world: SimulationApi, event: ev.EventId) -> None:
+        for delay_ns in range(0, self.duration, seconds(3)):
+            world.scheduler.after(delay_ns, world.hosts[self.node].storage.stall, int(seconds(2)), event)
+
+
+def list_disk_states_s(*faults: str) -> list[tuple[float, State]]:
+    reports = find_events(run_faults(13, *faults).timeline, Status, node=3, after_s=1)
+    return [(round(event.time_ns / 1e9, 3), status.state) for event, status in reports if status.part is Part.DISK]
+
+
+def test_each_stall_of_a_new_fault_ends(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setitem(INTERVENTION_TYPES, "stutter_disk", StutterDisk)
+    states = list_disk_states_s("stutter_disk node=3 at=3s")
+    assert [time_s for time_s, state in states if state is State.DISK_STALLED] == [3, 6, 9]
+    assert [time_s for time_s, state in states if state is State.OK] == [5, 8, 11]
+
+
+def test_a_new_fault_can_be_repaired(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setitem(INTERVENTION_TYPES, "stutter_disk", StutterDisk)
+    states = list_disk_states_s("stutter_disk node=3 at=3s", "repair_disk node=3 at=4s")
+    assert states[:2] == [(3, State.DISK_STALLED), (4, State.OK)]
+    run = totemviz.simulate(ha=False).inject("stutter_disk node=3").advance("1s")
+    assert not run.inject("repair_disk node=3").outcome().without_effect
+    with pytest.raises(UserError, match="no link is cut"):
+        run.inject("heal")
+
+
+def test_every_action_is_undone_by_an_action_that_exists() -> None:
+    assert {kind.undone_by for kind in INTERVENTION_TYPES.values()} <= {"", *INTERVENTION_TYPES}
 
 
 def test_a_scenario_file_is_checked_after_the_options(tmp_path: Path) -> None:

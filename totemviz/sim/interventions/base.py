@@ -107,6 +107,9 @@ class Intervention(
     needs_power: ClassVar[bool] = False
     """Whether the intervention has no effect while the host with the ID `node` is off."""
 
+    undone_by: ClassVar[str] = ""
+    """The name of the action that undoes this one, such as `repair_disk`. By default, that is the same action."""
+
     settle_ns: ClassVar[int] = 0
     """The virtual time until the immediate effects, such as corosync's reply to a command, are visible."""
 
@@ -137,6 +140,11 @@ class Intervention(
     def action_name(self) -> str:
         """The value of `action` in a scenario file, such as `power_loss`."""
         return str(self.__struct_config__.tag)
+
+    @property
+    def undoing_action(self) -> str:
+        """The name of the action that can undo this intervention."""
+        return self.undone_by or self.action_name
 
     def to_event_body(self, world: SimulationApi | None = None) -> Intervened:
         """Return the body of the event that records this intervention, including any lack of effect on `world`."""

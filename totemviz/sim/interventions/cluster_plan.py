@@ -37,6 +37,7 @@ class ClusterPlan(NamedTuple):
         is_stable: Whether the network, the disks, and the protocol rules use their defaults, so that only an action can
             cause a failure.
         earlier_actions: The names of the actions that come before the intervention, such as `power_loss`.
+        undoing_actions: The names of the actions that can undo those earlier actions, such as `repair_disk`.
         all_actions: The names of all actions of the run, including the later ones.
     """
 
@@ -50,16 +51,21 @@ class ClusterPlan(NamedTuple):
     has_idle_lrm: bool
     is_stable: bool
     earlier_actions: frozenset[str]
+    undoing_actions: frozenset[str]
     all_actions: frozenset[str]
 
-    def follows(self, *actions: str) -> bool:
-        """Return whether an action with one of these names comes before the intervention."""
-        return not self.earlier_actions.isdisjoint(actions)
+    def follows(self, action: str) -> bool:
+        """Return whether the action with this name comes before the intervention."""
+        return action in self.earlier_actions
+
+    def might_undo(self, action: str) -> bool:
+        """Return whether the action with this name might have an earlier action to undo. See `undone_by`."""
+        return action in self.undoing_actions
 
     @property
     def follows_write(self) -> bool:
         """Whether an earlier action might have changed any file in /etc/pve."""
-        return self.follows(*collect_actions(ActionTopic.WRITE))
+        return any(map(self.follows, collect_actions(ActionTopic.WRITE)))
 
     @property
     def might_edit_conf(self) -> bool:
@@ -105,7 +111,7 @@ class ClusterPlan(NamedTuple):
         if vmid and vmid not in guests:
             return f"there is no guest {vmid}; use an existing VMID, such as {min(guests)}"
         might_have_failed_over = self.might_use_ha and not self.is_undisturbed
-        might_have_moved = self.follows("migrate_guest") or might_have_failed_over
+        might_have_moved = self.might_undo("migrate_guest") or might_have_failed_over
         if not nodeid or might_have_moved:
             return ""
         if vmid and guests[vmid] != nodeid:

@@ -65,7 +65,7 @@ class SetTimeout(Intervention, frozen=True, kw_only=True, tag="set_timeout"):
         if self.bare_key == "token_coefficient" and len(plan.conf.nodes) <= 2:
             return "totem.token_coefficient applies only with three or more nodes; set totem.token instead"
         # Setting a derived timeout to its current value keeps it from following a later change of the token timeout.
-        if self.bare_key != "token" or plan.follows("set_timeout"):
+        if self.bare_key != "token" or plan.might_undo(self.action_name):
             return ""
         is_unchanged = self.get_resulting_conf(plan.conf).totem == plan.conf.totem
         return f"totem.token is already {self.value}; use another value" if is_unchanged else ""
@@ -163,7 +163,7 @@ class SetQdevicePower(Intervention, frozen=True, kw_only=True, tag="qdevice_powe
         return None
 
     def explain_inapplicable(self, plan: ClusterPlan) -> str:
-        if self.power == "on" and not plan.follows("qdevice_power"):
+        if self.power == "on" and not plan.might_undo(self.action_name):
             return "the QNetd host is already on"
         return ""
 

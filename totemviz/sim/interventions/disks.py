@@ -32,6 +32,8 @@ class DiskIntervention(Intervention, frozen=True, kw_only=True):
 class StallDisk(DiskIntervention, frozen=True, kw_only=True, tag="stall_disk"):
     """Make the disk of `node` unresponsive for `duration`."""
 
+    undone_by = "repair_disk"
+
     duration: Duration
 
     def explain_inapplicable(self, plan: ClusterPlan) -> str:
@@ -52,7 +54,7 @@ class SetDiskProfile(DiskIntervention, frozen=True, kw_only=True, tag="set_disk"
 
     def explain_inapplicable(self, plan: ClusterPlan) -> str:
         is_initial = get_profile(self.profile) == plan.get_disk_profile(self.node)
-        return _SAME_DISK_TYPE.refusal if is_initial and not plan.follows("set_disk") else ""
+        return _SAME_DISK_TYPE.refusal if is_initial and not plan.might_undo(self.action_name) else ""
 
     def explain_no_effect(self, world: SimulationApi) -> NoEffect | None:
         is_unchanged = get_profile(self.profile) == world.hosts[self.node].disk.device.profile
@@ -89,11 +91,13 @@ class InjectDiskFault(DiskIntervention, frozen=True, kw_only=True, tag="disk_fau
     times as long), or `lies` (syncs are acknowledged but not performed).
     """
 
+    undone_by = "repair_disk"
+
     fault: Literal["full", "io_error", "stuck", "slow", "lies"]
     factor: int = 10
 
     def explain_inapplicable(self, plan: ClusterPlan) -> str:
-        if self.fault == "slow" and self.factor == 1 and not plan.follows("disk_fault"):
+        if self.fault == "slow" and self.factor == 1 and not plan.follows(self.action_name):
             return "a factor of 1 doesn't slow down the disk; use a larger factor"
         return ""
 
@@ -124,7 +128,7 @@ class RepairDisk(Intervention, frozen=True, kw_only=True, tag="repair_disk"):
     node: int
 
     def explain_inapplicable(self, plan: ClusterPlan) -> str:
-        return "" if plan.follows("disk_fault", "stall_disk") else _NO_DISK_FAULT.refusal
+        return "" if plan.might_undo(self.action_name) else _NO_DISK_FAULT.refusal
 
     def explain_no_effect(self, world: SimulationApi) -> NoEffect | None:
         return None if world.hosts[self.node].storage.has_fault else _NO_DISK_FAULT

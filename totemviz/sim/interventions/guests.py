@@ -53,13 +53,15 @@ class CreateGuest(GuestIntervention, frozen=True, kw_only=True, tag="create_gues
     cluster-wide lock if `storage` names a shared storage. The command fails if the VMID is in use.
     """
 
+    undone_by = "delete"
+
     kind: Literal["qemu", "lxc"] = "qemu"
     config: str = "cores: 2\nmemory: 2048\n"
     storage: str = ""
     duration: Duration = _DISK_CREATION_TIME
 
     def explain_inapplicable(self, plan: ClusterPlan) -> str:
-        is_in_use = self.vmid in plan.initial_guests and not plan.follows("delete", "rename")
+        is_in_use = self.vmid in plan.initial_guests and not plan.might_undo(self.action_name)
         return self._describe_conflict().refusal if is_in_use else ""
 
     def explain_no_effect(self, world: SimulationApi) -> NoEffect | None:

@@ -156,7 +156,7 @@ class SkewClock(Intervention, frozen=True, kw_only=True, tag="skew_clock"):
     offset: SignedDuration = SignedDuration(0)
 
     def explain_inapplicable(self, plan: ClusterPlan) -> str:
-        is_already_correct = self.offset == 0 and not plan.follows("skew_clock")
+        is_already_correct = self.offset == 0 and not plan.might_undo(self.action_name)
         return _SAME_OFFSET.refusal if is_already_correct else ""
 
     def explain_no_effect(self, world: SimulationApi) -> NoEffect | None:

@@ -127,6 +127,8 @@ class CutLinks(Intervention, frozen=True, kw_only=True, tag="partition"):
     the links.
     """
 
+    undone_by = "heal"
+
     nodes: tuple[Endpoint, ...]
     keep_qnetd: bool = False
 
@@ -143,6 +145,8 @@ class CutLinks(Intervention, frozen=True, kw_only=True, tag="partition"):
 
 class CutLinkOneWay(Intervention, frozen=True, kw_only=True, tag="partition_one_way"):
     """Drop all packets from node `source` to node `target`, but not the reverse."""
+
+    undone_by = "heal"
 
     source: Endpoint
     target: Endpoint
@@ -168,9 +172,9 @@ class RestoreLinks(LinkIntervention, frozen=True, kw_only=True, tag="heal"):
     """
 
     def explain_inapplicable(self, plan: ClusterPlan) -> str:
-        if plan.follows("partition", "partition_one_way", "fail_switch", "flap_link"):
+        if plan.might_undo(self.action_name):
             return _explain_missing_link(plan, self.selects)
-        might_be_lossy = plan.follows("loss") or plan.network.loss_percent > 0
+        might_be_lossy = plan.might_undo("loss") or plan.network.loss_percent > 0
         return _describe_intact_links(is_lossy=might_be_lossy).refusal
 
     def explain_no_effect(self, world: SimulationApi) -> NoEffect | None:
@@ -193,9 +197,9 @@ class SetPacketLoss(LinkIntervention, frozen=True, kw_only=True, tag="loss"):
     percent: float
 
     def explain_inapplicable(self, plan: ClusterPlan) -> str:
-        if not plan.follows("loss") and self.percent == plan.network.loss_percent:
+        if not plan.might_undo(self.action_name) and self.percent == plan.network.loss_percent:
             return _SAME_VALUE.refusal
-        if self.is_random and not plan.follows("loss"):
+        if self.is_random and not plan.might_undo(self.action_name):
             return _explain_missing_packets(plan, self.selects)
         return _explain_missing_link(plan, self.selects)
 
@@ -216,7 +220,7 @@ class SetPacketDuplication(LinkIntervention, frozen=True, kw_only=True, tag="dup
     percent: float
 
     def explain_inapplicable(self, plan: ClusterPlan) -> str:
-        if not plan.follows("duplicate") and not self.percent:
+        if not plan.might_undo(self.action_name) and not self.percent:
             return _SAME_VALUE.refusal
         return _explain_missing_packets(plan, self.selects)
 
@@ -238,7 +242,8 @@ class SetLinkDelay(LinkIntervention, frozen=True, kw_only=True, tag="delay"):
     jitter: Duration = Duration(0)
 
     def explain_inapplicable(self, plan: ClusterPlan) -> str:
-        if not plan.follows("delay") and (self.delay, self.jitter) == (plan.network.delay, plan.network.jitter):
+        is_initial = (self.delay, self.jitter) == (plan.network.delay, plan.network.jitter)
+        if is_initial and not plan.might_undo(self.action_name):
             return _SAME_VALUE.refusal
         return _explain_missing_link(plan, self.selects)
 
@@ -274,6 +279,8 @@ class FailSwitch(Intervention, frozen=True, kw_only=True, tag="fail_switch"):
     """
 
     zero_means_all_nodes = True
+    undone_by = "heal"
+
     duration: Duration
     node: int = 0
 
@@ -300,6 +307,8 @@ class FlapLink(Intervention, frozen=True, kw_only=True, tag="flap_link"):
 
     The NIC works again at the end of `duration`, even if that cuts its last downtime short.
     """
+
+    undone_by = "heal"
 
     node: int
     duration: Duration = Duration(30 * SECOND)

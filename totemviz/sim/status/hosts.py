@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from totemviz.events import events as ev
+from totemviz.events.actions import ActionTopic, get_action_row
 from totemviz.events.status import Part, State, Status
 from totemviz.protocols.corosync.effects import ConfigReloaded, CpgConfchg, DaemonExited
 from totemviz.protocols.pmxcfs.effects import DfsmModeChanged, PmxcfsExited
@@ -28,6 +29,7 @@ class HostReporter(Reporter):
         """The status of each daemon that has stopped since its host booted, by node ID and process name."""
         board.watch_nodes(self._report_host, *PROCESS_EVENTS, *_DISK_EVENTS, ev.ClockSet, DfsmModeChanged)
         board.listen(self._on_intervention, ev.Intervened)
+        board.listen(self._on_disk_delay, ev.DiskChanged, ev.DiskLoadStarted)
         board.listen(self._on_disk_fault, ev.DiskChanged, ev.DiskFaulted)
         board.listen(self._on_lifecycle_event, *LIFECYCLE_EVENTS, ev.NodeBooted)
         board.listen(self._on_group_change, CpgConfchg)
@@ -37,7 +39,17 @@ class HostReporter(Reporter):
         if node not in self._world.hosts:
             return
         self._board.refresh(self._report_host, node)
-        if duration_ns := body.arguments.get("duration"):  # A stall, a load, or a freeze ends without an event.
+        is_timed_by_disk = get_action_row(body).topic is ActionTopic.DISK_FAULT and not body.has_no_effect
+        if not is_timed_by_disk:
+            # A freeze ends without an event. Other actions keep this scheduler step, because saved runs count it.
+            self._report_end(node, body.arguments.get("duration", 0))
+
+    def _on_disk_delay(self, node: int, body: ev.DiskChanged | ev.DiskLoadStarted) -> None:
+        self._report_end(node, body.stall_ns if isinstance(body, ev.DiskChanged) else body.duration_ns)
+
+    def _report_end(self, node: int, duration_ns: int) -> None:
+        """Report the host again when a temporary state is over. A duration of 0 means that there is no such state."""
+        if duration_ns:
             self._board.refresh_after(duration_ns + 1, self._report_host, node)
 
     def _on_disk_fault(self, node: int, body: ev.Body) -> None:
