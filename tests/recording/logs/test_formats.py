@@ -8,8 +8,9 @@ import pytest
 
 from tests.recording.logs.formats import FORMATS
 from tests.session.explain.reading import open_logs
+from totemviz.fileio.input_streams import InputSource, InputWarning
 from totemviz.recording.logs.line_reader import LogError
-from totemviz.recording.logs.parser import LogLine
+from totemviz.recording.logs.parser import LogLine, parse_log
 from totemviz.sentinels import NO_TIME
 from totemviz.units import SECOND
 
@@ -52,12 +53,59 @@ def test_every_format_gives_the_same_entry(form):
     assert abs(entry.time_ns - TIME_NS) < seconds_of_year * SECOND
 
 
-def test_journal_export_can_have_a_binary_message():
-    """The journal exports a message that has control characters, such as color codes, as a binary field."""
+def encode_binary_field(name: str, value: bytes, length: int | None = None) -> bytes:
+    """Encode a field as the journal exports a value that has control characters, such as color codes."""
+    return f"{name}\n".encode() + (len(value) if length is None else length).to_bytes(8, "little") + value + b"\n"
+
+
+def encode_entry(*fields: bytes) -> bytes:
+    header = f"__REALTIME_TIMESTAMP={TIME_NS // 1000}\n_HOSTNAME=pve1\nSYSLOG_IDENTIFIER=corosync\n"
+    return header.encode() + b"".join(fields) + b"\n"
+
+
+def parse_export(content: bytes) -> tuple[list[LogLine], list[InputWarning]]:
+    """Return the known lines of a journal export, and its warnings."""
+    source = InputSource("journal.export", content=content)
+    return [line for line in parse_log(source) if line.message], source.warnings
+
+
+def test_binary_message_of_any_length_is_read():
+    """The bytes of a length can look like a line ending, or like a part of a UTF-8 character."""
     message = f"\x1b[1m{TEXT}\x1b[0m".encode()
-    fields = f"__REALTIME_TIMESTAMP={TIME_NS // 1000}\n_HOSTNAME=pve1\nSYSLOG_IDENTIFIER=corosync\nMESSAGE\n"
-    [entry] = open_logs(fields.encode() + len(message).to_bytes(8, "little") + message + b"\n\n").logs.iter_lines()
-    assert entry.values == EXPECTED_VALUES
+    for length in (*range(len(message), 600), 0x0A0A, 0x0A0D, 0x0D00, 0xA9C3, 0x10000, 0x10001, 0x30000):
+        [entry], warnings = parse_export(encode_entry(encode_binary_field("MESSAGE", message.ljust(length))))
+        assert (entry.values, warnings) == (EXPECTED_VALUES, []), length
+
+
+def test_every_line_of_a_binary_message_is_read():
+    message = f"[TOTEM ] A processor failed, forming new configuration.\n\n{TEXT}\n".encode()
+    [first, second], _ = parse_export(encode_entry(encode_binary_field("MESSAGE", message), b"_PID=2815\n"))
+    assert first.message != second.message
+    assert (second.values, second.host, second.header.pid) == (EXPECTED_VALUES, "pve1", 2815)
+
+
+def test_binary_field_cannot_pose_as_other_fields():
+    other = encode_binary_field("COREDUMP", b"\nMESSAGE=[QUORUM] Members[1]: 1\n\n_HOSTNAME=pve9")
+    [entry], _ = parse_export(encode_entry(other, f"MESSAGE={TEXT}\n".encode()))
+    assert (entry.values, entry.host) == (EXPECTED_VALUES, "pve1")
+
+
+@pytest.mark.parametrize(("length", "count"), [(2**64 - 1, 2), (3, 2), (2**30, 1)])
+def test_wrong_length_of_a_binary_field_is_reported(length, count):
+    intact = encode_entry(f"MESSAGE={TEXT}\n".encode())
+    entries, [warning] = parse_export(
+        intact + encode_entry(encode_binary_field("MESSAGE", b"damaged", length)) + intact
+    )
+    assert len(entries) == count
+    assert warning.is_damage
+
+
+def test_truncated_binary_field_is_reported():
+    content = encode_entry(encode_binary_field("MESSAGE", TEXT.encode()))
+    for end in range(content.index(b"MESSAGE\n") + len("MESSAGE\n"), len(content) - 1):
+        entries, [warning] = parse_export(content[:end])
+        assert not entries
+        assert warning.is_damage
 
 
 @pytest.mark.parametrize("line", [TEXT, f"corosync[2815]: {TEXT}", f"[2815] pve1 corosyncnotice  {TEXT}"])

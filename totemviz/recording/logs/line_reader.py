@@ -10,6 +10,7 @@ import html
 import io
 import re
 from collections.abc import Iterator
+from functools import partial
 
 from totemviz.errors import UserError
 from totemviz.fileio.filetypes import detect_encoding
@@ -24,6 +25,13 @@ PROGRESS_INTERVAL_LINES = 1 << 14
 MAX_LINE_LENGTH = 1 << 16
 MAX_MESSAGE_LENGTH = 1500
 """The length at which `clean_line` truncates a line. No known message is longer, and it bounds the parsers' work."""
+
+JOURNAL_EXPORT_PREFIXES = ("__CURSOR=", "__REALTIME_TIMESTAMP=")
+"""The possible beginnings of the output of `journalctl -o export`."""
+_BINARY_FIELD_NAME = re.compile(r"[A-Z_][A-Z0-9_]{0,63}")
+_BINARY_LENGTH_BYTES = 8
+_MAX_BINARY_FIELD_BYTES = 1 << 30
+"""The journal doesn't store fields of this size, so a greater length must be corrupt."""
 
 _CONTROL_SEQUENCES = re.compile(
     r"\x1b(?:\[[0-9;?]*[ -/]*[@-~]|\][^\x07]*\x07|.)?"
@@ -48,7 +56,8 @@ def read_numbered_lines(source: InputSource) -> Iterator[tuple[int, str]]:
     """Yield (line number, text without its newline) for each line of a file, counting from 1.
 
     The file can be compressed, and is closed afterward. A line of more than `MAX_LINE_LENGTH` characters is split. If
-    the compressed data is corrupt, reading stops and a warning is appended to `source.warnings`.
+    the compressed data is corrupt, reading stops and a warning is appended to `source.warnings`. In a journal export,
+    each line of a binary field is converted to the form of a text field, which is `NAME=VALUE`.
 
     Raises:
         OSError: The file can't be read.
@@ -57,21 +66,57 @@ def read_numbered_lines(source: InputSource) -> Iterator[tuple[int, str]]:
     garbled_line_numbers = []
     with source:
         try:
-            encoding = detect_encoding(source.file.peek(len(codecs.BOM_UTF8)))
-            text = io.TextIOWrapper(source.file, encoding=encoding, errors="replace")
-            while line := text.readline(MAX_LINE_LENGTH):
+            for line in _read_lines(source):
                 number += 1
                 if number % PROGRESS_INTERVAL_LINES == 0:
                     source.report_progress()
                 if len(line) > MAX_MESSAGE_LENGTH and _ENDLESS_NUMBER.search(line) is not None:
                     garbled_line_numbers.append(number)
-                    line = ""
-                yield number, line.rstrip("\n")
+                    yield number, ""
+                else:
+                    yield number, line.rstrip("\n")
         except DecompressionError:
             source.record_decompression_error()
     if garbled_line_numbers:
         message = f"Line {garbled_line_numbers[0]} contains an impossibly long number. All such lines were skipped."
         source.warnings.append(InputWarning(source.name, message))
+
+
+def _read_lines(source: InputSource) -> Iterator[str]:
+    start = source.file.peek(len(codecs.BOM_UTF8))
+    if start.decode(errors="replace").lstrip().startswith(JOURNAL_EXPORT_PREFIXES):
+        return _read_journal_export_lines(source)
+    text = io.TextIOWrapper(source.file, encoding=detect_encoding(start), errors="replace")
+    return iter(partial(text.readline, MAX_LINE_LENGTH), "")
+
+
+def _read_journal_export_lines(source: InputSource) -> Iterator[str]:
+    """Yield the lines of a journal export, in which a name on a line of its own begins a binary field."""
+    message = "A binary field is truncated or damaged, so messages might be missing. Export the journal again."
+    warning = InputWarning(source.name, message)
+    while raw_line := source.file.readline(MAX_LINE_LENGTH):
+        line = raw_line.decode(errors="replace").rstrip("\r\n")
+        yield line
+        if not _BINARY_FIELD_NAME.fullmatch(line):
+            continue
+        value = _read_binary_value(source)
+        if value is not None:
+            yield from (f"{line}={part}" for part in value.decode(errors="replace").split("\n"))
+        elif warning not in source.warnings:
+            source.warnings.append(warning)
+
+
+def _read_binary_value(source: InputSource) -> bytes | None:
+    """Read a length, that many bytes, and a newline. Return the first `MAX_LINE_LENGTH` bytes, or None if damaged."""
+    length = int.from_bytes(source.file.read(_BINARY_LENGTH_BYTES), "little")
+    if length > _MAX_BINARY_FIELD_BYTES:
+        return None
+    value = source.file.read(min(length, MAX_LINE_LENGTH))
+    unread = length - len(value)
+    while skipped := source.file.read(min(unread, MAX_LINE_LENGTH)):
+        unread -= len(skipped)
+    ending = source.file.readline(MAX_LINE_LENGTH)
+    return value if ending in (b"\n", b"\r\n") else None
 
 
 def clean_line(line: str) -> str:

@@ -14,13 +14,12 @@ from typing import Any
 
 import msgspec
 
-from totemviz.recording.logs.line_reader import clean_line
+from totemviz.recording.logs.line_reader import JOURNAL_EXPORT_PREFIXES, clean_line
 from totemviz.recording.logs.syslog_header import SplitLogLine, build_split_log_line, split_log_line
 from totemviz.recording.logs.timestamps import TIMESTAMP_PATTERN
 
 _JSON_START = re.compile(r"\x1e?(?:data: )?\s*(?:\{|\[\s*(?:\{|$))")
 """The start of an object, or of an array of objects. `journalctl -o json-seq` and `-o json-sse` add the prefixes."""
-_EXPORT_PREFIXES = ("__CURSOR=", "__REALTIME_TIMESTAMP=")
 _VERBOSE_HEADER = re.compile(r"[^\[]{0,60}\[s=[0-9a-f]+;.{0,200};t=([0-9a-f]{1,16});")
 """The line before the fields of a verbose entry. Its `t` value is the time in microseconds."""
 
@@ -34,7 +33,6 @@ _UNIX_TIME = re.compile(r"\d{10,19}(?:\.\d+)?")
 """A Unix time in seconds, milliseconds, microseconds, or nanoseconds."""
 _MICROSECOND_DIGITS = 16
 """The number of digits in a Unix time in microseconds."""
-_BINARY_LENGTH_BYTES = 8
 _EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 _MAX_FIELD_LENGTH = 64
 _MAX_OBJECT_LINES = 400
@@ -46,7 +44,7 @@ RecordReader = Callable[[NumberedLines], Iterator[tuple[int, SplitLogLine | None
 
 def is_journal_export(line: str) -> bool:
     """Return whether a file with this first line has the journal's export or verbose format."""
-    return line.startswith(_EXPORT_PREFIXES) or _VERBOSE_HEADER.match(line) is not None
+    return line.startswith(JOURNAL_EXPORT_PREFIXES) or _VERBOSE_HEADER.match(line) is not None
 
 
 def is_json(line: str) -> bool:
@@ -88,32 +86,35 @@ def read_journal_export(lines: NumberedLines) -> Iterator[tuple[int, SplitLogLin
     """Parse the output of `journalctl -o export` or `-o verbose`, given as (line number, text) pairs.
 
     Yields:
-        A tuple of (number of the entry's last line, parsed log line) for each journal entry. The parsed line is None if
-        the entry has no message.
+        A tuple of (number of the entry's last line, parsed log line) for each line of each entry's message. The parsed
+        line is None if that line is empty.
     """
     fields: dict[str, str] = {}
+    messages: list[str] = []
     number = 0
-    binary_field = ""  # A binary field has its name on one line, and its length and value on the next.
     for number, line in lines:
-        if (match := _VERBOSE_HEADER.match(line)) is not None:
-            yield number - 1, _convert_record(fields)
-            fields = {"__REALTIME_TIMESTAMP": str(int(match[1], 16))}
-            binary_field = ""
-            continue
-        if not line:
-            yield number, _convert_record(fields)
-            fields = {}
-            binary_field = ""
-            continue
         name, equals, value = line.removeprefix("    ").partition("=")
-        if binary_field:
-            fields.setdefault(binary_field, line[_BINARY_LENGTH_BYTES:])
-            binary_field = ""
+        if (match := _VERBOSE_HEADER.match(line)) is not None:
+            yield from _convert_entry(number - 1, fields, messages)
+            fields = {"__REALTIME_TIMESTAMP": str(int(match[1], 16))}
+            messages = []
+        elif not line:
+            yield from _convert_entry(number, fields, messages)
+            fields = {}
+            messages = []
+        elif equals and name == "MESSAGE":
+            messages.append(value)
         elif equals:
             fields.setdefault(name, value)
-        elif name in _MESSAGE_FIELDS:
-            binary_field = name
-    yield number, _convert_record(fields)
+    yield from _convert_entry(number, fields, messages)
+
+
+def _convert_entry(
+    number: int, fields: dict[str, str], messages: list[str]
+) -> Iterator[tuple[int, SplitLogLine | None]]:
+    for message in messages:
+        fields["MESSAGE"] = message
+        yield number, _convert_record(fields)
 
 
 def read_json(lines: NumberedLines) -> Iterator[tuple[int, SplitLogLine | None]]:
