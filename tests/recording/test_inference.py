@@ -20,7 +20,7 @@ from tests.recording.capture_files import (
 )
 from tests.recording.recordings import COLDBOOT, DATA, KNET
 from tests.recording.timelines import check_timeline, find_membership_events, list_memberships
-from tests.sim.runs import run_cluster, seconds
+from tests.sim.runs import find_events, run_cluster, seconds
 from totemviz.events.events import UNKNOWN, DatagramReceived, DatagramSent, HostLinkChanged, ProcessStarted, RunStarted
 from totemviz.events.timeline import Timeline
 from totemviz.protocols.corosync.conf import load
@@ -36,6 +36,7 @@ from totemviz.protocols.totem.effects import (
     TokenReceived,
     TokenReleased,
 )
+from totemviz.protocols.totem.states import GatherReason
 from totemviz.protocols.totem.wire import HoldCancel, Join, Mcast, MergeDetect, Token
 from totemviz.recording.capture_loader import Recording, load_recording
 from totemviz.recording.packets.pcap import CaptureError
@@ -345,6 +346,30 @@ def test_token_hold_is_inferred_only_at_the_representative(
     assert passed.body.held is held
     assert passed.time_ns == (0 if held else wait_ms * MS)
     assert [body.reason for body in find_bodies(recording, TokenReleased)] == ([reason] if reason else [])
+
+
+@pytest.mark.parametrize("is_burst", [False, True])
+def test_a_received_join_explains_only_one_reaction(tmp_path: Path, is_burst: bool) -> None:
+    capture = CaptureBuilder(tmp_path / "a")
+    capture.send(0, 2, [1], Join(2, 0, 2, 8, (1, 2), ()))
+    reaction = (1, [2, 3], Join(1, 0, 1, 8, (1, 2), ()))
+    news = (3, [1], Join(3, 0, 3, 8, (1, 2, 3), ()))
+    for time_ms, packet in enumerate((news, reaction) if is_burst else (reaction, news), start=1):
+        capture.send(time_ms, *packet)
+    capture.send(3, 1, [2, 3], Join(1, 0, 1, 8, (1, 2, 3), ()))
+    timeline = capture.load().timeline
+    causes = [timeline[event.cause].body for event, _ in find_events(timeline, StateEntered, node=1)]
+    assert [cause.source for cause in causes] == [2, 3]
+
+
+def test_reaction_to_a_join_without_news_is_not_a_consensus_timeout(tmp_path: Path) -> None:
+    """A node that was paused reacts to join messages that have waited in its socket."""
+    capture = CaptureBuilder(tmp_path / "a")
+    capture.send(0, 1, [2, 3], Join(1, 0, 1, 8, (1, 2, 3), ()))
+    capture.send(1, 2, [1], Join(2, 0, 2, 12, (1, 2, 3), ()))
+    capture.send(2, 1, [2, 3], Join(1, 0, 1, 8, (1, 2, 3), (2,)))
+    _, entered = find_events(capture.load().timeline, StateEntered, node=1)[-1]
+    assert entered.reason == GatherReason.MERGE_JOIN.value
 
 
 def test_token_is_ignored_in_gather(tmp_path: Path) -> None:

@@ -7,6 +7,7 @@ For a node without its own capture, only these states are inferred, not token vi
 
 from __future__ import annotations
 
+from collections import deque
 from collections.abc import Callable
 from typing import NamedTuple
 
@@ -55,6 +56,7 @@ class _Trigger(NamedTuple):
 
     reason: GatherReason | None
     event: PendingEvent
+    message: wire.TotemMessage
 
 
 class NodeObserver:
@@ -99,7 +101,7 @@ class NodeObserver:
         self._gather_event: PendingEvent | None = None
         self._commit_event: PendingEvent | None = None
         self._commit_arrival: PendingEvent | None = None
-        self._trigger: _Trigger | None = None
+        self._triggers: deque[_Trigger] = deque()  # Those that the node hasn't reacted to, oldest first.
         self._switch_ring(None)
 
     def doubt_state(self) -> None:
@@ -146,21 +148,37 @@ class NodeObserver:
             case wire.Join():
                 self._note_join(message, event)
             case wire.MergeDetect() if self._state is OPERATIONAL and message.ring_id != self._ring:
-                self._note_trigger(GatherReason.MERGE_OPERATIONAL, event)
+                self._note_trigger(GatherReason.MERGE_OPERATIONAL, event, message)
 
     def _note_join(self, join: wire.Join, event: PendingEvent) -> None:
         if join.is_leave:
             self._leaving_nodes.add(join.system_from)
         has_new_nodes = not set(join.proc) <= set(self._rings.get_members(self._ring))
         if self._state is OPERATIONAL and not has_new_nodes and not join.failed:
-            self._note_trigger(GatherReason.JOIN_OPERATIONAL, event)
+            self._note_trigger(GatherReason.JOIN_OPERATIONAL, event, join)
         else:
-            self._note_trigger(_JOIN_REASONS[self._state], event)
+            self._note_trigger(_JOIN_REASONS[self._state], event, join)
 
-    def _note_trigger(self, reason: GatherReason | None, event: PendingEvent) -> None:
-        """Remember a message that might make the node enter GATHER. The first of a burst is kept."""
-        if self._trigger is None or event.time_ns - self._trigger.event.time_ns > MAX_REACTION_NS:
-            self._trigger = _Trigger(reason, event)
+    def _note_trigger(self, reason: GatherReason | None, event: PendingEvent, message: wire.TotemMessage) -> None:
+        """Remember a message that might make the node enter GATHER."""
+        self._drop_old_triggers(event.time_ns)
+        self._triggers.append(_Trigger(reason, event, message))
+
+    def _drop_old_triggers(self, now_ns: int) -> None:
+        while self._triggers and now_ns - self._triggers[0].event.time_ns > MAX_REACTION_NS:
+            self._triggers.popleft()
+
+    def _take_trigger(self, now_ns: int) -> _Trigger | None:
+        """Remove and return the recent message that best explains a new join message, or return None."""
+        self._drop_old_triggers(now_ns)
+        if not self._triggers:
+            return None
+        if self._state is not GATHER or self._last_join is None:
+            return self._triggers.popleft()
+        with_news = (trigger for trigger in self._triggers if _adds_nodes(trigger.message, self._last_join))
+        trigger = next(with_news, self._triggers[0])
+        self._triggers.remove(trigger)
+        return trigger._replace(reason=GatherReason.MERGE_JOIN)  # It might have arrived before the node entered GATHER.
 
     def _handle_token_received(self, token: wire.Token, event: PendingEvent) -> None:
         if event.time_ns > self._traffic.identities.last_sent_ns.get(self._node, 0):
@@ -272,8 +290,8 @@ class NodeObserver:
             newly_failed -= set(self._last_join.failed)
         if self._node in newly_failed:  # A node has no other reason to list itself as failed.
             return GatherReason.FAILED_TO_RECEIVE, None
-        if self._trigger is not None and now_ns - self._trigger.event.time_ns <= MAX_REACTION_NS:
-            return self._trigger.reason, self._trigger.event
+        if trigger := self._take_trigger(now_ns):
+            return trigger.reason, trigger.event
         if self._state is GATHER and newly_failed:
             return GatherReason.CONSENSUS_TIMEOUT, self._gather_event
         might_be_operational = self._state in (OPERATIONAL, None)
@@ -383,6 +401,13 @@ class NodeObserver:
             return known_members, [self._node]
         previous_ring = ring.entries[self._node].ring_id
         return known_members or self._rings.get_members(previous_ring), ring.origins[previous_ring]
+
+
+def _adds_nodes(message: wire.TotemMessage, own: wire.Join) -> bool:
+    """Return whether `message` is a join message that lists a member or a failed node that `own` doesn't."""
+    if not isinstance(message, wire.Join):
+        return False
+    return bool(set(message.proc) - set(own.proc) or set(message.failed) - set(own.failed))
 
 
 def _is_repetition(join: wire.Join, last: wire.Join | None) -> bool:
