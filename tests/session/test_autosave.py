@@ -3,16 +3,18 @@
 from __future__ import annotations
 
 import os
+from pathlib import Path
 
 import pytest
 
 from tests.sim.runs import format_letters
+from totemviz.api.scenario_builder import ClusterOptions, build_scenario
 from totemviz.session.autosave import MAX_AUTOSAVES, Autosaver, list_autosaves
 from totemviz.session.serialize import restore_session
 from totemviz.session.simulation import Simulation
-from totemviz.session.storage_paths import list_autosave_paths
+from totemviz.session.storage_paths import get_autosave_dir, list_autosave_paths, write_private_file
 from totemviz.sim.interventions import WriteFile
-from totemviz.sim.scenario import Scenario, build_cluster_conf, load_scenario
+from totemviz.sim.scenario import SavedBranch, SavedSession, Scenario, build_cluster_conf, dump_scenario, load_scenario
 from totemviz.units import SECOND
 
 
@@ -87,6 +89,66 @@ def test_old_autosaves_are_pruned_and_corrupt_ones_ignored():
     autosaver.path.unlink()  # Simulate pruning by newer sessions while this one was open.
     autosaver.save(at_exit=True)
     assert len(list_autosaves()[0].interventions) == 1
+
+
+def store_autosaves(*scenarios: Scenario) -> list[Path]:
+    """Write an old autosave for each scenario, and return the paths, oldest first."""
+    paths = [get_autosave_dir() / f"{number}.toml" for number in range(len(scenarios))]
+    for number, (path, scenario) in enumerate(zip(paths, scenarios, strict=True)):
+        write_private_file(path, dump_scenario(scenario))
+        os.utime(path, (number, number))
+    return paths
+
+
+def save_unchanged(seed: int) -> Path:
+    autosaver = Autosaver(Simulation(*build_scenario(ClusterOptions(seed=seed))))
+    autosaver.keeps_unchanged = True
+    autosaver.save(at_exit=True)
+    return autosaver.path
+
+
+def test_runs_without_an_action_are_deleted_first():
+    write = WriteFile(node=1)
+    fork = SavedBranch(name="fork", parent="main", interventions=(write,))
+    with_action = [Scenario(interventions=(write,)), Scenario(session=SavedSession(branches=(SavedBranch(), fork)))]
+    demo = Scenario(interventions=(WriteFile(node=1, scripted=True),))
+    paths = store_autosaves(*with_action, *[demo] * (MAX_AUTOSAVES - 2))
+    saved = save_unchanged(seed=2)
+    assert set(list_autosave_paths()) == {*paths, saved} - {paths[2]}
+
+
+def test_run_without_an_action_never_displaces_one_with_an_action():
+    paths = store_autosaves(*[Scenario(interventions=(WriteFile(node=1),))] * MAX_AUTOSAVES)
+    for seed in (2, 3):
+        saved = save_unchanged(seed)
+        assert {autosave.path for autosave in list_autosaves()} == {*paths, saved}
+    autosaver = Autosaver(session := start_simulation())
+    write_file(session, "new.cfg")
+    autosaver.save(at_exit=True)
+    assert set(list_autosave_paths()) == {*paths[1:], autosaver.path}
+
+
+@pytest.mark.parametrize(
+    ("options", "fact"),
+    [
+        (ClusterOptions(disk=("3=250",)), "250"),
+        (ClusterOptions(totem=("consensus=9000",)), "9000"),
+        (ClusterOptions(host_model="article"), "article"),
+        (ClusterOptions(seed=77), "77"),
+        (ClusterOptions(without=("quorum",)), "quorum"),
+    ],
+)
+def test_the_summary_names_only_what_differs_from_the_default(options, fact):
+    scenario, _ = build_scenario(options)
+    store_autosaves(scenario)
+    (autosave,) = list_autosaves()
+    (difference,) = autosave.differences
+    assert fact in difference
+
+
+def test_autosave_with_an_unknown_disk_is_skipped():
+    store_autosaves(Scenario(disks={"default": "floppy"}))
+    assert not list_autosaves()
 
 
 def test_switching_branches_triggers_a_save():

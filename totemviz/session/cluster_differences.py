@@ -1,0 +1,50 @@
+"""Describes how a simulated cluster differs from the default, so that the user can tell saved runs apart."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from totemviz.events.events import format_cluster_size
+from totemviz.protocols.corosync.conf import CorosyncConf
+from totemviz.sanitize import escape_controls
+from totemviz.sim.scenario import Scenario, build_cluster_conf, make_default_scenario
+from totemviz.sim.storage.disk_profiles import get_profile
+
+
+def iter_cluster_differences(scenario: Scenario, conf: CorosyncConf) -> Iterator[str]:
+    """Yield a short phrase, such as "no HA", for each setting of a valid scenario that isn't the default.
+
+    The number of nodes is included only if the scenario's title doesn't give it.
+    """
+    default = make_default_scenario()
+    yield from _iter_corosync_differences(scenario, conf, build_cluster_conf(default))
+    if not scenario.has_ha(conf):
+        yield "no HA"
+    for node, name in scenario.disks.items():
+        profile = get_profile(name)
+        if node != "default":
+            yield f"{profile.title} on node {node}"
+        elif profile != default.default_disk_profile:
+            yield profile.title
+    if scenario.filesystem != default.filesystem:
+        yield scenario.filesystem.label
+    if scenario.network != default.network:
+        yield "custom network"
+    if scenario.host_model != default.host_model:
+        yield f"{scenario.host_model} model"
+    if scenario.seed != default.seed:
+        yield f"seed {scenario.seed}"
+    for switches in (scenario.rules, scenario.quirks, scenario.pmxcfs_quirks):
+        yield from (f"without {name}" for name in switches.__struct_fields__ if not getattr(switches, name))
+
+
+def _iter_corosync_differences(scenario: Scenario, conf: CorosyncConf, default: CorosyncConf) -> Iterator[str]:
+    if scenario.title and len(conf.nodes) != len(default.nodes):
+        yield format_cluster_size(len(conf.nodes))
+    if conf.totem.token_base_ms != default.totem.token_base_ms:
+        yield f"token timeout {conf.totem.token_base_ms} ms"
+    for key, value in scenario.cluster.totem.items():
+        if key != "token":
+            yield f"{escape_controls(key)}={value}"
+    if conf.quorum.device is not None:
+        yield "QDevice"
