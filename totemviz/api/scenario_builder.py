@@ -58,7 +58,6 @@ class ClusterOptions(NamedTuple):
     The fields have the names of the command-line options, and `totemviz.simulate` describes their meaning.
 
     Attributes:
-        nodes: The number of nodes. A string causes the same error as an out-of-range number.
         disk: Disk types, each for all nodes (`usb-stick`) or for one node (`3=usb-stick`).
         totem: Keys of the totem section with their values, such as `token=10000`.
         prefix: The text before the name of an option in an error message, which is `--` on the command line.
@@ -66,7 +65,7 @@ class ClusterOptions(NamedTuple):
 
     scenario: str | None = None
     conf: str | None = None
-    nodes: int | str | None = None
+    nodes: int | None = None
     qdevice: bool = False
     totem: tuple[str, ...] = ()
     ha: bool | None = None

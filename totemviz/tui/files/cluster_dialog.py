@@ -13,16 +13,21 @@ from textual.widgets import Input, Label
 from totemviz.api.scenario_builder import ClusterOptions, build_scenario
 from totemviz.errors import UserError
 from totemviz.events.events import FileSystem
-from totemviz.model.narration.formatting import format_sentence
 from totemviz.protocols.corosync.conf import CorosyncConf
 from totemviz.session.simulation import Simulation
 from totemviz.sim.scenario import Scenario
 from totemviz.sim.storage.disk_profiles import DISK_PROFILES
+from totemviz.tui.widgets import dialogs
 from totemviz.tui.widgets.choice_field import ChoiceField
 from totemviz.tui.widgets.dialogs import Dialog
 from totemviz.tui.workspace.state import Workspace
 
 MAX_NUMBER_CHARS = 20
+NODE_COUNTS = range(1, 17)
+"""The sizes that the dialog offers. A larger cluster is slow to start, and needs much more memory."""
+TOKEN_TIMEOUTS_MS = range(200, 3_600_001)
+"""The token timeouts that the dialog offers. Corosync accepts all of them, with any of these numbers of nodes."""
+
 _ON_OFF = {"on": "On", "off": "Off"}
 
 
@@ -57,7 +62,7 @@ class ClusterDialog(Dialog[Simulation | None]):
         disk = scenario.default_disk_profile
         disks = {profile.name: profile.title for profile in (*DISK_PROFILES.values(), disk)}
         with Grid(classes="form"):
-            yield Label("Nodes")
+            yield Label(f"Nodes (up to {NODE_COUNTS[-1]})")
             yield _create_number_field("node-count", len(conf.nodes), default=len(default_conf.nodes))
             yield Label("HA")
             yield ChoiceField(_ON_OFF, "on" if scenario.has_ha(conf) else "off", id="ha")
@@ -83,43 +88,63 @@ class ClusterDialog(Dialog[Simulation | None]):
             scenario, conf = build_scenario(self._read_options(*self._default))
         except UserError as error:
             label = self.query_one("#error", Label)
-            label.update(Content(format_sentence(str(error))))
+            label.update(Content(str(error)))
             label.display = True
         else:
             self.dismiss(Simulation(scenario, conf))
 
     def _read_options(self, default: Scenario, default_conf: CorosyncConf) -> ClusterOptions:
         """Return the options that differ from the default cluster, as a user would pass them to `totemviz run`."""
-        options = ClusterOptions(qdevice=self._read_choice("qdevice") == "on")
-        if nodes := self._read_text("node-count"):
-            # Pass nonnumeric text through, so that `build_scenario` reports the error.
-            options = options._replace(nodes=int(nodes) if nodes.isdecimal() else nodes)
+        advice = "For more nodes, use totemviz run --nodes."
+        nodes = self._read_number("node-count", "number of nodes", NODE_COUNTS, advice)
+        options = ClusterOptions(nodes=nodes, qdevice=self._read_choice("qdevice") == "on")
         if self._read_choice("ha") == "off":
             options = options._replace(ha=False)
         if (disk := self._read_choice("disk")) != default.default_disk_profile.name:
             options = options._replace(disk=(disk,))
         if (filesystem := self._read_choice("filesystem")) != default.filesystem:
             options = options._replace(filesystem=filesystem)
-        token_ms = self._read_text("token")
-        if token_ms and token_ms != str(default_conf.totem.token_base_ms):
+        token_ms = self._read_number("token", "token timeout", TOKEN_TIMEOUTS_MS, "Its unit is milliseconds.")
+        if token_ms != default_conf.totem.token_base_ms:
             options = options._replace(totem=(f"token={token_ms}",))
         return options
 
-    def _read_text(self, field_id: str) -> str:
-        return self.query_one(f"#{field_id}", Input).value.strip()
+    def _read_number(self, field_id: str, name: str, allowed: range, advice: str) -> int:
+        """Return the number in a field, or its default if it is empty. Raise `UserError` if it isn't allowed."""
+        field = self.query_one(f"#{field_id}", Input)
+        text = field.value.strip() or field.placeholder
+        if not text.isdecimal() or int(text) not in allowed:
+            raise UserError(f"The {name} must be a whole number from {allowed[0]} to {allowed[-1]}. {advice}")
+        return int(text)
 
     def _read_choice(self, field_id: str) -> str:
         return self.query_one(f"#{field_id}", ChoiceField).value
 
 
 def choose_cluster(workspace: Workspace) -> None:
-    """Let the user choose a cluster, and open it. Both simulations are autosaved, even if they have no changes."""
+    """Let the user choose a cluster, and open it. Both simulations are autosaved, even if they have no changes.
+
+    The previous session stays open until the new cluster is up, so canceling the start changes nothing.
+    """
+
+    def start_cluster(simulation: Simulation) -> None:
+        def cancel() -> None:
+            simulation.world.close_disks()
+            workspace.show_notice("Canceled. Nothing has changed.")
+
+        workspace.run_job(
+            simulation.warm_up_job(),
+            lambda _: open_cluster(simulation),
+            "Starting the cluster",
+            on_cancel=cancel,
+            delay_s=dialogs.PROGRESS_DELAY_S / 4,  # Escape can't cancel the start until the dialog has appeared.
+        )
 
     def open_cluster(simulation: Simulation) -> None:
         previous = workspace.autosaver
         if previous is not None:
             previous.keeps_unchanged = True
-        workspace.open(simulation)
+        workspace.open(simulation, boot=False)
         assert workspace.autosaver is not None
         workspace.autosaver.keeps_unchanged = True
         if previous is not None and not previous.error:
@@ -128,4 +153,4 @@ def choose_cluster(workspace: Workspace) -> None:
     # The options of a lesson's cluster could give away the answer to a challenge.
     is_own_simulation = workspace.session.can_intervene and workspace.lesson is None
     workspace.playback.pause()
-    workspace.show_dialog(ClusterDialog(workspace.simulation if is_own_simulation else None), open_cluster)
+    workspace.show_dialog(ClusterDialog(workspace.simulation if is_own_simulation else None), start_cluster)
