@@ -79,7 +79,7 @@ def test_only_a_new_fault_is_refused_in_a_saved_run() -> None:
 
 
 def test_run_that_was_saved_after_timed_faults_is_exact() -> None:
-    """A saved intervention counts the scheduler steps before it, including those that only refresh a status."""
+    # A saved intervention counts the scheduler steps before it, including those that only refresh a status.
     assert not restore_session(*load_scenario(FILES.with_name("version-2.4") / "timed-faults.toml")).warning
 
 
