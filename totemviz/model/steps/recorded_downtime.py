@@ -5,16 +5,18 @@ from __future__ import annotations
 from collections import Counter
 from typing import NamedTuple
 
+from totemviz.events.status import State
 from totemviz.model.state.cluster import ClusterState
 from totemviz.model.state.outages import Outage, list_outages
+from totemviz.model.state.periods import select_spans
 from totemviz.model.steps.step import Step
 from totemviz.units import SECOND
 
 MAX_UNLOGGED_NS = 60 * SECOND
 """The longest plausible outage with no log lines between its start and its end. Corosync logs during longer ones."""
 
-MIN_TOTAL_NS = 10 * SECOND
-"""The shortest total downtime that is worth reporting. One membership change can take nearly as long."""
+MIN_TOTAL_FOR_FENCING_NS = 10 * SECOND
+"""If a node was fenced, a total downtime of less than one HA round explains nothing."""
 
 
 class Downtime(NamedTuple):
@@ -47,7 +49,9 @@ def measure_downtime(state: ClusterState, outcome: Step) -> Downtime:
         totals_ns[outage.node] += outage.duration_ns
     # The shortest total is reported for all named nodes, so name only those with at least half of the longest total.
     longest_total_ns = max(totals_ns.values(), default=0)
-    threshold_ns = max(wait_ns + SECOND, longest_total_ns // 2, MIN_TOTAL_NS)
+    threshold_ns = max(wait_ns + SECOND, longest_total_ns // 2)
+    if select_spans(state.spans, State.FENCED):
+        threshold_ns = max(threshold_ns, MIN_TOTAL_FOR_FENCING_NS)
     nodes = tuple(node for node in sorted(totals_ns) if totals_ns[node] >= threshold_ns)
     shortest_total_ns = min((totals_ns[node] for node in nodes), default=0)
     return Downtime(wait_ns, shortest_total_ns, nodes)
