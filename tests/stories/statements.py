@@ -15,7 +15,7 @@ from totemviz.model.narration.clauses import Phraser
 from totemviz.model.narration.problem_text import describe_problems
 from totemviz.model.narration.summary import summarize
 from totemviz.model.state.periods import collect_roots, group_by_state, list_periods
-from totemviz.model.state.planned_stops import fold_stops
+from totemviz.model.state.planned_stops import condense_stops
 from totemviz.model.state.spans import Span, SpanLog
 from totemviz.session.session import Session
 from totemviz.units import MS
@@ -54,7 +54,7 @@ def _find_incomplete_causes(session: Session) -> Iterator[str]:
     phraser = _ListingPhraser({}, session.cursor_time_ns)
     if problems := log.list_problems(phraser.now_ns):
         yield from _check_cause(log, problems, describe_problems(log, problems, phraser)[0])
-    periods = fold_stops(log, list_periods(log, phraser.now_ns), phraser.now_ns)
+    periods = condense_stops(log, list_periods(log, phraser.now_ns), phraser.now_ns)
     if periods := [period for period in periods if period.is_outcome]:
         for sentence in summarize(log, periods, phraser):
             yield from _check_cause(log, periods, sentence)

@@ -25,7 +25,7 @@ from totemviz.events.status import Part, State
 from totemviz.events.wordings import NodeFormatter
 from totemviz.model.narration.status_text import SAME_TIME_NS, fill_wording
 from totemviz.model.state.periods import is_ordinary_use, skip_transition
-from totemviz.model.state.planned_stops import fold_stops
+from totemviz.model.state.planned_stops import condense_stops
 from totemviz.model.state.spans import Span, SpanLog
 from totemviz.units import SECOND
 
@@ -322,7 +322,7 @@ class _NotableEdge(NamedTuple):
 
 
 def _iter_notable_edges(spans: SpanLog, now_ns: int) -> Iterator[_NotableEdge]:
-    notable = fold_stops(spans, [span for span in spans if span.is_notable(now_ns)], now_ns)
+    notable = condense_stops(spans, [span for span in spans if span.is_notable(now_ns)], now_ns)
     # Ordinary use gets a tile only if nothing unplanned has happened.
     if not all(is_ordinary_use(span) or span.is_planned for span in notable):
         notable = [span for span in notable if not is_ordinary_use(span)]

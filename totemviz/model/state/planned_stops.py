@@ -21,7 +21,7 @@ _MIN_EFFECT_NS = 10 * SECOND
 """An effect that is shorter than this only shows that the nodes didn't all stop at the same moment."""
 
 
-def fold_stops(log: SpanLog, spans: Sequence[Span], now_ns: int) -> list[Span]:
+def condense_stops(log: SpanLog, spans: Sequence[Span], now_ns: int) -> list[Span]:
     """Return the notable `spans` without the planned ones that would distract from what mattered.
 
     Each stop remains as one span for each node, and its effects remain if they led to an unplanned problem. If there is

@@ -130,7 +130,6 @@ class RecordedIncidents:
 
     def _summarize_periods(self, periods: list[Span], worst: Tile) -> list[str]:
         """Summarize the periods as for a simulation, or fall back to describing only the worst step."""
-        periods = self._drop_brief_periods(periods, worst)
         if worst.span.state is State.PMXCFS_BLOCKED:  # It matters more that the other nodes have to wait.
             stalls = [period for period in select_spans(periods, State.PMXCFS_SYNCING) if period.status.peers]
             periods = stalls or periods
@@ -221,23 +220,6 @@ class RecordedIncidents:
     def _list_periods(self, incident: Incident) -> list[Span]:
         span_ids = {span.id for tile in incident.tiles for span in tile.spans}
         return [period for period in self._periods if period.id in span_ids]
-
-    def _drop_brief_periods(self, periods: list[Span], worst: Tile) -> list[Span]:
-        """Omit brief periods that duplicate a longer period, or that follow the worst step and are less serious.
-
-        Such periods occur, for example, when nodes rejoin one at a time.
-        """
-        lasting = {period.id: period.state for period in periods if period.get_duration_ns(self.end_ns) >= SECOND}
-        lasting_states = set(lasting.values())
-
-        def matters(period: Span) -> bool:
-            if period.row.is_moment or period.id in lasting:
-                return True
-            is_duplicate = period.has_recovered and period.state in lasting_states
-            is_aftermath = period.start_ns > worst.time_ns and period.state is not worst.span.state
-            return not is_duplicate and not is_aftermath
-
-        return list(filter(matters, periods))
 
     def _describe(self, tile: Tile) -> str:
         if tile.edge is Edge.END:
