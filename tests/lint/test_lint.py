@@ -15,7 +15,7 @@ from totemviz.lint.report import build_lint_report, lint_conf
 from totemviz.lint.timeouts import list_timeouts
 from totemviz.protocols.corosync.conf import ConfError, CorosyncConf, parse, parse_leniently, read_text
 from totemviz.report.renderers import render_text
-from totemviz.sim.interventions import CutPower
+from totemviz.sim.interventions import CutLinks, CutPower
 from totemviz.sim.scenario import Scenario, StartSpec
 from totemviz.sim.world import World
 from totemviz.units import SECOND, Duration
@@ -124,6 +124,39 @@ def test_one_link_and_unknown_keys_are_mentioned() -> None:
     conf = make_conf([1, 1, 1], f"{NEW_COEFFICIENT};tokn: 1", links=1)
     assert [warning.topic for warning in lint_conf(conf)] == ["misspelt", "one_link"]
     assert "unknown key totem.tokn; corosync ignores it" in render_report(conf)
+
+
+@pytest.mark.parametrize(
+    ("votes", "quorum"),
+    [
+        ([1, 1], ""),
+        ([1, 1], "two_node: 1"),
+        ([1, 1], "auto_tie_breaker: 1"),
+        ([1, 1], DEVICE % (1, "ffsplit")),
+        ([1, 2], ""),
+        ([1, 1, 1], ""),
+        ([1, 1, 1], "two_node: 1"),
+        ([1, 1, 1], "last_man_standing: 1"),
+        ([1, 1, 1], "expected_votes: 1"),
+        ([1, 1, 1], LMS),
+        ([1, 1, 2], ""),
+        ([2, 1, 1], "auto_tie_breaker: 1"),
+        ([1, 1, 3], ""),
+        ([1, 1, 1, 1], "auto_tie_breaker: 1"),
+        ([1, 1, 1, 1], DEVICE % (1, "ffsplit")),
+    ],
+)
+def test_switch_failure_promises_fencing_only_if_no_node_stays_quorate(votes: list[int], quorum: str) -> None:
+    """The QNetd host stays reachable, because it is often on another network."""
+    conf = make_conf(votes, quorum=quorum, links=1)
+    world = World(Scenario(start=StartSpec(pmxcfs_delay=Duration(1000 * SECOND))), conf)
+    world.run_until(10 * SECOND)
+    for node in world.hosts:
+        world.intervene(CutLinks(nodes=(node,), keep_qnetd=True))
+    world.run_until(40 * SECOND)
+    has_quorate_node = any(host.daemon.votequorum.quorate for host in world.hosts.values())
+    (warning,) = [warning for warning in lint_conf(conf) if warning.topic == "one_link"]
+    assert ("fenced" in warning.text) != has_quorate_node
 
 
 def test_nodes_without_an_id_are_counted_twice() -> None:

@@ -14,7 +14,8 @@ from difflib import get_close_matches
 
 from totemviz.lint.conf_queries import is_proxmox, list_sections
 from totemviz.lint.fixes import ConfEdit, apply_edits, can_apply_edits, describe_edits, suggest_node_id_edits
-from totemviz.lint.timeouts import WATCHDOG_MS
+from totemviz.lint.quorum_rules import can_stay_quorate_alone
+from totemviz.lint.timeouts import WATCHDOG_MS, allows_second_attempt
 from totemviz.lint.warning import LintWarning, make_warning
 from totemviz.protocols.corosync.conf import CONF_SCHEMA, CorosyncConf
 from totemviz.protocols.corosync.conf_parser import ConfEntry, ConfSection
@@ -50,8 +51,7 @@ def _check_watchdog_margin(conf: CorosyncConf) -> LintWarning | None:
 
 
 def _allows_second_attempt(conf: CorosyncConf) -> bool:
-    """Return whether a new membership forms before the watchdog expires, even after one more token timeout."""
-    return conf.totem.failure_detection_ms + conf.totem.token_ms < WATCHDOG_MS
+    return allows_second_attempt(conf.totem.token_ms, conf.totem.consensus_ms)
 
 
 def _list_timeout_removals(conf: CorosyncConf) -> list[ConfEdit]:
@@ -129,7 +129,8 @@ def _check_redundant_link(conf: CorosyncConf) -> LintWarning | None:
         direct_cable = "such as a direct cable between the two nodes with its own subnet"
         cabling = direct_cable if len(conf.nodes) == 2 else "on a separate NIC and switch"
         fix = f"Add a redundant link, {cabling}. {describe_edits(conf, edits)}"
-    name = "one_link" if is_proxmox(conf) else "one_link.elsewhere"
+    is_fencing_certain = is_proxmox(conf) and not can_stay_quorate_alone(conf)
+    name = "one_link.fenced" if is_fencing_certain else "one_link"
     return make_warning(conf, name, conf.nodes[0].line, *edits, fix=fix)
 
 

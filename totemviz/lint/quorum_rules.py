@@ -72,6 +72,17 @@ def calculate_votes(conf: CorosyncConf) -> VoteSummary:
     return VoteSummary(total, expected, quorum, may_fail, splits_in_half=_can_split_in_half(votes))
 
 
+def can_stay_quorate_alone(conf: CorosyncConf) -> bool:
+    """Return whether a node might stay quorate after it loses all its peers. It might still reach the QDevice."""
+    options = conf.quorum
+    if not conf.has_quorum or options.two_node:
+        return True
+    summary = calculate_votes(conf)
+    votes = max(node.votes for node in conf.nodes) + (options.device or 0)
+    can_win_tie = options.auto_tie_breaker and votes >= summary.expected // 2
+    return votes >= summary.quorum or can_win_tie
+
+
 def _can_split_in_half(votes: list[int]) -> bool:
     subset_sums = {0}
     for count in votes:

@@ -31,6 +31,11 @@ class Timeout(NamedTuple):
     calculation: str
 
 
+def allows_second_attempt(token_ms: int, consensus_ms: int) -> bool:
+    """Return whether a new membership forms before the watchdog expires, even after one more token timeout."""
+    return 2 * token_ms + consensus_ms < WATCHDOG_MS
+
+
 def list_timeouts(conf: CorosyncConf) -> Iterator[Timeout]:
     """Yield each timeout that results from a corosync.conf, in the order in which corosync calculates them."""
     for timeout in _iter_totem_timeouts(conf):
