@@ -165,6 +165,13 @@ def list_named_faults(player: Player) -> Iterator[str]:
             yield action.action
 
 
+def list_blamed_timeouts(player: Player) -> set[str]:
+    texts = read_headline(player.session), show_outcome(player)
+    on_screen, in_shell = (set(re.findall(r"timeouts \((\S+) s", text)) for text in texts)
+    assert on_screen == in_shell
+    return on_screen
+
+
 FACTS = {
     "fenced": lambda player: player.api.outcome().fenced,
     "removed": lambda player: player.api.outcome().removed,
@@ -176,6 +183,7 @@ FACTS = {
     "explained": list_explained_states,
     "mentioned": list_mentioned_nodes,
     "listed": list_named_faults,
+    "timeouts": list_blamed_timeouts,
     "needs": list_needed_actions,
     "running": list_nodes_running,
     "containing": list_nodes_containing,

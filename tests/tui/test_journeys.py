@@ -91,7 +91,8 @@ class Traveler:
         bar = self._user.simulator.narration
         for width in WIDTHS_WITH_MEANINGS:
             rows = bar.draw(bar.render_context, width, bar.size.height)._characters
-            assert span.row.meaning in " ".join("".join(row).strip() for row in rows), width
+            text = " ".join("".join(row).strip() for row in rows)
+            assert span.row.meaning in text.replace("- ", "-"), width  # A line can break after a hyphen.
 
     async def _finish(self, line: Line) -> None:
         user = self._user

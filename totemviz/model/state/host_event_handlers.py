@@ -12,6 +12,7 @@ from totemviz.events import events as ev
 from totemviz.events.status import Part, State, Status
 from totemviz.model.state import ha_event_handlers
 from totemviz.model.state.cluster_data import ClusterData
+from totemviz.model.state.long_timeouts import record_long_timeouts
 from totemviz.model.state.multicasts import MulticastTracker
 from totemviz.model.state.node import JOINED_MODES, DaemonState
 from totemviz.model.state.token import TokenPosition
@@ -108,6 +109,8 @@ def on_status(state: ClusterData, event: ev.Event, body: Status) -> None:
             _stop_corosync(state, event, body.detail)
         case State.PMXCFS_DOWN:
             on_pmxcfs_exited(state, event, body)
+        case State.WATCHDOG_EXPIRED:
+            record_long_timeouts(state, node)
 
 
 def _forget_part(state: ClusterData, event: ev.Event, part: Part) -> None:

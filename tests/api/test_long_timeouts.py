@@ -1,0 +1,60 @@
+"""The outcome blames the token and consensus timeouts only if the defaults would have spared a node."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+
+from tests.lint.lint_cases import make_conf_text
+from totemviz import simulate
+from totemviz.model.analysis.outcome import Outcome
+
+pytestmark = pytest.mark.slow
+
+
+def blames_timeouts(outcome: Outcome) -> bool:
+    return "consensus timeouts" in outcome.summary
+
+
+@pytest.mark.parametrize(
+    ("nodes", "qdevice", "token_s", "fault", "is_blamed"),
+    [
+        (3, False, 10, "partition nodes=3", False),
+        (3, False, 15, "partition nodes=3", False),
+        (3, False, 20, "partition nodes=3", False),
+        (3, False, 25, "partition nodes=3", True),
+        (3, False, 30, "pause node=3 duration=100s", True),
+        (3, False, 30, "fail_switch duration=38s", True),
+        (3, False, 30, "fail_switch duration=120s", False),
+        (3, False, 30, "partition_one_way source=1 target=2", False),
+        (2, False, 30, "power_loss node=2", False),
+        (2, True, 30, "power_loss node=2", True),
+        (4, False, 30, "partition nodes=1,2", False),
+        (4, True, 30, "partition nodes=1,2 keep_qnetd=true", True),
+    ],
+)
+def test_timeouts_are_blamed_if_the_defaults_fence_fewer_nodes(
+    nodes: int, qdevice: bool, token_s: int, fault: str, is_blamed: bool
+) -> None:
+    usual, slow = (
+        simulate(nodes=nodes, qdevice=qdevice, totem=totem, faults=[fault]).advance("150s").outcome()
+        for totem in ({}, {"token": 1000 * token_s})
+    )
+    assert (len(slow.fenced) > len(usual.fenced)) == is_blamed
+    assert blames_timeouts(slow) == is_blamed
+    assert not blames_timeouts(usual)
+
+
+def test_token_coefficient_of_a_configuration_file_counts(tmp_path: Path) -> None:
+    path = tmp_path / "corosync.conf"
+    path.write_text(make_conf_text([1] * 5, "token_coefficient: 9000"), encoding="utf-8")
+    outcome = simulate(conf=path, faults=["power_loss node=5"]).advance("100s").outcome()
+    assert blames_timeouts(outcome)
+    assert "(66 s" in outcome.summary
+
+
+def test_later_change_of_the_timeout_does_not_alter_the_blame() -> None:
+    run = simulate(totem={"token": 30_000}, faults=["power_loss node=3"]).advance("200s")
+    outcome = run.inject("set_timeout", key="token", value=3000).advance("10s").outcome()
+    assert "(66 s" in outcome.summary
