@@ -23,6 +23,7 @@ LINKED_SECTIONS = (
     ManualSection("Corosync Addresses", "pvecm", "pvecm_corosync_addresses"),
     ManualSection("Corosync Redundancy", "pvecm", "pvecm_redundancy"),
     ManualSection("Corosync External Vote Support", "pvecm", "_corosync_external_vote_support"),
+    ManualSection("QDevice Status Flags", "pvecm", "pvecm_qdevice_status_flags"),
     ManualSection("Cluster Cold Start", "pvecm", "_cluster_cold_start"),
     ManualSection("Proxmox Cluster File System (pmxcfs)", "pmxcfs", "chapter_pmxcfs"),
     ManualSection("Recovery", "pmxcfs", "_recovery"),
