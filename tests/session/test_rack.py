@@ -173,6 +173,13 @@ def test_trail_calls_a_node_isolated_only_if_it_loses_the_qnetd_host_too(
     trail = read_scene(tour).trail
     assert (trail[0].text, trail[-1].text) == (root, f"{loser} no quorum")
     assert re.findall(r"\d+", tour.stepper.headline[-1]) == ["1", "3", "2"], "the votes, their total, and the quorum"
+    scene = read_scene(tour)
+    isolated = [nodeid for nodeid, each in scene.nodes.items() if each.link.kind == State.ISOLATED]
+    cut_off = [nodeid for nodeid, each in scene.nodes.items() if each.qdevice.kind == State.QNETD_UNREACHABLE]
+    assert isolated == cut_off == ([] if keep_qnetd else [node])
+    step_to(tour, State.AWAITING_QUORUM)
+    has_wire = not any(each.qdevice.kind == State.QNETD_UNREACHABLE for each in read_scene(tour).nodes.values())
+    assert has_wire == keep_qnetd, "after the reboot"
 
 
 @pytest.mark.slow

@@ -16,7 +16,7 @@ from totemviz.sim import interventions as do
 from totemviz.sim.host.threads import HostModel
 from totemviz.sim.interventions import Intervention
 from totemviz.tui.app import TotemvizApp
-from totemviz.tui.faults.catalog import ALL_FAULTS
+from totemviz.tui.faults.catalog import ALL_FAULTS, select_fault_groups
 from totemviz.units import SECOND, Duration, SignedDuration
 
 
@@ -57,6 +57,22 @@ def list_applied(session: Simulation) -> list[Intervention]:
 )
 def test_typed_parameters_are_parsed(label: str, text: str, expected: Intervention) -> None:
     assert build(label, text) == expected
+
+
+@pytest.mark.parametrize(
+    ("has_qdevice", "label", "text", "expected"),
+    [
+        (True, "Partition", "A", do.CutLinks(nodes=(1,), keep_qnetd=True)),
+        (True, "Partition", "A qnetd", do.CutLinks(nodes=(1, "qnetd"))),
+        (True, "Isolate", "", do.CutLinks(nodes=(3,))),
+        (False, "Partition", "A", do.CutLinks(nodes=(1,))),
+    ],
+)
+def test_partition_keeps_the_qdevice_unless_the_user_puts_it_on_one_side(
+    has_qdevice: bool, label: str, text: str, expected: Intervention
+) -> None:
+    (entry,) = [fault for fault in select_fault_groups(has_qdevice=has_qdevice)["Network"] if label in fault.label]
+    assert entry.build_intervention(3, text, NODES) == expected
 
 
 def test_default_parameters_of_every_fault_are_valid() -> None:

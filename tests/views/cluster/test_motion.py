@@ -334,7 +334,8 @@ def test_rings_agree_on_the_dots_and_a_rebooted_node_still_has_no_qdevice_vote()
     has_dots = set()
     for width in range(80, 140):
         rack = DrawnRack(scene, (width, 19))
-        assert "no" in rack.read_label(2, "ring_vote")
+        assert "no" in rack.read_label(2, "ring_without_qdevice")
+        assert not rack.read_label(2, "ring_vote"), "only this label has a wire to the QDevice"
         (is_dotted,) = {"●" in rack.read_label(nodeid, "votes") for nodeid in scene.nodes}
         has_dots.add(is_dotted)
     assert has_dots == {False, True}

@@ -39,8 +39,7 @@ class NetworkReporter(Reporter):
             board.listen(self._on_vote, ev.QdeviceVoted)
 
     def _report_networks(self, _: int) -> None:
-        cut_pairs = {pair for pair, link in self._world.network.links.items() if link.cut}
-        cuts = classify_cuts(self._world.hosts, cut_pairs)
+        cuts = self._classify_cuts()
         lossy = self._find_faulty_peers(lambda link: link.loss_percent > 0)
         slow = self._find_faulty_peers(lambda link: _get_delay_ns(link) >= ev.SLOW_LINK_NS)
         for node in self._world.hosts:
@@ -48,6 +47,23 @@ class NetworkReporter(Reporter):
                 self._board.report(node, self._add_cut_cause(node, cuts[node]))
             else:
                 self._board.report(node, self._read_quality(node, lossy[node], slow[node]))
+
+    def _classify_cuts(self) -> dict[int, Status]:
+        """Return the status of each node that has a cut link. A node that reaches the QNetd host isn't isolated."""
+        cut_pairs = {pair for pair, link in self._world.network.links.items() if link.cut}
+        cuts = classify_cuts(self._world.hosts, cut_pairs)
+        if self._world.qnetd is None:
+            return cuts
+        without_peers = {node for node, cut in cuts.items() if cut.state is State.ISOLATED}
+        isolated = {node for node in without_peers if self._list_qnetd_cuts(node)}
+        for node in without_peers - isolated:
+            cut = cuts.pop(node)
+            if not isolated.issuperset(cut.peers):  # Otherwise, the fault is only attributed to the peers.
+                cuts[node] = replace(cut, state=State.CUT)
+        return cuts
+
+    def _list_qnetd_cuts(self, node: int) -> list[Link]:
+        return [link for link in self._list_links(node, (QNETD_ID,)) if link.cut]
 
     def _find_faulty_peers(self, is_faulty: Callable[[Link], bool]) -> dict[int, tuple[int, ...]]:
         """Map each node to the peers of the faulty links that are attributed to it. Either direction counts."""
@@ -60,8 +76,10 @@ class NetworkReporter(Reporter):
 
     def _add_cut_cause(self, node: int, cut: Status) -> Status:
         """Return the status of a node with cut links, along with the latest intervention that caused a cut."""
-        links = self._world.network.links
-        return replace(cut, action=max(links[node, peer].cut_cause for peer in cut.peers))
+        links = [self._world.network.links[node, peer] for peer in cut.peers]
+        if cut.state is State.ISOLATED and self._world.qnetd is not None:
+            links += self._list_qnetd_cuts(node)
+        return replace(cut, action=max(link.cut_cause for link in links))
 
     def _read_quality(self, node: int, lossy: tuple[int, ...], slow: tuple[int, ...]) -> Status:
         if lossy:
@@ -124,7 +142,7 @@ class NetworkReporter(Reporter):
         assert self._world.qnetd is not None
         self._board.report(ev.WORLD, Status(Part.QDEVICE, State.OK if self._world.qnetd.powered else State.QNETD_OFF))
         for node in self._world.hosts:
-            cut_causes = [link.cut_cause for link in self._list_links(node, (QNETD_ID,)) if link.cut]
+            cut_causes = [link.cut_cause for link in self._list_qnetd_cuts(node)]
             state = State.QNETD_UNREACHABLE if cut_causes else State.OK
             first_cause = min(cut_causes, default=None)
             self._board.report(node, Status(Part.NETWORK, state, "QNetd", action=first_cause))

@@ -14,7 +14,7 @@ from typing import NamedTuple
 
 from totemviz.errors import UserError
 from totemviz.events.events import NodeInfo
-from totemviz.events.status import Part
+from totemviz.events.status import Part, State
 from totemviz.model.state.cluster import ClusterState
 from totemviz.model.state.node import NodeSnapshot
 from totemviz.model.state.token import InFlightPacket
@@ -178,7 +178,8 @@ class FaultMenuEntry(NamedTuple):
             return {}
         match self.asks:
             case ["nodes"]:
-                return {"nodes": _find_partition_side(" ".join(words).removeprefix("nodes="), nodes)}
+                side = _find_partition_side(" ".join(words).removeprefix("nodes="), nodes)
+                return {"nodes": side, "keep_qnetd": False} if QNETD in side else {"nodes": side}
             case ["command"]:
                 return {"command": _insert_host_name(" ".join(words).removeprefix("command="), nodes)}
         return self._name_values(kind, words)
@@ -220,8 +221,9 @@ def list_node_faults(state: ClusterState, nodeid: int) -> list[FaultMenuEntry]:
     """
     node = state.nodes[nodeid]
     links = [state.links.get((nodeid, peer)) for peer in state.nodes if peer != nodeid]
-    is_isolated = bool(links) and all(link is not None and link.cut for link in links)
-    network = _RECONNECT if is_isolated else _find_entry(do.CutLinks)
+    has_lost_all_peers = bool(links) and all(link is not None and link.cut for link in links)
+    is_at_fault = state.spans.get_state(nodeid, Part.NETWORK) is not State.OK  # Its only peer might be isolated.
+    network = _RECONNECT if has_lost_all_peers and is_at_fault else _find_entry(do.CutLinks)
     if node.is_powered_off:
         return [_find_entry(do.StartNode), network]
     actions = [
@@ -303,3 +305,19 @@ def _load_fault_groups() -> dict[str, tuple[FaultMenuEntry, ...]]:
 
 FAULT_GROUPS = _load_fault_groups()
 ALL_FAULTS = tuple(fault for group in FAULT_GROUPS.values() for fault in group)
+
+
+def select_fault_groups(*, has_qdevice: bool) -> dict[str, tuple[FaultMenuEntry, ...]]:
+    """Return the entries of the fault menu for a cluster with or without a QDevice, keyed by group name."""
+    if has_qdevice:
+        return {name: tuple(map(_adapt_to_qdevice, group)) for name, group in FAULT_GROUPS.items()}
+    return {name: group for name, group in FAULT_GROUPS.items() if name != QDEVICE_GROUP}
+
+
+def _adapt_to_qdevice(entry: FaultMenuEntry) -> FaultMenuEntry:
+    """Let both sides of a partition reach the QDevice, so that it breaks the tie. An isolated node still loses it."""
+    if entry.kind is not do.CutLinks or entry.needs_node:
+        return entry
+    return entry._replace(
+        prompt=f"{entry.prompt}. Both sides can reach the QDevice.", fixed_fields={"keep_qnetd": True}
+    )
