@@ -46,6 +46,17 @@ def test_timeouts_are_blamed_if_the_defaults_fence_fewer_nodes(
     assert not blames_timeouts(usual)
 
 
+def test_timeouts_arent_blamed_if_a_hung_disk_would_have_had_the_same_effect() -> None:
+    faults = ["disk_fault node=2 fault=stuck at=19s", "power_loss node=3 at=20s"]
+    assert not blames_timeouts(simulate(totem={"token": 30_000}, faults=faults).advance("150s").outcome())
+
+
+def test_timeouts_are_named_if_they_nearly_get_nodes_fenced() -> None:
+    outcome = simulate(totem={"token": 23_000}, faults=["power_loss node=3"]).advance("100s").outcome()
+    assert not outcome.fenced
+    assert blames_timeouts(outcome)
+
+
 def test_token_coefficient_of_a_configuration_file_counts(tmp_path: Path) -> None:
     path = tmp_path / "corosync.conf"
     path.write_text(make_conf_text([1] * 5, "token_coefficient: 9000"), encoding="utf-8")

@@ -55,8 +55,8 @@ def list_named(session: Session) -> list[Span]:
     return list_named_spans(state.spans, periods, Phraser.with_labels(state, session.end_ns))
 
 
-def export_logs(directory: Path, *faults: str, duration: str) -> list[Path]:
-    options = [word for fault in faults for word in ("--fault", fault)]
+def export_logs(directory: Path, *faults: str, duration: str, cluster: str = "--nodes 3") -> list[Path]:
+    options = [*cluster.split(), *(word for fault in faults for word in ("--fault", fault))]
     assert run_totemviz("export", "--no-ha", *options, "--for", duration, "--logs", directory).returncode == 0
     return sorted(directory.iterdir())
 
@@ -112,6 +112,37 @@ def test_failure_during_a_planned_outage_is_an_incident(tmp_path: Path) -> None:
     worst, *others = list_named(open_paths(logs))
     assert (worst.state, worst.node, worst.is_planned) == (State.NO_QUORUM, 3, False)
     assert any(span.state is State.KNET_DOWN and 2 in span.status.peers for span in others)
+
+
+@pytest.mark.parametrize(
+    ("cluster", "faults", "duration", "effect"),
+    [
+        ("--nodes 5", ["power_loss node=3 at=10s"], "30s", (State.REMOVED, 3)),
+        ("--nodes 3", ["stop_services node=2 at=12s", "stop_services node=3 at=50s"], "55s", (State.NO_QUORUM, 3)),
+        ("--nodes 2 --qdevice", ["qdevice_power power=off at=20s"], "70s", (State.NO_QUORUM, 2)),
+        ("--nodes 2", ["restart node=1 at=15s"], "30s", (State.NO_QUORUM, 2)),
+    ],
+)
+def test_stop_hides_neither_a_failure_nor_its_own_harm(
+    cluster: str, faults: list[str], duration: str, effect: tuple[State, int], tmp_path: Path
+) -> None:
+    logs = export_logs(tmp_path, "stop_services node=1 at=10s", *faults, duration=duration, cluster=cluster)
+    worst, *_ = list_named(open_paths(logs))
+    assert (worst.state, worst.node) == effect
+
+
+def test_stop_during_a_partition_isnt_one_of_its_causes(tmp_path: Path) -> None:
+    faults = "partition nodes=5 at=10s", "stop_services node=1 at=12s"
+    named = list_named(open_paths(export_logs(tmp_path, *faults, duration="30s", cluster="--nodes 5")))
+    assert named[0].state is State.NO_QUORUM
+    assert not any(span.is_planned for span in named)
+
+
+def test_step_of_different_kinds_of_stops_names_every_node(tmp_path: Path) -> None:
+    faults = "stop_services node=1 at=10s", "shutdown node=2 at=15s"
+    stepper = Stepper(open_paths(export_logs(tmp_path, *faults, duration="20s", cluster="--nodes 5")))
+    stepper.forward()
+    assert all(name in " ".join(stepper.headline) for name in ("pve1", "pve2"))
 
 
 @pytest.mark.slow

@@ -178,8 +178,8 @@ def test_trail_calls_a_node_isolated_only_if_it_loses_the_qnetd_host_too(
     cut_off = [nodeid for nodeid, each in scene.nodes.items() if each.qdevice.kind == State.QNETD_UNREACHABLE]
     assert isolated == cut_off == ([] if keep_qnetd else [node])
     step_to(tour, State.AWAITING_QUORUM)
-    has_wire = not any(each.qdevice.kind == State.QNETD_UNREACHABLE for each in read_scene(tour).nodes.values())
-    assert has_wire == keep_qnetd, "after the reboot"
+    is_reachable = not any(each.qdevice.kind == State.QNETD_UNREACHABLE for each in read_scene(tour).nodes.values())
+    assert is_reachable == keep_qnetd, "after the reboot"
 
 
 @pytest.mark.slow

@@ -183,6 +183,7 @@ class Status(Observation, frozen=True, gc=False, tag="status", omit_defaults=Tru
         rule: The name of the rule that inferred this state from a recording, or "" if the state was observed.
         has_unknown_start: Whether the state might have begun before a recording shows it, so that it has no duration.
         is_requested: Whether a recording shows that the host or the daemon was stopped on request.
+        is_unannounced: Whether a recording shows that the missing node left without a leave message.
     """
 
     part: Part
@@ -196,3 +197,4 @@ class Status(Observation, frozen=True, gc=False, tag="status", omit_defaults=Tru
     rule: str = ""
     has_unknown_start: bool = False
     is_requested: bool = False
+    is_unannounced: bool = False

@@ -280,26 +280,34 @@ class StatusWriter:
         self._note_departures(node, departed)
         is_alone_after_start = is_first_since_start and not departed and len(body.joined) <= 1
         if body.members:
-            self._report_member_list(body)
+            self._report_departures(self._install_member_list(body), body.unannounced)
         elif not is_alone_after_start:
-            self._report_member_changes(node, body.joined, departed)
+            self._report_departures(self._change_members(node, body.joined, departed), body.unannounced)
         for peer in departed:
             if peer not in self._witnesses[board.source]:
                 self._withdraw_inferred_states(peer)
 
-    def _report_member_list(self, body: MembershipInstalled) -> None:
+    def _report_departures(self, statuses: dict[int, Status], unannounced: tuple[int, ...]) -> None:
+        """Report the statuses of a new membership. `unannounced` has the nodes that left without a leave message."""
+        for node, status in statuses.items():
+            missing = (node,) if status.state is State.REMOVED else status.peers
+            self._board.report(node, replace(status, is_unannounced=not set(missing).isdisjoint(unannounced)))
+
+    def _install_member_list(self, body: MembershipInstalled) -> dict[int, Status]:
         stopped = [peer for peer in self._nodes if self._is_corosync_stopped(peer)]
-        for peer, status in self._memberships.install(body.members, body.left, stopped).items():
+        statuses = self._memberships.install(body.members, body.left, stopped)
+        for peer, status in statuses.items():
             # A node that has just started doesn't see when the others left.
             has_left_unseen = status.state is State.REMOVED and not self._missed_by[peer]
-            self._board.report(peer, replace(status, has_unknown_start=has_left_unseen))
+            statuses[peer] = replace(status, has_unknown_start=has_left_unseen)
+        return statuses
 
-    def _report_member_changes(self, node: int, joined: tuple[int, ...], departed: list[int]) -> None:
-        """Report a membership change if only the nodes that joined and left are known."""
+    def _change_members(self, node: int, joined: tuple[int, ...], departed: list[int]) -> dict[int, Status]:
+        """Return the statuses that a new membership changes, if only the nodes that joined and left are known."""
         lacks_peers = any((node, self._board.source) in witnesses for witnesses in self._missed_by.values())
         if lacks_peers and joined:
             self._forget_membership(node)  # Without a member list, the size of the node's partition is unknown.
-        self._report_all(self._memberships.change(node, joined, departed))
+        return self._memberships.change(node, joined, departed)
 
     def _note_members(self, node: int, body: MembershipInstalled) -> None:
         """Report that the members of a node's new membership are running and reachable."""

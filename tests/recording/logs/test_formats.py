@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import codecs
 import json
 
 import pytest
@@ -75,6 +76,11 @@ def test_binary_message_of_any_length_is_read():
     for length in (*range(len(message), 600), 0x0A0A, 0x0A0D, 0x0D00, 0xA9C3, 0x10000, 0x10001, 0x30000):
         [entry], warnings = parse_export(encode_entry(encode_binary_field("MESSAGE", message.ljust(length))))
         assert (entry.values, warnings) == (EXPECTED_VALUES, []), length
+
+
+def test_binary_message_is_read_after_a_byte_order_mark():
+    [entry], _ = parse_export(codecs.BOM_UTF8 + encode_entry(encode_binary_field("MESSAGE", TEXT.encode())))
+    assert entry.values == EXPECTED_VALUES
 
 
 def test_every_line_of_a_binary_message_is_read():

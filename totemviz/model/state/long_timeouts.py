@@ -9,6 +9,8 @@ from totemviz.model.state.cluster_data import ClusterData
 from totemviz.model.state.node import NodeSnapshot
 from totemviz.units import SECOND
 
+_ESSENTIAL_PARTS = (Part.HOST, Part.DISK, Part.PMXCFS, Part.COROSYNC)
+"""The parts whose failure can keep a node from renewing its HA lock, whatever the timeouts are."""
 _MIN_WAIT_NS = 40 * SECOND
 """A shorter wait for the token can't be the only reason why a watchdog has expired."""
 _RECOVERY_NS = 10 * SECOND
@@ -33,14 +35,14 @@ def record_long_timeouts(state: ClusterData, node: NodeSnapshot) -> None:
 
 
 def _find_available_nodes(state: ClusterData, nodeid: int) -> set[int]:
-    """Return the nodes that have been running, and reachable from a node, long enough to save it from its watchdog."""
+    """Return the nodes that have been healthy and reachable long enough to form a membership with a node."""
     available = set(state.nodes)
     for span in state.spans:
         if span.is_neutral or span.has_ended(state.time_ns - _RECOVERY_NS):
             continue
         if span.row.depends_on_luck:  # Such a fault can prevent a stable membership with any timeouts.
             return set()
-        is_stopped = span.status.part in (Part.HOST, Part.COROSYNC) and span.row.severity is Severity.FAULT
+        is_stopped = span.status.part in _ESSENTIAL_PARTS and span.row.severity is Severity.FAULT
         is_cut = span.state in (State.ISOLATED, State.CUT)
         if is_stopped or (is_cut and nodeid in span.status.peers):
             available.discard(span.node)

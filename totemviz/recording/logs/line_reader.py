@@ -84,7 +84,9 @@ def read_numbered_lines(source: InputSource) -> Iterator[tuple[int, str]]:
 
 def _read_lines(source: InputSource) -> Iterator[str]:
     start = source.file.peek(len(codecs.BOM_UTF8))
-    if start.decode(errors="replace").lstrip().startswith(JOURNAL_EXPORT_PREFIXES):
+    if start.decode("utf-8-sig", errors="replace").lstrip().startswith(JOURNAL_EXPORT_PREFIXES):
+        if start.startswith(codecs.BOM_UTF8):
+            source.file.read(len(codecs.BOM_UTF8))
         return _read_journal_export_lines(source)
     text = io.TextIOWrapper(source.file, encoding=detect_encoding(start), errors="replace")
     return iter(partial(text.readline, MAX_LINE_LENGTH), "")

@@ -53,8 +53,6 @@ class CreateGuest(GuestIntervention, frozen=True, kw_only=True, tag="create_gues
     cluster-wide lock if `storage` names a shared storage. The command fails if the VMID is in use.
     """
 
-    undone_by = "delete"
-
     kind: Literal["qemu", "lxc"] = "qemu"
     config: str = "cores: 2\nmemory: 2048\n"
     storage: str = ""
