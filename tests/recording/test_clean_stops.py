@@ -14,7 +14,7 @@ from totemviz.lessons.recordings import find_recording
 from totemviz.model.analysis.tiles import Tile
 from totemviz.model.narration.clauses import Phraser
 from totemviz.model.narration.summary import list_named_spans
-from totemviz.model.state.periods import collect_nodes, collect_states, list_periods
+from totemviz.model.state.periods import collect_nodes, collect_states, list_periods, select_spans
 from totemviz.model.state.spans import Span
 from totemviz.model.steps.layers import PICTURE_LAYERS, Picture
 from totemviz.model.steps.step import Step, StepKind
@@ -129,6 +129,18 @@ def test_stop_hides_neither_a_failure_nor_its_own_harm(
     logs = export_logs(tmp_path, "stop_services node=1 at=10s", *faults, duration=duration, cluster=cluster)
     worst, *_ = list_named(open_paths(logs))
     assert (worst.state, worst.node) == effect
+
+
+def test_lost_leave_message_doesnt_turn_a_stop_into_a_failure() -> None:
+    named = list_named(open_paths((DATA / "mtu-hole-logs").iterdir()))
+    assert collect_nodes(select_spans(named, State.REMOVED)) == {3}
+
+
+def test_lasting_loss_of_quorum_after_a_stop_follows_the_earlier_incident(tmp_path: Path) -> None:
+    logs = export_logs(tmp_path, "power_loss node=3 at=10s", "shutdown node=2 at=30s", duration="45s")
+    worst, *others = list_named(open_paths(logs))
+    assert (worst.state, worst.node) == (State.REMOVED, 3)
+    assert collect_nodes(select_spans(others, State.NO_QUORUM)) == {1}
 
 
 def test_stop_during_a_partition_isnt_one_of_its_causes(tmp_path: Path) -> None:

@@ -289,9 +289,11 @@ class StatusWriter:
 
     def _report_departures(self, statuses: dict[int, Status], unannounced: tuple[int, ...]) -> None:
         """Report the statuses of a new membership. `unannounced` has the nodes that left without a leave message."""
+        # The leave message of a node that was stopped can get lost.
+        failed = {node for node in unannounced if self._board.get_state(node, Part.COROSYNC) is not State.COROSYNC_DOWN}
         for node, status in statuses.items():
             missing = (node,) if status.state is State.REMOVED else status.peers
-            self._board.report(node, replace(status, is_unannounced=not set(missing).isdisjoint(unannounced)))
+            self._board.report(node, replace(status, is_unannounced=not failed.isdisjoint(missing)))
 
     def _install_member_list(self, body: MembershipInstalled) -> dict[int, Status]:
         stopped = [peer for peer in self._nodes if self._is_corosync_stopped(peer)]

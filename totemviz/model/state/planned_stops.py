@@ -19,24 +19,32 @@ _STOPS = (State.PMXCFS_DOWN, State.COROSYNC_DOWN, State.SHUTTING_DOWN)
 """The kinds of stops, from the narrowest to the broadest."""
 
 _MIN_QUORUM_LOSS_NS = 30 * SECOND
-"""If a node doesn't regain quorum, a shorter loss only shows that the nodes didn't all stop at the same moment."""
+"""A shorter loss of quorum might only show that the nodes didn't all stop at the same moment."""
 
 
 def condense_stops(log: SpanLog, spans: Sequence[Span], now_ns: int) -> list[Span]:
     """Return the notable `spans` without the planned ones that would distract from what mattered.
 
-    Each stop remains as one span for each node, and its effects remain if they led to an unplanned problem. If there is
-    no such problem, a stop that affected a running cluster keeps all its effects.
+    Each stop remains as one span for each node. Its effects remain if they led to an unplanned problem, and so does a
+    lasting loss of quorum. Without an unplanned problem, a stop that affected a running cluster keeps all its effects.
     """
     if not any(span.status.is_requested for span in spans):
         return list(spans)
-    kept_ids = _collect_whole_stop_ids(spans)
+    quorum_losses = select_spans(spans, State.NO_QUORUM)
+    lasting_losses = [loss for loss in quorum_losses if _is_lasting(loss, now_ns)]
+    kept_ids = _collect_whole_stop_ids(spans) | {loss.id for loss in lasting_losses}
     if problems := [span for span in spans if span.is_unplanned_problem]:
         kept_ids.update(ancestor.id for problem in problems for ancestor in list_ancestors(log, problem))
-    elif effect_ids := _collect_lasting_effect_ids(spans, now_ns):
+    elif effect_ids := _collect_effect_ids(spans, lasting_losses):
         kept_ids |= effect_ids
         spans = list(filterfalse(is_ordinary_use, spans))
     return [span for span in spans if not span.is_planned or span.id in kept_ids]
+
+
+def _is_lasting(loss: Span, now_ns: int) -> bool:
+    """Return whether a loss of quorum is long, or is the last thing that the node's log says about its quorum."""
+    is_final = not loss.is_inferred and loss.next_state in (None, State.UNKNOWN)
+    return is_final or loss.get_duration_ns(now_ns) >= _MIN_QUORUM_LOSS_NS
 
 
 def _collect_whole_stop_ids(spans: Sequence[Span]) -> set[EventId]:
@@ -45,13 +53,11 @@ def _collect_whole_stop_ids(spans: Sequence[Span]) -> set[EventId]:
     return {stop.id for stop in stops if not any(_includes(other, stop) for other in stops)}
 
 
-def _collect_lasting_effect_ids(spans: Sequence[Span], now_ns: int) -> set[EventId]:
-    """Return the IDs of the effects of the stops that the cluster recovered from, or that cost it quorum for long."""
+def _collect_effect_ids(spans: Sequence[Span], lasting_losses: Sequence[Span]) -> set[EventId]:
+    """Return the IDs of the effects of the stops that the cluster recovered from, or that led to `lasting_losses`."""
     effects = [span for span in spans if span.is_planned and not span.status.is_requested]
     recovered = [effect for effect in effects if effect.row.tile and effect.has_recovered]
-    quorum_losses = select_spans(effects, State.NO_QUORUM)
-    long_losses = [loss for loss in quorum_losses if loss.get_duration_ns(now_ns) >= _MIN_QUORUM_LOSS_NS]
-    root_ids = collect_roots([*recovered, *long_losses])
+    root_ids = collect_roots([*recovered, *lasting_losses])
     return {effect.id for effect in effects if root_ids.intersection(effect.roots)}
 
 
