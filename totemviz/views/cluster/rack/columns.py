@@ -107,6 +107,7 @@ def lay_out_columns(needs: RowNeeds, columns: range) -> Columns:
         omitted.insert(0, least_important)
         boxes.remove(least_important)
     margin, network, *row, end, _ = _distribute(_list_widths(needs, boxes), columns)
+    end = range(end.start, min(end.stop, columns.stop))  # Even a row with one box can be wider than the screen.
     box_ranges = row[::2]  # The other ranges are the gaps.
     return Columns(network, dict(zip(boxes, box_ranges, strict=True)), end, len(margin), omitted)
 
