@@ -308,8 +308,10 @@ def test_a_bad_file_gets_one_line_with_its_place(old: str, new: str, error: str)
     assert "\n" not in str(raised.value)
 
 
-def test_a_lesson_file_with_a_goal_is_not_taken_for_a_level() -> None:
-    assert find_level(str(find_lessons_dir() / "virtual-synchrony.toml")) is None
+def test_a_lesson_file_with_a_goal_is_not_taken_for_a_level(tmp_path: Path) -> None:
+    path = tmp_path / "lesson.toml"
+    path.write_text('title = "Quorum"\n\n[[steps]]\ngoal = "not quorate(3)"\n')
+    assert find_level(str(path)) is None
 
 
 def test_control_characters_in_a_level_are_escaped() -> None:

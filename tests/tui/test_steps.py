@@ -14,6 +14,7 @@ from totemviz.model.steps.layers import Picture
 from totemviz.model.steps.sizes import StepSize
 from totemviz.model.steps.step import StepKind
 from totemviz.sim import interventions as do
+from totemviz.sim.host.threads import HostModel
 from totemviz.tui.app import TotemvizApp
 from totemviz.tui.workspace import playback
 from totemviz.tui.workspace.playback import Motion
@@ -103,7 +104,7 @@ async def test_end_of_a_demo_offers_the_comparison() -> None:
                 break
             await user.press("right")
         assert workspace.playback.step.kind is StepKind.OUTCOME
-        assert workspace.suggested_model in workspace.notice
+        assert HostModel.ARTICLE in workspace.notice
 
 
 async def test_second_press_skips_a_wait_and_no_press_is_lost(monkeypatch: pytest.MonkeyPatch) -> None:

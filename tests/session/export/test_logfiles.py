@@ -12,7 +12,7 @@ from totemviz.events.logcatalog.matcher import COROSYNC, PMXCFS
 from totemviz.protocols.pmxcfs.process_context import EPOCH_S
 from totemviz.protocols.totem.effects import Log, LogLevel
 from totemviz.session.export.logfiles import LogLine, format_log_line, iter_log_lines, write_logs
-from totemviz.sim.interventions import KillPermanently
+from totemviz.sim.interventions import KillPermanently, RestartService
 from totemviz.sim.world import World
 
 LINE_PATTERNS = {
@@ -93,6 +93,11 @@ def test_written_files_contain_every_log_line(world: World, tmp_path: Path) -> N
         assert len({match["pid"] for match in matches if match}) == 1
 
 
-def test_pids_change_at_a_restart_and_differ_between_daemons(world: World) -> None:
-    pids = {(log_line.node, log_line.process, log_line.pid) for log_line in iter_log_lines(world.timeline)}
-    assert len({pid for _, _, pid in pids}) == len(pids) == 6
+def test_pids_change_at_a_restart_and_differ_between_daemons() -> None:
+    world = run_cluster(8, RestartService(at=seconds(5), node=3, process=PMXCFS))
+    lines = [line for line in iter_log_lines(world.timeline) if line.process in (COROSYNC, PMXCFS)]
+    before = {(line.node, line.process, line.pid) for line in lines if line.time_ns < seconds(5)}
+    assert len({pid for _, _, pid in before}) == len(before) == 6
+    [(node, process, pid)] = {(line.node, line.process, line.pid) for line in lines} - before
+    assert (node, process) == ("pve3", PMXCFS)
+    assert pid not in {pid for _, _, pid in before}
