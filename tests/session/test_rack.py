@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from dataclasses import replace
 from itertools import pairwise
 
 import pytest
@@ -14,7 +15,7 @@ from totemviz.events.state_table import Severity
 from totemviz.events.status import Part, State, Status
 from totemviz.lessons.recordings import find_recording
 from totemviz.model.state.writes import WriteStage
-from totemviz.model.steps.layers import PICTURE_LAYERS, Picture
+from totemviz.model.steps.layers import PICTURE_LAYERS, Picture, resolve_layers
 from totemviz.model.steps.step import Step, StepKind
 from totemviz.session.actions import apply_actions_job, show_actions
 from totemviz.session.jobs import run_job
@@ -22,7 +23,7 @@ from totemviz.session.stepper import Stepper
 from totemviz.sim import interventions as do
 from totemviz.tui.faults.suggested_write import suggest_write
 from totemviz.units import SECOND, US, Duration
-from totemviz.views.cluster.rack.boxes import HA
+from totemviz.views.cluster.rack.boxes import CACHE, DISK, HA, PMXCFS
 from totemviz.views.cluster.scene_builder import build_scene
 from totemviz.views.drawing.context import RenderContext
 
@@ -520,9 +521,28 @@ def test_boxes_stay_in_place_for_a_power_cut_after_a_flushed_write() -> None:
     tour.finish(20)
     tour.act(do.CutPower(node=1))
     small_after, large_after = draw_racks(tour)
-    assert small_after.layout.servers == small.layout.servers
+    assert replace(small_after.layout, omitted=small.layout.omitted) == small.layout
+    # A wide rack makes room for HA, but only once.
     assert list(large_after.layout.servers[1].boxes) == [*large.layout.servers[1].boxes, HA]
-    assert read_values(tour, 1) == (ERASED, ERASED, NEW)
+    for _ in range(4):
+        for rack, first in zip(draw_racks(tour), (small_after, large_after), strict=True):
+            assert rack.layout == first.layout
+            values = [rack.read_box(1, term) for term in ("pmxcfs", "page cache", "disk")]
+            assert values == [f"pmxcfs {ERASED}", f"page cache {ERASED}", f"disk {NEW}"]
+        tour.forward()
+
+
+def test_line_of_a_stall_leads_from_pmxcfs_through_the_page_cache_to_the_disk() -> None:
+    tour = start(Picture.RACK, host_model="article")
+    tour.act(STALL)
+    step_to(tour, State.PMXCFS_BLOCKED)
+    scene = build_scene(RenderContext(tour.session, tour.session.cursor_time_ns), resolve_layers(["client", "disk"]))
+    for size in VIEW_SIZES:
+        rack = DrawnRack(scene, size)
+        server = rack.layout.servers[3]
+        line = rack.canvas.get_text(server.wire_y)
+        for left, right in pairwise(map(server.find_box, (PMXCFS, CACHE, DISK))):
+            assert re.fullmatch("━*▶", line[left.right : right.x]), line
 
 
 @pytest.mark.slow

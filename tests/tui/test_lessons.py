@@ -417,7 +417,8 @@ async def test_hung_disk_is_shown_as_the_cause() -> None:
     async with drive(open_lesson("one-disk"), (80, 24)) as user:
         await finish_phase(user)
         assert "blocked" in read_boxes(user, "pmxcfs")[-1]
-        assert re.search("━+▶", read_view(user)), "a line leads from pmxcfs to the disk"
+        [wire] = [line for line in user.lines if "━▶║" in line]
+        assert re.search(r"▶[│┃][^│┃]+[│┃]━+▶║", wire), "an unbroken line leads from pmxcfs to the disk"
         assert "hangs" in read_boxes(user, "disk")[-1]
         assert re.search("disk hangs → .*pmxcfs blocked", read_view(user)), user.text
 

@@ -187,7 +187,15 @@ async def test_a_phone_shows_the_three_nodes_with_their_values(name: str) -> Non
     async with drive(open_level(name), (44, 36)) as user:
         await user.press("enter", "2")
         assert re.findall(r"(?m)[│◆╮]  ([ABC])\b", user.text) == ["A", "B", "C"]
-        assert all("2048" in box for box in read_boxes(user, "pmxcfs"))
+        assert ["2048" in box for box in read_boxes(user, "pmxcfs")] == [True] * 3
+
+
+@pytest.mark.parametrize(("name", "size"), [("break-order", (120, 40)), ("break-fencing", (44, 36))], ids=str)
+async def test_each_node_has_its_host_name_beside_its_letter(name: str, size: tuple[int, int]) -> None:
+    """On a narrow screen, a client takes the place of the host name."""
+    async with drive(open_level(name), size) as user:
+        await user.press("enter")
+        assert re.findall(r"\b([ABC]) +(pve\d)", user.text) == [("A", "pve1"), ("B", "pve2"), ("C", "pve3")]
 
 
 @pytest.mark.slow
