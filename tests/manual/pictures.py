@@ -204,7 +204,7 @@ async def show_disks(recorder: KeyRecorder) -> None:
 
 async def show_stall(recorder: KeyRecorder) -> None:
     """Stall the disk on the live screen, and let the clock run until the verdict appears."""
-    # The recording advances the run itself, so the screen's own clock must stand still.
+    # The recording advances the run itself, so the screen's own clock must not advance.
     with patch("totemviz.tui.stall.screen.monotonic", lambda: 0.0):
         recorder.app.call_later(recorder.app.action_open_stall)
         await recorder.refresh()
