@@ -14,7 +14,7 @@ from hypothesis import HealthCheck, settings
 from tests.requirements import REQUIREMENTS, is_available
 from tests.tiers import IS_NIGHTLY
 
-pytest_plugins = ["tests.cpu_budget"]
+pytest_plugins = ["tests.cpu_budget", "tests.time_limits"]
 
 # Disable the deadline and the speed check, because they depend on machine load. Benchmarks cover speed.
 # Only the nightly tier tries new examples, so that an unrelated change doesn't fail by chance.

@@ -34,6 +34,22 @@ def test_is_marked_slow():
     exec(COMPUTE)
 """
 
+ENDLESS_TESTS = """
+import asyncio
+from hypothesis import given, strategies as st
+
+@given(st.integers())
+def test_property(number):
+    while True: pass
+
+async def spin():
+    while True: pass
+
+async def test_task():
+    task = asyncio.create_task(spin())
+    await asyncio.Event().wait()
+"""
+
 
 def test_no_module_imports_a_test_module() -> None:
     sources = {path.relative_to(TESTS): path.read_text(encoding="utf-8") for path in TESTS.rglob("*.py")}
@@ -51,3 +67,19 @@ def test_quick_test_over_the_cpu_budget_is_listed_and_passes(workers: str, tmp_p
     result = subprocess.run(command, cwd=ROOT, env=environment, check=True, capture_output=True, text=True)
     expected = {"test_computes"} if sys.platform == "win32" else {"test_computes", "test_child_computes"}
     assert set(re.findall(r"\d s .*::(\w+)", result.stdout)) == expected
+
+
+@pytest.mark.slow
+def test_endless_loop_fails_in_a_property_and_in_a_task(tmp_path: Path) -> None:
+    (tmp_path / "test_sample.py").write_text(ENDLESS_TESTS)
+    options = ["-c", "pyproject.toml", "--rootdir", tmp_path, "-p", "tests.time_limits", "--timeout=0.5", "-n1"]
+    command = [sys.executable, "-m", "pytest", *options, tmp_path]
+    result = subprocess.run(command, cwd=ROOT, check=False, capture_output=True, text=True)
+    assert set(re.findall(r"FAILED \S*::(\w+)", result.stdout)) == {"test_property", "test_task"}, result.stdout
+    assert "in spin" in result.stderr
+
+
+@pytest.mark.slow
+def test_slow_test_has_a_longer_time_limit_than_a_quick_one(request: pytest.FixtureRequest) -> None:
+    if request.config.getoption("timeout") is None:
+        assert request.node.get_closest_marker("timeout").args[0] > float(request.config.getini("timeout")) > 0
