@@ -42,6 +42,13 @@ def test_state_does_not_outlast_its_process_or_its_log(writer: StatusWriter, end
     assert writer.get_state(1, Part.QUORUM) is State.UNKNOWN
 
 
+def test_node_whose_log_ends_during_its_startup_is_not_still_waiting_for_quorum_later(writer: StatusWriter) -> None:
+    log(writer, 1, ev.ProcessStarted("corosync", 7), NO_QUORUM)
+    assert writer.get_state(1, Part.QUORUM) is State.AWAITING_QUORUM
+    log(writer, 1, ev.SourceEnded(), NO_QUORUM)
+    assert writer.get_state(1, Part.QUORUM) is State.NO_QUORUM
+
+
 @pytest.mark.parametrize(("add", "is_reported"), [(log, True), (capture, False)])
 def test_only_a_log_shows_a_lost_link_after_corosync_has_stopped(writer: StatusWriter, add, is_reported: bool) -> None:
     add(writer, 1, Status(Part.COROSYNC, State.COROSYNC_DOWN))

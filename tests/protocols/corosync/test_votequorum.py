@@ -268,6 +268,7 @@ def test_lowered_expected_votes_rise_when_nodes_rejoin() -> None:
 def test_last_man_standing_with_more_than_one_vote_is_disabled() -> None:
     bus = CorosyncBus(make_conf([1, 1, 2], "last_man_standing: 1"))
     bus.form_and_sync(1, 2, 3)
+    assert any(line.startswith("warning") and "Disabling LMS" in line for line in bus.log_lines(1, "VOTEQ"))
     bus.clear_outputs()
     bus.form_and_sync(1, 3)
     assert not [output for output in bus.outputs_of(1, SetTimer) if output.timer == LAST_MAN_STANDING_TIMER]  # type: ignore[attr-defined]

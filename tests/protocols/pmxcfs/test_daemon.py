@@ -5,7 +5,7 @@ from __future__ import annotations
 import apsw
 
 from tests.protocols.pmxcfs.bus import PmxcfsBus, S, deliver, output_positions, start_cluster, state_message
-from totemviz.protocols.corosync.effects import CpgMember
+from totemviz.protocols.corosync.effects import CpgConfchg, CpgMember
 from totemviz.protocols.pmxcfs.daemon import DCDB_CLIENT, Pmxcfs
 from totemviz.protocols.pmxcfs.database import Database
 from totemviz.protocols.pmxcfs.dfsm_modes import DfsmMode
@@ -120,6 +120,14 @@ def test_second_node_joins_with_an_empty_database(tmp_path):
     assert bus.daemon(2).memdb.read("d/f") == b"hello"
     assert bus.daemon(2).status_data.online == (1, 2)
     assert [entry.node for entry in bus.daemon(2).status_data.log.entries] == ["pve1", "pve2"]
+
+
+def test_process_that_is_removed_from_its_group_logs_the_remaining_members(tmp_path):
+    bus = start_cluster(tmp_path, 2)
+    remaining, removed = (CpgMember(*host.process) for host in bus.hosts.values())
+    outputs = bus.daemon(2).cpg_event(bus.now_ns, CpgConfchg(DCDB_CLIENT, DCDB_GROUP, (remaining,), (removed,), ()))
+    lines = [output.text for output in outputs if isinstance(output, Log)]
+    assert lines[:2] == ["members: 1/1001", "we (2/2001) left the process group"]
 
 
 # The path of a write

@@ -8,7 +8,7 @@ from tests.protocols.totem.cluster import MS, RingCluster, make_config
 from tests.protocols.totem.scenarios import operational_token_seqs
 from totemviz.events.events import DatagramSent
 from totemviz.protocols.totem.config import Quirks
-from totemviz.protocols.totem.effects import RingId, SendPacket, TokenReceived
+from totemviz.protocols.totem.effects import Log, LogLevel, RingId, SendPacket, TokenReceived
 from totemviz.protocols.totem.recovery import _unwrap_recovered
 from totemviz.protocols.totem.sort_queue import StoredMessage
 from totemviz.protocols.totem.states import MembershipState
@@ -59,6 +59,7 @@ def test_leave_message_lists_sender_as_failed() -> None:
     assert isinstance(leave, Join)
     assert leave.is_leave
     assert (leave.system_from, leave.proc, leave.failed) == (2, (1, 3), (2,))
+    assert Log(LogLevel.DEBUG, "TOTEM", "sending join/leave message") in outputs
 
 
 # Recovery
