@@ -6,18 +6,16 @@ import re
 from dataclasses import replace
 
 from tests.lessons.course_terms import find_terms, list_defined_terms
+from tests.lessons.stops import iter_playback_stops, name_stop
 from tests.session.tour import shows_direct_cause
 from tests.tui.harness import User
 from tests.tui.lesson_player import locate_nodes, play_live_task
-from totemviz.events.events import get_event_kind
 from totemviz.lessons.live_tasks import StallTask
 from totemviz.lessons.pacing_validator import measure_playback_s
 from totemviz.lessons.task_solver import wait_for_task_job
 from totemviz.lessons.tracks import TRACKS
-from totemviz.model.steps.step import Moment, Step, StepKind
+from totemviz.model.steps.step import StepKind
 from totemviz.session.jobs import run_job
-from totemviz.session.session import Session
-from totemviz.session.stepper import Stepper
 from totemviz.tui.workspace.playback import Motion
 from totemviz.units import SECOND
 from totemviz.views.names import Page
@@ -77,21 +75,6 @@ async def step_without_waiting(user: User, key: str) -> None:
     await user.settle()
 
 
-def name_stop(step: Step, session: Session) -> str:
-    """Return the kind of a step and its state or event, such as "begins removed" or "visit token_passed"."""
-    subject = step.spans[0].state if step.spans else get_event_kind(session.timeline[step.moment.event_id].body)
-    return f"{step.kind} {subject}"
-
-
-def list_playback_stops(stepper: Stepper, start: Moment) -> list[str]:
-    """Return the names of the steps that playback shows between `start` and the cursor."""
-    end = stepper.session.moment
-    viewer = stepper.session.create_viewer()
-    viewer.seek(start.event_id, start.time_ns)
-    steps = replace(stepper, session=viewer, skips_idle_ring=True).iter_steps(end.time_ns + 1)
-    return [name_stop(step, viewer) for step in steps if step.moment <= end]
-
-
 async def follow_live_instruction(user: User, stops: list[str]) -> float:
     task = user.workspace.lesson.live
     playback_s = await play_live_task(user, lambda: assert_view_uses_only_defined_terms(user))
@@ -127,7 +110,7 @@ async def follow_instruction(user: User, stops: list[str] | None = None) -> floa
         speed = run.step.speed
         run_job(wait_for_task_job(run, run.index, MAX_WAIT_NS))
         playback_s = sum(measure_playback_s(replace(stepper, session=run.session.create_viewer()), start, speed))
-        stops += list_playback_stops(stepper, start)
+        stops += [name for name, _ in iter_playback_stops(stepper, start)]
         user.workspace.show_notice("")
         await user.settle()
     else:

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import re
 import shutil
-import tomllib
 from itertools import pairwise
 from pathlib import Path
 
@@ -12,7 +11,9 @@ import pytest
 from textual.containers import VerticalScroll
 from textual.widgets import OptionList
 
+from tests.lessons.stops import EXPECTED_STOPS, assert_stops_include
 from tests.paths import TESTS
+from tests.tiers import mark_all_but
 from tests.tui.harness import User, drive
 from tests.tui.lesson_checks import (
     MAX_PRESSES,
@@ -51,7 +52,6 @@ SUMMARY_S = 60
 SIZES = ((200, 60), (120, 40), (80, 24))
 """The sizes at which the labels must be visible. Lessons are played at the last size."""
 
-EXPECTED_STOPS = tomllib.loads((TESTS / "lessons" / "data" / "expected_stops.toml").read_text())
 
 STEPS_WITHOUT_NEW_LABEL = {
     ("parts-of-a-node", "How the nodes communicate"),  # This step only introduces the picture.
@@ -118,12 +118,6 @@ def assert_no_node_is_in_gather(user: User) -> None:
         assert not any(node.corosync_alive and node.state == GATHER for node in state.nodes.values()), user.text
 
 
-def assert_stops_include(stops: list[str], expected: list[str]) -> None:
-    """Check that the expected stops occur in order, with any other stops between them."""
-    remaining = iter(stops)
-    assert [stop for stop in expected if stop not in remaining] == [], ", ".join(stops)
-
-
 def assert_page_is_readable(user: User) -> None:
     assert_prompt_is_visible(user)
     assert_view_uses_only_defined_terms(user)
@@ -143,8 +137,7 @@ def assert_headline_names_a_result(user: User) -> None:
         assert not re.search(r"so only \w+ can send|token is on its way|^The token keeps", headline), user.text
 
 
-@pytest.mark.parametrize("name", COURSE_ORDER)
-@pytest.mark.slow
+@pytest.mark.parametrize("name", mark_all_but({"aru", "domino", "quorum"}, COURSE_ORDER, pytest.mark.slow))
 async def test_lesson_shows_its_evidence_needs_no_hints_and_fits_its_time(name: str) -> None:
     async with drive(open_lesson(name), SIZES[-1]) as user:
         run = user.workspace.lesson
