@@ -5,8 +5,6 @@ from __future__ import annotations
 import shutil
 from pathlib import Path
 
-import pytest
-
 from tests.ha.case_runner import main
 from tests.ha.states import render_document
 from tests.paths import ROOT
@@ -14,7 +12,6 @@ from tests.paths import ROOT
 CASES = sorted(path.parent for path in Path(__file__).parent.glob("cases/*/cmdlist"))
 
 
-@pytest.mark.slow
 def test_logs_match_real_ha_manager(capsys):
     assert main(CASES) == 0, capsys.readouterr().out
     assert capsys.readouterr().out.endswith(f"{len(CASES)} of {len(CASES)} equal\n")

@@ -15,7 +15,6 @@ from totemviz.sim.scenario import HaSpec, ScenarioError, build_cluster_conf, par
 GUEST_ON_EACH_NODE = HaSpec((1, 2, 3))
 
 
-@pytest.mark.slow
 def test_broken_watchdog_lets_guest_run_on_two_nodes(snapshot):
     world = run_cluster(
         175, do.BreakWatchdog(at=seconds(10), node=3), do.CutLinks(at=seconds(20), nodes=(3,)), ha=GUEST_ON_EACH_NODE
@@ -32,7 +31,6 @@ def test_broken_watchdog_lets_guest_run_on_two_nodes(snapshot):
     assert downtime_row.first == snapshot, "zero downtime must not look like a success"
 
 
-@pytest.mark.slow
 def test_late_report_of_a_lost_lock_does_not_date_the_end_of_the_watchdog_updates(snapshot):
     """The LRM hangs in the failed pmxcfs, so it reports the loss only when pmxcfs is restarted."""
     world = run_cluster(
@@ -49,7 +47,6 @@ def test_late_report_of_a_lost_lock_does_not_date_the_end_of_the_watchdog_update
     assert describe_event(report, cursor.state) == snapshot
 
 
-@pytest.mark.slow
 def test_maintenance_moves_guests_and_daemon_failures_fence_nodes():
     world = run_cluster(
         320,
@@ -70,7 +67,6 @@ def test_maintenance_moves_guests_and_daemon_failures_fence_nodes():
     assert resets == [(1, 271), (3, 271)], "both nodes are reset ten seconds after the last watchdog ping"
 
 
-@pytest.mark.slow
 def test_guest_added_to_ha_later_is_migrated_by_ha():
     world = run_cluster(
         60,

@@ -129,7 +129,6 @@ def test_worst_run_has_the_most_fenced_nodes() -> None:
     assert choose_note(experiment).count("of 3 runs") == len(set(counts))
 
 
-@pytest.mark.slow
 def test_split_brain_gets_a_domino_of_its_own() -> None:
     text = generate_proxmox_conf(2).replace("corosync_votequorum", "corosync_votequorum\n  two_node: 1")
     chain = complete_chain(DialExperiment(find_dial("switch-outage", parse(text, "two.conf")), 1), "10s")

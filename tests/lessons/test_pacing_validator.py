@@ -99,7 +99,6 @@ def test_task_that_ends_in_gather_is_reported() -> None:
     assert validate((old, f"{new}\nat_once = true")) == []
 
 
-@pytest.mark.slow
 def test_task_that_ends_with_different_values_is_reported() -> None:
     path = find_lesson("the-problem").path
     lesson = parse_lesson(path.read_text(encoding="utf-8").replace("at_once = true", ""), path)

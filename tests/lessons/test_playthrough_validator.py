@@ -61,7 +61,6 @@ def test_first_lesson_tolerates_extra_steps_and_undo(steps: int) -> None:
     assert {write.node for write in run.session.cursor.state.writes.values()} == {1, 3}
 
 
-@pytest.mark.slow
 def test_undo_is_limited_to_the_current_task() -> None:
     run = LessonRun.open(load_lesson(SOURCE))
     run.session.intervene(StallDisk(node=3, duration=Duration(10 * SECOND)))
@@ -218,7 +217,6 @@ def test_text_that_does_not_fit_is_reported(text: str) -> None:
     assert list(find_overflows(parse_lesson(SOURCE.read_text().replace(text, "word " * 120), SOURCE)))
 
 
-@pytest.mark.slow
 def test_example_in_the_authoring_guide_passes_the_check(tmp_path: Path) -> None:
     guide = ROOT / "assets" / "docs" / "guides" / "write-a-lesson.md"
     (example,) = re.findall(r"```toml\n(title = .*?)```", guide.read_text(encoding="utf-8"), re.DOTALL)

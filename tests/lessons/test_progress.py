@@ -45,7 +45,6 @@ def test_resume_restores_the_same_cluster(tmp_path: Path, index: int, phase: Pha
         complete_phase(new)
 
 
-@pytest.mark.slow
 def test_resume_reopens_the_recording_of_the_step(tmp_path: Path) -> None:
     old = LessonRun.open(find_lesson("real-recording"))
     while old.index < 2:
@@ -157,7 +156,6 @@ def old_state_dir(tmp_path: Path) -> Path:
     return shutil.copytree(Path(__file__).parent / "data" / "version-2.2", tmp_path / "state")
 
 
-@pytest.mark.slow
 def test_both_parts_of_a_split_lesson_stay_finished(old_state_dir: Path) -> None:
     finished = {"domino", "hung-disk", "write-safety", "checkpoint"}
     progress = ProgressStore(old_state_dir)
@@ -168,7 +166,6 @@ def test_both_parts_of_a_split_lesson_stay_finished(old_state_dir: Path) -> None
     assert ProgressStore(old_state_dir).finished_names == finished
 
 
-@pytest.mark.slow
 def test_finishing_the_first_part_of_a_split_lesson_does_not_finish_the_second(tmp_path: Path) -> None:
     run = LessonRun.open(find_lesson("domino"))
     while not run.finished:

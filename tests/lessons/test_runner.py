@@ -188,7 +188,6 @@ def test_invalid_duration_is_rejected(typed: str) -> None:
         parse_typed_duration(typed)
 
 
-@pytest.mark.slow
 def test_hints_omit_completed_actions() -> None:
     run = LessonRun.open(find_lesson("quorum"))
     hints = ("Select “{fault:partition}.”", "Press {key:play}.")

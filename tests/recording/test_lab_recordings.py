@@ -177,7 +177,6 @@ def test_logs_and_captures_agree_on_memberships_and_retransmits(lab: LabRecordin
 
 @pytest.mark.parametrize("lab", WITH_DATABASES, indirect=True, ids=lambda folder: folder.name)
 @pytest.mark.parametrize("node", [1, 2, 3])
-@pytest.mark.slow
 def test_replayed_messages_reproduce_the_final_database(lab: LabRecording, node: int, tmp_path: Path) -> None:
     conf = (lab.folder / "corosync.conf").read_bytes()
     assert export_database(lab.nodes[node].timeline, node, tmp_path / "config.db", conf) >= 2

@@ -170,7 +170,6 @@ def test_short_names_keep_what_identifies_a_node() -> None:
     assert all(form.endswith(".10") for form in shorten_names(["192.168.101.10", "192.168.102.10"], 9).values())
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("name", "state"),
     [

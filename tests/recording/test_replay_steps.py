@@ -131,7 +131,6 @@ def test_repair_that_keeps_failing_takes_few_presses(tmp_path: Path, monkeypatch
     Tour(Stepper(session)).finish(MAX_PRESSES)
 
 
-@pytest.mark.slow
 def test_failing_repair_does_not_hide_a_membership_change(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(network, "DropRule", lambda count, **fields: DropRule(count=10_000, **fields))
     faults = "drop_message target=3 at=8s", "send node=1 at=8s", "power_loss node=2 at=8100ms"
@@ -140,14 +139,12 @@ def test_failing_repair_does_not_hide_a_membership_change(tmp_path: Path, monkey
     assert any(isinstance(body, StateEntered) and body.state == GATHER for body in bodies)
 
 
-@pytest.mark.slow
 def test_lost_message_is_linked_to_its_send_in_the_capture_of_the_sender(tmp_path: Path) -> None:
     session = capture_node(tmp_path, 3, "drop_message target=2 at=8s", "send node=3 at=8s")
     drop = next(event for event in session.timeline if isinstance(event.body, DatagramDropped))
     assert session.timeline[drop.body.sent].time_ns == drop.time_ns - 1
 
 
-@pytest.mark.slow
 def test_gap_in_a_capture_is_a_step(tmp_path: Path) -> None:
     frames = read_frames(CAPTURES[0])
     first_s = frames[0][0]
@@ -168,7 +165,6 @@ def test_loss_is_not_explained_by_itself_and_the_outcome_mentions_its_repair() -
     assert "resent" in " ".join(stepper.headline)
 
 
-@pytest.mark.slow
 def test_recording_does_not_number_the_resends_of_the_token() -> None:
     stepper = Stepper(find_recording("packet-loss").open_session())
     headlines = [stepper.headline[0] for _ in stepper.iter_steps()]

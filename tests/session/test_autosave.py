@@ -35,7 +35,6 @@ def write_file(session: Simulation, path: str) -> Simulation:
     return session
 
 
-@pytest.mark.slow
 def test_each_changed_session_gets_its_own_file():
     first = start_simulation()
     second = start_simulation()
@@ -54,7 +53,6 @@ def test_each_changed_session_gets_its_own_file():
     assert (autosavers[2].has_file, autosavers[2].has_unsaved_changes) == (False, False)
 
 
-@pytest.mark.slow
 def test_resuming_preserves_the_original_autosave():
     autosaver = Autosaver(session := write_file(start_simulation(), "old.cfg"))
     session.intervene(WriteFile(node=2))

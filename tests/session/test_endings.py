@@ -176,7 +176,6 @@ def test_holder_that_dies_takes_the_token_and_its_unsent_message_with_it(stage: 
     assert restored.timeline.digest() == tour.session.timeline.digest()
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("stage", [1, 2])
 def test_holder_sends_in_its_own_visit(stage: int) -> None:
     tour = start()
@@ -260,7 +259,6 @@ def play(tour: Tour, until_ns: int) -> MoveResult:
     return result
 
 
-@pytest.mark.slow
 def test_playback_continues_after_a_brief_experiment_and_its_laps_do_not_count_as_skipped() -> None:
     tour = start()
     tour.act(do.SendMessage(node=1))

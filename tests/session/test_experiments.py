@@ -135,7 +135,6 @@ def format_hotspots(canvas: Canvas) -> Iterator[str]:
         yield f"[{' '.join(text.split())}] " + " ".join(f"{name}={getattr(spot, name)!r}" for name in fields)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("situation", ["write", "write-returned", "hung-disk", "partition"])
 def test_each_set_of_layers_that_a_lesson_can_show(situation: str, snapshot) -> None:
     """Each picture lists only the rows and the areas that no earlier picture has."""

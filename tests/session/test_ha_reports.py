@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import pytest
-
 from tests.tui.sessions import simulate
 from totemviz.events.status import State
 from totemviz.model.narration.clauses import Phraser
@@ -16,20 +14,17 @@ def list_spans(state: State, until_s: int, *faults: str, nodes: int = 3) -> list
     return [span for span in spans if span.state is state]
 
 
-@pytest.mark.slow
 def test_the_manager_lock_times_out_by_the_timer_of_the_lowest_node():
     faults = "power_loss node=1 at=6s", "restart node=1 at=40s"
     [vacancy] = list_spans(State.MASTER_MISSING, 175, *faults, nodes=2)
     assert 0 <= vacancy.end_ns - vacancy.status.deadline_ns < 2 * SECOND
 
 
-@pytest.mark.slow
 def test_a_node_that_only_seems_offline_has_no_lock_timer_and_recovers():
     spans = list_spans(State.HA_MISSING, 55, "kill node=1 at=35.27652s")
     assert [(span.status.deadline_ns, span.has_recovered) for span in spans] == [(None, True)] * 3
 
 
-@pytest.mark.slow
 def test_the_end_of_an_outage_names_the_new_node_of_the_guest():
     state = simulate(160, "power_loss node=3 at=6s").cursor.state
     *_, outage = (span for span in state.spans if span.state is State.GUEST_DOWN and span.status.name == "vm:130")

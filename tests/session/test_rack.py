@@ -85,7 +85,6 @@ def test_new_value_moves_one_box_at_a_time(model: str, at_ok: tuple[str, ...]) -
     assert distinct == [(OLD, OLD, OLD), (NEW, OLD, OLD), (NEW, NEW, OLD), (NEW, NEW, NEW)]
 
 
-@pytest.mark.slow
 def test_power_cut_on_all_nodes_is_one_step_that_leaves_only_the_old_value() -> None:
     tour = start(Picture.RACK)
     write(tour, 1)
@@ -129,7 +128,6 @@ def test_stall_blocks_a_write_to_the_log_while_the_token_moves_and_messages_queu
     assert [step.kind for step in tour.steps].count(StepKind.UNAFFECTED_TOKEN) == 1
 
 
-@pytest.mark.slow
 def test_stall_in_the_article_model_blocks_an_fsync_and_the_token() -> None:
     tour = start(Picture.RACK, host_model="article")
     tour.act(STALL)
@@ -256,7 +254,6 @@ def test_trail_follows_the_write_that_the_step_is_about() -> None:
     assert writers == {"A", "B"}
 
 
-@pytest.mark.slow
 def test_trail_and_rack_show_a_dropped_copy_of_a_write() -> None:
     tour = start(Picture.RACK)
     tour.act(do.DropMessage(target=2))
@@ -300,7 +297,6 @@ def test_recording_shows_no_value_in_a_blocked_pmxcfs_and_no_page_cache() -> Non
     assert not read_scene(tour).nodes[3].values.memory
 
 
-@pytest.mark.slow
 def test_trail_of_a_failed_write_ends_with_the_failure() -> None:
     tour = start(Picture.RACK)
     tour.act(do.InjectDiskFault(node=3, fault="full"))
@@ -371,7 +367,6 @@ def test_ha_takes_the_place_of_the_page_cache_in_a_write_during_a_network_fault(
         assert not rack.read_box(1, "page cache")
 
 
-@pytest.mark.slow
 def test_trail_of_a_rejoin_follows_the_return_of_the_node() -> None:
     tour = Tour(Stepper(find_recording("lost-write").open_session(), PICTURE_LAYERS[Picture.RACK]))
     step_to(tour, State.REMOVED)
@@ -435,7 +430,6 @@ def test_phone_shows_the_values_while_they_differ() -> None:
     assert OLD in rack.read_box(3, "pmxcfs")
 
 
-@pytest.mark.slow
 def test_delayed_copy_is_marked() -> None:
     tour = start(Picture.RACK)
     write(tour, 1)
@@ -503,7 +497,6 @@ def test_resync_mentions_a_name_once_even_if_two_directories_have_it() -> None:
     assert re.findall("notes|plans", " ".join(sent.headline)) == ["notes", "plans"]
 
 
-@pytest.mark.slow
 def test_ha_is_hidden_during_a_write_and_returns_with_the_next_action() -> None:
     tour = start(Picture.RACK)
     write(tour, 1)
@@ -592,7 +585,6 @@ def test_long_key_is_wrapped_instead_of_shortened() -> None:
     assert "keyboard: en-us" in DrawnRack(read_scene(tour), (80, 19)).read_box(1, "pmxcfs")
 
 
-@pytest.mark.slow
 def test_phone_shows_the_disk() -> None:
     tour = start(Picture.RACK)
     tour.act(STALL)

@@ -117,7 +117,6 @@ def test_headless_run_reproduces_the_current_branch(session: Simulation) -> None
         assert world.timeline.digest() == branch.timeline.digest()
 
 
-@pytest.mark.slow
 def test_damaged_share_string_gives_one_line_error(session: Simulation) -> None:
     good = encode_share_string(serialize_session(session))
     rng = random.Random(3)
@@ -150,7 +149,6 @@ def test_inconsistent_session_is_rejected(session: Simulation) -> None:
             restore_session(invalid, session.conf)
 
 
-@pytest.mark.slow
 def test_a_reopened_what_if_branch_keeps_its_name():
     session = simulate(4, CutPower(at=at(3), node=1))
     name = run_job(session.what_if_job(find_last_event(session.timeline, "intervened"))).name
@@ -159,7 +157,6 @@ def test_a_reopened_what_if_branch_keeps_its_name():
     assert reopened.branch.name == name
 
 
-@pytest.mark.slow
 def test_a_reopened_branch_keeps_its_name_and_undo_returns_to_its_parent():
     session = simulate(4)
     session.seek(session.timeline.position_at(3 * SECOND), 3 * SECOND)

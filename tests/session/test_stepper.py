@@ -86,7 +86,6 @@ def test_steps_have_a_highlight_in_other_cluster_sizes(nodes: int) -> None:
     check_steps(Stepper(simulate(4.9, do.CutLinks(at=at(5), nodes=(1,)), nodes=nodes, ha=True), FAULT), at(22))
 
 
-@pytest.mark.slow
 def test_guest_stays_on_its_node_until_its_own_step() -> None:
     scenario = make_default_scenario()
     session = Simulation(scenario, build_cluster_conf(scenario))
@@ -164,7 +163,6 @@ def test_saved_run_opens_with_the_subject_of_its_actions() -> None:
     assert choose_opening_picture(Session(start_write().timeline)) is Picture.RACK
 
 
-@pytest.mark.slow
 def test_headline_about_a_node_without_a_name_is_capitalized() -> None:
     stepper = Stepper(open_capture(0))
     stepper.session.seek(0, 0)
@@ -207,7 +205,6 @@ def test_hops_and_laps_stop_at_arrivals_of_the_token(size: StepSize, nodes: int)
     assert stepper.back() and session.cursor.event == events[-2]
 
 
-@pytest.mark.slow
 def test_lap_ends_on_another_node_if_its_first_node_has_left() -> None:
     session = simulate(3)
     stepper = Stepper(session, TOKEN, StepSize.LAP, is_endless=True)

@@ -75,7 +75,6 @@ def test_autosave_is_offered(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) ->
     assert len(list_autosaves()) == 1
 
 
-@pytest.mark.slow
 def test_event_file_is_replayed(tmp_path: Path) -> None:
     result = run_totemviz("export", FILES / "run.jsonl.gz", "--transcript", "--timeline", tmp_path / "run.svg")
     assert result.returncode == 0

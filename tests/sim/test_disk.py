@@ -82,7 +82,6 @@ def issue_workload(synchronous, transactions, data=b"x" * 300):
     return disk, records, acknowledged_at
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("torn", [False, True], ids=["clean", "torn"])
 @pytest.mark.parametrize("synchronous", ["normal", "full"])
 def test_power_loss_at_any_point_leaves_a_consistent_prefix(synchronous, torn):

@@ -86,7 +86,6 @@ def test_corosync_exits_if_it_cannot_store_the_ring_id(kind: str, line: int, num
     assert [body.members for _, body in find_events(world.timeline, MembershipInstalled, 1)][-1] == (1,)
 
 
-@pytest.mark.slow
 def test_stuck_sync_completes_only_after_repair() -> None:
     world = run_cluster(
         60,

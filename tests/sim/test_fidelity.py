@@ -10,7 +10,6 @@ from tests.sim.fidelity import MEASUREMENTS, TABLE_PATH, Measurement, format_tab
 @pytest.mark.parametrize(
     "measurement", MEASUREMENTS, ids=lambda measurement: f"{measurement.scenario}: {measurement.quantity}"
 )
-@pytest.mark.slow
 def test_measurement_is_within_tolerance(measurement: Measurement) -> None:
     simulated = measurement.measure()
     assert is_within_tolerance(measurement, simulated), (

@@ -41,7 +41,6 @@ def test_a_restart_ends_after_the_freeze(process):
     assert list_starts(restart, freeze(8, 4), since_s=8)[0] == (process, 12)
 
 
-@pytest.mark.slow
 def test_a_boot_continues_after_the_freeze():
     starts = list_starts("power_loss node=1 at=5s", "restart node=1 at=6s", freeze(6.001, 5.999), since_s=6)
     assert starts[:2] == [("pmxcfs", 6), ("corosync", 12)]

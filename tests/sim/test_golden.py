@@ -10,17 +10,15 @@ import tomllib
 import pytest
 
 from tests.sim.runs import GOLDEN, SCENARIOS, run_file
-from tests.tiers import mark_all_but
 from totemviz.events.logcatalog.matcher import find_message
 from totemviz.protocols.totem.effects import Log, LogLevel
 from totemviz.session.export.transcript import TranscriptFilter, format_transcript
 
 EVENT_FILTERS = tomllib.loads((GOLDEN / "event_filters.toml").read_text(encoding="utf-8"))
 NAMES = sorted(path.stem for path in SCENARIOS.glob("*.toml"))
-COSTLY = ("cascade-article", "cascade-ring", "clock-ahead", "clock-behind", "split-five")
 
 
-@pytest.mark.parametrize("name", mark_all_but(set(NAMES) - set(COSTLY), NAMES, pytest.mark.slow))
+@pytest.mark.parametrize("name", NAMES)
 def test_transcript_matches_golden_file(name: str, update_snapshots: bool) -> None:
     timeline = run_file(name).timeline
     log_messages = {(event.body.subsystem, event.body.text) for event in timeline if isinstance(event.body, Log)}

@@ -155,7 +155,6 @@ def test_storage_lock_makes_other_commands_wait():
     assert len(expiry_requests) == 3, "the lock's time is set to 0 about once a second"
 
 
-@pytest.mark.slow
 def test_lock_of_a_dead_node_blocks_until_it_expires():
     run = run_measured(
         do.MakeDirectory(at=at(5), node=3, path="priv/lock/storage-ceph"),

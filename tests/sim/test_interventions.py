@@ -73,7 +73,6 @@ def test_only_the_selected_token_is_dropped() -> None:
     assert sum(isinstance(event.body, ev.DatagramDropped) for event in session.timeline) == 1
 
 
-@pytest.mark.slow
 def test_packet_can_be_delayed() -> None:
     session = start_simulation()
     session.intervene(do.WriteFile(node=1))

@@ -38,7 +38,6 @@ def test_pings_of_a_healthy_cluster_cost_no_events_and_no_steps() -> None:
     assert monitored.scheduler.steps == unmonitored.scheduler.steps
 
 
-@pytest.mark.slow
 def test_pings_stop_while_a_node_is_off_and_after_it_is_back() -> None:
     world = run_cluster(10, do.CutPower(at=seconds(3), node=3), do.StartNode(at=seconds(11), node=3))
     for until_s in (10, 20):

@@ -131,7 +131,6 @@ def test_an_outage_applies_to_a_new_node_until_it_ends(fault: FailSwitch | FlapL
     assert {timeline[event.cause].time_ns for event, _ in changes} == {fault.at}
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("faults", "expected"),
     [

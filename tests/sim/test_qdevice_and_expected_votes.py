@@ -51,7 +51,6 @@ HEARTBEAT_S = 8
 
 
 @pytest.mark.parametrize("case", load_recording())
-@pytest.mark.slow
 def test_qdevice_decisions_match_recordings(case: str) -> None:
     """Compare which nodes keep quorum, and when, with a tolerance of one heartbeat interval."""
     simulations = [simulate_case(case, phase_s) for phase_s in PHASES_S[::2]]
@@ -111,7 +110,6 @@ def test_qdevice_must_be_configured() -> None:
 # pvecm expected
 
 
-@pytest.mark.slow
 def test_pvecm_expected_can_grant_quorum_but_not_remove_it() -> None:
     world = run_conf(
         make_conf(3),

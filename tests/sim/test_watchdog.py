@@ -174,7 +174,6 @@ def test_lrm_logs_a_pmxcfs_outage_and_regains_its_lock() -> None:
     assert not get_event_times(world, ev.WatchdogWarned)
 
 
-@pytest.mark.slow
 def test_starting_the_daemons_after_an_expiry_does_not_prevent_the_reset() -> None:
     world = run_with_ha(
         22, KillPermanently(at=seconds(8), node=3, process="pve-ha-lrm"), StartNode(at=seconds(10), node=3)
@@ -183,7 +182,6 @@ def test_starting_the_daemons_after_an_expiry_does_not_prevent_the_reset() -> No
     assert [round(time_s) for time_s in get_event_times(world, ev.NodeFenced)] == [19]
 
 
-@pytest.mark.slow
 def test_a_master_that_exits_is_no_longer_reported_as_the_master() -> None:
     world = run_with_ha(9, KillPermanently(at=seconds(8), node=1, process="pve-ha-crm"))
     states = [body.new for _, body in find_events(world.timeline, ev.HaStateChanged, 1) if body.subject == "crm"]

@@ -7,8 +7,24 @@ import pytest
 from tests.stories.runner import check_story
 
 DIRECTORY = Path(__file__).parent
-QUICK_PATTERNS = ("protocol/[1-5]-*", "demos/3-dead-node.txt", "recordings/partition.txt")
-"""The stories in the quick tier. CI runs all of them."""
+QUICK_PATTERNS = (
+    "protocol/*",
+    "recordings/*",
+    "demos/[3568]-*",
+    "clusters/qdevice-*",
+    "clusters/two-nodes.txt",
+    "faults/crash-guest.txt",
+    "faults/edit-conf.txt",
+    "faults/ha-manager.txt",
+    "faults/heavy-loss.txt",
+    "faults/reboot.txt",
+    "faults/repair-guests.txt",
+    "faults/send.txt",
+    "pairs/expected-votes-during-rejoin.txt",
+    "pairs/hung-disk-and-restart.txt",
+    "pairs/qnetd-and-node-off.txt",
+)
+"""The stories in the quick tier, which cover the most for their CPU time. CI runs all stories."""
 
 
 def list_stories():

@@ -131,7 +131,6 @@ async def test_simultaneous_writes_default_to_different_values() -> None:
         assert first.content != second.content
 
 
-@pytest.mark.slow
 async def test_lesson_waits_for_the_learner_and_offers_only_the_requested_drop() -> None:
     async with drive(open_lesson("lost-packet"), (80, 24)) as user:
         await user.press("right", "d")
@@ -264,7 +263,6 @@ async def test_node_menu_has_the_faults_if_a_lesson_leaves_the_choice_to_the_lea
         assert [(type(each), each.node) for each in list_actions(user)][-1] == (do.StallDisk, 3)
 
 
-@pytest.mark.slow
 async def test_token_of_a_single_node_cannot_be_dropped() -> None:
     async with drive(TotemvizApp(session := started(Scenario(cluster=ClusterSpec(nodes=1)))), (80, 24)) as user:
         await user.press("d", "enter")

@@ -39,7 +39,6 @@ async def test_arrow_keys_step_by_the_chosen_size() -> None:
         assert session.cursor.position == start
 
 
-@pytest.mark.slow
 async def test_going_to_a_distant_time_stops_at_the_event_limit(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("totemviz.tui.workspace.playback.MAX_EVENTS_PER_PLAY", 3000)
     async with drive(TotemvizApp(session := started())) as user:
@@ -53,7 +52,6 @@ async def test_going_to_a_distant_time_stops_at_the_event_limit(monkeypatch: pyt
         assert session.cursor.at_end
 
 
-@pytest.mark.slow
 async def test_next_and_previous_problem_leave_the_current_problem() -> None:
     session = started()
     for node in (3, 2):
@@ -202,7 +200,6 @@ async def test_problem_commands_go_to_the_membership_change() -> None:
         assert 2 * SECOND < session.cursor_time_ns < end_ns
 
 
-@pytest.mark.slow
 async def test_tab_cycles_the_pages_and_the_details_view_remembers_its_page() -> None:
     async with drive(TotemvizApp(started())) as user:
         for page in (*DETAILS_PAGES, *DETAILS_PAGES[:2]):
@@ -225,7 +222,6 @@ async def test_filter_takes_letters_and_escape_clears_it() -> None:
         assert len(user.simulator.views.visible_content.index) == len(user.workspace.session.timeline)
 
 
-@pytest.mark.slow
 async def test_event_list_is_browsed_without_moving_until_enter() -> None:
     async with drive(TotemvizApp(session := started())) as user:
         position = session.cursor.position
@@ -261,7 +257,6 @@ async def test_mouse_selects_nodes_opens_faults_and_switches_views() -> None:
         assert user.simulator.page is Page.PACKET
 
 
-@pytest.mark.slow
 async def test_click_outside_closes_a_menu_but_not_a_prompt() -> None:
     async with drive(TotemvizApp(started())) as user:
         await user.press("s")

@@ -70,7 +70,6 @@ async def test_key_closes_the_diagnosis_and_acts_as_it_would_without_it(key: str
     assert results[0] == results[1]
 
 
-@pytest.mark.slow
 async def test_one_key_stacks_the_recording_and_its_simulation(tmp_path, monkeypatch) -> None:
     monkeypatch.chdir(tmp_path)
     session = find_recording("corosync-paused").open_session()
@@ -88,7 +87,6 @@ async def test_one_key_stacks_the_recording_and_its_simulation(tmp_path, monkeyp
     assert "MEASURED MODEL" in (tmp_path / "timeline.svg").read_text()
 
 
-@pytest.mark.slow
 async def test_failed_download_is_reported(monkeypatch) -> None:
     def fail(_recording: ExampleRecording) -> None:
         raise UserError("Can't download the recording.")
@@ -121,7 +119,6 @@ def after_failure() -> Session:
     return session
 
 
-@pytest.mark.slow
 def test_unrecorded_values_of_a_node_are_not_shown_as_failures(after_failure: Session) -> None:
     compared = {row.label: row.second for row in compare_nodes(after_failure.cursor.state, 1, 3)}
     assert (compared["pmxcfs"], compared["quorum"]) == ("synced", "✓")
@@ -129,7 +126,6 @@ def test_unrecorded_values_of_a_node_are_not_shown_as_failures(after_failure: Se
     assert after_failure.cursor.state.nodes[1].quorate is None, "nothing shows the quorum of the dead node"
 
 
-@pytest.mark.slow
 def test_links_of_a_dead_node_do_not_seem_to_carry_the_token(after_failure: Session, snapshot) -> None:
     lines = format_link_status(after_failure.cursor.state, 14_000 * MS)
     assert not any("pve1 →" in line for line in lines)

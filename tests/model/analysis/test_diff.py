@@ -27,7 +27,6 @@ def session() -> Simulation:
     return session
 
 
-@pytest.mark.slow
 def test_compare_runs_reports_differences_between_branches(session: Simulation, snapshot) -> None:
     main, branch = session.branch_tree.branches
     diverged_id = find_first_difference(main.timeline, branch.timeline)
@@ -50,7 +49,6 @@ def test_compare_runs_reports_differences_between_branches(session: Simulation, 
     assert early["longest time in which no node received a token"].differs, "it is missing still"
 
 
-@pytest.mark.slow
 def test_runs_are_equal_before_they_diverge(session: Simulation) -> None:
     main, branch = session.branch_tree.branches
     comparison = compare_runs(main.cursor, branch.cursor, 3 * SECOND)
@@ -98,13 +96,11 @@ def test_a_missing_daemon_is_not_shown_as_a_healthy_or_offline_node() -> None:
     assert rows["B"].startswith("corosync")
 
 
-@pytest.mark.slow
 def test_the_comparison_names_the_fenced_nodes(session: Simulation) -> None:
     assert read_rows(simulate(17, SkewClock(at=at(5), node=3, offset=at(70)), ha=True))["fenced so far"] == "C"
     assert read_rows(session)["fenced so far"] == "nobody"
 
 
-@pytest.mark.slow
 def test_a_node_that_is_about_to_be_fenced_does_not_seem_to_be_safe(snapshot) -> None:
     jump = SkewClock(at=at(5), node=3, offset=at(70))
     assert read_rows(simulate(7, jump, ha=True))["fenced so far"] == snapshot

@@ -40,7 +40,6 @@ def test_a_healthy_cluster_has_no_tiles():
     assert simulate(8, do.WriteFile(at=seconds(5), node=1)).tiles == []
 
 
-@pytest.mark.slow
 def test_the_dominoes_of_the_article_form_one_chain():
     (incident,) = run_demo(1, 90, HostModel.ARTICLE).incidents
     chain = incident.main_chain()
@@ -51,7 +50,6 @@ def test_the_dominoes_of_the_article_form_one_chain():
     assert not incident.is_uncertain
 
 
-@pytest.mark.slow
 def test_an_arrow_bridges_the_tiles_that_are_left_out():
     (incident,) = run_demo(1, 90, HostModel.ARTICLE).incidents
     ((cause, effect),) = incident.list_arrows(incident.main_chain(2))
@@ -114,7 +112,6 @@ def test_a_clean_stop_loses_no_token():
     assert "token_lost" not in {tile.kind for tile in run_demo(6).tiles}
 
 
-@pytest.mark.slow
 def test_every_state_gets_a_tile_a_lane_and_an_explanation_from_its_row():
     for state in sorted(set(State) - NEUTRAL_STATES - {State.ACTION}):
         history = report((1, 3, Status(Part.DISK, state, "name", (1,), detail="detail")), (200, 1, RESUMED))

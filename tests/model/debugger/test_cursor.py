@@ -51,7 +51,6 @@ def test_anywhere_as_from_the_beginning(timeline: Timeline, monkeypatch: pytest.
         assert state(cursor.state) == state(folded(timeline, position))
 
 
-@pytest.mark.slow
 def test_a_fork_sees_the_same_and_disturbs_nothing(timeline: Timeline, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(cursor_module, "COARSE_CHECKPOINT_INTERVAL", 400)
     cursor = Cursor(timeline)

@@ -65,7 +65,6 @@ def test_pmxcfs_exit_is_described(signal, expected):
     assert describe_event(Event(1, 0, B, 0, PmxcfsExited(signal)), cursor.state) == expected
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("kind", sorted(BODY_BY_KIND))
 def test_every_kind_has_a_description(kind):
     cursor = Cursor(domino().timeline)

@@ -45,7 +45,6 @@ def test_a_copy_is_kept_until_two_readings_cover_it():
     assert find_missed_message(state, state.nodes) is None
 
 
-@pytest.mark.slow
 def test_the_sets_show_which_node_was_just_added():
     added = [
         (event.node, event.body.failed, set(state.nodes[event.node].added_to_sets))
@@ -89,7 +88,6 @@ def test_the_sync_has_the_leader_and_the_updates_that_pmxcfs_logs():
     assert sync.versions[A] == sync.versions[B] > sync.versions[C] and sync.has_differences
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("name", "leader", "versions"), [("catch-up", 1, [32, 32, 19]), ("lost-write", 2, [16, 18, 18])]
 )

@@ -96,7 +96,6 @@ def test_derived_receive_state_matches_daemons(seed):
     assert min(seen[key] for key in (OPERATIONAL, GATHER, RECOVERY, "kept back")) > 20, seen
 
 
-@pytest.mark.slow
 def test_stepping_through_ring_formation_and_back():
     """Node A crashes while another node is missing its last message."""
     scenario = Scenario()

@@ -34,7 +34,6 @@ def make_spans(reports):
     return spans
 
 
-@pytest.mark.slow
 @given(REPORTS)
 def test_the_ancestors_of_a_span_begin_at_its_roots(reports):
     spans = make_spans(reports)

@@ -337,7 +337,6 @@ PARTITIONS = st.lists(
 
 @settings(max_examples=60)
 @given(PARTITIONS, st.data())
-@pytest.mark.slow
 def test_views_agree_after_any_sequence_of_partitions(steps: list[list[int]], data: st.DataObject) -> None:
     """Check invariants 36 (equal process lists), 37 (consistent confchgs), and 38 (one quorum)."""
     bus = CorosyncBus(FIVE_NODE_CONF)

@@ -229,7 +229,6 @@ def check_history(bus: PmxcfsBus, host: BusHost) -> None:
 
 @settings(max_examples=60 * EXAMPLE_MULTIPLIER)
 @given(st.lists(st.tuples(nodes, calls, st.integers(0, 4)), max_size=40))
-@pytest.mark.slow
 def test_all_nodes_apply_the_same_operations_with_the_same_results(script):
     with tempfile.TemporaryDirectory() as directory:
         bus = start_cluster(Path(directory), 3, quirks=INVARIANT_SAFE_QUIRKS)

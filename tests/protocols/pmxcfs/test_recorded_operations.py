@@ -15,8 +15,6 @@ from collections import Counter
 from pathlib import Path
 from random import Random
 
-import pytest
-
 from totemviz.protocols.pmxcfs.database import Database, DatabaseError, TreeLoadError
 from totemviz.protocols.pmxcfs.log_escape import escape_to_ascii
 from totemviz.protocols.pmxcfs.memdb import Memdb, OperationResult
@@ -71,7 +69,6 @@ def apply_operation(
     return getattr(memdb, "set_mtime" if operation == "mtime" else operation)(path, writer, mtime)
 
 
-@pytest.mark.slow
 def test_operations_match_recorded_results_and_index():
     disk = make_disk()
     database = make_database(disk)
@@ -106,7 +103,6 @@ def decode_cell(cell: object) -> object:
     return raw if cell[0] == "B" else raw.decode(errors="surrogateescape")
 
 
-@pytest.mark.slow
 def test_databases_are_accepted_or_rejected_as_recorded():
     lines = Counter()
     for number, record in enumerate(load_records("databases.jsonl.gz")):

@@ -139,7 +139,6 @@ def test_routine_lines_are_explained_and_nothing_is_made_up() -> None:
     assert report["outcome"]["token_timeout_s"] is report["outcome"]["quorate"] is None
 
 
-@pytest.mark.slow
 def test_post_with_only_a_configuration_is_checked() -> None:
     report = json.loads(run_totemviz("explain", "--json", EXCERPTS / "post-with-conf.txt").stdout)
     assert report["timeouts_ms"]["token"] == 3650

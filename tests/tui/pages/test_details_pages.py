@@ -178,7 +178,6 @@ def open_pause(name: str) -> Session:
     return session
 
 
-@pytest.mark.slow
 def test_a_missing_log_is_not_called_empty(snapshot):
     page = LogPage()
     session = open_pause("pve3.log")

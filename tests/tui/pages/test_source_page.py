@@ -70,7 +70,6 @@ def test_a_removal_shows_the_consensus_timeout_only_if_it_expired(action, functi
     assert removal.function is function
 
 
-@pytest.mark.slow
 def test_a_recording_lists_only_what_the_packets_show():
     decisions = [each for _, each in iter_decisions(find_recording("packet-loss").open_session(), 70)]
     assert token._request_missing in {each.function for each in decisions}

@@ -43,7 +43,6 @@ def test_picture(situation, snapshot):
     assert draw(situation, (80, 19)) == snapshot(extension_class=TextSnapshot)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("situation", "word"),
     [*zip(("copy-kept", "sets-converge", "recovery-resends", "catch-up"), MECHANISM_WORDS, strict=True)],
@@ -73,7 +72,6 @@ def test_the_table_of_copies_names_its_message_and_marks_discarded_copies(size):
     assert len(re.findall(f"┄ ?{seq}", picture)) == picture.count("discarded")
 
 
-@pytest.mark.slow
 def test_the_sets_show_why_the_nodes_cannot_leave_gather():
     rack = DrawnRack(build_scene(get_context("sets-converge"), resolve_layers(["membership"])), (120, 30))
 

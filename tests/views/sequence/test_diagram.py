@@ -479,7 +479,6 @@ def test_isolated_pmxcfs_does_not_seem_to_have_caught_up(snapshot) -> None:
     assert [row.text for row in rows if "pmxcfs" in row.text] == snapshot
 
 
-@pytest.mark.slow
 def test_a_recorded_pause_has_a_row():
     builder = RowBuilder(ClusterState())
     builder.add_events(read_files([DATA / "faults/pause-two-nodes/pve1.pcap.gz"]).timeline)

@@ -51,7 +51,6 @@ def test_picture(situation, size, snapshot):
     assert f"{get_text(canvas)}\n{get_tints(canvas)}" == snapshot(extension_class=TextSnapshot)
 
 
-@pytest.mark.slow
 def test_picture_without_color(snapshot):
     canvas = draw_timeline(get_scene("two-models"), *LARGE, flat=True).canvas
     assert get_text(canvas) == snapshot(extension_class=TextSnapshot)
@@ -76,7 +75,6 @@ def test_every_size_keeps_the_ruler_and_has_no_overlapping_tiles(situation):
 
 
 @pytest.mark.parametrize("size", [(1, 1), (12, 3), (20, 2), (300, 1)])
-@pytest.mark.slow
 def test_a_tiny_size_is_no_error(size):
     for situation in ("two-models", "healthy", "logs-switch-outage"):
         assert draw_timeline(get_scene(situation), *size).canvas.height == size[1]
@@ -115,14 +113,12 @@ def test_a_run_that_has_not_started_has_an_axis():
     assert fit_axis_to_incident(scene, 80).column_ns > 0
 
 
-@pytest.mark.slow
 def test_columns_and_times_are_inverse_across_compressed_waits():
     axis = fit_axis_to_incident(get_scene("failover"), 60).scroll(7)
     assert axis.compressed
     assert [axis.to_column(axis.to_time_ns(column + 0.5)) for column in range(-20, 120)] == list(range(-20, 120))
 
 
-@pytest.mark.slow
 def test_zooming_keeps_the_anchor_in_its_column():
     axis = fit_axis_to_incident(get_scene("failover"), 100)
     anchor_ns = 140 * SECOND
@@ -151,7 +147,6 @@ def test_a_second_run_that_lags_behind_has_no_verdict():
     assert "Still simulating…" in get_text(draw_timeline(scene, *LARGE).canvas)
 
 
-@pytest.mark.slow
 def test_lines_to_different_times_never_merge():
     for height in range(30, 38):
         rows = get_text(draw_timeline(get_scene("two-models"), 120, height).canvas).splitlines()
@@ -178,7 +173,6 @@ def list_tile_hotspots(canvas):
 
 
 @pytest.mark.parametrize("size", [LARGE, SMALL])
-@pytest.mark.slow
 def test_the_dominoes_of_the_article_are_one_row_above_the_measured_chain(size):
     article = run_demo(1, 90, HostModel.ARTICLE)
     hotspots = list_tile_hotspots(draw_timeline(show(run_demo(1), article, at_s=90), *size).canvas)
@@ -201,7 +195,6 @@ def test_the_tile_at_the_cursor_is_always_drawn():
         assert len(event_ids) <= MAX_MAIN_TILES
 
 
-@pytest.mark.slow
 def test_every_log_case_is_drawn_with_its_tiles():
     cases = sorted(CASES.glob("log-*.txt"))
     assert cases
