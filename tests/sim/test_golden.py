@@ -6,11 +6,15 @@ To update the files, run `pytest --snapshot-update tests/sim/test_golden.py`.
 from __future__ import annotations
 
 import tomllib
+from collections import Counter
 
 import pytest
+from syrupy.assertion import SnapshotAssertion
 
 from tests.sim.runs import GOLDEN, SCENARIOS, run_file
+from totemviz.events.events import Body, get_event_kind
 from totemviz.events.logcatalog.matcher import find_message
+from totemviz.events.status import Status
 from totemviz.protocols.totem.effects import Log, LogLevel
 from totemviz.session.export.transcript import TranscriptFilter, format_transcript
 
@@ -36,3 +40,18 @@ def test_transcript_matches_golden_file(name: str, update_snapshots: bool) -> No
     if update_snapshots:
         golden.write_text(text, encoding="utf-8")
     assert text == golden.read_text(encoding="utf-8"), f"{name} no longer matches its golden transcript"
+
+
+def name_report(body: Body) -> str:
+    """Return the template of a log line, the part and the state of a status, or the kind of any other event."""
+    if isinstance(body, Log) and (message := find_message(body)):
+        return f"log {body.level}: {message.patterns[0]}"
+    if isinstance(body, Status):
+        return f"status {body.part}: {body.state}"
+    return get_event_kind(body)
+
+
+def test_no_log_line_status_or_event_disappears(snapshot: SnapshotAssertion) -> None:
+    """Count everything that the scenarios report, because each transcript shows only a selection."""
+    counts = Counter(name_report(event.body) for name in NAMES for event in run_file(name).timeline)
+    assert "\n".join(f"{count:6} {report}" for report, count in sorted(counts.items())) == snapshot
