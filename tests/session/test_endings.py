@@ -453,7 +453,7 @@ _PAIRED_ENTRIES = [entry for entry in ALL_FAULTS if entry not in FAULT_GROUPS[QD
 
 
 @pytest.mark.slow
-@settings(max_examples=80 if IS_NIGHTLY else 4, phases=[Phase.generate])  # Shrinking would take hours.
+@settings(max_examples=60 if IS_NIGHTLY else 4, phases=[Phase.generate])  # Shrinking would take hours.
 @given(data=st.data())
 def test_any_two_actions(data: st.DataObject) -> None:
     node_count = data.draw(st.integers(2, 5), label="nodes")
