@@ -36,6 +36,7 @@ _UNBREAKABLE_SPACE = re.compile(
     r"(?<=\d) (?=(?:[mµ]?s|min)\b)| (?=left|[A-Z]\b)|(?<=VM|CT) |(?<=version) |(?<=[✕✓●■≈]) "
 )
 """Matches spaces that can't end a line: in `5 s`, `5 s left`, `for A`, `VM 100`, `version 7`, or after a symbol."""
+_NUMBER_BEFORE_ELLIPSIS = re.compile(r" ?\d[\d.]* ?…$")
 
 
 class Urgency(IntEnum):
@@ -112,6 +113,12 @@ def wrap_label(label: Label, width: int, line_counts: range) -> list[str]:
             if lines := break_lines(label.wordings, room, range(line_count, line_count + 1)):
                 return lines
     return []
+
+
+def cut_label(label: Label, width: int) -> Label:
+    """Truncate a label to `width` cells. A number at the cut is omitted, because it would lack digits or its unit."""
+    text = label.fit(width - measure_marker(label))
+    return label._replace(wordings=(_NUMBER_BEFORE_ELLIPSIS.sub("…", text),))
 
 
 def fit_row(labels: Sequence[Label], width: int) -> list[Label]:
