@@ -7,6 +7,7 @@ from syrupy.assertion import SnapshotAssertion
 
 from tests.lessons.stops import EXPECTED_STOPS, assert_stops_include, iter_playback_stops
 from tests.tiers import mark_all_but
+from tests.tui.snapshots import TextSnapshot
 from totemviz.lessons.catalog import find_lesson
 from totemviz.lessons.phases import Phase
 from totemviz.lessons.runner import LessonRun
@@ -19,7 +20,7 @@ LESSONS = [name for name, stops in EXPECTED_STOPS.items() if stops and name not 
 
 
 @pytest.mark.parametrize("name", mark_all_but(set(LESSONS) - SLOW_LESSONS, LESSONS, pytest.mark.slow))
-def test_lesson_stops_at_its_subject_and_explains_each_step(name: str, snapshot: SnapshotAssertion) -> None:
+def test_lesson_stops_at_its_subject(name: str, snapshot: SnapshotAssertion) -> None:
     run = LessonRun.open(find_lesson(name))
     stops = []
     while not run.finished:
@@ -30,4 +31,5 @@ def test_lesson_stops_at_its_subject_and_explains_each_step(name: str, snapshot:
         if is_at_task:
             stops += iter_playback_stops(stepper, start)
     assert_stops_include([stop for stop, _ in stops], EXPECTED_STOPS[name])
-    assert "\n".join(" ".join(headline) for _, headline in stops) == snapshot
+    headlines = "".join(" ".join(headline) + "\n" for _, headline in stops)
+    assert headlines == snapshot(extension_class=TextSnapshot)
