@@ -5,10 +5,15 @@ from __future__ import annotations
 import pytest
 
 from tests.sim.fidelity import MEASUREMENTS, TABLE_PATH, Measurement, format_table, is_within_tolerance
+from tests.tiers import mark_all_but
+
+SINGLE_RUNS = [measurement for measurement in MEASUREMENTS if "median of" not in measurement.quantity]
 
 
 @pytest.mark.parametrize(
-    "measurement", MEASUREMENTS, ids=lambda measurement: f"{measurement.scenario}: {measurement.quantity}"
+    "measurement",
+    mark_all_but(SINGLE_RUNS, MEASUREMENTS, pytest.mark.slow),
+    ids=lambda measurement: f"{measurement.scenario}: {measurement.quantity}",
 )
 def test_measurement_is_within_tolerance(measurement: Measurement) -> None:
     simulated = measurement.measure()

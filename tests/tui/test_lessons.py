@@ -137,7 +137,7 @@ def assert_headline_names_a_result(user: User) -> None:
         assert not re.search(r"so only \w+ can send|token is on its way|^The token keeps", headline), user.text
 
 
-@pytest.mark.parametrize("name", mark_all_but({"aru", "domino", "quorum"}, COURSE_ORDER, pytest.mark.slow))
+@pytest.mark.parametrize("name", mark_all_but({"aru", "domino"}, COURSE_ORDER, pytest.mark.slow))
 async def test_lesson_shows_its_evidence_needs_no_hints_and_fits_its_time(name: str) -> None:
     async with drive(open_lesson(name), SIZES[-1]) as user:
         run = user.workspace.lesson
