@@ -149,7 +149,9 @@ def list_broken_guarantees(player: Player) -> Iterable[str]:
 
 
 def list_mentioned_nodes(player: Player, words: str) -> list[str]:
-    clauses = re.split(r", (?![A-Z](?:,| and))|\. ", " ".join(open_stepper(player.session).headline))
+    all_letters = " and ".join(node.info.letter for node in player.session.cursor.state.nodes.values())
+    headline = re.sub(r"[Aa]ll \d+ nodes", all_letters, " ".join(open_stepper(player.session).headline))
+    clauses = re.split(r", (?![A-Z](?:,| and))|\. ", headline)
     letters = re.findall(r"\b[A-Z]\b", " ".join(clause for clause in clauses if words in clause))
     return [node.info.name for node in player.session.cursor.state.nodes.values() if node.info.letter in letters]
 
