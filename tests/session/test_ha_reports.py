@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from totemviz.protocols.pmxcfs.lock_timeouts import LOCK_TIMEOUT_S
+
 from tests.tui.sessions import simulate
 from totemviz.events.status import State
 from totemviz.model.narration.clauses import Phraser
@@ -17,7 +19,8 @@ def list_spans(state: State, until_s: int, *faults: str, nodes: int = 3) -> list
 def test_the_manager_lock_times_out_by_the_timer_of_the_lowest_node():
     faults = "power_loss node=1 at=6s", "restart node=1 at=40s"
     [vacancy] = list_spans(State.MASTER_MISSING, 175, *faults, nodes=2)
-    assert 0 <= vacancy.end_ns - vacancy.status.deadline_ns < 2 * SECOND
+    assert 40 * SECOND < vacancy.end_ns - LOCK_TIMEOUT_S * SECOND < 50 * SECOND  # The timer restarts with node 1.
+    assert vacancy.status.deadline_ns is None
 
 
 def test_a_node_that_only_seems_offline_has_no_lock_timer_and_recovers():
