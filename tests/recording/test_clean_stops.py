@@ -82,6 +82,12 @@ def test_healthy_recording_opens_on_its_traffic_and_has_one_step_for_its_shutdow
     assert collect_states(list_named(session)) == {State.COROSYNC_DOWN}
 
 
+def test_synchronization_during_the_shutdown_doesnt_inherit_the_updates_of_the_startup() -> None:
+    # The log of the leader says "sent all (0) updates" after pmxcfs on pve1 has stopped.
+    session = open_paths((LAB / "coldboot-pmxcfs").iterdir())
+    assert collect_states(list_named(session)) == {State.COROSYNC_DOWN}
+
+
 def test_replay_and_explain_both_lead_with_the_pause_before_a_reboot(tmp_path: Path) -> None:
     logs = export_logs(tmp_path, "pause node=3 duration=5s", "shutdown node=1 reboot=true at=40s", duration="110s")
     session = open_paths(logs)

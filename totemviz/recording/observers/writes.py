@@ -75,6 +75,8 @@ class _Sync(msgspec.Struct):
     def read_updates(self, time_ns: int, message: wire.Mcast) -> None:
         for body in iter_dcdb_messages(message):
             match body:
+                case StateMessage(type=DfsmMessageType.SYNC_START):
+                    self.update_count = 0  # The end of an earlier synchronization might not have been readable.
                 case StateMessage(type=DfsmMessageType.UPDATE):
                     self.update_count += 1
                 case StateMessage(type=DfsmMessageType.UPDATE_COMPLETE) if self.update_count:
