@@ -365,7 +365,7 @@ def check_cluster_dialog_on_a_phone(user: BrowserUser) -> None:
     user.tap_terminal_text("measured")
     page.get_by_label("Nodes").fill("0")
     page.tap("#dialog >> text=start")
-    page.wait_for_selector("#dialog >> text=out of range")
+    page.wait_for_selector("#dialog >> text=from 1 to 16")
     user.check_accessibility()
     page.get_by_label("Nodes").fill("2")
     page.get_by_label("QDevice").select_option("On")
