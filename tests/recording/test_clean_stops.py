@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import gzip
+import re
 from pathlib import Path
 
 import pytest
@@ -55,9 +56,14 @@ def list_named(session: Session) -> list[Span]:
     return list_named_spans(state.spans, periods, Phraser.with_labels(state, session.end_ns))
 
 
-def export_logs(directory: Path, *faults: str, duration: str, cluster: str = "--nodes 3") -> list[Path]:
+def export_logs(
+    directory: Path, *faults: str, duration: str, cluster: str = "--nodes 3", ha: bool = False
+) -> list[Path]:
     options = [*cluster.split(), *(word for fault in faults for word in ("--fault", fault))]
-    assert run_totemviz("export", "--no-ha", *options, "--for", duration, "--logs", directory).returncode == 0
+    assert (
+        run_totemviz("export", "--ha" if ha else "--no-ha", *options, "--for", duration, "--logs", directory).returncode
+        == 0
+    )
     return sorted(directory.iterdir())
 
 
@@ -80,6 +86,8 @@ def test_healthy_recording_opens_on_its_traffic_and_has_one_step_for_its_shutdow
     assert collect_nodes(stop.spans) == {1, 2, 3}
     assert steps[-2].moment.time_ns < stop.spans[0].start_ns
     assert collect_states(list_named(session)) == {State.COROSYNC_DOWN}
+    verdict, _stop = Stepper(session).headline
+    assert "No incident" in verdict
 
 
 def test_synchronization_during_the_shutdown_doesnt_inherit_the_updates_of_the_startup() -> None:
@@ -137,8 +145,9 @@ def test_stop_hides_neither_a_failure_nor_its_own_harm(
     assert (worst.state, worst.node) == effect
 
 
-def test_lost_leave_message_doesnt_turn_a_stop_into_a_failure() -> None:
-    named = list_named(open_paths((DATA / "mtu-hole-logs").iterdir()))
+@pytest.mark.parametrize("pattern", ["*", "*.log.gz"], ids=["with-conf", "without-conf"])
+def test_lost_leave_message_doesnt_turn_a_stop_into_a_failure(pattern: str) -> None:
+    named = list_named(open_paths(sorted((DATA / "mtu-hole-logs").glob(pattern))))
     assert collect_nodes(select_spans(named, State.REMOVED)) == {3}
 
 
@@ -147,6 +156,7 @@ def test_lasting_loss_of_quorum_after_a_stop_follows_the_earlier_incident(tmp_pa
     worst, *others = list_named(open_paths(logs))
     assert (worst.state, worst.node) == (State.REMOVED, 3)
     assert collect_nodes(select_spans(others, State.NO_QUORUM)) == {1}
+    assert collect_nodes(span for span in others if span.status.is_requested) == {2}
 
 
 def test_stop_during_a_partition_isnt_one_of_its_causes(tmp_path: Path) -> None:
@@ -156,11 +166,52 @@ def test_stop_during_a_partition_isnt_one_of_its_causes(tmp_path: Path) -> None:
     assert not any(span.is_planned for span in named)
 
 
+def test_failover_after_a_shutdown_doesnt_displace_an_earlier_incident(tmp_path: Path) -> None:
+    logs = export_logs(tmp_path, "pause node=3 duration=5s", "shutdown node=1 at=40s", duration="140s", ha=True)
+    states = collect_states(list_named(open_paths(logs)))
+    assert State.TOKEN_TIMEOUT in states
+    assert states.isdisjoint({State.GUEST_STRANDED, State.SHUTTING_DOWN})
+
+
+def test_node_that_was_stopped_earlier_isnt_part_of_a_later_failure(tmp_path: Path) -> None:
+    faults = "shutdown node=1 at=10s", "power_loss node=5 at=40s"
+    session = open_paths(export_logs(tmp_path, *faults, duration="55s", cluster="--nodes 5"))
+    assert "pve1" not in read_outcome(session)
+    assert "22:14:01" in session.build_report().headline  # The stop was at 22:13:30.
+
+
+def test_earlier_stop_isnt_the_only_cause_of_a_later_loss_of_quorum(tmp_path: Path) -> None:
+    faults = "shutdown node=1 at=20s", "flap_link node=5 at=100s"
+    worst, *causes = list_named(open_paths(export_logs(tmp_path, *faults, duration="111s", cluster="--nodes 5")))
+    assert (worst.state, worst.node) == (State.NO_QUORUM, 5)
+    assert not all(cause.is_planned for cause in causes)
+
+
+def test_crash_just_after_the_stop_of_another_node_is_an_incident(tmp_path: Path) -> None:
+    faults = "restart_service node=1 process=corosync at=20s", "kill node=3 process=pmxcfs at=21s"
+    worst, *_ = list_named(open_paths(export_logs(tmp_path, *faults, duration="30s")))
+    assert (worst.state, worst.node) == (State.PMXCFS_DOWN, 3)
+
+
 def test_step_of_different_kinds_of_stops_names_every_node(tmp_path: Path) -> None:
     faults = "stop_services node=1 at=10s", "shutdown node=2 at=15s"
     stepper = Stepper(open_paths(export_logs(tmp_path, *faults, duration="20s", cluster="--nodes 5")))
     stepper.forward()
     assert all(name in " ".join(stepper.headline) for name in ("pve1", "pve2"))
+
+
+@pytest.mark.parametrize(
+    ("cluster", "first_fault", "without_quorum"),
+    [("--nodes 3", "stop_services node=2 at=10s", ["pve3"]), ("--nodes 5", "partition nodes=3 at=5s", [])],
+)
+def test_step_of_a_stop_names_only_its_own_loss_of_quorum(
+    cluster: str, first_fault: str, without_quorum: list[str], tmp_path: Path
+) -> None:
+    logs = export_logs(tmp_path, first_fault, "stop_services node=1 at=20s", duration="60s", cluster=cluster)
+    stepper = Stepper(open_paths(logs))
+    while not (stepper.step and any(span.is_planned for span in stepper.step.spans)):
+        stepper.forward()
+    assert re.findall(r"(pve\d) has no quorum", " ".join(stepper.headline)) == without_quorum
 
 
 @pytest.mark.slow

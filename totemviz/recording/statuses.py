@@ -12,6 +12,7 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Callable
+from itertools import filterfalse
 from typing import Any, NamedTuple
 
 from msgspec.structs import replace
@@ -394,7 +395,8 @@ class StatusWriter:
         was_reported = self._board.get_state(node, Part.KNET) not in NEUTRAL_STATES
         known_hosts = {node, *(host for host, _ in links)}
         if unreachable := self._unreachable[node]:
-            status = Status(Part.KNET, State.KNET_DOWN, peers=tuple(sorted(unreachable)))
+            failed = set(filterfalse(self._is_corosync_stopped, unreachable))  # Don't mix them with stopped peers.
+            status = Status(Part.KNET, State.KNET_DOWN, peers=tuple(sorted(failed or unreachable)))
         elif impaired:
             status = Status(Part.KNET, State.LINK_DOWN, peers=tuple(sorted(impaired)))
         elif was_reported or known_hosts.issuperset(self._nodes):

@@ -1,6 +1,6 @@
 """Decides how much of a requested stop, such as a reboot, is worth reporting.
 
-A span of a recording is *planned* if it is such a stop, or a normal effect of one. See `Span.is_planned`.
+A span of a recording is *planned* if it is such a stop, or a normal effect of one.
 """
 
 from __future__ import annotations
@@ -25,8 +25,8 @@ _MIN_QUORUM_LOSS_NS = 30 * SECOND
 def condense_stops(log: SpanLog, spans: Sequence[Span], now_ns: int) -> list[Span]:
     """Return the notable `spans` without the planned ones that would distract from what mattered.
 
-    Each stop remains as one span for each node. Its effects remain if they led to an unplanned problem, and so does a
-    lasting loss of quorum. Without an unplanned problem, a stop that affected a running cluster keeps all its effects.
+    The result has one span per node for each stop. It keeps any lasting loss of quorum, and the effects that led to an
+    unplanned problem. If nothing else went wrong, it keeps the effects of each stop from which the cluster recovered.
     """
     if not any(span.status.is_requested for span in spans):
         return list(spans)

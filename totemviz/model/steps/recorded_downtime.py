@@ -16,7 +16,7 @@ MAX_UNLOGGED_NS = 60 * SECOND
 """The longest plausible outage with no log lines between its start and its end. Corosync logs during longer ones."""
 
 MIN_TOTAL_FOR_FENCING_NS = 10 * SECOND
-"""If a node was fenced, a total downtime of less than one HA round explains nothing."""
+"""A total downtime that is shorter than one HA round can't explain why a node was fenced."""
 
 
 class Downtime(NamedTuple):

@@ -96,7 +96,9 @@ class RecordedIncidents:
         return f"At another time, {self._phraser.describe_fully(fences)}." if fences else ""
 
     def _describe_start(self, incident: Incident) -> str:
-        first = min(incident.tiles, key=lambda tile: tile.time_ns).span
+        involves_stop = any(tile.span.is_planned for tile in (_find_worst_tile(incident), *_list_roots(incident)))
+        tiles = (tile for tile in incident.tiles if involves_stop or not tile.span.is_planned)
+        first = min(tiles, key=lambda tile: tile.time_ns).span
         start_ns = self._epoch_ns + first.start_ns
         subject = "The worst incident" if len(self.ranked) > 1 else "The events"
         is_logged_restart = first.state is State.RESTARTED and not first.is_inferred
