@@ -28,6 +28,7 @@ def blames_timeouts(outcome: Outcome) -> bool:
         (3, False, 30, "fail_switch duration=38s", True),
         (3, False, 30, "fail_switch duration=120s", False),
         (3, False, 30, "partition_one_way source=1 target=2", False),
+        (3, False, 30, "loss percent=50", False),
         (2, False, 30, "power_loss node=2", False),
         (2, True, 30, "power_loss node=2", True),
         (4, False, 30, "partition nodes=1,2", False),
@@ -55,6 +56,7 @@ def test_timeouts_are_named_if_they_nearly_get_nodes_fenced() -> None:
     outcome = simulate(totem={"token": 23_000}, faults=["power_loss node=3"]).advance("100s").outcome()
     assert not outcome.fenced
     assert "(50 s" in outcome.summary
+    assert "healthy nodes" in outcome.summary
 
 
 def test_token_coefficient_of_a_configuration_file_counts(tmp_path: Path) -> None:

@@ -167,7 +167,7 @@ def list_named_faults(player: Player) -> Iterator[str]:
             yield action.action
 
 
-def list_blamed_timeouts(player: Player) -> set[str]:
+def list_named_timeouts(player: Player) -> set[str]:
     texts = read_headline(player.session), show_outcome(player)
     on_screen, in_shell = (set(re.findall(r"timeouts \((\S+) s", text)) for text in texts)
     assert on_screen == in_shell
@@ -185,7 +185,7 @@ FACTS = {
     "explained": list_explained_states,
     "mentioned": list_mentioned_nodes,
     "listed": list_named_faults,
-    "timeouts": list_blamed_timeouts,
+    "timeouts": list_named_timeouts,
     "needs": list_needed_actions,
     "running": list_nodes_running,
     "containing": list_nodes_containing,

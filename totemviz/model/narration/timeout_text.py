@@ -14,19 +14,28 @@ from totemviz.model.state.spans import Span
 from totemviz.protocols.ha.watchdog_mux import CLIENT_TIMEOUT_S
 from totemviz.units import MS
 
+_WATCHDOG = f"the {CLIENT_TIMEOUT_S} s watchdog"
+
 
 def describe_long_timeouts(state: ClusterState, periods: Sequence[Span]) -> Iterator[str]:
     """Yield a clause if the timeouts are too long, and have made a watchdog expire or nearly expire in `periods`."""
     expiries = select_spans(periods, State.WATCHDOG_EXPIRED)
     total_ms = max((state.long_timeouts_ms.get(expiry.id, 0) for expiry in expiries), default=0)
-    if total_ms:
-        timeouts = _describe_timeouts(total_ms)
-        yield f"enough votes remained, but {timeouts} left too little time to update the {CLIENT_TIMEOUT_S} s watchdog"
-    elif any(period.is_near_miss for period in periods) and select_spans(periods, State.TOKEN_TIMEOUT):
-        token_ms = state.get_timeout_ms(WORLD, "token")
-        consensus_ms = state.get_timeout_ms(WORLD, "consensus")
-        if not allows_second_attempt(token_ms, consensus_ms):
-            yield f"{_describe_timeouts(token_ms + consensus_ms)} are long for a {CLIENT_TIMEOUT_S} s watchdog"
+    is_unstable = any(span.row.depends_on_luck for span in state.spans)  # This can get nodes fenced with any timeouts.
+    if total_ms and not is_unstable:
+        yield f"enough votes remained, but {_describe_timeouts(total_ms)} were too long for {_WATCHDOG}"
+    elif total_ms := total_ms or _measure_after_near_miss_ms(state, periods):
+        yield f"{_describe_timeouts(total_ms)} can get even healthy nodes fenced by {_WATCHDOG}"
+
+
+def _measure_after_near_miss_ms(state: ClusterState, periods: Sequence[Span]) -> int:
+    """Return the sum of the timeouts if they are too long and `periods` has a near miss. Otherwise, return 0."""
+    token_ms = state.get_timeout_ms(WORLD, "token")
+    consensus_ms = state.get_timeout_ms(WORLD, "consensus")
+    has_near_miss = any(period.is_near_miss for period in periods)
+    if has_near_miss and select_spans(periods, State.TOKEN_TIMEOUT):
+        return 0 if allows_second_attempt(token_ms, consensus_ms) else token_ms + consensus_ms
+    return 0
 
 
 def _describe_timeouts(total_ms: int) -> str:

@@ -1,4 +1,4 @@
-"""Detects when a watchdog expires because the token and consensus timeouts are too long for it."""
+"""Detects when a watchdog expires while its node waits for long token and consensus timeouts."""
 
 from __future__ import annotations
 
@@ -18,9 +18,9 @@ _RECOVERY_NS = 10 * SECOND
 
 
 def record_long_timeouts(state: ClusterData, node: NodeSnapshot) -> None:
-    """Add the expiry of a node's watchdog to `state.long_timeouts_ms` if the timeouts are to blame.
+    """Add the expiry of a node's watchdog to `state.long_timeouts_ms` if the timeouts might be to blame.
 
-    They are to blame if `lint` warns about them, and the node has spent most of the watchdog's time without the token,
+    They might be if `lint` warns about them, and the node has spent most of the watchdog's time without the token,
     although it could have formed a quorate membership. A recording doesn't show whether it could.
     """
     nodeid = node.info.nodeid
@@ -40,8 +40,6 @@ def _find_available_nodes(state: ClusterData, nodeid: int) -> set[int]:
     for span in state.spans:
         if span.is_neutral or span.has_ended(state.time_ns - _RECOVERY_NS):
             continue
-        if span.row.depends_on_luck:  # Such a fault can prevent a stable membership with any timeouts.
-            return set()
         is_stopped = span.status.part in _ESSENTIAL_PARTS and span.row.severity is Severity.FAULT
         is_cut = span.state in (State.ISOLATED, State.CUT)
         if is_stopped or (is_cut and nodeid in span.status.peers):
