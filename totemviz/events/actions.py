@@ -23,7 +23,7 @@ from totemviz.formatting import (
 )
 from totemviz.templating import TemplateEngine
 
-_VALUE_ARGUMENTS = ("percent", "delay", "jitter", "offset", "value")
+_VALUE_ARGUMENTS = ("percent", "delay", "jitter", "offset", "profile", "value")
 
 
 class ActionTopic(StrEnum):
@@ -108,13 +108,13 @@ def is_repair(action: Intervened) -> bool:
 
 
 def restores_default(action: Intervened) -> bool:
-    """Return whether an intervention sets a link, a clock, or a timeout back to its normal value."""
+    """Return whether an intervention sets a link, a clock, a disk, or a timeout back to its normal value."""
     match action.action, action.arguments:
         case ("loss" | "duplicate", {"percent": 0}) | ("skew_clock", {"offset": 0}):
             return True
         case "delay", {"delay": int(delay_ns), "jitter": int(jitter_ns)}:
             return delay_ns + jitter_ns < SLOW_LINK_NS
-    return action.restores_conf
+    return action.restores_setting
 
 
 def identify_setting(action: Intervened) -> str:

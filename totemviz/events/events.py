@@ -198,8 +198,8 @@ class Intervened(Observation, frozen=True, tag="intervened", omit_defaults=True)
     the user. `arguments` holds the fields of the intervention, with times in nanoseconds. `has_no_effect` is true if
     there was nothing to act on, as when a process that isn't running is killed. `with_previous` is true if the user
     chose this intervention together with the previous one, as when all nodes lose power. `no_effect_reason` says why
-    the intervention had no immediate effect, if that is known. `restores_conf` is true if it set a key of corosync.conf
-    back to its initial value.
+    the intervention had no immediate effect, if that is known. `restores_setting` is true if it set a timeout or a disk
+    type back to its initial value.
     """
 
     action: str
@@ -208,7 +208,7 @@ class Intervened(Observation, frozen=True, tag="intervened", omit_defaults=True)
     has_no_effect: bool = False
     with_previous: bool = False
     no_effect_reason: str = ""
-    restores_conf: bool = False
+    restores_setting: bool = False
 
 
 # Packets

@@ -108,7 +108,7 @@ class Intervention(
     """Whether the intervention has no effect while the host with the ID `node` is off."""
 
     undone_by: ClassVar[str] = ""
-    """The name of the action that undoes this one, such as `repair_disk`. By default, that is the same action."""
+    """The name of the action that undoes this one, such as `repair_disk`, or "" if that is the same action."""
 
     settle_ns: ClassVar[int] = 0
     """The virtual time until the immediate effects, such as corosync's reply to a command, are visible."""
@@ -160,7 +160,7 @@ class Intervention(
             has_no_effect=no_effect is not None,
             with_previous=self.with_previous,
             no_effect_reason=reason,
-            restores_conf=world is not None and self.restores_conf(world),
+            restores_setting=world is not None and self.restores_setting(world),
         )
 
     def describe(self, format_nodes: NodeFormatter = format_node_ids) -> str:
@@ -171,8 +171,8 @@ class Intervention(
         """Return why the change takes effect only later, or "" if it acts now or a status already shows the delay."""
         return ""
 
-    def restores_conf(self, world: SimulationApi) -> bool:
-        """Return whether the intervention sets a key of corosync.conf back to its value at the start of the run."""
+    def restores_setting(self, world: SimulationApi) -> bool:
+        """Return whether the intervention sets something back to its value at the start of the run."""
         return False
 
     @property

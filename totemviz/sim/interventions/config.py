@@ -70,7 +70,7 @@ class SetTimeout(Intervention, frozen=True, kw_only=True, tag="set_timeout"):
         is_unchanged = self.get_resulting_conf(plan.conf).totem == plan.conf.totem
         return f"totem.token is already {self.value}; use another value" if is_unchanged else ""
 
-    def restores_conf(self, world: SimulationApi) -> bool:
+    def restores_setting(self, world: SimulationApi) -> bool:
         try:
             return self.get_resulting_conf(world.conf_at_start).totem == world.conf_at_start.totem
         except ConfError:  # The value is valid only together with an earlier change.

@@ -60,6 +60,9 @@ class SetDiskProfile(DiskIntervention, frozen=True, kw_only=True, tag="set_disk"
         is_unchanged = get_profile(self.profile) == world.hosts[self.node].disk.device.profile
         return _SAME_DISK_TYPE if is_unchanged else None
 
+    def restores_setting(self, world: SimulationApi) -> bool:
+        return get_profile(self.profile).name == world.hosts[self.node].info.disk
+
     def apply(self, world: SimulationApi, event: EventId) -> None:
         world.hosts[self.node].storage.set_profile(get_profile(self.profile), event)
 
