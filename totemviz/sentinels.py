@@ -1,6 +1,6 @@
 """The special values that several packages use in place of a node ID or a time.
 
-Node IDs start at 1, so 0 is free for special meanings. The three names for it are equal, so a single field can't
+Node IDs start at 1, so 0 is free for special meanings. The names for it are equal, so a single field can't
 distinguish between them. Events and saved runs contain these values, so they can't change.
 """
 
@@ -12,6 +12,9 @@ ALL_NODES = 0
 
 ANY_NODE = 0
 """The node ID in a filter or a condition that every node matches."""
+
+QNETD_ID = 0
+"""The end of a link that is the QNetd host, which isn't a node and receives no Totem packets."""
 
 NO_TIME = -1
 """A time or a duration that is missing, for example because something hasn't happened or a timer isn't running."""

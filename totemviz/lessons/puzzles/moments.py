@@ -1,7 +1,6 @@
 """The moments of an attack that explain its result, such as a resent message or a refused write.
 
-Each node's admin can set a VM's `memory` to a value that is unique to that node, so the value identifies a write. The
-token's aru (all received up to) is the sequence number up to which the nodes have received every message.
+Each node's admin can set a VM's `memory` to a value that is unique to that node, so the value identifies a write.
 """
 
 from __future__ import annotations

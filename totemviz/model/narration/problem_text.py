@@ -1,7 +1,4 @@
-"""Describes the current problems: the worst state, its cause, a running timer, and one additional state.
-
-A *group* is a list of problems with the same state.
-"""
+"""Describes the current problems: the worst state, its cause, a running timer, and one additional state."""
 
 from __future__ import annotations
 

@@ -3,8 +3,7 @@
 `ClusterState` calls these handlers after those in the other modules, so they see the effects of the same event.
 
 The *delivery log* lists the messages that Totem has delivered on each node, and the membership changes
-(*configurations*) between them. A packet capture doesn't show deliveries, so they are inferred from each node's aru,
-the sequence number up to which the node has received all messages. A *replica* is one node's copy of /etc/pve.
+(*configurations*) between them. A packet capture doesn't show deliveries, so they are inferred from each node's aru.
 """
 
 from __future__ import annotations

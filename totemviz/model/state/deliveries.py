@@ -2,7 +2,7 @@
 
 A *configuration* is Totem's term for a membership change. The order comes from the `PacketDelivered` events, never from
 sequence numbers, because a simulation can disable the ordering rule. A capture has no such events. Real corosync
-delivers every message up to its aru ("all received up to"), so the deliveries in a capture are inferred from the aru.
+delivers every message up to its aru, so the deliveries in a capture are inferred from the aru.
 
 To limit memory use, only each node's latest deliveries are kept. File changes and configurations are called *notable*,
 and are also kept in a second list, because a burst of internal messages would otherwise push them out.

@@ -1,7 +1,6 @@
 """The copies of messages that each node keeps for retransmission, and the aru readings that let it discard them.
 
-The token's aru ("all received up to") indicates that every node has the messages up to that sequence number. A
-*reading* is the aru value that a node sees during a token visit. A node discards its copy of a message only after two
+A *reading* is the aru value that a node sees during a token visit. A node discards its copy of a message only after two
 readings in a row have covered the message (`totemsrp.c: messages_free`). One reading isn't enough, because a node that
 lacks the message might not have had the token yet. A simulation reports each discard in `TokenReceived.freed`. For a
 capture, the discards are inferred from the readings.

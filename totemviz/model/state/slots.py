@@ -1,7 +1,6 @@
 """Lists a node's latest messages as *slots*, one for each sequence number, whether or not the message has arrived.
 
-A node's aru ("all received up to") is the sequence number up to which the node has received every message. Totem
-delivers messages only up to the aru.
+Totem delivers messages only up to the node's aru.
 """
 
 from __future__ import annotations

@@ -7,7 +7,8 @@ ring that some of them missed, and install a new ring. This package uses the sam
 
 A *visit* is one node's turn with the token. It has four stages: the node receives the token, handles retransmit
 requests, sends new messages, and passes the token on. A *hop* is one pass of the token to the next node, and a *lap* is
-one rotation around the ring.
+one rotation around the ring. A node's *aru* ("all received up to") is the sequence number up to which it has received
+every message. The token's aru marks the earliest gap on any node.
 
 Start with `state_machine.TotemStateMachine`. It takes packets, timer expirations, and messages as input, and returns an
 ordered list of effects (see `effects`). It looks up each input in `transitions.TRANSITIONS`, which maps an input and a

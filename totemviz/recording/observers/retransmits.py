@@ -3,8 +3,6 @@
 A retransmit request is usually on the token for only one hop, so most captures miss it. However, a node that lacks a
 message also keeps its ID in the token's `aru_addr`, and every node receives the retransmission. A loss is recorded at
 the end of the token visit in which the message was sent, although it becomes evident only several laps later.
-
-The aru ("all received up to") is the highest sequence number up to which a node has all messages.
 """
 
 from __future__ import annotations

@@ -25,9 +25,10 @@ from totemviz.protocols.corosync.effects import CpgError
 from totemviz.protocols.corosync.qnetd import Qnetd
 from totemviz.protocols.corosync.votequorum import Votequorum
 from totemviz.protocols.totem.effects import Log, LogLevel, RingId
+from totemviz.sentinels import QNETD_ID
 from totemviz.sim.host.processes import HostProcesses, ResultCallback
 from totemviz.sim.host.threads import COROSYNC, ObservationListeners
-from totemviz.sim.net.links import QNETD_ID, Link, Network
+from totemviz.sim.net.links import Link, Network
 from totemviz.sim.scheduler import Scheduler
 from totemviz.units import MS, SECOND
 

@@ -11,8 +11,9 @@ from typing import NamedTuple
 
 from totemviz.events.actions import ActionTopic, collect_actions
 from totemviz.protocols.corosync.conf import CorosyncConf
+from totemviz.sentinels import QNETD_ID
 from totemviz.sim.host.threads import HA_DAEMONS, PVE_HA_LRM, WATCHDOG_MUX
-from totemviz.sim.net.links import QNETD_ID, NetworkSpec
+from totemviz.sim.net.links import NetworkSpec
 from totemviz.sim.storage.disk_profiles import DiskProfile
 
 NO_WATCHDOG = "the simulator has no watchdog without HA (a real node does); enable HA"

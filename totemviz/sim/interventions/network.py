@@ -16,8 +16,9 @@ from totemviz.events.events import EventId
 from totemviz.events.labels import PACKET_LABELS
 from totemviz.protocols.corosync.conf import CorosyncConf
 from totemviz.protocols.totem.wire import MCAST, ORF_TOKEN
+from totemviz.sentinels import QNETD_ID
 from totemviz.sim.interventions.base import Endpoint, FieldError, Intervention, NoEffect
-from totemviz.sim.net.links import QNETD_ID, DropRule, LinkRule
+from totemviz.sim.net.links import DropRule, LinkRule
 from totemviz.units import SECOND, US, Duration
 
 if TYPE_CHECKING:

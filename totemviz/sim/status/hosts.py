@@ -41,7 +41,8 @@ class HostReporter(Reporter):
         self._board.refresh(self._report_host, node)
         is_timed_by_disk = get_action_row(body).topic is ActionTopic.DISK_FAULT and not body.has_no_effect
         if not is_timed_by_disk:
-            # A freeze ends without an event. Other actions keep this scheduler step, because saved runs count it.
+            # A freeze ends without an event. Other timed actions don't need this refresh, but removing it would shift
+            # the step counts in saved runs.
             self._report_end(node, body.arguments.get("duration", 0))
 
     def _on_disk_delay(self, node: int, body: ev.DiskChanged | ev.DiskLoadStarted) -> None:

@@ -12,7 +12,8 @@ from msgspec.structs import replace
 from totemviz.events import events as ev
 from totemviz.events.link_status import blame_links, classify_cuts
 from totemviz.events.status import Part, State, Status
-from totemviz.sim.net.links import QNETD_ID, Link
+from totemviz.sentinels import QNETD_ID
+from totemviz.sim.net.links import Link
 from totemviz.sim.status.board import Reporter, StatusBoard
 from totemviz.sim.status.hosts import LIFECYCLE_EVENTS
 from totemviz.units import MS
@@ -58,7 +59,7 @@ class NetworkReporter(Reporter):
         isolated = {node for node in without_peers if self._list_qnetd_cuts(node)}
         for node in without_peers - isolated:
             cut = cuts.pop(node)
-            if not isolated.issuperset(cut.peers):  # Otherwise, the fault is only attributed to the peers.
+            if not isolated.issuperset(cut.peers):  # If all its peers are isolated, only they report the cut.
                 cuts[node] = replace(cut, state=State.CUT)
         return cuts
 

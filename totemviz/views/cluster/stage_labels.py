@@ -1,7 +1,6 @@
 """Labels for the result of each stage of a token visit and each phase of a membership change.
 
-The labels for a stage or phase are in order of importance, and the first label is self-contained. The token's seq is
-the highest sequence number so far, and its aru ("all received up to") marks the earliest gap on any node.
+The labels for a stage or phase are in order of importance, and the first label is self-contained.
 """
 
 from __future__ import annotations

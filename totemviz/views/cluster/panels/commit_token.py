@@ -1,7 +1,7 @@
 """The panel that shows each member's entry in the commit token, and the messages that recovery resends as a result.
 
-An entry contains the member's old ring and its aru ("all received up to") in that ring. Each entry is a row in the
-`CommitTable`, but is drawn as a column.
+An entry contains the member's old ring and its aru in that ring. Each entry is a row in the `CommitTable`, but is drawn
+as a column.
 """
 
 from __future__ import annotations

@@ -1,8 +1,7 @@
 """The panel that shows each node's last two aru readings as bars above the node's retained messages.
 
-A node keeps a copy of each message for retransmission. A reading is the aru ("all received up to") that the node saw in
-the token. A copy is discarded when both readings reach its sequence number. The panel appears when a lost message makes
-this rule relevant.
+A node keeps a copy of each message for retransmission. A copy is discarded when both readings reach its sequence
+number. The panel appears when a lost message makes this rule relevant.
 """
 
 from __future__ import annotations

@@ -1,7 +1,4 @@
-"""Fits labels into the rack, and keeps them from overlapping.
-
-The highlight is the label for the current step, and starts with a marker.
-"""
+"""Fits labels into the rack, and keeps them from overlapping."""
 
 from __future__ import annotations
 
