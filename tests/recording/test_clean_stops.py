@@ -193,6 +193,19 @@ def test_crash_just_after_the_stop_of_another_node_is_an_incident(tmp_path: Path
     assert (worst.state, worst.node) == (State.PMXCFS_DOWN, 3)
 
 
+def test_peer_that_has_restarted_is_part_of_a_later_link_failure(tmp_path: Path) -> None:
+    faults = "restart_service node=1 process=corosync at=10s", "partition nodes=3 at=11s", "heal at=40s"
+    assert "from pve3 to pve1 and pve2" in read_outcome(open_paths(export_logs(tmp_path, *faults, duration="50s")))
+
+
+def test_outcome_reports_a_loss_of_quorum_that_ends_with_an_unexplained_restart(tmp_path: Path) -> None:
+    logs = export_logs(tmp_path, "shutdown node=3 at=10s", "shutdown node=2 at=60s", duration="200s", ha=True)
+    session = open_paths(log for log in logs if log.name.startswith("corosync"))
+    worst, *_ = list_named(session)
+    assert (worst.state, worst.node) == (State.NO_QUORUM, 1)
+    assert "quorum" in read_outcome(session)
+
+
 def test_step_of_different_kinds_of_stops_names_every_node(tmp_path: Path) -> None:
     faults = "stop_services node=1 at=10s", "shutdown node=2 at=15s"
     stepper = Stepper(open_paths(export_logs(tmp_path, *faults, duration="20s", cluster="--nodes 5")))

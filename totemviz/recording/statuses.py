@@ -395,7 +395,8 @@ class StatusWriter:
         was_reported = self._board.get_state(node, Part.KNET) not in NEUTRAL_STATES
         known_hosts = {node, *(host for host, _ in links)}
         if unreachable := self._unreachable[node]:
-            failed = set(filterfalse(self._is_corosync_stopped, unreachable))  # Don't mix them with stopped peers.
+            # If any peer has failed, omit the peers on which corosync has stopped.
+            failed = set(filterfalse(self._is_corosync_stopped, unreachable))
             status = Status(Part.KNET, State.KNET_DOWN, peers=tuple(sorted(failed or unreachable)))
         elif impaired:
             status = Status(Part.KNET, State.LINK_DOWN, peers=tuple(sorted(impaired)))

@@ -91,8 +91,8 @@ def _collect_candidates(logs: Logs) -> dict[str, set[int]]:
             possible_ids = set.intersection(*constraints)
         else:
             possible_ids = _find_stopped_ids(lines) or pmxcfs_candidates.get(host, set())
-        # Totem lists a node itself as joined only in its first membership, in which it is alone. `Sync joined` can
-        # list it again, if that membership never finished synchronizing.
+        # A node's Totem log lists that node as joined only in its first, single-node membership. If that membership
+        # never finished synchronizing, `Sync joined` can list the node again.
         totem_lines = (line for line in lines if line.event is not LogEvent.MEMBERS_JOINED)
         newcomers = (changes.joined for changes in map(parse_changes, totem_lines) if len(changes.joined) > 1)
         candidates[host] = possible_ids.difference(*map(_list_other_nodes, lines), *newcomers)
