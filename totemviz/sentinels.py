@@ -14,7 +14,7 @@ ANY_NODE = 0
 """The node ID in a filter or a condition that every node matches."""
 
 QNETD_ID = 0
-"""The end of a link that is the QNetd host, which isn't a node and receives no Totem packets."""
+"""The ID that represents the QNetd host in a link. That host isn't a node and receives no Totem packets."""
 
 NO_TIME = -1
 """A time or a duration that is missing, for example because something hasn't happened or a timer isn't running."""

@@ -52,6 +52,11 @@ def test_timeouts_arent_blamed_if_a_hung_disk_would_have_had_the_same_effect() -
     assert not blames_timeouts(simulate(totem={"token": 30_000}, faults=faults).advance("150s").outcome())
 
 
+def test_packet_loss_at_another_time_does_not_alter_the_blame() -> None:
+    faults = ["loss percent=1 at=2s", "loss percent=0 at=4s", "power_loss node=3 at=60s", "loss percent=1 at=140s"]
+    assert blames_timeouts(simulate(totem={"token": 30_000}, faults=faults).advance("150s").outcome())
+
+
 def test_timeouts_are_named_if_they_nearly_get_nodes_fenced() -> None:
     outcome = simulate(totem={"token": 23_000}, faults=["power_loss node=3"]).advance("100s").outcome()
     assert not outcome.fenced

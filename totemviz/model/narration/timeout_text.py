@@ -14,18 +14,22 @@ from totemviz.model.state.spans import Span
 from totemviz.protocols.ha.watchdog_mux import CLIENT_TIMEOUT_S
 from totemviz.units import MS
 
-_WATCHDOG = f"the {CLIENT_TIMEOUT_S} s watchdog"
-
 
 def describe_long_timeouts(state: ClusterState, periods: Sequence[Span]) -> Iterator[str]:
     """Yield a clause if the timeouts are too long, and have made a watchdog expire or nearly expire in `periods`."""
     expiries = select_spans(periods, State.WATCHDOG_EXPIRED)
     total_ms = max((state.long_timeouts_ms.get(expiry.id, 0) for expiry in expiries), default=0)
-    is_unstable = any(span.row.depends_on_luck for span in state.spans)  # This can get nodes fenced with any timeouts.
-    if total_ms and not is_unstable:
-        yield f"enough votes remained, but {_describe_timeouts(total_ms)} were too long for {_WATCHDOG}"
+    if total_ms and not _was_network_unstable(state, expiries[0].start_ns):
+        timeouts = _describe_timeouts(total_ms)
+        yield f"enough votes remained, but {timeouts} were too long for the {CLIENT_TIMEOUT_S} s watchdog"
     elif total_ms := total_ms or _measure_after_near_miss_ms(state, periods):
-        yield f"{_describe_timeouts(total_ms)} can get even healthy nodes fenced by {_WATCHDOG}"
+        yield f"{_describe_timeouts(total_ms)} are so long that even healthy nodes can be fenced"
+
+
+def _was_network_unstable(state: ClusterState, time_ns: int) -> bool:
+    """Return whether the network had a fault at that time that can get nodes fenced regardless of the timeouts."""
+    faults = (span for span in state.spans if span.row.depends_on_luck)
+    return any(fault.start_ns <= time_ns and not fault.has_ended(time_ns) for fault in faults)
 
 
 def _measure_after_near_miss_ms(state: ClusterState, periods: Sequence[Span]) -> int:

@@ -3,8 +3,8 @@
 Call `check_guarantees` with a cluster state. A guarantee is pending while a packet or a repair can still restore it, so
 a normal delay never counts as broken. The checks rely only on events, and use a bounded amount of memory.
 
-The replicas that running pmxcfs daemons have in memory are compared by their fingerprints, which are hashes of their
-contents. The *holders* of a write are the nodes that have it.
+The in-memory replicas are compared by their fingerprints, which are hashes of their contents. The *holders* of a write
+are the nodes that have it.
 """
 
 from __future__ import annotations

@@ -315,7 +315,7 @@ def select_fault_groups(*, has_qdevice: bool) -> dict[str, tuple[FaultMenuEntry,
 
 
 def _adapt_to_qdevice(entry: FaultMenuEntry) -> FaultMenuEntry:
-    """Let both sides of a partition reach the QDevice, so that it breaks the tie. Isolating a node is unchanged."""
+    """Let both sides of a partition reach the QDevice, so that it breaks the tie. Return other entries unchanged."""
     if entry.kind is not do.CutLinks or entry.needs_node:
         return entry
     return entry._replace(
