@@ -6,7 +6,7 @@ import re
 from itertools import product
 
 import pytest
-from hypothesis import example, given, settings
+from hypothesis import Phase, example, given, settings
 from hypothesis import strategies as st
 
 from tests.tiers import IS_NIGHTLY
@@ -246,13 +246,14 @@ TICKS = st.one_of(st.integers(0, 3), st.integers(0, 160), st.integers(0, 1200))
 
 
 @pytest.mark.slow
-@settings(max_examples=20 if IS_NIGHTLY else 8)
+@settings(max_examples=20 if IS_NIGHTLY else 8, phases=[Phase.explicit, Phase.generate])  # Shrinking takes minutes.
 @given(filesystem=st.sampled_from(FileSystem), has_ha=st.booleans(), waits=st.lists(TICKS, min_size=1, max_size=5))
 @example(filesystem=FileSystem.EXT4, has_ha=True, waits=[40, 1090, 400])  # The release saves only one cluster.
 @example(filesystem=FileSystem.EXT4, has_ha=True, waits=[0, 240, 0])  # A double press follows the removal.
 @example(filesystem=FileSystem.EXT4, has_ha=False, waits=[7, 100, 30])  # A release between the two timeouts.
 @example(filesystem=FileSystem.ZFS, has_ha=True, waits=[30, 60, 20])  # The first stall ends before the checkpoint.
 @example(filesystem=FileSystem.ZFS, has_ha=True, waits=[30, 1300, 400])  # The upper watchdog has already expired.
+@example(filesystem=FileSystem.ZFS, has_ha=False, waits=[0, 320])  # The next stall begins during the checkpoint.
 def test_picture_agrees_with_the_spans_after_any_series_of_stalls(
     filesystem: FileSystem, has_ha: bool, waits: list[int]
 ) -> None:

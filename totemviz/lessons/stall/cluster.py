@@ -93,7 +93,8 @@ class StallCluster:
         if self.chain.is_fenced:
             return
         if is_stalled:
-            if self.filesystem is FileSystem.ZFS:
+            # If pmxcfs is still blocked by the previous stall, its log is already full.
+            if self.filesystem is FileSystem.ZFS and not self.chain.is_pmxcfs_blocked:
                 self.simulation.intervene(FillWal(node=VICTIM, percent=NEARLY_FULL_PERCENT))
                 self._simulate_until(self.now_ns + FILL_NS)
             self.simulation.intervene(InjectDiskFault(node=VICTIM, fault="stuck"))
