@@ -9,7 +9,6 @@ from tests.sim.fidelity import TABLE_PATH
 
 
 @pytest.mark.parametrize("name", ["g-start-fails", "h-switch-off", "hang-1", "l-clock-set-back"])
-@pytest.mark.slow
 def test_simulation_matches_recording(name):
     """The published table also covers the remaining recordings, with the same comparison."""
     recording = recorded.load_recording(recorded.RECORDINGS_DIRECTORY / name)

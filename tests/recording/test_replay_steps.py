@@ -114,7 +114,6 @@ def capture_node(tmp_path: Path, nodeid: int, *faults: str) -> Session:
     return session
 
 
-@pytest.mark.slow
 def test_token_that_is_lost_out_of_sight_has_a_step_when_it_is_resent(tmp_path: Path) -> None:
     tours = [list(Stepper(capture_node(tmp_path, nodeid, "drop_token at=8s")).iter_steps()) for nodeid in (1, 2, 3)]
     unseen = [steps for steps in tours if list_links(steps, State.TOKEN_LOST)[0].spans[0].node == WORLD]
@@ -122,7 +121,6 @@ def test_token_that_is_lost_out_of_sight_has_a_step_when_it_is_resent(tmp_path: 
     assert all(len(list_links(steps, State.TOKEN_RESENT)) == 1 for steps in unseen)
 
 
-@pytest.mark.slow
 def test_repair_that_keeps_failing_takes_few_presses(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(network, "DropRule", lambda count, **fields: DropRule(count=200, **fields))
     session = capture_node(tmp_path, 3, "drop_message target=3 at=8s", "send node=1 at=8s")

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from dataclasses import replace
 from itertools import islice, product
 
 import pytest
@@ -190,7 +191,6 @@ def test_holder_sends_in_its_own_visit(stage: int) -> None:
     assert len(tour.session.branches) == 1
 
 
-@pytest.mark.slow
 def test_stepping_by_stage_changes_no_event() -> None:
     tour = start(fault=("loss percent=20 at=4.7s",))
     while tour.session.cursor_time_ns < 9 * SECOND:
@@ -215,7 +215,6 @@ def test_action_does_not_come_back_after_a_step_back(detour: str) -> None:
     assert [nodeid for nodeid, node in tour.session.cursor.state.nodes.items() if node.is_powered_off] == [2]
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("presses", [0, 3])
 def test_impossible_action_is_refused_and_creates_no_branch(presses: int) -> None:
     tour = start()
@@ -232,7 +231,6 @@ def test_impossible_action_is_refused_and_creates_no_branch(presses: int) -> Non
 # Before and after an experiment
 
 
-@pytest.mark.slow
 def test_clock_stays_if_nothing_is_going_to_happen() -> None:
     tour = Tour(Stepper(start().session, CASCADE_LAYERS))
     assert (tour.forward(), len(tour.frames)) == (MoveResult.IDLE, 1)
@@ -242,7 +240,6 @@ def test_clock_stays_if_nothing_is_going_to_happen() -> None:
     assert outcome.time_ns < 6 * SECOND
 
 
-@pytest.mark.slow
 def test_every_stage_is_a_step_again_after_the_outcome() -> None:
     tour = start()
     check_ending(tour, do.DropMessage(target=1), Picture.RING)
@@ -277,7 +274,6 @@ def test_outcome_comes_once_even_if_no_event_follows() -> None:
     assert tour.stepper.back() and tour.session.moment == outcome
 
 
-@pytest.mark.slow
 def test_saved_run_has_the_same_outcome() -> None:
     tour = start()
     check_ending(tour, do.DropToken(), Picture.RING)
@@ -285,7 +281,6 @@ def test_saved_run_has_the_same_outcome() -> None:
     assert Stepper(restored).headline == tour.frames[-1].headline
 
 
-@pytest.mark.slow
 def test_new_action_gives_recurring_trouble_its_steps_again() -> None:
     tour = start(Picture.RACK, ha=False)
     tour.act(do.FlapLink(node=3, duration=Duration(60 * SECOND)))
@@ -295,6 +290,17 @@ def test_new_action_gives_recurring_trouble_its_steps_again() -> None:
     tour.act(do.SendMessage(node=1))
     steps = islice(tour.stepper.iter_steps(), MAX_RANDOM_PRESSES)
     assert State.TOKEN_LOST in (step.spans[0].state for step in steps if step.spans)
+
+
+def test_recurring_trouble_hides_the_stages_unless_a_lesson_guides_the_user() -> None:
+    tour = start(Picture.RING, ha=False)
+    tour.act(do.FlapLink(node=3, duration=Duration(60 * SECOND)))
+    while tour.steps[-1].kind is not StepKind.RECURS:
+        tour.forward()
+    assert tour.steps[-1].hides_repeats
+    guided = replace(tour.stepper, is_guided=True)
+    next(step for step in guided.iter_steps(60 * SECOND) if not step.is_cascade_step)
+    assert tour.stepper.step is None
 
 
 # Repeats and order
@@ -345,7 +351,6 @@ def test_versions_are_compared_in_one_step() -> None:
     assert sum(step.kind is StepKind.SYNC for step in tour.steps) == len(ResyncStage)
 
 
-@pytest.mark.slow
 def test_removal_comes_before_the_loss_of_quorum() -> None:
     tour = start(Picture.RACK)
     tour.act(do.CutLinks(nodes=(3,)))
@@ -353,7 +358,6 @@ def test_removal_comes_before_the_loss_of_quorum() -> None:
     assert states.index(State.REMOVED) < states.index(State.NO_QUORUM)
 
 
-@pytest.mark.slow
 def test_refused_write_is_reported_at_once_and_only_once() -> None:
     tour = start(Picture.RACK)
     tour.act(do.CutLinks(nodes=(1,)))
@@ -375,7 +379,6 @@ def test_failed_start_is_one_step_per_node_and_a_useless_repair_says_so() -> Non
     assert "VM 130" in " ".join(tour.stepper.headline)
 
 
-@pytest.mark.slow
 def test_timer_that_an_action_has_stopped_is_not_announced() -> None:
     tour = start(Picture.RACK)
     tour.act(do.CutLinks(nodes=(3,)))

@@ -189,7 +189,6 @@ def test_a_fault_is_refused_only_if_it_has_nothing_to_act_on(ha: bool, qdevice: 
     assert accepted == [fault for fault in FAULTS if is_accepted(fault, ha=ha, qdevice=qdevice)]
 
 
-@pytest.mark.slow
 @CLUSTERS
 def test_a_running_cluster_refuses_the_same_faults(ha: bool, qdevice: bool) -> None:
     run = Run(simulate(ha=ha, qdevice=qdevice))

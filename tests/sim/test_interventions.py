@@ -139,7 +139,6 @@ def test_changed_timeout_applies_to_new_timers() -> None:
     assert check(session.timeline) == []
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("after_ms", "warning_count"), [(2000, 0), (2800, 1)])
 def test_token_warning_can_be_disabled_while_its_timer_runs(after_ms: int, warning_count: int) -> None:
     """Check that `timer_function_orf_token_warning` rereads the percentage when it expires."""
@@ -165,7 +164,6 @@ def test_all_keys_except_heartbeat_keys_are_reloadable() -> None:
             session.intervene(do.SetTimeout(key=key, value=60))
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("action", "fragment"),
     [
@@ -202,7 +200,6 @@ def test_duplicated_packet_arrives_twice() -> None:
     assert [type(event.body) for event in get_delivery_events(session, flight)] == [ev.DatagramReceived] * 2
 
 
-@pytest.mark.slow
 def test_added_node_joins_with_its_vote() -> None:
     session = start_simulation()
     session.intervene(do.AddNode())
@@ -234,7 +231,6 @@ def test_held_packet_is_overtaken_by_the_next() -> None:
     assert received.index(flight.send_event_id) > 0
 
 
-@pytest.mark.slow
 def test_restart_is_accepted_if_only_an_ha_daemon_is_missing() -> None:
     scenario = make_default_scenario()
     session = Simulation(scenario, build_cluster_conf(scenario))

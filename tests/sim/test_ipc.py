@@ -58,7 +58,6 @@ def test_corosync_queues_events_for_a_stopped_pmxcfs() -> None:
     assert all(took < 0.1 for took in get_write_durations(world).values())
 
 
-@pytest.mark.slow
 def test_large_file_is_synchronized_in_fragments() -> None:
     """Use a 1 MiB file, which exceeds CPG's message size once pmxcfs adds its header."""
     size = 1024 * 1024

@@ -24,7 +24,6 @@ def list_link_changes(world: World, node: int, host: int) -> list[tuple[str, flo
     return [(body.change, event.time_ns / 1e9) for event, body in changes if body.host == host]
 
 
-@pytest.mark.slow
 def test_pings_of_a_healthy_cluster_cost_no_events_and_no_steps() -> None:
     monitored = run_cluster(20)
     unmonitored = run_cluster(20, network=WITHOUT_MONITORING)
@@ -45,7 +44,6 @@ def test_pings_stop_while_a_node_is_off_and_after_it_is_back() -> None:
         assert not [entry for entry in world.scheduler.iter_pending() if "LinkHeartbeat" in repr(entry.action)]
 
 
-@pytest.mark.slow
 def test_link_goes_down_after_the_pong_timeout_and_up_at_the_third_pong() -> None:
     world = run_cluster(16, do.CutLinks(at=seconds(3), nodes=(3,)), do.RestoreLinks(at=seconds(12)))
     for node, host in ((1, 3), (3, 1), (2, 3), (3, 2)):

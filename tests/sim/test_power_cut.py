@@ -88,7 +88,6 @@ def test_database_opens_and_cluster_converges_after_power_loss(model: HostModel,
     assert sent_packets[0].time_ns >= seconds(at_s + 0.3)
 
 
-@pytest.mark.slow
 def test_power_loss_clears_all_volatile_state() -> None:
     """Cover a paused process, a pending daemon start, and the unsynced ring ID file."""
     world = make_world(HostModel.MEASURED)
@@ -109,7 +108,6 @@ def test_power_loss_clears_all_volatile_state() -> None:
     assert get_tree_rows(world, VICTIM) == get_tree_rows(world, 1)
 
 
-@pytest.mark.slow
 def test_node_recovers_from_power_loss_during_a_stalled_sync() -> None:
     world = make_world(HostModel.ARTICLE)
     world.run_until(int(seconds(FIRST_S + 0.1)))

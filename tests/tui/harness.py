@@ -89,8 +89,8 @@ class User:
         self.app.post_message(CommandRequested(command_id))
         await self.settle()
 
-    def send_mouse(self, kind: type[events.MouseEvent], x: int, y: int, button: int = 1) -> None:
-        self.app.post_message(kind(None, x, y, 0, 0, button, False, False, False, x, y))
+    def send_mouse(self, kind: type[events.MouseEvent], x: int, y: int, button: int = 1, delta_x: int = 0) -> None:
+        self.app.post_message(kind(None, x, y, delta_x, 0, button, False, False, False, x, y))
 
     async def click(self, x: int, y: int, button: int = 1) -> None:
         self.app._click_chain_last_time = None  # Otherwise, two clicks would be a double click on a fast computer.

@@ -25,7 +25,6 @@ from totemviz.units import MS, SECOND
 from totemviz.views.names import DETAILS_PAGES, Page
 
 
-@pytest.mark.slow
 async def test_arrow_keys_step_by_the_chosen_size() -> None:
     async with drive(TotemvizApp(session := started())) as user:
         await user.press("s", "down", "enter")
@@ -134,7 +133,6 @@ async def test_go_to_accepts_times_offsets_numbers_and_words() -> None:
         assert "'1e9' is not a duration" in user.text
 
 
-@pytest.mark.slow
 async def test_breakpoint_pauses_a_jump_and_can_be_deleted() -> None:
     async with drive(TotemvizApp(session := started())) as user:
         await user.command("breakpoints")
@@ -192,7 +190,6 @@ async def test_end_of_a_recording_is_explained() -> None:
         assert "end of the recording" in user.text
 
 
-@pytest.mark.slow
 async def test_problem_commands_go_to_the_membership_change() -> None:
     async with drive(TotemvizApp(session := partition())) as user:
         end_ns = session.cursor_time_ns
@@ -210,7 +207,6 @@ async def test_tab_cycles_the_pages_and_the_details_view_remembers_its_page() ->
         assert user.workspace.session.panel == DETAILS_PAGES[1]
 
 
-@pytest.mark.slow
 async def test_filter_takes_letters_and_escape_clears_it() -> None:
     async with drive(TotemvizApp(started())) as user:
         await user.command("filter")
@@ -238,7 +234,6 @@ async def test_copy_view_copies_what_is_on_the_screen() -> None:
         assert all(name in user.app.clipboard for name in ("pve1", "pve3", "multicast"))
 
 
-@pytest.mark.slow
 async def test_mouse_selects_nodes_opens_faults_and_switches_views() -> None:
     async with drive(TotemvizApp(session := started())) as user:
         await user.click_text("B pve2")
@@ -286,7 +281,6 @@ async def test_dragging_the_time_bar_moves_the_cursor() -> None:
         assert times_ns[0] < times_ns[1] == times_ns[3]
 
 
-@pytest.mark.slow
 async def test_escape_clears_the_selection_before_it_leaves() -> None:
     async with drive(TotemvizApp(started())) as user:
         await user.press("up")
@@ -299,7 +293,6 @@ async def test_escape_clears_the_selection_before_it_leaves() -> None:
         assert user.app.screen is user.simulator
 
 
-@pytest.mark.slow
 async def test_details_pages_scroll_with_the_keys_and_the_wheel() -> None:
     async with drive(TotemvizApp(started()), (80, 16)) as user:
         await user.command("tab.node")

@@ -249,6 +249,20 @@ def test_auto_tie_breaker_disables_two_node() -> None:
 
 
 @pytest.mark.parametrize(
+    ("option", "stays_enabled", "warning_count", "error_count"),
+    [("wait_for_all: 1", True, 0, 0), ("wait_for_all: 0", False, 1, 0), ("last_man_standing: 1", True, 0, 1)],
+)
+def test_auto_tie_breaker_needs_wait_for_all_with_an_odd_vote_count(
+    option: str, stays_enabled: bool, warning_count: int, error_count: int
+) -> None:
+    text = conf_with_quorum("auto_tie_breaker: 1", option).replace("nodeid: 2", "nodeid: 2\nquorum_votes: 2")
+    conf, errors = parse_leniently(text, "c")
+    assert conf.quorum.auto_tie_breaker is stays_enabled
+    assert conf.quorum.wait_for_all is stays_enabled
+    assert (len(conf.warnings), len(errors)) == (warning_count, error_count)
+
+
+@pytest.mark.parametrize(
     ("value", "tie_breaker", "warnings"),
     [
         ("lowest", "lowest", 0),

@@ -71,6 +71,14 @@ def test_sizes_and_round_trip(message: KnownServiceMessage, size: int) -> None:
     assert not isinstance(decoder(body + b"\0"), type(message))
 
 
+@pytest.mark.parametrize("message", [message for message, _ in SIZES], ids=lambda message: type(message).__name__)
+def test_extra_byte_is_rejected_even_if_the_header_counts_it(message: KnownServiceMessage) -> None:
+    body = bytearray(message.encode() + b"\0")
+    body[8:12] = len(body).to_bytes(4, "little")
+    for decoder in (decode, decode_sync):
+        assert isinstance(decoder(bytes(body)), OpaqueMessage)
+
+
 def test_the_exact_bytes_of_a_barrier() -> None:
     message = bytes.fromhex(
         "01 00 04 00 73 79 6e 63 00 00 00 00 00 00 00 00 20 00 00 00 00 00 00 00"

@@ -21,8 +21,6 @@ from totemviz.units import SECOND
 from totemviz.views.names import Page
 from totemviz.views.timeline.time_axis import TimeAxis
 
-pytestmark = pytest.mark.slow
-
 
 def run_demo_session(number: int, until_s: int) -> Simulation:
     session = restore_session(*load_scenario(DEMOS[number - 1]))
@@ -85,6 +83,21 @@ async def test_the_mouse_seeks_and_zooms_and_the_keys_zoom_and_scroll():
         assert get_axis(user) == fitted
 
 
+async def test_dragging_sideways_moves_the_cursor_but_hovering_does_not():
+    session = run_demo_session(3, 15)
+    async with drive(TotemvizApp(session)) as user:
+        await user.press("2")
+        left = user.simulator.views.timeline.picture.left
+        _, y = user.find("token wait")
+        user.send_mouse(events.MouseDown, left + 20, y)
+        columns = []
+        for column, button in (30, 1), (40, 0):
+            user.send_mouse(events.MouseMove, left + column, y, button, delta_x=10)
+            await user.settle()
+            columns.append(get_axis(user).to_column(session.cursor_time_ns))
+        assert columns == [30, 30]
+
+
 async def test_one_key_cycles_through_the_comparisons_and_leaves_the_session_alone():
     session = run_demo_session(1, 16)
     digest = session.timeline.digest()
@@ -105,6 +118,7 @@ async def test_one_key_cycles_through_the_comparisons_and_leaves_the_session_alo
     assert (session.timeline.digest(), len(session.branches)) == (digest, 1)
 
 
+@pytest.mark.slow
 async def test_a_new_user_sees_the_hung_disk_in_both_models_within_ten_keys():
     async with drive(TotemvizApp(start_screen=True), (80, 24)) as user:
         await user.press(*["down"] * START_MENU.index("menu.experiments"), "enter", "enter")
@@ -143,6 +157,7 @@ async def test_a_comparison_shows_lanes_only_on_request():
         assert "v lanes" in user.lines[-1]
 
 
+@pytest.mark.slow
 async def test_another_branch_can_be_the_second_run():
     session = run_demo_session(3, 13)
     session.rewind(9 * SECOND)
@@ -177,6 +192,7 @@ async def test_a_recording_opens_on_the_timeline_if_something_went_wrong(name, p
             assert abs(real - (simulated - run.origin_ns)) < SECOND
 
 
+@pytest.mark.slow
 async def test_why_shows_only_the_causes_and_keeps_them_while_stepping():
     session = run_demo_session(5, 25)
     async with drive(TotemvizApp(session)) as user:
@@ -204,6 +220,7 @@ async def test_one_key_lists_the_steps_that_the_main_chain_omits():
 
 
 @pytest.mark.slow
+@pytest.mark.slow
 async def test_a_recorded_picture_waits_for_the_whole_run(monkeypatch: pytest.MonkeyPatch) -> None:
     from tests.manual.pictures import start_ha_cluster
     from tests.tui.key_recorder import record_keys
@@ -216,6 +233,7 @@ async def test_a_recorded_picture_waits_for_the_whole_run(monkeypatch: pytest.Mo
         assert not recorder.app.screen.query(timeline.TimelineView).first().scene.is_behind
 
 
+@pytest.mark.slow
 async def test_why_explains_the_current_step_even_if_others_share_its_instant():
     session = run_demo_session(3, 15)
     async with drive(TotemvizApp(session)) as user:
