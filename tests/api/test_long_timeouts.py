@@ -47,9 +47,19 @@ def test_timeouts_are_blamed_if_the_defaults_fence_fewer_nodes(
     assert not blames_timeouts(usual)
 
 
-def test_timeouts_arent_blamed_if_a_hung_disk_would_have_had_the_same_effect() -> None:
-    faults = ["disk_fault node=2 fault=stuck at=19s", "power_loss node=3 at=20s"]
-    assert not blames_timeouts(simulate(totem={"token": 30_000}, faults=faults).advance("150s").outcome())
+@pytest.mark.parametrize(
+    ("faults", "duration"),
+    [
+        (["disk_fault node=2 fault=stuck at=19s", "power_loss node=3 at=20s"], "150s"),
+        (["disk_fault node=2 fault=stuck at=5s", "loss percent=100 at=80s"], "200s"),
+        (["loss percent=100 at=13s", "loss percent=0 at=63.9s"], "200s"),
+    ],
+    ids=["hung disk", "packet loss after an earlier expiry", "packet loss until just before the expiry"],
+)
+def test_timeouts_arent_blamed_if_another_fault_would_have_had_the_same_effect(
+    faults: list[str], duration: str
+) -> None:
+    assert not blames_timeouts(simulate(totem={"token": 30_000}, faults=faults).advance(duration).outcome())
 
 
 def test_packet_loss_at_another_time_does_not_alter_the_blame() -> None:

@@ -9,6 +9,7 @@ from totemviz.events.status import State
 from totemviz.formatting import format_seconds
 from totemviz.lint.timeouts import allows_second_attempt
 from totemviz.model.state.cluster import ClusterState
+from totemviz.model.state.long_timeouts import RECOVERY_NS
 from totemviz.model.state.periods import select_spans
 from totemviz.model.state.spans import Span
 from totemviz.protocols.ha.watchdog_mux import CLIENT_TIMEOUT_S
@@ -17,9 +18,9 @@ from totemviz.units import MS
 
 def describe_long_timeouts(state: ClusterState, periods: Sequence[Span]) -> Iterator[str]:
     """Yield a clause if the timeouts are too long, and have made a watchdog expire or nearly expire in `periods`."""
-    expiries = select_spans(periods, State.WATCHDOG_EXPIRED)
-    total_ms = max((state.long_timeouts_ms.get(expiry.id, 0) for expiry in expiries), default=0)
-    if total_ms and not _was_network_unstable(state, expiries[0].start_ns):
+    expiries = [span for span in select_spans(periods, State.WATCHDOG_EXPIRED) if span.id in state.long_timeouts_ms]
+    total_ms = max((state.long_timeouts_ms[expiry.id] for expiry in expiries), default=0)
+    if expiries and not _was_network_unstable(state, expiries[0].start_ns):
         timeouts = _describe_timeouts(total_ms)
         yield f"enough votes remained, but {timeouts} were too long for the {CLIENT_TIMEOUT_S} s watchdog"
     elif total_ms := total_ms or _measure_after_near_miss_ms(state, periods):
@@ -27,9 +28,9 @@ def describe_long_timeouts(state: ClusterState, periods: Sequence[Span]) -> Iter
 
 
 def _was_network_unstable(state: ClusterState, time_ns: int) -> bool:
-    """Return whether the network had a fault at that time that can get nodes fenced regardless of the timeouts."""
+    """Return whether the network had recently had a fault that can get nodes fenced regardless of the timeouts."""
     faults = (span for span in state.spans if span.row.depends_on_luck)
-    return any(fault.start_ns <= time_ns and not fault.has_ended(time_ns) for fault in faults)
+    return any(fault.start_ns <= time_ns and not fault.has_ended(time_ns - RECOVERY_NS) for fault in faults)
 
 
 def _measure_after_near_miss_ms(state: ClusterState, periods: Sequence[Span]) -> int:

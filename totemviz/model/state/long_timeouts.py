@@ -13,7 +13,7 @@ _ESSENTIAL_PARTS = (Part.HOST, Part.DISK, Part.PMXCFS, Part.COROSYNC)
 """The parts whose failure can keep a node from renewing its HA lock, whatever the timeouts are."""
 _MIN_WAIT_NS = 40 * SECOND
 """A shorter wait for the token can't be the only reason why a watchdog has expired."""
-_RECOVERY_NS = 10 * SECOND
+RECOVERY_NS = 10 * SECOND
 """About how long a cluster with the default timeouts needs to recover after a fault has ended."""
 
 
@@ -38,7 +38,7 @@ def _find_available_nodes(state: ClusterData, nodeid: int) -> set[int]:
     """Return the nodes that have been healthy and reachable long enough to form a membership with a node."""
     available = set(state.nodes)
     for span in state.spans:
-        if span.is_neutral or span.has_ended(state.time_ns - _RECOVERY_NS):
+        if span.is_neutral or span.has_ended(state.time_ns - RECOVERY_NS):
             continue
         is_stopped = span.status.part in _ESSENTIAL_PARTS and span.row.severity is Severity.FAULT
         is_cut = span.state in (State.ISOLATED, State.CUT)
