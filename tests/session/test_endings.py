@@ -292,7 +292,7 @@ def test_new_action_gives_recurring_trouble_its_steps_again() -> None:
     assert State.TOKEN_LOST in (step.spans[0].state for step in steps if step.spans)
 
 
-def test_recurring_trouble_hides_the_stages_unless_a_lesson_guides_the_user() -> None:
+def test_recurring_problem_hides_the_stages_unless_a_lesson_guides_the_user() -> None:
     tour = start(Picture.RING, ha=False)
     tour.act(do.FlapLink(node=3, duration=Duration(60 * SECOND)))
     while tour.steps[-1].kind is not StepKind.RECURS:

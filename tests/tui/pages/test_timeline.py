@@ -220,7 +220,6 @@ async def test_one_key_lists_the_steps_that_the_main_chain_omits():
 
 
 @pytest.mark.slow
-@pytest.mark.slow
 async def test_a_recorded_picture_waits_for_the_whole_run(monkeypatch: pytest.MonkeyPatch) -> None:
     from tests.manual.pictures import start_ha_cluster
     from tests.tui.key_recorder import record_keys
