@@ -109,7 +109,7 @@ def test_write_that_is_still_in_flight_survives_a_reboot_of_its_writer() -> None
     assert State.WRITE_LOST not in {span.state for span in tour.session.cursor.state.spans}
 
 
-def test_write_is_overwritten_only_by_a_later_write_to_its_file() -> None:
+def test_only_the_earlier_of_two_writes_is_overwritten() -> None:
     tour = start(Picture.RACK, ha=False)
     for node in (1, 2):
         write(tour, node)

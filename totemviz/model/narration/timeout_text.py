@@ -28,7 +28,10 @@ def describe_long_timeouts(state: ClusterState, periods: Sequence[Span]) -> Iter
 
 
 def _was_network_unstable(state: ClusterState, time_ns: int) -> bool:
-    """Return whether the network had recently had a fault that can get nodes fenced regardless of the timeouts."""
+    """Return whether a network fault that depends on chance was active at or shortly before `time_ns`.
+
+    Such a fault can get nodes fenced regardless of the timeouts.
+    """
     faults = (span for span in state.spans if span.row.depends_on_luck)
     return any(fault.start_ns <= time_ns and not fault.has_ended(time_ns - RECOVERY_NS) for fault in faults)
 
