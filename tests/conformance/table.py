@@ -16,7 +16,7 @@ from tests.conformance.reachability import load_complete_capture
 from tests.conformance.services import ServiceResult, shadow_services
 from tests.paths import ROOT
 from tests.recording.recordings import DATA, LAB
-from totemviz.protocols.corosync.conf import load
+from totemviz.recording.input_files import load_conf
 from totemviz.recording.packets.crypto import Keyring
 
 TABLE = ROOT / "assets/docs/accuracy/conformance.md"
@@ -73,7 +73,9 @@ def shadow_capture(path: Path, keys: Keyring | None = None) -> tuple[ShadowResul
     """
     if keys is None and (key := path.parent / "authkey").is_file():
         keys = Keyring.load([key])
-    confs = [load(file) for file in sorted(path.parent.glob("corosync.conf*"), key=lambda file: (len(file.name), file))]
+    confs = [
+        load_conf(file) for file in sorted(path.parent.glob("corosync.conf*"), key=lambda file: (len(file.name), file))
+    ]
     timeline = load_complete_capture(path, keys)
     number = re.search(r"\d+$", path.name.partition(".")[0])
     node = find_capturing_node(timeline, int(number[0]) if number else 0)

@@ -185,7 +185,8 @@ def test_empty_logs_beside_captures_are_only_notes() -> None:
     report = json.loads(run_totemviz("explain", "--json", *paths).stdout)
     assert tuple(report["outcome"]) == Outcome.__struct_fields__
     assert not report["warnings"] and any("pve1.log" in note for note in report["notes"])
-    assert totemviz.load(*paths).nodes == ("pve1", "pve2", "pve3")
+    with pytest.warns(UserWarning, match="no log messages"):
+        assert totemviz.load(*paths).nodes == ("pve1", "pve2", "pve3")
 
 
 def test_uneventful_capture_gets_no_advice_about_logs(tmp_path: Path, snapshot) -> None:

@@ -14,12 +14,13 @@ import pytest
 from tests.interop.namespaces import QNETD_HOST_NUMBER, run_in_namespaces
 from tests.lint.lint_cases import DATA, WARNING_CASES, make_conf_text
 from tests.paths import TESTS
+from totemviz.filetypes.small_text import read_small_text
 from totemviz.lint.fault_tolerance import simulate_failures
 from totemviz.lint.fixes import apply_edits
 from totemviz.lint.quorum_rules import calculate_votes
 from totemviz.lint.report import lint_conf
 from totemviz.lint.warning import LintWarning
-from totemviz.protocols.corosync.conf import ConfError, CorosyncConf, parse, parse_leniently, read_text
+from totemviz.protocols.corosync.conf import ConfError, CorosyncConf, parse, parse_leniently
 from totemviz.protocols.corosync.conf_parser import ConfSection, format_tree
 
 VOTES = [1], [1, 1], [1, 2], [1, 1, 1], [1, 1, 1, 1], [2, 1, 1, 1, 1]
@@ -87,7 +88,7 @@ def load_sample_confs() -> dict[str, str]:
     generated = {
         f"{votes} {totem} {quorum}": make_conf_text(votes, totem, quorum) for votes, totem, quorum, _ in WARNING_CASES
     }
-    return {str(path.relative_to(TESTS)): read_text(path) for path in FILES} | generated
+    return {str(path.relative_to(TESTS)): read_small_text(path) for path in FILES} | generated
 
 
 @pytest.mark.slow

@@ -18,10 +18,10 @@ from tests.interop.knet_link import KnetLink
 from totemviz.activities.exercises.program import compile_source
 from totemviz.activities.exercises.totem import CallEnded, create_totem_type
 from totemviz.protocols.corosync import effects as cs
-from totemviz.protocols.corosync.conf import load
 from totemviz.protocols.corosync.daemon import CorosyncDaemon
 from totemviz.protocols.totem import effects as tt
 from totemviz.protocols.totem.state_machine import TotemStateMachine
+from totemviz.recording.input_files import load_conf
 
 PORT = 5405
 CLIENT = 1
@@ -35,7 +35,7 @@ class TotemvizNode:
     """
 
     def __init__(self, nodeid: int, conf_file: str, key_file: str) -> None:
-        conf = load(conf_file)
+        conf = load_conf(conf_file)
         self.nodeid = nodeid
         totem_type = TotemStateMachine
         if (learner_file := Path(conf_file).with_name("learner.py")).exists():

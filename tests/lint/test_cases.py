@@ -9,8 +9,8 @@ from pathlib import Path
 import pytest
 
 from totemviz.errors import UserError
-from totemviz.fileio.input_streams import InputSource
-from totemviz.lint.report import lint_file
+from totemviz.lint.report import lint_inputs
+from totemviz.recording.input_files import InputOpener
 from totemviz.report.document import Report
 from totemviz.report.renderers import render_text
 
@@ -20,7 +20,7 @@ from totemviz.report.renderers import render_text
 def test_real_configuration_is_judged_correctly(directory: Path) -> None:
     case = tomllib.loads((directory / "case.toml").read_text(encoding="utf-8"))
     try:
-        report = lint_file(InputSource(directory / "corosync.conf"))
+        report = lint_inputs(InputOpener().open_inputs([], conf=str(directory / "corosync.conf")))
     except UserError as error:
         report = Report(headline=str(error), sections=(), json_fields={"findings": []})
     kinds = {finding["kind"] for finding in report.json_fields["findings"]}

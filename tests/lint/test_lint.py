@@ -8,12 +8,13 @@ from random import Random
 import pytest
 
 from tests.lint.lint_cases import DATA, WARNING_CASES, make_conf_text
+from totemviz.filetypes.small_text import read_small_text
 from totemviz.lint import fault_tolerance
 from totemviz.lint.fault_tolerance import describe_fault_tolerance
 from totemviz.lint.quorum_rules import calculate_votes
 from totemviz.lint.report import build_lint_report, lint_conf
 from totemviz.lint.timeouts import list_timeouts
-from totemviz.protocols.corosync.conf import ConfError, CorosyncConf, parse, parse_leniently, read_text
+from totemviz.protocols.corosync.conf import ConfError, CorosyncConf, parse, parse_leniently
 from totemviz.report.renderers import render_text
 from totemviz.sim.interventions import CutLinks, CutPower
 from totemviz.sim.scenario import Scenario, StartSpec
@@ -36,7 +37,7 @@ def make_conf(votes: list[int], totem: str = "", quorum: str = "", links: int = 
 @pytest.mark.parametrize("name", FILES)
 def test_report_matches_golden_file(name: str, monkeypatch: pytest.MonkeyPatch, update_snapshots: bool) -> None:
     monkeypatch.chdir(DATA)
-    conf, errors = parse_leniently(read_text(f"{name}.conf"), f"{name}.conf")
+    conf, errors = parse_leniently(read_small_text(f"{name}.conf"), f"{name}.conf")
     text = "\n".join(render_text(build_lint_report(conf, errors))) + "\n"
     golden = DATA / f"{name}.report.txt"
     if update_snapshots:

@@ -9,6 +9,8 @@ An uppercase word is a placeholder for one argument. Options can be left out.
 from __future__ import annotations
 
 READ_ONLY_COMMANDS = (
+    "ceph -s",
+    "ceph health detail",
     "chronyc tracking",
     "corosync-cfgtool -s",
     "corosync-cmapctl -m stats KEY",
@@ -20,6 +22,7 @@ READ_ONLY_COMMANDS = (
     "ethtool NIC",
     "ethtool -S NIC",
     "findmnt DIRECTORY",
+    "findmnt -T DIRECTORY",
     "ha-manager status",
     "hostname",
     "ip address",
@@ -30,10 +33,14 @@ READ_ONLY_COMMANDS = (
     "journalctl --list-boots",
     "journalctl -b BOOT -f -k -n COUNT -t TAG -u UNIT --file FILE --no-pager --since TIME --until TIME -o FORMAT",
     "ls DIRECTORY",
+    "lsblk -o COLUMNS",
+    "lvs",
+    "multipath -ll",
     "pgrep -a PROCESS",
     "ping ADDRESS",
     "ping -c COUNT -i SECONDS ADDRESS",
     "ping -M do -s BYTES ADDRESS",
+    "ps -T -C PROCESS",
     "pvecm nodes",
     "pvecm status",
     "pveperf DIRECTORY",
@@ -49,7 +56,8 @@ READ_ONLY_COMMANDS = (
     "tcpdump -i NIC -n -s 0 -C MEGABYTES -W COUNT -Z root -U -w FILE --immediate-mode udp portrange 5405-5412",
     "tshark -G folders",
     "uptime",
-    "zpool status",
+    "zpool iostat -vl SECONDS",
+    "zpool status -v",
 )
 
 SMALL_STEPS = {

@@ -10,13 +10,15 @@ from unittest.mock import Mock, patch
 import pytest
 
 from tests.commands import run_totemviz
-from tests.paths import ROOT
+from tests.paths import ROOT, TESTS
 from totemviz.cli.tui_launch import require_terminal
 from totemviz.filetypes.detection import FileType, detect_file_type
 from totemviz.sanitize import SanitizingStream
 from totemviz.tui.files.session_opener import _parse_inputs
 from totemviz.tui.shutdown import ShutdownGuard
 from totemviz.web.dependencies import run_build_tool
+
+CONF = TESTS / "protocols" / "corosync" / "data" / "proxmox-5-nodes.conf"
 
 
 def test_backslashes_separate_directories_only_on_windows() -> None:
@@ -47,10 +49,11 @@ def test_toml_file_can_have_a_byte_order_mark(encoding, tmp_path) -> None:
 
 @pytest.mark.parametrize(("encoding", "name"), [("utf-16", "UTF-16"), ("utf-8-sig", "byte order mark")])
 def test_lint_names_an_encoding_that_corosync_cannot_read(encoding, name, tmp_path) -> None:
-    (tmp_path / "corosync.conf").write_text("totem {\n  version: 2\n}\n", encoding=encoding)
+    (tmp_path / "corosync.conf").write_text(CONF.read_text(), encoding=encoding)
     result = run_totemviz("lint", "corosync.conf", cwd=tmp_path)
     assert result.returncode != 0
-    assert name in " ".join((result.stdout + result.stderr).split())
+    assert name in " ".join(result.stdout.split())
+    assert "stays quorate" in result.stdout
 
 
 def test_build_tools_are_started_with_their_extension() -> None:

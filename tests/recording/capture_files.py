@@ -17,6 +17,7 @@ from tests.recording.recordings import KNET
 from totemviz.events.events import DatagramReceived, DatagramSent, RunStarted
 from totemviz.events.timeline import Timeline
 from totemviz.recording.packets.crypto import CIPHER_KEY_SIZES
+from totemviz.recording.packets.pcap import Capture
 
 PORT = 5405
 EPOCH_S = 1_700_000_000
@@ -119,3 +120,22 @@ def write_encrypted_capture(
         lengths = struct.pack(">H", 28 + len(data)), struct.pack(">H", 8 + len(data))
         frames.append((time_s, frame[:16] + lengths[0] + frame[18:38] + lengths[1] + frame[40:42] + data))
     return write_frames(path, frames)
+
+
+MAC = b"\x02\0\0\0\0\1"
+PACKET = build_udp_packet(1, 2, b"hello")
+IPV6 = struct.pack(">IHBB", 6 << 28, 13, 17, 64) + bytes(15) + b"\x01" + b"\xfd" + bytes(15) + PACKET[20:]
+
+
+def wrap_in_ethernet(packet: bytes, kind: int = 0x0800) -> bytes:
+    return MAC + MAC + struct.pack(">H", kind) + packet
+
+
+def read_payloads(path: Path) -> list[bytes]:
+    return [datagram.payload for datagram in Capture(path).iter_datagrams()]
+
+
+def build_pcapng_block(order: str, kind: int, body: bytes) -> bytes:
+    body += bytes(-len(body) % 4)
+    size = 12 + len(body)
+    return struct.pack(f"{order}II", kind, size) + body + struct.pack(f"{order}I", size)

@@ -16,7 +16,7 @@ import pytest
 from tests.recording.capture_files import Frame, get_node_ids, get_udp_payload, read_frames, write_frames
 from tests.recording.recordings import COLDBOOT, DATA, KNET
 from totemviz.events.timeline import CompressedTimeline, Timeline, TimelineError
-from totemviz.fileio.input_streams import InputWarning
+from totemviz.fileio.input_streams import InputSource
 from totemviz.protocols.totem.effects import TokenIgnored
 from totemviz.protocols.totem.wire import ORF_TOKEN, Join, peek_type
 from totemviz.recording.capture_loader import CaptureSummary, Recording, load_recording
@@ -108,10 +108,10 @@ def test_nothing_is_inferred_from_truncated_frames(tmp_path: Path) -> None:
             )
     summary = load_recording([path]).summary
     assert [entry for entry in summary.memberships if len(entry.members) < 3] == []
-    truncated = sum(len(frame) > 96 for _, frame in frames)
+    truncated = [number for number, (_, frame) in enumerate(frames, 1) if len(frame) > 96]
     assert summary.warnings == [
-        f"{path}: {truncated} of {len(frames)} frames were truncated at 96 bytes, so they were skipped."
-        " Capture again with tcpdump -s 0."
+        f"{path}: {len(truncated)} of {len(frames)} packets couldn't be read, starting with frame {truncated[0]}."
+        " The packets are truncated at 96 bytes. Capture again with tcpdump -s 0."
     ]
 
 
@@ -168,14 +168,14 @@ def test_truncated_timeline_file_keeps_its_complete_lines(tmp_path: Path) -> Non
     uncompressed.write_bytes(intact[:-20])
     compressed.write_bytes(gzip.compress(intact)[:-2000])
     for path in (uncompressed, compressed):
-        warnings: list[InputWarning] = []
-        loaded = Timeline.load(path, warnings)
+        source = InputSource(path)
+        loaded = Timeline.load(source)
         assert list(loaded) == list(timeline)[: len(loaded)]
         assert len(loaded) > 100
-        assert [*map(str, warnings)] == [
+        assert str(source.warnings[-1]) == (
             f"{path}: The file is truncated at line {len(loaded) + 1}, so only the first {len(loaded)} events"
             " were read."
-        ]
+        )
     lines = intact.splitlines(keepends=True)
     uncompressed.write_bytes(b"".join([*lines[:5], lines[5][:-9], b"\n", *lines[6:]]))
     with pytest.raises(TimelineError, match=r"run.jsonl:6: This line isn't a valid event"):

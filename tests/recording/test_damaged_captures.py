@@ -17,8 +17,8 @@ from tests.recording.recordings import DATA, KNET
 from tests.recording.timelines import collect_spans
 from totemviz.errors import UserError
 from totemviz.events.status import Part, State
-from totemviz.protocols.corosync.conf import load
 from totemviz.recording.capture_loader import Recording, load_recording
+from totemviz.recording.input_files import load_conf
 from totemviz.recording.packets.crypto import Keyring
 from totemviz.units import SECOND
 
@@ -136,7 +136,7 @@ def load_with_extra_capture(example: str, extra: str) -> Recording:
     """Load a bundled recording together with the capture of another node from the same run."""
     directory = RECORDINGS / example
     captures = [*directory.glob("*.pcap.gz"), DATA / "other-nodes" / extra]
-    return load_recording(captures, Keyring.load([directory / "authkey"]), load(directory / "corosync.conf"))
+    return load_recording(captures, Keyring.load([directory / "authkey"]), load_conf(directory / "corosync.conf"))
 
 
 def test_lost_token_is_not_blamed_on_a_node_when_captures_are_combined() -> None:

@@ -13,21 +13,18 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from tests.recording.capture_files import build_udp_packet, write_frames
+from tests.recording.capture_files import (
+    IPV6,
+    MAC,
+    PACKET,
+    build_pcapng_block,
+    build_udp_packet,
+    read_payloads,
+    wrap_in_ethernet,
+    write_frames,
+)
 from totemviz.recording.packets.pcap import Capture, CapturedDatagram, CaptureError
 from totemviz.recording.packets.pcapng import encode_packet_block, write_capture
-
-MAC = b"\x02\0\0\0\0\1"
-PACKET = build_udp_packet(1, 2, b"hello")
-
-
-def wrap_in_ethernet(packet: bytes, kind: int = 0x0800) -> bytes:
-    return MAC + MAC + struct.pack(">H", kind) + packet
-
-
-def read_payloads(path: Path) -> list[bytes]:
-    return [datagram.payload for datagram in Capture(path).iter_datagrams()]
-
 
 # File formats
 
@@ -52,12 +49,6 @@ def test_pcap_time_addresses_and_payload_are_preserved(
     assert list(Capture(path).iter_datagrams()) == [
         CapturedDatagram(time_ns, "10.77.0.1", 5405, "10.77.0.2", 5405, b"hello", str(path), 1)
     ]
-
-
-def build_pcapng_block(order: str, kind: int, body: bytes) -> bytes:
-    body += bytes(-len(body) % 4)
-    size = 12 + len(body)
-    return struct.pack(f"{order}II", kind, size) + body + struct.pack(f"{order}I", size)
 
 
 def build_pcapng_section(order: str, link_type: int, frames: list[bytes], resolution: int = 6) -> list[bytes]:
@@ -87,7 +78,6 @@ def test_pcapng_sections_have_their_own_byte_order_and_interfaces(tmp_path: Path
 
 # Link layers
 
-IPV6 = struct.pack(">IHBB", 6 << 28, 13, 17, 64) + bytes(15) + b"\x01" + b"\xfd" + bytes(15) + PACKET[20:]
 FRAMES_BY_LINK_LAYER = {
     "ethernet": (1, wrap_in_ethernet(PACKET)),
     "padded": (1, wrap_in_ethernet(PACKET) + b"\xee" * 20),
@@ -171,7 +161,7 @@ def test_error_names_the_actual_file_type(tmp_path: Path) -> None:
     path = tmp_path / "x.pcap"
     for content, message in (
         (b"Nov 22 21:51:51 pve1 corosync notice\n", "This is a text file. To open it, run: totemviz explain"),
-        (lzma.compress(b"\x7fELF\x02\x01"), "This is a program"),
+        (lzma.compress(b"\x7fELF\x02\x01"), "This is not a file that totemviz can read"),
         (b"\x1f\x8b\xff\xff\xff", "The compressed data is damaged"),
     ):
         path.write_bytes(content)

@@ -16,7 +16,7 @@ import pytest
 import zstandard
 
 from tests.commands import run_totemviz
-from totemviz.filetypes.detection import SUPPORTED_TYPES, FileType, detect_file_type
+from totemviz.filetypes.detection import FileType, detect_file_type
 from totemviz.recording.input_files import InputOpener
 from totemviz.report.renderers import render_text
 from totemviz.session.input_loading import open_session
@@ -40,32 +40,39 @@ PICTURE = b"\x89PNG\r\n\x1a\n"
 SAMPLES = {
     FileType.DIAL: [b"[dominoes]", b'    title = "Indented"\n    [dominoes]'],
     FileType.CAPTURE: (b"\xd4\xc3\xb2\xa1", b"\xa1\xb2\x3c\x4d", b"\x0a\x0d\x0d\x0a"),
-    FileType.SNOOP: (b"snoop\0\0\0",),
-    FileType.DATABASE: (SQLITE,),
-    FileType.WAL: (b"\x37\x7f\x06\x82",),
-    FileType.JOURNAL: (b"LPKSHHRH",),
-    FileType.IMAGE: (PICTURE, b"\xff\xd8\xff\xe0", b"\0\0\0\x18ftypheic"),
-    FileType.DOCUMENT: (b"%PDF-1.7", b"PK\x03\x04" + bytes(26) + b"[Content_Types].xml"),
-    FileType.CORE_DUMP: (ELF + b"\4\0",),
-    FileType.EXECUTABLE: (ELF + b"\2\0",),
-    FileType.VM_BACKUP: (b"VMA\0",),
-    FileType.CONTAINER_BACKUP: (b"./etc/vzdump/pct.conf",),
-    FileType.DISK_IMAGE: (b"QFI\xfb", bytes(510) + b"\x55\xaa"),
     FileType.ARCHIVE: (b"PK\x03\x04", bytes(257) + b"ustar"),
-    FileType.COMPRESSED: (b"7z\xbc\xaf\x27\x1c", gzip.compress(LOG), lzma.compress(LOG)),
-    FileType.PEM: (b"-----BEGIN RSA PRIVATE KEY-----\n",),
     FileType.KEY: (KEY, KEY[:128]),
-    FileType.BINARY: (bytes(5000), KEY * 20),
-    FileType.EXERCISES: (b"# corosync: stages\ndef update_and_pass(node, token):\n    pass\n",),
+    FileType.UNSUPPORTED: (
+        b"snoop\0\0\0\0\0\0\2",
+        SQLITE + CONF * 50,
+        b"LPKSHHRH\1\0\0\0\x0c\0\0\0" + b"MESSAGE=a binary journal is mostly text\0" * 50,
+        b"\x04\x22\x4d\x18\x64\x40\xa7\xf0\0\0\0" + LOG,  # lz4
+        PICTURE + KEY,
+        b"%PDF-1.7",
+        b"PK\x03\x04" + bytes(26) + b"[Content_Types].xml",
+        ELF + b"\4\0" + LOG,
+        b"7z\xbc\xaf\x27\x1c" + KEY,
+        b"-----BEGIN RSA PRIVATE KEY-----\n",
+        bytes(5000),
+        KEY * 20,
+    ),
     FileType.RUN: (b'{"id":0,"time_ns":0',),
     FileType.LESSON: (b'title = "One"\n[[steps]]\n',),
     FileType.SCENARIO: (b"[cluster]\n", *(f"# what\n\n{field} = 1".encode() for field in Scenario.__struct_fields__)),
-    FileType.CONF: (CONF, b"# generated\n" + CONF.replace(b"\n", b"\r\n")),
+    FileType.CONF: (
+        CONF,
+        b"# generated\n" + CONF.replace(b"\n", b"\r\n"),
+        b"# corosync[9]: [TOTEM ] Token lost\n" + CONF,
+    ),
     FileType.LOG: (
         LOG,
         b"My conf:\n" + CONF + b"\n" + LOG,
         bytes(9000) + LOG,
         b'{"MESSAGE":"x"}',
+        b'{"id":"7f","MESSAGE":"x"}',
+        *(line + LOG for line in (b"root@alpha:~# journalctl\n", b"# alpha\n", b"```\n", b"[ha-manager log]\n")),
+        b"\x1b]0;alpha\x07" + LOG,
+        LOG + bytes(9000),
         LOG.decode().encode("utf-16"),
     ),
     FileType.TEXT: (b"", b"hello"),
@@ -76,7 +83,7 @@ def test_every_file_type_is_detected_and_unsupported_ones_are_reported(tmp_path)
     assert set(SAMPLES) == set(FileType)
     for kind, content in ((kind, content) for kind, contents in SAMPLES.items() for content in contents):
         assert detect_file_type(content) is kind, content[:40]
-        if kind not in (*SUPPORTED_TYPES, FileType.ARCHIVE, FileType.COMPRESSED, FileType.TEXT):
+        if kind is FileType.UNSUPPORTED:
             (tmp_path / "it").write_bytes(content)
             for command in ([], ["explain"], ["replay"], ["lint"], ["run"], ["run", "--conf"]):
                 result = run_totemviz(*command, "it", cwd=tmp_path)
@@ -89,11 +96,9 @@ def test_every_file_type_is_detected_and_unsupported_ones_are_reported(tmp_path)
 
 def write_input_variants(directory: Path) -> list[tuple[str, ...]]:
     """Write one log and corosync.conf in every supported form, and return the argument lists."""
-    import lz4.frame
-
     (directory / "log").write_bytes(LOG)
     (directory / "c.conf").write_bytes(CONF)
-    compressors = gzip.compress, bz2.compress, lzma.compress, zstandard.compress, lz4.frame.compress
+    compressors = gzip.compress, bz2.compress, lzma.compress, zstandard.compress
     for number, compress in enumerate(compressors):
         (directory / f"{number}").write_bytes(compress(LOG))
     for name, mode in (("tar", "w"), ("tgz", "w:gz")):
@@ -102,8 +107,6 @@ def write_input_variants(directory: Path) -> list[tuple[str, ...]]:
             tar.add(directory / "c.conf", "/c.conf")
     subdirectory = directory / "all" / "below"
     subdirectory.mkdir(parents=True)
-    (subdirectory / "picture").write_bytes(PICTURE)
-    (subdirectory / "notes").write_text("nothing")
     with zipfile.ZipFile(subdirectory / "zip", "w") as archive:
         archive.write(directory / "log")
         archive.write(directory / "c.conf")
@@ -111,7 +114,6 @@ def write_input_variants(directory: Path) -> list[tuple[str, ...]]:
     return [*pairs, *(names[::-1] for names in pairs), ("tar",), ("tgz",), ("all",), ("all/below/zip",)]
 
 
-@pytest.mark.needs("lz4")
 @pytest.mark.slow
 def test_order_and_packaging_do_not_affect_the_result(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
@@ -155,5 +157,7 @@ def test_notes_next_to_logs_are_ignored(tmp_path):
     quoted = LOG.decode().replace(" alpha corosync[900]: ", "")
     (directory / "README.md").write_text("What I did on that night, and what the nodes said to it.\n" * 9 + quoted)
     with InputOpener() as opener:
-        run = open_session(opener.open_inputs([str(directory)])).cursor.state.run
+        inputs = opener.open_inputs([str(directory)])
+        run = open_session(inputs).cursor.state.run
+    assert [warning.is_damage for warning in inputs.warnings if "README.md" in warning.message] == [False]
     assert sorted(node.name for node in run.nodes) == ["alpha", "beta", "node 3"]

@@ -8,8 +8,8 @@ from pathlib import Path
 
 from tests.paths import TESTS
 from totemviz.events.logcatalog.matcher import COROSYNC
-from totemviz.protocols.corosync.conf import load
 from totemviz.protocols.pmxcfs.process_context import EPOCH_S
+from totemviz.recording.input_files import load_conf
 from totemviz.session.export.logfiles import format_log_line, iter_log_lines
 from totemviz.sim.host.threads import HostModel
 from totemviz.sim.interventions import (
@@ -73,7 +73,7 @@ CASES: dict[str, tuple[Scenario, float]] = {
 @cache
 def run_case(case: str) -> World:
     scenario, until_s = CASES[case]
-    world = World(scenario, load(LAB))
+    world = World(scenario, load_conf(LAB))
     world.run_until(int(seconds(until_s)))
     return world
 

@@ -35,7 +35,7 @@ PAGE_TEXTS = {
 }
 """The keys that open each page (`\\x10` is Ctrl+P), and a text that shows that the page has been drawn."""
 
-DIALOG_TEXTS = {"?": "Help and glossary", "\x10compare two\r": "enter compare", "\x10filter the\r": "Filter by words"}
+DIALOG_TEXTS = {"?": "Help and glossary", "\x10choose a run\r": "enter compare", "\x10filter the\r": "Filter by words"}
 """The keys that open the help, the comparison menu, and the filter, and a text that shows that each is open."""
 
 

@@ -77,7 +77,7 @@ def test_skipped_input_gets_a_warning(tmp_path: Path) -> None:
 
 def test_log_with_only_a_skipped_line_is_not_called_empty(tmp_path: Path) -> None:
     (tmp_path / "log").write_text(f"01:14:13.182143 pve1 pve-ha-crm[{'9' * 5000}]: starting server")
-    assert "impossibly long number" in run_totemviz("explain", tmp_path / "log").stderr
+    assert "at line 1. The text is garbled" in run_totemviz("explain", tmp_path / "log").stderr
 
 
 @pytest.mark.parametrize("stamp", ["0001-01-01T00:00:00+14:00", "9999-12-31T23:59:59-12:00", f"[{'9' * 30}.000000]"])

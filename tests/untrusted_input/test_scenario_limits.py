@@ -90,7 +90,7 @@ def test_oversized_scenario_is_rejected(text: str) -> None:
 
 
 def test_overlong_decompressed_line_is_split(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(input_streams, "_MAX_LINE_BYTES", 1000)
+    monkeypatch.setattr(input_streams, "_MAX_LINE_LENGTH", 1000)
     (tmp_path / "run.gz").write_bytes(gzip.compress(b'{"title":"' + b"x" * 10_000))
     assert max(map(len, input_streams.InputSource(tmp_path / "run.gz").iter_lines())) == 1000
 

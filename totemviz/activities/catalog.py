@@ -5,7 +5,6 @@ A challenge is built from the `diagnose` lesson, so it has no file of its own.
 
 from __future__ import annotations
 
-import re
 from pathlib import Path
 
 from totemviz.activities.lessons.challenges import CHALLENGE_LESSON, CHALLENGE_PREFIX, list_challenges
@@ -15,7 +14,7 @@ from totemviz.activities.puzzles.level import Level, load_level
 from totemviz.activities.tracks import PUZZLE_TRACK
 from totemviz.errors import UserError, suggest_names
 from totemviz.fileio.lessons_directory import find_lessons_dir
-from totemviz.filetypes.detection import LEVEL_PATTERN
+from totemviz.filetypes.detection import LEVEL_LINE
 from totemviz.filetypes.small_text import read_small_text
 
 
@@ -70,7 +69,7 @@ def find_level(name: str) -> Level | None:
 
 def _is_level_file(name: str) -> bool:
     try:
-        return name.endswith(".toml") and bool(re.search(LEVEL_PATTERN, read_small_text(name).encode()))
+        return name.endswith(".toml") and bool(LEVEL_LINE.search(read_small_text(name)))
     except (OSError, UserError):  # `find_lesson` reports a file that can't be read.
         return False
 

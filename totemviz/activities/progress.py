@@ -21,6 +21,7 @@ from totemviz.activities.lessons.schema import Lesson
 from totemviz.activities.puzzles.level import Level
 from totemviz.errors import UserError
 from totemviz.fileio.format_numbers import NewerFormatError, read_format_number
+from totemviz.fileio.input_streams import decode_text
 from totemviz.fileio.storage_paths import (
     PROGRESS_SUBDIR,
     check_directory_readable,
@@ -209,7 +210,7 @@ class ProgressStore:
 def _read_records(path: Path) -> dict[str, ProgressRecord]:
     """Return the records in a progress file by lesson name. Raise `UserError` if the file can't be read."""
     try:
-        document = msgspec.json.decode(path.read_text(encoding="utf-8-sig"), type=dict)
+        document = msgspec.json.decode(decode_text(path.read_bytes(), "strict"), type=dict)
         documents = upgrade_progress(path.stem, document, read_format_number(document, PROGRESS_FORMAT, path))
         return msgspec.convert(documents, dict[str, ProgressRecord], str_keys=True)
     except FileNotFoundError:  # Another instance of the app has just renamed it.

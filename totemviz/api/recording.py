@@ -203,7 +203,6 @@ def load(*paths: str | os.PathLike[str]) -> Recording:
             raise UserError(f"{paths[0]} isn't a recording. To simulate it, use totemviz.simulate.")
         session = Session(inputs.timeline)
         for warning in inputs.warnings:
-            if warning.is_damage:
-                warnings.warn(escape_controls(str(warning)), stacklevel=2)
+            warnings.warn(escape_controls(str(warning)), stacklevel=2)
     session.cursor.move_to(len(session.timeline) - 1)
     return Recording(session)

@@ -13,7 +13,7 @@ from totemviz.api.arguments import parse_duration
 from totemviz.errors import UserError, suggest_names
 from totemviz.events.events import FileSystem
 from totemviz.examples.paper_scenarios import find_scenario_path
-from totemviz.protocols.corosync.conf import ConfError, CorosyncConf, load
+from totemviz.protocols.corosync.conf import ConfError, CorosyncConf
 from totemviz.session.scenario_input import ScenarioInput, open_scenario_file
 from totemviz.session.serialize import (
     SHARE_STRING_PREFIX,
@@ -150,8 +150,14 @@ def _load_base_scenario(options: ClusterOptions) -> ScenarioInput:
         return _load_named_scenario(name, options)
     if options.conf is None:
         return ScenarioInput(*_create_default_cluster(options))
-    conf = load(options.conf)
+    conf = _load_conf(options.conf)
     return ScenarioInput(make_default_scenario(conf), conf)
+
+
+def _load_conf(name: str) -> CorosyncConf:
+    from totemviz.recording.input_files import load_conf  # noqa: PLC0415 - most simulations don't need the readers
+
+    return load_conf(name)
 
 
 def _load_named_scenario(name: str, options: ClusterOptions) -> ScenarioInput:
@@ -169,7 +175,7 @@ def _load_named_scenario(name: str, options: ClusterOptions) -> ScenarioInput:
     opened = open_scenario_file(find_scenario_path(name))
     if options.conf is None:
         return opened
-    conf = load(options.conf)
+    conf = _load_conf(options.conf)
     validate_scenario(opened.scenario, conf, name, opened.text)
     scenario, conf = switch_off(opened.scenario, conf, ())  # This applies the quirks and rules of the scenario.
     return opened._replace(scenario=scenario, conf=conf)

@@ -58,10 +58,8 @@ def explain(
         raise UserError(f"No input was given. Pass a log file, or run: {JOURNALCTL_COMMAND} | totemviz explain")
     inputs = open_inputs(files or (STDIN,), conf, authkeys)
     if inputs.primary_type is FileType.CONF:
-        from totemviz.lint.report import lint_post
-
-        first_conf = inputs.sources[FileType.CONF][0]
-        return print_lint_report(lint_post(first_conf), output_format)
+        return print_lint_report(inputs, output_format)
+    inputs.needs_packets = False
     with show_read_progress(inputs, print_warnings=False):
         report = build_explain_report(inputs)
     is_plain_text = output_format is None

@@ -39,9 +39,7 @@ def open_inputs(names: Iterable[str], conf: str | None = None, authkeys: Iterabl
     root = click.get_current_context().find_root()
     if root.obj is None:  # Reuse the opener that selected the command, because a pipe can be read only once.
         root.obj = root.with_resource(InputOpener())
-    inputs: Inputs = root.obj.open_inputs(names)
-    if conf is not None:
-        inputs.sources[FileType.CONF].append(InputSource(conf))
+    inputs: Inputs = root.obj.open_inputs(names, conf)
     inputs.sources[FileType.KEY] += map(InputSource, authkeys)
     return inputs
 

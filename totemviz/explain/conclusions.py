@@ -7,20 +7,21 @@ instead.
 
 from __future__ import annotations
 
+import re
 from bisect import bisect_left, bisect_right
 from collections.abc import Callable, Iterator, Sequence
-from itertools import chain, dropwhile, pairwise
+from itertools import chain, dropwhile, islice, pairwise, takewhile
 from operator import attrgetter
 
 from totemviz.events.logcatalog.rows import LogEvent
-from totemviz.formatting import format_duration
+from totemviz.formatting import format_duration, join_with_and
 from totemviz.grouping import group_by, split_series
 from totemviz.recording.logs.hosts import STARTUP_NS, Logs
+from totemviz.recording.logs.log_line import LogLine, select_lines
 from totemviz.recording.logs.memberships import parse_changes
-from totemviz.recording.logs.parser import LogLine, select_lines
 from totemviz.recording.logs.stalls import MAX_ATTEMPT_NS, list_retransmissions
 from totemviz.sentinels import NO_TIME
-from totemviz.units import MS, SECOND
+from totemviz.units import DAY, MS, SECOND
 
 _MIN_STUCK_LISTS = 5
 """The number of consecutive retransmit lists that indicate a stuck message. Random loss can account for fewer."""
@@ -28,6 +29,10 @@ _MIN_CHANGING_LISTS = 3
 """The number of distinct retransmit lists needed to conclude that the retransmitted messages are arriving."""
 _MAX_INCIDENT_NS = 3600 * SECOND
 _START_EVENTS = (LogEvent.BOOTED, LogEvent.DAEMON_STARTED)
+_MAX_TRACE_LINES = 50
+_MAX_NAMED_TASKS = 6
+_POOL_NAME = re.compile(r"(?:[Pp]ool '|pool='?|cannot [a-z ]+ '|PANIC: (?=\S+: blkptr))([A-Za-z](?:[\w.:-]*\w)?)")
+_INSTALLER_POOL = "rpool"
 
 
 def explain_line(line: LogLine, logs: Logs) -> str:
@@ -49,6 +54,54 @@ def _iter_later_lines(line: LogLine, logs: Logs, within_ns: int) -> Iterator[Log
     end = bisect_right(lines, line.time_ns + within_ns, key=attrgetter("time_ns"))
     remaining = dropwhile(lambda other: other is not line, lines[first:end])
     return (other for other in remaining if other.host == line.host and other is not line)
+
+
+# Storage
+
+
+def _conclude_hung_task(line: LogLine, logs: Logs) -> str:
+    """Return the line's meaning, what the task's call trace shows, and the names of the blocked tasks."""
+    later = _iter_later_lines(line, logs, SECOND)
+    trace = takewhile(lambda other: other.event is LogEvent.STACK_FRAME, later)
+    frames = [frame for frame in trace if abs(frame.number - line.number) < _MAX_TRACE_LINES]
+    # The outermost frame is the closest to what the task asked for.
+    sentences = [known.message.meaning for known in (line, *frames[-1:]) if known.message]
+    tasks = dict.fromkeys(other.values["task"] for other in logs.iter_lines() if "task" in other.values)
+    if "task" in line.values:
+        subject = "tasks include" if len(tasks) > 1 else "task is"
+        sentences.append(f"The blocked {subject} {join_with_and(islice(tasks, _MAX_NAMED_TASKS))}.")
+    return " ".join(sentences)
+
+
+def describe_pools(logs: Logs, focus_ns: int | None) -> str:
+    """Return sentences that say whether the cluster depends on a ZFS pool that has a problem, or "" if none has.
+
+    Unless `focus_ns` is None, only the problems within a day of that time count.
+    """
+    recent = (
+        line
+        for line in logs.iter_lines()
+        if focus_ns is None or line.time_ns == NO_TIME or abs(line.time_ns - focus_ns) < DAY
+    )
+    problems = (line for line in recent if line.statuses and line.message and line.message.hint)
+    pools = sorted({(line.host, pool) for line in problems for pool in _POOL_NAME.findall(line.text)})
+    if not pools:
+        return ""
+    roots = {line.host: line.values.get("root_pool") for line in select_lines(logs.iter_lines(), LogEvent.ROOT_NAMED)}
+    for host, pool in pools:
+        if pool == roots.get(host, _INSTALLER_POOL):
+            role = "is the system pool" if host in roots else "is probably the system pool, judging by its name"
+            return (
+                f"ZFS reported a problem with the pool {pool} on {host}, which {role}. If the system pool hangs, "
+                "/etc/pve hangs on that node within minutes, and the node is then fenced if HA is active on it."
+            )
+    finding = f"ZFS reported a problem with the pool {' and the pool '.join(sorted({pool for _, pool in pools}))}"
+    if all(host in roots for host, _ in pools):
+        return f"{finding}, but the boot messages show that the system, and thus /etc/pve, is on other storage."
+    return (
+        f"{finding}. /etc/pve is probably on other storage, because the installer names the system pool "
+        f"{_INSTALLER_POOL}. To be sure, run `findmnt -T /var/lib/pve-cluster`."
+    )
 
 
 # Retransmit lists
@@ -211,6 +264,8 @@ def _conclude_connection_failures(line: LogLine, logs: Logs) -> str:
 
 
 _CONCLUSIONS: dict[LogEvent | None, Callable[[LogLine, Logs], str]] = {
+    LogEvent.TASK_BLOCKED: _conclude_hung_task,
+    LogEvent.DAEMON_BLOCKED: _conclude_hung_task,
     LogEvent.RETRANSMIT: _conclude_retransmissions,
     LogEvent.TOKEN_LOST: _conclude_token_timeout,
     LogEvent.LINK_DOWN: _conclude_link_failure,

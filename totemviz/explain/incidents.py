@@ -6,19 +6,22 @@ The report lists an incident's main tiles as *steps*.
 from __future__ import annotations
 
 from dataclasses import replace
+from functools import cached_property
+from operator import attrgetter
 
 from totemviz.events.events import NodeAdded, RunStarted, StallEnded, TimeoutsChanged
 from totemviz.events.status import Part, State, Status
 from totemviz.explain.clock import describe_time, format_day, format_time
-from totemviz.explain.messages import quote_line
+from totemviz.explain.messages import HINTS_TITLE, quote_line
 from totemviz.explain.stalls import describe_stall
+from totemviz.grouping import group_by, select_between
 from totemviz.model.narration.clauses import Phraser
 from totemviz.model.outcomes.summary import summarize
 from totemviz.model.spans.periods import collect_nodes, list_periods, select_spans
 from totemviz.model.spans.spans import Span
 from totemviz.model.state.cluster import ClusterState
 from totemviz.model.tiles import Edge, Incident, Tile, list_incidents, list_outcomes
-from totemviz.recording.logs.parser import LogLine
+from totemviz.recording.logs.log_line import LogLine
 from totemviz.recording.merge import MergedRecording
 from totemviz.report.document import ReportItem, ReportSection, make_bullet_section
 from totemviz.units import SECOND
@@ -91,8 +94,8 @@ class RecordedIncidents:
 
     def _describe_other_fences(self, incident: Incident) -> str:
         """Return a sentence about the nodes that were fenced in other incidents, or "" if there are none."""
-        own_periods = self._list_periods(incident)
-        fences = [period for period in select_spans(self._periods, State.FENCED) if period not in own_periods]
+        own_ids = {period.id for period in self._list_periods(incident)}
+        fences = [period for period in select_spans(self._periods, State.FENCED) if period.id not in own_ids]
         return f"At another time, {self._phraser.describe_fully(fences)}." if fences else ""
 
     def _describe_start(self, incident: Incident) -> str:
@@ -183,10 +186,13 @@ class RecordedIncidents:
             is_stall = tile.span.state is State.PMXCFS_SYNCING
             if hint and (tile in origins or is_stall):
                 hints.setdefault(hint, f"Step {tile.number}: {self._phraser.fill(hint, tile.spans)}")
-        return make_bullet_section("What to check next", list(hints.values())[:_MAX_HINTS], "hints")
+        return make_bullet_section(HINTS_TITLE, list(hints.values())[:_MAX_HINTS], "hints")
 
     def _choose_hint(self, tile: Tile) -> str:
         row = tile.span.row
+        own_hints = [line.message.hint for line in self._find_lines(tile) if line.message and line.message.hint]
+        if own_hints and row.is_vague:
+            return own_hints[0]
         involved = ((node, span) for span in tile.spans for node in (span.node, *span.status.peers))
         if row.hint_if_log_continues and all(self._has_later_line(node, span) for node, span in involved):
             return row.hint_if_log_continues
@@ -194,13 +200,17 @@ class RecordedIncidents:
 
     def _has_later_line(self, node: int, span: Span) -> bool:
         """Return whether a node logged something soon after a span began, without having restarted."""
-        host = self._phraser.names.get(node)
+        own_lines = self._lines_by_host.get(self._phraser.names.get(node, ""), [])
         start_ns = self._epoch_ns + span.start_ns
         if span.is_inferred:  # An inferred start time might be too early.
             start_ns += SECOND
-        own_lines = (line for line in self._recording.lines.values() if line.host == host)
-        lines = [line for line in own_lines if 0 <= line.time_ns - start_ns <= _MARGIN_NS]
+        lines = select_between(own_lines, start_ns, start_ns + _MARGIN_NS)
         return bool(lines) and not any(line.is_at_startup for line in lines)
+
+    @cached_property
+    def _lines_by_host(self) -> dict[str, list[LogLine]]:
+        """The lines that show each host's notable events, in time order."""
+        return group_by(sorted(self._recording.lines.values(), key=attrgetter("time_ns")), attrgetter("host"))
 
     def build_guests_section(self, incident: Incident) -> ReportSection:
         """Build the section that shows how long each guest was down and where HA moved it."""
@@ -287,7 +297,7 @@ def _list_unrelated_problems(incident: Incident) -> list[Tile]:
     worst = _find_worst_tile(incident)
     unplanned = (tile for tile in incident.tiles if tile.is_problem and not tile.span.is_planned)
     uncaused = (tile for tile in unplanned if not tile.causes)
-    roots = _list_roots(incident)
+    roots = set(_list_roots(incident))
     return [tile for tile in uncaused if tile.span.state is not worst.span.state and tile not in roots]
 
 

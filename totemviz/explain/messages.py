@@ -6,25 +6,25 @@ A *message* is an entry in the catalog of known log messages. Many lines can be 
 from __future__ import annotations
 
 import re
-from collections import defaultdict
-from collections.abc import Iterable, Sequence
+from collections.abc import Collection, Iterable, Sequence
 from typing import NamedTuple
 
 from totemviz.events.logcatalog.rows import LogEvent, Message
-from totemviz.events.state_table import get_rank
+from totemviz.events.state_table import get_rank, get_row
 from totemviz.events.status import State
+from totemviz.events.wordings import fill
 from totemviz.explain.clock import describe_time, format_time
 from totemviz.explain.conclusions import explain_line
+from totemviz.grouping import group_by
 from totemviz.recording.logs.hosts import Logs
-from totemviz.recording.logs.parser import LogLine
-from totemviz.report.document import ReportItem, ReportSection
+from totemviz.recording.logs.log_line import LogLine
+from totemviz.report.document import ReportItem, ReportSection, make_bullet_section
 from totemviz.sentinels import NO_TIME
 
+HINTS_TITLE = "What to check next"
 MAX_MESSAGES = 8
 MAX_ERRORS = 5
 _MAX_QUOTE_LENGTH = 240
-_MARKUP = re.compile(r"[`*<]|\]\(")
-"""Matches the syntax that a quoted line could use to inject formatting or links into a Markdown report."""
 
 _EVENT_STATES: dict[LogEvent | None, State] = {
     LogEvent.RESET: State.FENCED,
@@ -45,13 +45,6 @@ _EVENT_STATES: dict[LogEvent | None, State] = {
 
 _DEFAULT_STATE = State.TOKEN_RESENT
 """The state that is used to rank all other messages. It ranks just below the warnings."""
-
-
-class _Rank(NamedTuple):
-    """A sort key for log lines. Lines that the catalog marks as serious come first, and the rest sort by severity."""
-
-    is_ordinary: bool
-    state_rank: int = 0
 
 
 class _Example(NamedTuple):
@@ -80,39 +73,66 @@ def _shorten(text: str) -> str:
     return text if len(text) <= _MAX_QUOTE_LENGTH else f"{text[:_MAX_QUOTE_LENGTH]}…"
 
 
-def _quote_inline(text: str) -> str:
-    """Return text in quotation marks, or as code if Markdown would interpret it. Code can't contain a backtick."""
-    if _MARKUP.search(text):
-        return "`{}`".format(text.replace("`", "'"))
-    return f"“{text}”"
-
-
 def group_by_message(lines: Iterable[LogLine]) -> dict[Message, list[LogLine]]:
-    """Return the lines of each known message."""
-    groups = defaultdict(list)
-    for line in lines:
-        if line.message is not None:
-            groups[line.message].append(line)
-    return groups
+    """Return the lines of each known message, starting with the earliest."""
+    groups = group_by(lines, lambda line: line.message)
+    return {message: sorted(group, key=lambda line: line.time_ns) for message, group in groups.items() if message}
 
 
-def rank_line(line: LogLine) -> _Rank:
-    """Return a sort key that puts the most serious line first. Causes sort before their effects."""
-    if line.is_serious:
-        return _Rank(is_ordinary=False)
-    states = [stated.state for stated in line.statuses] or [_EVENT_STATES.get(line.event, _DEFAULT_STATE)]
-    return _Rank(is_ordinary=True, state_rank=min(map(get_rank, states)))
+def select_opening(groups: Sequence[list[LogLine]]) -> list[list[LogLine]]:
+    """Return the messages with which a report opens if it has no steps to summarize. Each group has one message."""
+    storage = select_storage_messages(groups)
+    # Of several serious messages, the earliest is the most likely to be the cause.
+    serious = [lines for lines in groups if lines[0].is_serious]
+    if not storage:
+        return serious[:1] or [min(groups, key=_rank_state)]
+    # A fault such as a hung NIC can make the storage fail.
+    earlier = (lines for lines in groups[: groups.index(storage[0])] if lines[0].program == "kernel")
+    causes = [lines for lines in earlier if lines in serious and not lines[0].event]
+    outages = [lines for lines in groups if _rank_state(lines) <= get_rank(State.REMOVED) and lines not in causes]
+    return causes[:1] + storage + sorted(outages, key=_rank_state)[:1]
+
+
+def select_storage_messages(groups: Collection[list[LogLine]]) -> list[list[LogLine]]:
+    """Return the first message about failed or hung storage, and the worst one about a hung daemon, if any."""
+    faults = [lines for lines in groups if lines[0].message and lines[0].message.is_storage_fault]
+    # A hung task doesn't name the device.
+    faults.sort(key=lambda lines: (not lines[0].is_serious, lines[0].event is LogEvent.TASK_BLOCKED))
+    daemons = [lines for lines in groups if lines[0].event is LogEvent.DAEMON_BLOCKED]
+    return faults[:1] + sorted(daemons, key=_rank_state)[:1]
+
+
+def _rank_state(lines: list[LogLine]) -> int:
+    return min(map(get_rank, _list_states(lines[0])))
+
+
+def _list_states(line: LogLine) -> list[State]:
+    return [stated.state for stated in line.statuses] or [_EVENT_STATES.get(line.event, _DEFAULT_STATE)]
+
+
+def build_hints_section(quoted: Iterable[list[LogLine]], others: Iterable[list[LogLine]] = ()) -> ReportSection:
+    """Say what to check after the messages in a report's opening, or else after the worst other one that has a hint."""
+    hints = [hint for lines in quoted if (hint := _write_hint(lines[0]))]
+    other_hints = [hint for lines in sorted(others, key=_rank_state) if (hint := _write_hint(lines[0]))]
+    return make_bullet_section(HINTS_TITLE, hints or other_hints[:1], "hints")
+
+
+def _write_hint(line: LogLine) -> str:
+    """Return what to check after a known line, or "" if neither its message nor its state has a hint."""
+    assert line.message is not None
+    hint = line.message.hint or get_row(_list_states(line)[0]).hint
+    return fill(hint, {"who": line.values.get("host", line.host)})
 
 
 def describe_message(lines: Sequence[LogLine], logs: Logs) -> str:
     """Return sentences that quote the earliest occurrence of a known log message and explain its meaning."""
     count = sum(line.count for line in lines)
-    line = min(lines, key=lambda line: line.time_ns)
+    line = lines[0]
     log = f"The log of {line.host}" if line.header.node else "The log"
     time = "" if line.time_ns == NO_TIME else f" {describe_time(line.time_ns)}"
-    quote = _quote_inline(_shorten(line.text).rstrip(". "))
+    quote = _shorten(line.text).rstrip(". ")
     repeats = f" The input has {count:,} lines of this kind." if count > 1 else ""
-    return f"{log} says {quote}{time}. {explain_line(line, logs)}{repeats}"
+    return f"{log} says “{quote}”{time}. {explain_line(line, logs)}{repeats}"
 
 
 def build_meanings_section(
@@ -127,11 +147,8 @@ def build_meanings_section(
 
 def build_errors_section(lines: Iterable[LogLine], focus_ns: int) -> ReportSection:
     """Quote the unrecognized errors that are closest to the time `focus_ns`."""
-    groups = defaultdict(list)
-    for line in lines:
-        if line.is_unknown_error:
-            text_without_numbers = re.sub(r"\d+", "", line.text)
-            groups[text_without_numbers].append(line)
+    errors = (line for line in lines if line.is_unknown_error)
+    groups = group_by(errors, lambda line: re.sub(r"\d+", "", line.text))
     examples = _select_examples(groups.values(), focus_ns, MAX_ERRORS)
     title = _add_count("Errors that totemviz doesn't recognize", len(examples), len(groups))
     quotes = tuple(example.quote() for example in examples)

@@ -12,19 +12,23 @@ from collections.abc import Iterator
 from typing import Any
 
 import msgspec
+from msgspec.structs import replace
 
 from totemviz.events.events import UNNAMED_NODE
 from totemviz.events.logcatalog.rows import LogEvent, Message
 from totemviz.events.status import State
 from totemviz.explain.clock import format_day, format_time, to_datetime
-from totemviz.explain.conclusions import describe_same_members, explain_line
+from totemviz.explain.conclusions import describe_pools, describe_same_members, explain_line
 from totemviz.explain.incidents import RecordedIncidents, get_worst_state, is_minor
 from totemviz.explain.messages import (
+    HINTS_TITLE,
     build_errors_section,
+    build_hints_section,
     build_meanings_section,
     describe_message,
     group_by_message,
-    rank_line,
+    select_opening,
+    select_storage_messages,
 )
 from totemviz.filetypes.detection import FileType
 from totemviz.formatting import format_count, join_with_and
@@ -33,9 +37,10 @@ from totemviz.model.outcomes.outcome_builder import build_outcome
 from totemviz.model.outcomes.stall_text import describe_longest_stall
 from totemviz.recording.inputs import Inputs
 from totemviz.recording.logs.line_reader import JOURNALCTL_COMMAND
-from totemviz.recording.logs.parser import LogLine, select_lines
+from totemviz.recording.logs.log_line import LogLine, select_lines
 from totemviz.recording.logs.timestamps import has_date
 from totemviz.report.document import Report, ReportSection, make_bullet_section
+from totemviz.units import SECOND
 
 _MAX_EXCERPT_LINES = 100
 """A file with at most this many lines is treated as an excerpt, in which every line is assumed to be relevant."""
@@ -44,6 +49,9 @@ _MAX_MESSAGES_WITHOUT_INCIDENT = 16
 
 _PROGRESS_EVENTS = (LogEvent.DAEMON_STARTED, LogEvent.NEW_MEMBERSHIP, LogEvent.QUORUM_GAINED, LogEvent.GUEST_STARTED)
 """The routine events to report for an excerpt, because they can mark the end of a problem that the excerpt omits."""
+
+_STORAGE_DELAY_NS = 600 * SECOND
+"""The longest time between a report of hung storage and its symptoms. The kernel and ZFS wait for minutes."""
 
 _MAX_NAMED_NODES = 4
 
@@ -63,8 +71,8 @@ def build_explain_report(inputs: Inputs) -> Report:
     """
     incidents = RecordedIncidents(inputs.merged)
     headline, sections = _describe_incidents(inputs, incidents) if incidents.ranked else _describe_lines(inputs)
-    if stall := describe_longest_stall(incidents.state):
-        headline += f" {stall}"
+    pools = describe_pools(inputs.logs, incidents.get_time_ns(incidents.ranked[0]) if incidents.ranked else None)
+    headline = " ".join(filter(None, [headline, describe_longest_stall(incidents.state), pools]))
     return Report(
         headline=headline,
         sections=(*sections, make_bullet_section("About the input", _describe_input(inputs), "notes")),
@@ -78,26 +86,39 @@ def _describe_incidents(inputs: Inputs, incidents: RecordedIncidents) -> tuple[s
     worst = incidents.ranked[0]
     focus_ns = incidents.get_time_ns(worst)
     notable = _list_unexplained(inputs, incidents)
-    opening = " ".join(filter(None, [incidents.write_opening(worst), _conclude(inputs, incidents)]))
-    reasons = [lines for lines in notable if _is_serious_without_step(lines[0])]
-    if notable and is_minor(worst):
-        quoted = _find_most_serious(notable)
-        opening = describe_message(quoted, inputs.logs)
-        notable.remove(quoted)
-    elif reasons and _is_excerpt(inputs):
-        opening += f" {describe_message(reasons[0], inputs.logs)}"
-        notable.remove(reasons[0])
+    hints = incidents.build_hints_section(worst)
+    nearby = [lines for lines in notable if _has_line_near(lines, focus_ns)]
+    storage = select_storage_messages(nearby)
+    has_only_symptoms = all(tile.span.row.is_vague or tile.span.row.is_storage_symptom for tile in worst.tiles)
+    if (storage and has_only_symptoms) or (notable and is_minor(worst)):
+        quoted = select_opening(nearby if storage else notable)
+        sentences = []
+        hints = build_hints_section(quoted, notable)
+    else:
+        # The summary already names earlier problems.
+        late_reports = [lines for lines in storage if lines[0].is_serious and lines[0].time_ns >= focus_ns]
+        reasons = [lines for lines in notable if _is_serious_without_step(lines[0]) and _is_excerpt(inputs)]
+        quoted = late_reports or reasons[:1]
+        sentences = [incidents.write_opening(worst), _conclude(inputs, incidents)]
+        hints = replace(hints, items=(*build_hints_section(quoted).items, *hints.items))
+    sentences += [describe_message(lines, inputs.logs) for lines in quoted]
+    notable = [lines for lines in notable if lines not in quoted]
     # The start of a synchronization is routine, so its line produces a status only if the synchronization stalled.
     stalls = (line for line in inputs.merged.lines.values() if line.event is LogEvent.PMXCFS_MODE)
     notable += group_by_message(stalls).values()
-    return opening, [
-        incidents.build_hints_section(worst),
+    return " ".join(filter(None, sentences)), [
+        hints,
         incidents.build_steps_section(worst),
         incidents.build_guests_section(worst),
         incidents.build_others_section(),
         build_meanings_section(notable, inputs.logs, focus_ns),
         build_errors_section(inputs.logs.iter_lines(), focus_ns),
     ]
+
+
+def _has_line_near(lines: list[LogLine], time_ns: int) -> bool:
+    starts_ns = (line.time_ns - int(line.values.get("age_s", 0)) * SECOND for line in lines)
+    return any(abs(start_ns - time_ns) <= _STORAGE_DELAY_NS for start_ns in starts_ns)
 
 
 def _is_serious_without_step(line: LogLine) -> bool:
@@ -128,14 +149,9 @@ def _list_unexplained(inputs: Inputs, incidents: RecordedIncidents) -> list[list
     for message, lines in groups.items():
         has_step = any(_is_alike(message, other) for other in explained)
         is_covered = has_step and all(incidents.covers(worst, line.time_ns) for line in lines)
-        if not is_covered:
+        if not is_covered or message.event is LogEvent.DAEMON_BLOCKED:  # This message says more than its step.
             unexplained.append(lines)
     return unexplained
-
-
-def _find_most_serious(groups: list[list[LogLine]]) -> list[LogLine]:
-    """Return the lines of the most serious message. In a tie, the earlier message is more likely to be the cause."""
-    return min(groups, key=lambda lines: rank_line(lines[0]))
 
 
 def _is_excerpt(inputs: Inputs) -> bool:
@@ -153,25 +169,26 @@ def _describe_lines(inputs: Inputs) -> tuple[str, list[ReportSection]]:
     """Return the headline and the sections for an input that shows no incident."""
     lines = list(inputs.logs.iter_lines())
     if len(lines) == 1 and lines[0].message is not None:
-        return explain_line(lines[0], inputs.logs), []
+        return explain_line(lines[0], inputs.logs), [build_hints_section([lines])]
 
     end_ns = max((line.time_ns for line in lines), default=0)
     notable = group_by_message(line for line in lines if not line.is_routine)
     includes_routine = _is_excerpt(inputs) or not notable
-    by_message = (group_by_message(lines) | notable) if includes_routine else notable
+    standalone = (line for line in lines if line.event is not LogEvent.STACK_FRAME)
+    by_message = (group_by_message(standalone) | notable) if includes_routine else notable
     groups = list(by_message.values())
-    hints = []
     if notable:
-        quoted = _find_most_serious([*notable.values()])
-        opening = describe_message(quoted, inputs.logs)
-        groups.remove(quoted)
+        quoted = select_opening([*notable.values()])
+        opening = " ".join(describe_message(group, inputs.logs) for group in quoted)
+        hints = build_hints_section(quoted, notable.values())
+        groups = [group for group in groups if group not in quoted]
     else:
         opening = "totemviz doesn't recognize an incident in this input. That doesn't rule one out."
-        hints = [_UNEVENTFUL_LOG_HINT if lines else _UNEVENTFUL_CAPTURE_HINT]
+        hints = make_bullet_section(HINTS_TITLE, [_UNEVENTFUL_LOG_HINT if lines else _UNEVENTFUL_CAPTURE_HINT], "hints")
     return opening, [
+        hints,
         build_meanings_section(groups, inputs.logs, end_ns, _MAX_MESSAGES_WITHOUT_INCIDENT),
         build_errors_section(lines, end_ns),
-        make_bullet_section("What to check next", hints, "hints"),
     ]
 
 
@@ -182,7 +199,8 @@ def _describe_input(inputs: Inputs) -> Iterator[str]:
     if logs.by_host or inputs.capture is not None:
         yield _describe_coverage(inputs)
     unmatched = [node.name for node in nodes if node.might_be and node.name != UNNAMED_NODE]
-    missing = [node.name for node in nodes if node.name not in logs.by_host]
+    hosts = {*logs.by_host, *(line.host for line in logs.untimed)}
+    missing = [node.name for node in nodes if node.name not in hosts]
     if unmatched:
         yield (
             f"The logs don't match {_name_some(unmatched)} to a node ID, so a node might appear under both its name "
@@ -190,7 +208,7 @@ def _describe_input(inputs: Inputs) -> Iterator[str]:
         )
     elif logs.by_host and missing:
         yield f"Logs from {_name_some(missing)} are missing."
-    if len(logs.untimed) > 1:
+    if sum(line.header.stamp_format in ("", "boot") for line in logs.untimed) > 1:
         yield f"Lines without a timestamp aren't in the timeline. To export a full log, run `{JOURNALCTL_COMMAND}`."
     yield from (str(warning) for warning in inputs.warnings if not warning.is_damage)
 

@@ -2,32 +2,38 @@
 
 from __future__ import annotations
 
-import codecs
 import io
 import os
 import stat
-from collections.abc import Callable, Iterator
-from contextlib import suppress
-from functools import cached_property, partial
+import sys
+from collections.abc import Callable, Iterable, Iterator
+from functools import cached_property
 from importlib import import_module
 from pathlib import Path
 from typing import Any, NamedTuple
 
+import webencodings
+
+from totemviz.errors import UserError
+
 STDIN = "-"
 _STDIN_FD = 0
 
-
-_CODEC_BY_MAGIC = {
+_MODULE_BY_MAGIC = {
     b"\x1f\x8b": "gzip",
     b"BZh": "bz2",
     b"\xfd7zXZ\x00": "lzma",
-    b"(\xb5/\xfd": "zstandard",
-    b'\x04"M\x18': "lz4.frame",
+    b"(\xb5/\xfd": "compression.zstd" if sys.version_info >= (3, 14) else "backports.zstd",
 }
+"""The module of the standard library that opens each compressed format."""
+_DAMAGE_MESSAGE = "The compressed data is truncated or damaged, so part of the file is missing. Copy the file again."
+
+START_BYTES = 64 * 1024
+"""The size of the start of a file, from which its type is detected."""
 _BUFFER_BYTES = 64 * 1024
 _MAX_READ_BYTES = 1024 * 1024
 # No event is this long. The limit keeps a decompression bomb from using all memory.
-_MAX_LINE_BYTES = 128 * 1024 * 1024
+_MAX_LINE_LENGTH = 128 * 1024 * 1024
 
 
 def is_literal_text_argument(argument: str) -> bool:
@@ -56,35 +62,8 @@ class InputWarning(NamedTuple):
         return f"{self.file}: {self.message}"
 
 
-class DecompressionError(Exception):
+class DecompressionError(UserError):
     """Compressed data is truncated or corrupt. All data before the damage has already been returned."""
-
-
-class _ZstdReader:
-    """A Zstandard decompressor that reports truncated input, which the library's stream reader doesn't."""
-
-    _CHUNK_BYTES = 1024  # A chunk can expand 30,000 times.
-
-    def __init__(self, compressed: io.BufferedReader[Any], decompressor: Any) -> None:
-        self._compressed = compressed
-        self._decompressor = decompressor
-        self._frame = decompressor.decompressobj()
-        self._output = io.BytesIO()
-
-    def read1(self, size: int) -> bytes:
-        """Return up to `size` decompressed bytes, or raise `EOFError` if the input ends inside a frame."""
-        while not (data := self._output.read(size)):
-            if self._frame.eof:  # Another frame might follow.
-                chunk = self._frame.unused_data or self._compressed.read1(self._CHUNK_BYTES)
-                if not chunk:
-                    break
-                self._frame = self._decompressor.decompressobj()
-            else:
-                chunk = self._compressed.read1(self._CHUNK_BYTES)
-                if not chunk:
-                    raise EOFError("the compressed data is truncated")
-            self._output = io.BytesIO(self._frame.decompress(chunk))
-        return data
 
 
 class _DecompressingReader(io.RawIOBase):
@@ -93,12 +72,9 @@ class _DecompressingReader(io.RawIOBase):
     The decompressors' own `readinto` tries to fill the buffer, and loses all of it if the input is truncated.
     """
 
-    def __init__(self, compressed: io.BufferedReader[Any], codec: str) -> None:
-        module = import_module(codec)  # Imported lazily, because few inputs are compressed.
-        if codec == "zstandard":
-            self._file = _ZstdReader(compressed, module.ZstdDecompressor())
-        else:
-            self._file = module.open(compressed)
+    def __init__(self, decompressed: io.BufferedIOBase, name: str) -> None:
+        self._file = decompressed
+        self._name = name
 
     def readable(self) -> bool:
         return True
@@ -107,11 +83,11 @@ class _DecompressingReader(io.RawIOBase):
         """Decompress one block into `buffer` and return its size, or raise `DecompressionError`."""
         try:
             data = self._file.read1(len(buffer))
-        except Exception as error:  # Each library raises its own exception types.
+        except Exception as error:  # Each format has its own exception types.
             is_system_error = isinstance(error, OSError) and error.errno is not None
             if is_system_error:
                 raise
-            raise DecompressionError(str(error)) from None
+            raise DecompressionError(f"{self._name}: {_DAMAGE_MESSAGE}") from None
         buffer[: len(data)] = data
         return len(data)
 
@@ -133,6 +109,21 @@ class _PrefixedReader(io.RawIOBase):
         return len(data)
 
 
+def decode_text(content: bytes, errors: str = "replace") -> str:
+    """Decode UTF-8, or the encoding that a byte order mark names, and convert all line endings to line feeds.
+
+    Windows PowerShell 5.1 writes UTF-16 with a byte order mark when it redirects output. `errors` is as for `open`.
+    """
+    return "".join(_decode_blocks([content], errors))
+
+
+def _decode_blocks(blocks: Iterable[bytes], errors: str = "replace") -> Iterator[str]:
+    texts, _encoding = webencodings.iter_decode(blocks, webencodings.UTF8, errors)
+    newlines = io.IncrementalNewlineDecoder(None, translate=True)
+    yield from map(newlines.decode, texts)
+    yield newlines.decode("", final=True)
+
+
 def ignore_progress(_amount: float) -> None:
     """Do nothing. This is the default for every callback that reports progress."""
 
@@ -140,7 +131,7 @@ def ignore_progress(_amount: float) -> None:
 class InputSource:
     """An input file, pipe, or byte string that is decompressed as it is read.
 
-    Read it through `file`, `peek`, or `iter_lines`. It is opened on first use, and closed at the end of a `with`
+    Read it through `iter_text`, `file`, or `peek`. It is opened on first use, and closed at the end of a `with`
     statement. A regular file can be read again after it is closed. Reading can raise `OSError` or `DecompressionError`.
     The constructor raises `OSError` if the path doesn't exist.
 
@@ -186,11 +177,10 @@ class InputSource:
         else:
             self._raw = io.FileIO(os.dup(_STDIN_FD) if self.path == STDIN else self.path)
         file: io.BufferedReader[Any] = io.BufferedReader(self._raw, _BUFFER_BYTES)
-        for magic, codec in _CODEC_BY_MAGIC.items():
+        for magic, module_name in _MODULE_BY_MAGIC.items():
             if file.peek().startswith(magic):
-                # Some codecs are optional. Without them, the file is detected as `FileType.COMPRESSED`.
-                with suppress(ModuleNotFoundError):
-                    return io.BufferedReader(_DecompressingReader(file, codec), _BUFFER_BYTES)
+                decompressed = import_module(module_name).open(file)  # Few inputs need these imports.
+                return io.BufferedReader(_DecompressingReader(decompressed, self.name), _BUFFER_BYTES)
         return file
 
     def __enter__(self) -> InputSource:
@@ -199,38 +189,22 @@ class InputSource:
     def __exit__(self, *exception: object) -> None:
         self.close()
 
-    @property
-    def _can_reopen(self) -> bool:
-        is_regular_file = self.size > 0 and self.path != STDIN
-        return is_regular_file or self.content is not None
-
-    @property
+    @cached_property
     def first_block(self) -> bytes:
-        """The first decompressed bytes that one read returns, which are at most 64 KiB. No input is consumed."""
-        start = self.file.peek()
-        if self._can_reopen:
-            self.close()
-        return start
+        """The first `START_BYTES` of the content, as `peek` returns them."""
+        return self.peek(START_BYTES)
 
     def peek(self, size: int) -> bytes:
-        """Return the first `size` bytes of the content without consuming them.
-
-        On a pipe, this blocks until enough data arrives. The result is shorter if the input ends or its compressed data
-        is damaged, which adds a warning.
-        """
-        chunks = []
-        remaining = size
+        """Return the first `size` bytes of the content, or as many as are intact, without consuming them."""
+        start = b""
         try:
-            while remaining > 0:
-                chunk = self.file.read1(min(remaining, _MAX_READ_BYTES))
-                if not chunk:
-                    break
-                chunks.append(chunk)
-                remaining -= len(chunk)
+            while len(start) < size and (block := self.file.read1(size - len(start))):
+                start += block
         except DecompressionError:
-            self.record_decompression_error()
-        start = b"".join(chunks)
-        if self._can_reopen:
+            if not start:  # Otherwise, the reader of the file reports the damage when it gets there.
+                self.record_decompression_error()
+        is_regular_file = self.size > 0 and self.path != STDIN
+        if is_regular_file or self.content is not None:
             self.close()
         else:
             self.file = io.BufferedReader(_PrefixedReader(start, self.file), _BUFFER_BYTES)
@@ -238,21 +212,39 @@ class InputSource:
 
     def record_decompression_error(self) -> None:
         """Add an entry about damaged compressed data to `warnings`, unless it is already there."""
-        message = "The compressed data is truncated or damaged, so part of the file is missing. Copy the file again."
-        warning = InputWarning(self.name, message)
+        warning = InputWarning(self.name, _DAMAGE_MESSAGE)
         if warning not in self.warnings:
             self.warnings.append(warning)
 
-    def iter_lines(self) -> Iterator[bytes]:
-        """Yield the lines of the decompressed content with their line endings, splitting any that exceeds 128 MiB.
+    def iter_text(self) -> Iterator[str]:
+        """Yield the content as text, in blocks that can end anywhere, and close the source afterward.
 
-        If the compressed data is damaged, no error is raised. Instead, the last item is the marker `b"cut"`, which has
-        no line ending and therefore looks like a truncated line.
+        All lines end with a line feed, and invalid bytes become U+FFFD. Progress is reported after each block. If the
+        compressed data is damaged, the text ends there, and a warning is added to `warnings`.
         """
+        with self:
+            yield from filter(None, _decode_blocks(self._iter_blocks()))
+
+    def _iter_blocks(self) -> Iterator[bytes]:
         try:
-            yield from iter(partial(self.file.readline, _MAX_LINE_BYTES), b"")
+            while block := self.file.read1(_MAX_READ_BYTES):
+                self.report_progress()
+                yield block
         except DecompressionError:
-            yield b"cut"
+            self.record_decompression_error()
+
+    def iter_lines(self) -> Iterator[str]:
+        """Yield the text of `iter_text` as lines with their line feeds. An endless line is split."""
+        pending = io.StringIO()
+        for block in self.iter_text():
+            lines = io.StringIO(block)
+            while part := lines.readline(_MAX_LINE_LENGTH - pending.tell()):
+                pending.write(part)
+                if part.endswith("\n") or pending.tell() == _MAX_LINE_LENGTH:
+                    yield pending.getvalue()
+                    pending = io.StringIO()
+        if pending.tell():
+            yield pending.getvalue()
 
     def report_progress(self) -> None:
         """Call the `progress` callback with the number of bytes that were read from the file since the last call.
@@ -269,14 +261,3 @@ class InputSource:
             self._raw.close()
             self._raw = None
             vars(self).pop("file", None)  # This clears the cached property, so the next access reopens the file.
-
-
-def detect_encoding(start: bytes) -> str:
-    """Return the codec for a text file that begins with `start`: "utf-16", "utf-8-sig", or "utf-8".
-
-    The first two codecs are detected by their byte order marks. Windows PowerShell 5.1 writes UTF-16 when it redirects
-    output.
-    """
-    if start.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)):
-        return "utf-16"
-    return "utf-8-sig" if start.startswith(codecs.BOM_UTF8) else "utf-8"

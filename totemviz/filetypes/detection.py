@@ -1,202 +1,150 @@
 """Detection of file types by content.
 
-A file is recognized by the start of its decompressed content, never by its name. Each `FileType` also has the advice to
-show when a command receives a file that it can't read.
+A file is recognized by the start of its decompressed content, never by its name.
 """
 
 from __future__ import annotations
 
 import re
 from collections import Counter
-from collections.abc import Callable
 from enum import Enum
-from typing import NamedTuple
 
-from totemviz.errors import UserError
-from totemviz.fileio.input_streams import detect_encoding
+from totemviz.fileio.input_streams import START_BYTES, decode_text
 
 MIN_KEY_BYTES = 128
 """The minimum size of an authkey. Corosync rejects shorter keys."""
 MAX_KEY_BYTES = 4096
 """The maximum size of an authkey. Corosync truncates longer keys."""
 
-_SNIFF_BYTES = 1 << 16
-_CONTROL_BYTES = bytes({*range(32)} - {*b"\t\n\f\r\x1b"})
-"""The control characters that don't occur in text. Logs can contain the escape character, for colors."""
-_LOG_LINE_PATTERN = (
-    rb"\b[\w-]{1,40}\[\d{1,9}\]: |\b(?:kernel|corosync|pmxcfs): |\[(?:MAIN|TOTEM|QUORUM|KNET|CPG|CFG|SERV|QB) *\] "
-    rb"|\bMESSAGE\b|\"log\":|^\[(?: *\d{1,9}\.\d{6}|\w{3} \w{3} [ \d]\d \d\d:\d\d:\d\d \d{4})\] "
-)
-LEVEL_PATTERN = rb"(?m:^(?:\[moves\]|rule[ \t]*=))"
+_CAPTURE = re.compile(rb"\xd4\xc3\xb2\xa1|\xa1\xb2[\xc3\x3c][\xd4\x4d]|\x4d\x3c\xb2\xa1|\x0a\x0d\x0d\x0a")
+_ARCHIVE = re.compile(rb"PK\x03\x04(?!.{26}(?:\[Cont|mimetype))|.{257}ustar", re.DOTALL)
+"""Matches a tar or zip file, except for the zip files that office programs write."""
+_FOREIGN_HEADER = re.compile(r"(?s:.{,32})(?:\0\0|[\x01-\x06\x10-\x1a])|%PDF-|\{\\rtf|-----BEGIN")
+"""Matches the header of a format that can consist mostly of text, such as a database or a binary journal."""
+_UNPRINTABLE = re.compile(r"[\x01-\x08\x0b\x0e-\x1a\x1c-\x1f\ufffd]")
+"""Matches an invalid byte or a control character. Logs can contain the escape character, for colors."""
+
+_RUN = re.compile(r'\s*\{\s*"id"\s*:\s*\d')
+_DIAL = re.compile(r"^[ \t]*(?:\[dominoes\]|dominoes[ \t]*[=.])", re.MULTILINE)
+LEVEL_LINE = re.compile(r"^(?:\[moves\]|rule[ \t]*=)", re.MULTILINE)
 """Matches a line that appears only in puzzle files. A puzzle is a level of the game "Break the protocol"."""
-_SCENARIO_KEYS = (
-    rb"format|title|description|seed|host_model|stop_after|cluster|start|ha|disks|(?:pmxcfs_)?quirks|network"
-    rb"|rules|watch|interventions|session|summary|idle_writes|filesystems?"
+_LESSON_STEP = re.compile(r"^\[\[steps\]\]", re.MULTILINE)
+_SCENARIO_KEY = (
+    r"(?:format|title|description|seed|host_model|stop_after|cluster|start|ha|disks|(?:pmxcfs_)?quirks|network"
+    r"|rules|watch|interventions|session|summary|idle_writes|filesystems?)"
 )
-
-
-def _is_binary(content: bytes) -> bool:
-    """Return whether at least a quarter of the content isn't printable text.
-
-    Zero bytes are ignored, because a log contains them where the disk lost its last writes.
-    """
-    nonzero = content.replace(b"\0", b"")
-    text = nonzero.decode("utf-8", "ignore").encode().translate(None, _CONTROL_BYTES)
-    return bool(content) and len(text) <= len(nonzero) * 3 / 4
-
-
-def _is_key(content: bytes) -> bool:
-    """Return whether the content looks like an authkey: random bytes of a valid length."""
-    has_key_length = MIN_KEY_BYTES <= len(content) <= MAX_KEY_BYTES
-    if not has_key_length or not _is_binary(content):
-        return False
-    highest_count = max(Counter(content).values())
-    return highest_count <= len(content) // 16  # In random data, no byte value is frequent.
-
-
-class _OpenWith(NamedTuple):
-    """The advice to open a file with a totemviz command, such as `replay`."""
-
-    command: str
+_SCENARIO = re.compile(
+    r"\s*(?:https?://\S*#run=)?totemviz1\.[\w-]{20}"
+    rf"|(?:\s*#.*\n)*\s*(?:\[\[?{_SCENARIO_KEY}(?:\..*| *)\]|{_SCENARIO_KEY}[ \t]*=)"
+)
+CONF_SECTION = re.compile(r"^[ \t]*(?:totem|nodelist|quorum|logging)[ \t]*\{", re.MULTILINE)
+_CONF_COMMENT = re.compile(r"(?:#|//).*")
+_PROGRAM_NAME = r"\b[\w-]{1,40}\[\d{1,9}\]: |\b(?:kernel|corosync|pmxcfs): "
+_MESSAGE_FIELD = r'\bMESSAGE\b|"log":'
+_LOG_LINE = re.compile(
+    rf"{_PROGRAM_NAME}|{_MESSAGE_FIELD}|\[(?:MAIN|TOTEM|QUORUM|KNET|CPG|CFG|SERV|QB) *\] "
+    r"|^\[(?: *\d{1,9}\.\d{6}|\w{3} \w{3} [ \d]\d \d\d:\d\d:\d\d \d{4})\] ",
+    re.MULTILINE,
+)
+_DATED_LOG_LINE = re.compile(rf"\d\d:\d\d:\d\d[^[\n]{{,100}}(?:{_PROGRAM_NAME})")
+_FIRST_LINES_LENGTH = 120
+_COMPLETE_LOG_LINE = re.compile(rf'{_DATED_LOG_LINE.pattern}|{_MESSAGE_FIELD}|"message"')
 
 
 class FileType(Enum):
-    """A type of input file, such as a packet capture or a log. Use `detect_file_type` to get the type of a file.
+    """A type of input file. Among several inputs, the type that is listed first is the main one.
 
-    Detection tries the members in order and uses the first match. `RUN` is a timeline that totemviz saved, `SNOOP` is a
-    capture in an unsupported format, `WAL` is the write-ahead log of a config.db, and `KEY` is a corosync authkey.
-    A `DIAL` is an interactive lesson in which the user varies one setting.
+    `RUN` is a timeline that totemviz saved, and a `DIAL` is an interactive lesson in which the user varies one setting.
 
     Attributes:
-        description: A noun phrase for error messages, such as "a capture".
-        signature: A regular expression or predicate for the start of the content.
+        description: A noun phrase for error messages, such as "a log".
         command: The totemviz command that reads this type, or "" if there is none.
-        advice: What the user can do with such a file. `FILE` is a placeholder for its name.
     """
 
-    CAPTURE = (
-        "a packet capture",
-        rb"\xd4\xc3\xb2\xa1|\xa1\xb2[\xc3\x3c][\xd4\x4d]|\x4d\x3c\xb2\xa1|\x0a\x0d\x0d\x0a",
-        _OpenWith("replay"),
-    )
-    SNOOP = (
-        "a capture in an unsupported format",
-        rb"snoop\0|GMBU|TRSNIFF|XCP\0",
-        "Open it in Wireshark, and save it as pcap.",
-    )
-    DATABASE = "a config.db", rb"SQLite format 3\0", "To inspect it, open a copy with sqlite3."
-    WAL = "an SQLite write-ahead log", rb"\x37\x7f\x06[\x82\x83]", "Pass the node's log instead."
-    JOURNAL = "a binary journal", rb"LPKSHHRH", "Convert it: journalctl --file FILE -o short-iso-precise > LOG"
-    IMAGE = "an image", rb"\x89PNG|\xff\xd8\xff|GIF8|RIFF.{4}WEBP|BM.{4}\0{4}|.{4}ftyp", "Pass the text instead."
-    DOCUMENT = (
-        "a document",
-        rb"%PDF-|\{\\rtf|\xd0\xcf\x11\xe0|PK\x03\x04.{26}(?:\[Cont|mimetype)",
-        "Save it as plain text.",
-    )
-    CORE_DUMP = "a core dump", rb"\x7fELF.{12}(?:\x04\0|\0\x04)", "Pass the node's log instead."
-    EXECUTABLE = "a program", rb"\x7fELF|MZ\x90", "Pass its log instead."
-    VM_BACKUP = "a VM backup", rb"VMA\0", "Pass the node's log instead."
-    CONTAINER_BACKUP = "a container backup", rb".{,4000}\./etc/vzdump/", "Pass the node's log instead."
-    DISK_IMAGE = (
-        "a disk image",
-        rb"QFI\xfb|KDMV|vhdxfile|.{510}\x55\xaa",
-        "Extract the logs from the image.",
-    )
-    ARCHIVE = "an archive", rb"PK\x03\x04|.{257}ustar", "Extract it first."
-    COMPRESSED = (
-        "a compressed file",
-        rb"\x1f\x8b|BZh|\xfd7zX|\x28\xb5\x2f|\x04\x22M|7z\xbc|Rar!|\x89LZO",
-        "Extract it first. To read .zst and .lz4 files directly, install totemviz[compression].",
-    )
-    PEM = "a PEM key or certificate", rb"-----BEGIN", "The corosync key is /etc/corosync/authkey."
-    KEY = "probably a corosync key", _is_key, "Pass it together with the captures that it decrypts."
-    BINARY = "an unknown binary file", _is_binary, "Pass a log, a corosync.conf, or a packet capture."
-    RUN = "a saved run", rb'\s*\{\s*"id"', _OpenWith("replay")
-    DIAL = "a dial", rb".*^[ \t]*(?:\[dominoes\]|dominoes[ \t]*[=.])", _OpenWith("dial")
-    LESSON = "a lesson", rb".*(?:^\[\[steps\]\]|%b)" % LEVEL_PATTERN, _OpenWith("lesson")
-    SCENARIO = (
-        "a scenario",
-        rb"\s*(?:https?://\S*#run=)?totemviz1\.[\w-]{20}|(?:\s*#[^\n]*\n)*\s*(?:\[\[?(?:%b)\b[^\n]*\]|(?:%b)[ \t]*=)"
-        % (_SCENARIO_KEYS, _SCENARIO_KEYS),
-        _OpenWith("run"),
-    )
-    EXERCISES = (
-        "Python code for the exercises",
-        rb".*^def update_and_pass\(",
-        "If you trust the code, run: totemviz build FILE",  # Opening a file must never run it.
-    )
-    LOG = "a log", rb".*(?:%b)" % _LOG_LINE_PATTERN, _OpenWith("explain")
-    CONF = "a corosync.conf", rb".*^[ \t]*(?:totem|nodelist|quorum|logging)[ \t]*\{", _OpenWith("lint")
-    TEXT = "a text file", rb"", _OpenWith("explain")
+    CAPTURE = "a packet capture", "replay"
+    RUN = "a saved run", "replay"
+    LOG = "a log", "explain"
+    CONF = "a corosync.conf", "lint"
+    LESSON = "a lesson", "lesson"
+    DIAL = "a dial", "dial"
+    SCENARIO = "a scenario", "run"
+    KEY = "probably a corosync key", ""
+    TEXT = "a text file", "explain"
+    ARCHIVE = "an archive", "explain"
+    UNSUPPORTED = "not a file that totemviz can read", ""
 
-    def __init__(self, description: str, signature: bytes | Callable[[bytes], bool], advice: str | _OpenWith) -> None:
+    def __init__(self, description: str, command: str) -> None:
         self.description = description
-        self.signature = signature
-        if isinstance(advice, _OpenWith):
-            self.command = advice.command
-            self.advice = f"To open it, run: totemviz {advice.command} FILE"
-        else:
-            self.command = ""
-            self.advice = advice
+        self.command = command
 
     def format_mismatch(self, name: object) -> str:
-        """Return an error message that says that the file `name` has this type, and what to do with it instead.
-
-        Use it if a command was given a file of the wrong type. `name` is usually a string or a path.
-        """
-        return f"{name}: This is {self.description}. {self.advice.replace('FILE', str(name))}"
-
-    def matches(self, start: bytes) -> bool:
-        """Return whether a file that begins with `start` could be of this type."""
-        if callable(self.signature):
-            return self.signature(start)
-        return re.match(self.signature, start, re.DOTALL | re.MULTILINE) is not None
-
-
-SUPPORTED_TYPES = (
-    FileType.CAPTURE,
-    FileType.RUN,
-    FileType.LOG,
-    FileType.CONF,
-    FileType.LESSON,
-    FileType.DIAL,
-    FileType.SCENARIO,
-    FileType.KEY,
-)
-"""The types that totemviz can read, by priority. Among several inputs, the first type is the main one."""
-
-TEXT_TYPES = (
-    FileType.RUN,
-    FileType.LOG,
-    FileType.CONF,
-    FileType.LESSON,
-    FileType.DIAL,
-    FileType.SCENARIO,
-    FileType.TEXT,
-)
+        """Return the error for a command that can't use the file `name`. It says what to do with this type instead."""
+        if self is FileType.KEY:
+            advice = "Pass it together with the captures that it decrypts."
+        elif self is FileType.UNSUPPORTED:
+            advice = (
+                "Pass a log as text (such as the output of journalctl), a corosync.conf, or a pcap or pcapng capture. "
+                "It can be in a tar or zip archive, or compressed with gzip, bzip2, xz, or zstd."
+            )
+        else:
+            advice = f"To open it, run: totemviz {self.command} {name}"
+        return f"{name}: This is {self.description}. {advice}"
 
 
 def detect_file_type(start: bytes) -> FileType:
     """Return the type of a file from its first bytes. Unrecognized text is `FileType.TEXT`."""
-    start = start[:_SNIFF_BYTES]
-    encoding = detect_encoding(start)
-    if encoding != "utf-8":
-        start = start.decode(encoding, "replace").encode()
-    return next(file_type for file_type in FileType if file_type.matches(start))
+    start = start[:START_BYTES]
+    if _CAPTURE.match(start):
+        return FileType.CAPTURE
+    if _ARCHIVE.match(start):
+        return FileType.ARCHIVE
+    text = decode_text(start)
+    if _is_binary(text):
+        return FileType.KEY if _is_key(start) else FileType.UNSUPPORTED
+    return _detect_text_type(text)
 
 
-def check_conf_file_type(content: bytes, name: object) -> None:
-    """Check that a file that should be a corosync.conf isn't recognizably something else, such as a capture.
+def _detect_text_type(text: str) -> FileType:
+    if _RUN.match(text):
+        return FileType.RUN
+    if _DIAL.search(text):
+        return FileType.DIAL
+    if _LESSON_STEP.search(text) or LEVEL_LINE.search(text):
+        return FileType.LESSON
+    if _SCENARIO.match(text):
+        return FileType.SCENARIO
+    # A forum post can quote both a configuration and a log, and a comment can quote a log too.
+    if CONF_SECTION.search(text):
+        settings = _CONF_COMMENT.sub("", text).lstrip()
+        log_line_count = sum(_LOG_LINE.search(line) is not None for line in settings.split("\n"))
+        is_stray_line = log_line_count == 1 and CONF_SECTION.match(settings) is not None
+        if log_line_count == 0 or is_stray_line:
+            return FileType.CONF
+    return FileType.LOG if _LOG_LINE.search(text) else FileType.TEXT
 
-    Args:
-        content: The first bytes of the file, or all of them.
-        name: The name or path of the file, for the error message.
 
-    Raises:
-        UserError: The file has another type. Unrecognized text passes.
+def _is_binary(text: str) -> bool:
+    """Return whether decoded content has a foreign header, or at least a quarter of it isn't printable.
+
+    Zero bytes aren't counted, because a log contains them where the disk lost its last writes.
     """
-    file_type = detect_file_type(content)
-    # A corosync.conf can also match the signature of an earlier type, such as a log.
-    might_be_conf = file_type in (FileType.CONF, FileType.TEXT) or FileType.CONF.matches(content)
-    if not might_be_conf:
-        raise UserError(file_type.format_mismatch(name))
+    without_zeros = text.replace("\0", "")
+    begins_with_log_line = _DATED_LOG_LINE.search(without_zeros, 0, _FIRST_LINES_LENGTH) is not None
+    has_foreign_header = _FOREIGN_HEADER.match(without_zeros if begins_with_log_line else text.strip("\0")) is not None
+    is_unprintable = len(_UNPRINTABLE.findall(text)) >= len(without_zeros) / 4
+    return bool(text) and (has_foreign_header or is_unprintable)
+
+
+def _is_key(content: bytes) -> bool:
+    """Return whether binary content looks like an authkey. The round size tells it from a small compressed file."""
+    has_key_size = len(content) % MIN_KEY_BYTES == 0 and len(content) <= MAX_KEY_BYTES
+    highest_count = max(Counter(content).values())
+    return has_key_size and highest_count <= len(content) // 16  # In random data, no byte value is frequent.
+
+
+def is_mostly_prose(start: bytes) -> bool:
+    """Return whether a text that begins with `start` only quotes a few parts of log lines, as notes do."""
+    text = decode_text(start)
+    lines = [line for line in text.split("\n") if line.strip()]
+    log_line_count = sum(_LOG_LINE.search(line) is not None for line in lines)
+    return log_line_count < len(lines) / 2 and not _COMPLETE_LOG_LINE.search(text)

@@ -3,46 +3,34 @@
 from __future__ import annotations
 
 import errno
-import io
 import os
-from collections.abc import Container
 from pathlib import Path
 
 from totemviz.errors import UserError
-from totemviz.fileio.input_streams import detect_encoding
-from totemviz.filetypes.detection import TEXT_TYPES, FileType, detect_file_type
+from totemviz.fileio.input_streams import InputSource, decode_text
+from totemviz.filetypes.detection import FileType, detect_file_type
 
 MAX_SMALL_FILE_BYTES = 16 * 1024 * 1024
 """The size limit for lessons, corosync.conf, and settings. A device or pipe might never end."""
 
 
 def read_small_text(
-    path: Path | str,
-    errors: str = "strict",
-    *,
-    types: Container[FileType] = TEXT_TYPES,
-    max_bytes: int = MAX_SMALL_FILE_BYTES,
+    file: Path | str | InputSource, errors: str = "strict", *, max_bytes: int = MAX_SMALL_FILE_BYTES
 ) -> str:
-    """Read a hand-written text file in UTF-8 or UTF-16, converting its line endings to line feeds.
-
-    Args:
-        path: The file to read.
-        errors: How to handle invalid bytes, as for `open`.
-        types: The file types to accept.
-        max_bytes: The size limit.
+    """Read a hand-written text file. For the encodings and `errors`, see `decode_text`.
 
     Raises:
-        UserError: The file has another type or encoding.
+        UserError: The file isn't text, has another encoding, or is compressed and damaged.
         OSError: The file can't be read, or it is larger than `max_bytes`.
     """
-    with open(path, "rb") as file:
-        content = file.read(max_bytes + 1)
+    with InputSource.coerce(file) as source:
+        content = source.file.read(max_bytes + 1)
     if len(content) > max_bytes:
-        raise OSError(errno.EFBIG, os.strerror(errno.EFBIG), str(path))
+        raise OSError(errno.EFBIG, os.strerror(errno.EFBIG), source.name)
     file_type = detect_file_type(content)
-    if file_type not in types:
-        raise UserError(file_type.format_mismatch(path))
+    if file_type in (FileType.CAPTURE, FileType.KEY, FileType.ARCHIVE, FileType.UNSUPPORTED):
+        raise UserError(file_type.format_mismatch(source.name))
     try:
-        return io.TextIOWrapper(io.BytesIO(content), encoding=detect_encoding(content), errors=errors).read()
+        return decode_text(content, errors)
     except UnicodeDecodeError:
-        raise UserError(f"{path}: The file isn't valid UTF-8. Save it with UTF-8 encoding.") from None
+        raise UserError(f"{source.name}: The file isn't valid UTF-8. Save it with UTF-8 encoding.") from None

@@ -5,13 +5,13 @@ Each number comes from one of corosync's formulas, and the report shows the calc
 
 from __future__ import annotations
 
+import codecs
 import re
 from collections.abc import Iterator, Sequence
 
 import msgspec
 
-from totemviz.errors import UserError
-from totemviz.fileio.input_streams import InputSource, detect_encoding
+from totemviz.fileio.input_streams import InputSource
 from totemviz.formatting import format_count
 from totemviz.grouping import group_by
 from totemviz.lint.conf_queries import is_proxmox, list_link_settings
@@ -24,8 +24,9 @@ from totemviz.lint.quorum_rules import VoteSummary, calculate_votes, check_quoru
 from totemviz.lint.timeouts import WATCHDOG_MS, Timeout, calculate_recovery_times_ms, list_timeouts
 from totemviz.lint.warning import LintSeverity, LintWarning
 from totemviz.protocols.corosync.conf import ConfError, CorosyncConf, parse_leniently
+from totemviz.protocols.corosync.conf_parser import StrayLineError
 from totemviz.protocols.totem.config import DEFAULT_TOKEN_COEFFICIENTS_MS
-from totemviz.recording.inputs import read_conf_text
+from totemviz.recording.inputs import Inputs
 from totemviz.report.document import Report, ReportItem, ReportSection, make_bullet_section
 from totemviz.report.pve_manual import cite_manual
 
@@ -36,8 +37,11 @@ TABLE_CLUSTER_SIZES = (3, 5, 8, 12, 16, 20, 24, 32)
 _LABEL_WIDTH = 22  # The width of the first column in the tables of timeouts.
 _KEY_SEPARATOR = re.compile(r": (?=[^']*\Z)")
 """A colon that separates the key from the reason in an error message. A colon in a quoted line doesn't count."""
-_SECTION_START = re.compile(r"^[ \t\ufeff]*\w+[ \t]*\{", re.MULTILINE)
-_UNCOMMENTED_TEXT = re.compile(r"^[ \t]*[^#\s]", re.MULTILINE)
+_BYTE_ORDER_MARKS = (codecs.BOM_UTF8, codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)
+_ENCODING_WARNING = (
+    "Corosync can't read this file, because it is in UTF-16 or has a byte order mark. Before you copy it to a node, "
+    "save it as plain UTF-8."
+)
 _FRAGMENT_NOTE = (
     "The text has no nodelist, so it seems to quote only a part of corosync.conf. The timeouts and the votes depend on "
     "the nodes. To check them, run `totemviz lint FILE` on the whole file."
@@ -51,44 +55,56 @@ def lint_conf(conf: CorosyncConf) -> list[LintWarning]:
     return sorted(warnings, key=lambda warning: list(LintSeverity).index(warning.severity))
 
 
-def lint_file(source: InputSource) -> Report:
-    """Read a corosync.conf, and return the report on it.
+def lint_inputs(inputs: Inputs) -> Report:
+    """Return the report on the corosync.conf files among the inputs. If they differ, each gets its own part.
 
     Raises:
-        UserError: The source isn't a corosync.conf, has the wrong encoding, or can't be parsed at all.
-        OSError: The source can't be read.
+        UserError: A file can't be parsed at all.
+        OSError: A file can't be read.
     """
-    text = read_conf_text(source)
-    if (encoding := detect_encoding(source.first_block)) != "utf-8":
-        name = "UTF-16" if encoding == "utf-16" else "UTF-8 with a byte order mark"
-        raise UserError(f"{source.name}: The file is in {name}, which corosync can't read. Save it as plain UTF-8.")
-    report = build_lint_report(*parse_leniently(text, source.name))
-    return msgspec.structs.replace(report, warnings=tuple(map(str, source.warnings)))
+    copies_by_text = group_by(inputs.conf_texts, lambda source: inputs.conf_texts[source])
+    reports = {copies[0]: _lint_text(text, copies[0]) for text, copies in copies_by_text.items()}
+    report = _combine_reports(reports) if len(reports) > 1 else next(iter(reports.values()))
+    damage = (str(warning) for warning in inputs.warnings if warning.is_damage)
+    return msgspec.structs.replace(report, warnings=(*report.warnings, *damage))
 
 
-def lint_post(source: InputSource) -> Report:
-    """Return the report on a corosync.conf that might have other text before and after it, as in a forum post.
+def has_errors(report: Report) -> bool:
+    """Return whether a report from `lint_inputs` says that corosync would reject a file."""
+    return any(finding["kind"] == "refused" for finding in report.json_fields["findings"])
 
-    If a post quotes no nodelist, the report only asks for the whole file.
 
-    Raises:
-        UserError: The source doesn't contain a corosync.conf that can be parsed.
-        OSError: The source can't be read.
-    """
-    text = read_conf_text(source)
-    first_section = _SECTION_START.search(text)
-    start = first_section.start() if first_section else 0
-    end = text.rfind("}") + 1
-    is_complete = end > text.rfind("{")
-    has_surrounding_text = _UNCOMMENTED_TEXT.search(f"{text[:start]}\n{text[end:]}")
-    if not is_complete or not has_surrounding_text:
-        return lint_file(source)
-    if "nodelist" not in text[start:end]:
-        return Report(headline=_FRAGMENT_NOTE, sections=(), json_fields={"headline": _FRAGMENT_NOTE, "findings": []})
-    blank_lines = "\n" * text.count("\n", 0, start)  # Keep the line numbers consistent with the post.
-    report = build_lint_report(*parse_leniently(f"{blank_lines}{text[start:end]}\n", source.name))
-    note = "The text around the configuration was ignored. If it is part of the file, corosync might reject it."
-    return msgspec.structs.replace(report, warnings=(*map(str, source.warnings), note))
+def _lint_text(text: str, source: InputSource) -> Report:
+    try:
+        report = build_lint_report(*parse_leniently(text, source.name))
+    except StrayLineError as error:
+        is_quoted_part = "totem" in text and "nodelist" not in text  # Forum posts often quote only the totem section.
+        if not is_quoted_part:
+            raise
+        fields = {"headline": _FRAGMENT_NOTE, "findings": []}
+        return Report(headline=_FRAGMENT_NOTE, sections=(), json_fields=fields, warnings=(str(error),))
+    if source.first_block.startswith(_BYTE_ORDER_MARKS):
+        return msgspec.structs.replace(report, warnings=(f"{source.name}: {_ENCODING_WARNING}",))
+    return report
+
+
+def _combine_reports(reports: dict[InputSource, Report]) -> Report:
+    """Return one report that has the reports on several files, starting with those that have errors."""
+    headlines = []
+    sections: list[ReportSection] = []
+    findings = []
+    for source, report in sorted(reports.items(), key=lambda pair: not has_errors(pair[1])):
+        name = source.name
+        headlines.append(f"{name}: {report.headline}")
+        sections += (msgspec.structs.replace(part, title=f"{name}: {part.title}") for part in report.sections)
+        findings += [{**finding, "file": name} for finding in report.json_fields["findings"]]
+    headline = " ".join(headlines)
+    return Report(
+        headline=headline,
+        sections=tuple(sections),
+        json_fields={"headline": headline, "findings": findings},
+        warnings=tuple(warning for report in reports.values() for warning in report.warnings),
+    )
 
 
 def build_lint_report(conf: CorosyncConf, errors: Sequence[ConfError] = ()) -> Report:

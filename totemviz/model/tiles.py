@@ -11,7 +11,7 @@ from __future__ import annotations
 
 from bisect import insort
 from collections import Counter
-from collections.abc import Iterable, Iterator
+from collections.abc import Hashable, Iterable, Iterator
 from dataclasses import dataclass, field
 from enum import IntEnum
 from functools import cached_property
@@ -24,6 +24,7 @@ from totemviz.events.state_table import Severity, load_table
 from totemviz.events.status import Part, State
 from totemviz.events.wordings import NodeFormatter
 from totemviz.model.narration.status_text import SAME_TIME_NS, fill_wording
+from totemviz.model.spans.causes import find_lingering_links
 from totemviz.model.spans.periods import is_ordinary_use, skip_transition
 from totemviz.model.spans.planned_stops import condense_stops
 from totemviz.model.spans.spans import Span, SpanLog
@@ -127,6 +128,13 @@ class Tile:
         return self.edge.get_event_id(self.span)
 
     @cached_property
+    def subjects(self) -> set[Hashable]:
+        """What the spans are about. Both ends report a lost connection, so its subject is the pair of nodes."""
+        if self.span.state is State.KNET_DOWN:
+            return {frozenset((span.node, peer)) for span in self.spans for peer in span.status.peers}
+        return {span.subject for span in self.spans}
+
+    @cached_property
     def count(self) -> int:
         """The highest number of occurrences on any one node or guest.
 
@@ -167,19 +175,20 @@ class Tile:
 
 @dataclass(eq=False)
 class Incident:
-    """A group of tiles that are related by cause or close in time. `tiles` lists them in numerical order."""
+    """A group of tiles that are related by cause or close in time.
+
+    Attributes:
+        tiles: The tiles, in numerical order.
+        end_ns: The time of the last occurrence of any tile.
+    """
 
     tiles: list[Tile] = field(default_factory=list)
+    end_ns: int = 0
 
     @property
     def start_ns(self) -> int:
         """The time of the first tile, from which the times of the other tiles are counted."""
         return self.tiles[0].time_ns
-
-    @property
-    def end_ns(self) -> int:
-        """The time of the last occurrence of any tile."""
-        return max(tile.last_ns for tile in self.tiles)
 
     @cached_property
     def is_uncertain(self) -> bool:
@@ -339,6 +348,7 @@ class _TileBuilder:
         self.incidents: list[Incident] = []
         self._spans = spans
         self._now_ns = 0
+        self._lingering_links = find_lingering_links(spans)
         self._incident_of: dict[Tile, Incident] = {}
         self._starts: dict[EventId, list[Tile]] = {}
         """The tiles for the start of each span. A span without its own tile maps to the tiles of its nearest causes."""
@@ -362,7 +372,10 @@ class _TileBuilder:
             tiles += self._starts[span_id]
         return list(dict.fromkeys(tiles))
 
-    def _add_start(self, span: Span) -> list[Tile]:
+    def _add_start(self, span: Span, *, needs_tile: bool = False) -> list[Tile]:
+        for link in self._lingering_links.get(span.id, ()):  # Only now does the link turn out to matter.
+            if not any(link in tile.spans for tile in self._get_or_add_tiles([link.id])):
+                self._starts[link.id] = self._add_start(link, needs_tile=True)
         causes = self._get_or_add_tiles(span.causes)
         successor = skip_transition(self._spans, span)
         if successor is not span:  # The span was only a brief transition to another problem.
@@ -370,7 +383,7 @@ class _TileBuilder:
         was_routine = span.has_ended(self._now_ns) and not span.is_notable(self._now_ns)
         if was_routine:
             return causes
-        if span.row.tile or not causes:
+        if span.row.tile or needs_tile or not causes:
             origin = frozenset(self._get_or_add_tiles(span.roots))
             return [self._place(Tile(Edge.START, [span], causes, origin))]
         # The state has no tile of its own, because it only restates its cause.
@@ -395,6 +408,7 @@ class _TileBuilder:
     def _place(self, tile: Tile) -> Tile:
         """Add a new tile to its incident, or merge it into an equivalent tile. Return the resulting tile."""
         incident = self._choose_incident(tile)
+        incident.end_ns = max(incident.end_ns, tile.time_ns)
         for earlier in reversed(incident.tiles):
             if _is_same_step(earlier, tile):
                 _merge(earlier, tile)
@@ -423,16 +437,7 @@ def _is_same_step(earlier: Tile, tile: Tile) -> bool:
         return False
     if earlier.span.is_planned != tile.span.is_planned:
         return False
-    if _is_simultaneous(earlier, tile):
-        return True
-    if tile.span.state is State.KNET_DOWN:  # Both ends report the same link, so links are compared instead of nodes.
-        return _collect_links(tile) <= _collect_links(earlier)
-    subject = tile.span.subject
-    return any(span.subject == subject for span in earlier.spans)
-
-
-def _collect_links(tile: Tile) -> set[frozenset[int]]:
-    return {frozenset((span.node, peer)) for span in tile.spans for peer in span.status.peers}
+    return _is_simultaneous(earlier, tile) or tile.subjects <= earlier.subjects
 
 
 def _is_simultaneous(earlier: Tile, tile: Tile) -> bool:
@@ -441,6 +446,7 @@ def _is_simultaneous(earlier: Tile, tile: Tile) -> bool:
 
 def _merge(earlier: Tile, tile: Tile) -> None:
     edge = tile.edge
+    earlier.subjects.update(tile.subjects)
     # The first span defines the tile, so it stays first.
     insort(earlier.spans, tile.span, lo=1, key=lambda span: (edge.get_time_ns(span), edge.get_event_id(span)))
     if _is_simultaneous(earlier, tile):

@@ -50,6 +50,7 @@ from totemviz.recording.observers.writes import find_writes
 from totemviz.recording.packets.clock_sync import synchronize_clocks
 from totemviz.recording.packets.crypto import Keyring
 from totemviz.recording.packets.pcap import Capture, CaptureError, merge_captures
+from totemviz.recording.packets.udp_extraction import Obstacle
 from totemviz.recording.rules import Rule
 from totemviz.sentinels import FOREVER_NS
 from totemviz.units import SECOND
@@ -108,6 +109,8 @@ def load_recording(
     keys: Keyring | None = None,
     conf: CorosyncConf | None = None,
     on_progress: Callable[[float], object] = ignore_progress,
+    *,
+    is_outline: bool = False,
 ) -> Recording:
     """Load the captures from one or more nodes of a cluster into one timeline.
 
@@ -117,6 +120,7 @@ def load_recording(
         conf: The source of node names and timeouts. Without it, the timeouts are estimated, and `RunStarted` is
             marked as inferred.
         on_progress: See `CaptureLoader`.
+        is_outline: Whether only the notable events are needed, without packets and token visits. That is faster.
 
     Raises:
         CaptureError: A file isn't a capture, or the files contain no cluster traffic.
@@ -124,6 +128,7 @@ def load_recording(
     if not paths:
         raise CaptureError("No capture was given. Specify one or more files created with tcpdump -w.")
     loader = CaptureLoader(paths, keys, conf, on_progress)
+    loader.is_outline = is_outline
     loader.synchronize_clocks()
     return loader.finish()
 
@@ -141,7 +146,10 @@ class CaptureLoader:
 
     Attributes:
         on_progress: The callback, which can be replaced.
+        is_outline: See `load_recording`.
     """
+
+    is_outline = False
 
     def __init__(
         self,
@@ -215,7 +223,7 @@ class CaptureLoader:
         if not self.has_messages:
             raise CaptureError(explain_missing_messages(self._captures, collected, has_keys=self._keys is not None))
         collected.finish()
-        collected.rings.is_truncated = any(capture.truncated for capture in self._captures)
+        collected.rings.is_truncated = bool(self._count_truncated())
         identities = NodeIdentities(collected, self._captures, self._conf)
         started, node_additions = self._describe_cluster(collected, identities)
         traffic = Traffic(collected, identities, started.timeouts_ms)
@@ -223,7 +231,7 @@ class CaptureLoader:
         coverage = Coverage(traffic)
         quorum = QuorumObserver(traffic, self._conf)
 
-        pending = PendingEventBuffer(started.epoch_ns)
+        pending = PendingEventBuffer(started.epoch_ns, is_outline=self.is_outline)
         are_timeouts_estimated = self._conf is None
         pending.add(started.epoch_ns, WORLD, started, rule=Rule.RING if are_timeouts_estimated else None)
         builder = EventBuilder(traffic, coverage, quorum, pending)
@@ -237,6 +245,11 @@ class CaptureLoader:
         warnings = [*self._clock_warnings, *iter_warnings(self._captures, collected, coverage.gaps)]
         summary = self._summarize(collected, notable_events, warnings)
         return Recording(pending.timeline, summary, notable_events, warnings)
+
+    def _count_truncated(self) -> Counter[int]:
+        """Return the number of partly captured packets, by target port."""
+        packets = (packet for capture in self._captures for packet in capture.unreadable.values())
+        return Counter(packet.port for packet in packets if packet.obstacle is Obstacle.TRUNCATED and packet.port)
 
     def _describe_cluster(
         self, collected: TrafficCollector, identities: NodeIdentities
@@ -290,7 +303,7 @@ class CaptureLoader:
             messages={name: type_counts[number] for number, name in enumerate(wire.TYPE_NAMES)},
             memberships=tuple(memberships.values()),
             undecoded=[str(problem) for port in ports.values() for problem in port.first_failures],
-            cut=sum(capture.truncated[port] for capture in self._captures for port in ports),
+            cut=sum(count for port, count in self._count_truncated().items() if port in ports),
             duration_seconds=(end_ns - begin_ns) / SECOND,
             warnings=list(map(str, warnings)),
         )

@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Container, Iterator, Sequence
 
 from totemviz.fileio.input_streams import InputWarning
 from totemviz.formatting import format_count, format_time_of_day
+from totemviz.grouping import group_by
 from totemviz.recording.observers.coverage import Period
 from totemviz.recording.observers.flows import PortStats
 from totemviz.recording.observers.traffic_collector import TrafficCollector
@@ -14,6 +15,7 @@ from totemviz.units import SECOND
 
 LINK_PORTS = range(5405, 5413)
 """The default UDP ports of knet's eight links."""
+_PORT_COUNT = 1 << 16
 
 _ENCRYPTED_ERROR = (
     "The traffic is encrypted. Copy /etc/corosync/authkey from a cluster node, and pass it with --authkey."
@@ -37,16 +39,17 @@ def explain_missing_messages(captures: Sequence[Capture], traffic: TrafficCollec
     damage = [warning for capture in captures for warning in capture.warnings if warning.is_damage]
     if damage and not traffic.ports:
         return str(damage[0])
-    return f"{_join_file_names(captures)}: {_find_reason(captures, traffic, has_keys=has_keys)}"
-
-
-def _find_reason(captures: Sequence[Capture], traffic: TrafficCollector, *, has_keys: bool) -> str:
     ports = [traffic.ports[number] for number in LINK_PORTS if number in traffic.ports]
+    port_numbers = LINK_PORTS if ports else range(_PORT_COUNT)  # The cluster might use any port.
+    if unreadable := [warning for capture in captures for warning in _describe_unreadable(capture, port_numbers)]:
+        is_only_reason = not ports or ports[0].has_pings
+        return str(unreadable[0]) if is_only_reason else f"{unreadable[0]} {_find_reason(ports, has_keys=has_keys)}"
+    return f"{_join_file_names(captures)}: {_find_reason(ports, has_keys=has_keys)}"
+
+
+def _find_reason(ports: Sequence[PortStats], *, has_keys: bool) -> str:
     if any(map(_is_mostly_legacy, ports)):
         return _LEGACY_ERROR
-    for capture in captures:
-        if capture.truncated:
-            return f"The packets are truncated at {capture.snapshot_length} bytes. Capture again with tcpdump -s 0."
     if not ports:
         return _NO_CLUSTER_ERROR
     if ports[0].has_pings:  # The pings were decoded, so encryption isn't the problem.
@@ -87,12 +90,17 @@ def _iter_file_warnings(capture: Capture, port_numbers: set[int]) -> Iterator[In
     yield from capture.warnings
     if not capture.frames and not capture.warnings:
         yield InputWarning(capture.file, "The capture contains no packets.")
-    if truncated := sum(capture.truncated[number] for number in port_numbers):
-        message = f"{truncated} of {capture.frames} frames were truncated at {capture.snapshot_length} bytes"
-        yield InputWarning(capture.file, f"{message}, so they were skipped. Capture again with tcpdump -s 0.")
-    if unfinished := sum(capture.unfinished[number] for number in port_numbers):
-        message = f"IP fragments are missing from {format_count(unfinished, 'packet')}."
-        yield InputWarning(capture.file, f"{message} Capture again, and filter by host instead of by port.")
+    yield from _describe_unreadable(capture, port_numbers)
+
+
+def _describe_unreadable(capture: Capture, port_numbers: Container[int]) -> Iterator[InputWarning]:
+    """Yield a warning for each cause of unreadable packets. Packets that are known to have other ports don't count."""
+    packets = capture.unreadable
+    frames = sorted(frame for frame, packet in packets.items() if not packet.port or packet.port in port_numbers)
+    for obstacle, alike in group_by(frames, lambda frame: packets[frame].obstacle).items():
+        count = f"{len(alike)} of {format_count(capture.frames, 'packet')}"
+        cause = obstacle.value.format(packets[alike[0]].number)
+        yield InputWarning(capture.file, f"{count} couldn't be read, starting with frame {alike[0]}. {cause}")
 
 
 def _join_file_names(captures: Sequence[Capture]) -> str:

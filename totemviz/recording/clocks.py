@@ -15,14 +15,14 @@ from totemviz.fileio.input_streams import InputWarning
 from totemviz.protocols.totem.effects import MembershipInstalled, RingId
 from totemviz.recording.capture_loader import Recording
 from totemviz.recording.logs.hosts import Logs
+from totemviz.recording.logs.log_line import LogLine
 from totemviz.recording.logs.memberships import UNKNOWN_RING, parse_ring_id
-from totemviz.recording.logs.parser import LogLine
+from totemviz.recording.logs.time_zones import ZONE_STEP_NS
 from totemviz.recording.logs.timestamps import has_date
 from totemviz.units import DAY, SECOND
 
 _TOLERANCE_NS = 2 * SECOND
 """A smaller difference isn't corrected, because many logs have only whole seconds."""
-_TIME_ZONE_STEP_NS = 900 * SECOND
 
 
 def align_logs(logs: Logs) -> Iterator[InputWarning]:
@@ -44,8 +44,11 @@ def align_logs(logs: Logs) -> Iterator[InputWarning]:
             yield InputWarning(host, message, is_damage=False)
 
 
-def find_capture_shift_ns(capture: Recording, logs: Logs) -> int:
-    """Return what to add to the Unix times of a capture to get the times of the logs, which must be aligned."""
+def find_capture_shift_ns(capture: Recording, logs: Logs) -> int | None:
+    """Return what to add to the Unix times of a capture to get the times of the logs, which must be aligned.
+
+    Return None if the time zone of the logs is unknown, and they are so long that they might overlap in several zones.
+    """
     epoch_ns: int = capture.timeline.start.epoch_ns
     captured_ns = {}
     for event in capture.notable_events:
@@ -60,7 +63,10 @@ def find_capture_shift_ns(capture: Recording, logs: Logs) -> int:
         # Lines without a date are placed on January 1, 1970, so move the capture to that day.
         time_of_day_ns = epoch_ns % DAY
         return time_of_day_ns - epoch_ns
-    return logs.utc_offset_ns or 0
+    if logs.utc_offset_ns is not None:
+        return logs.utc_offset_ns
+    times_ns = [line.time_ns for line in lines] or [0]
+    return 0 if max(times_ns) - min(times_ns) < ZONE_STEP_NS else None
 
 
 def _date_memberships(lines: list[LogLine]) -> dict[RingId, int]:
@@ -87,5 +93,5 @@ def _find_majority(shifts_ns: list[int]) -> int:
 
 def _round_to_time_zone(shift_ns: int) -> int:
     """Round a shift to the nearest multiple of 15 minutes (including 0) if the difference is within the tolerance."""
-    zone_ns = round(shift_ns / _TIME_ZONE_STEP_NS) * _TIME_ZONE_STEP_NS
+    zone_ns = round(shift_ns / ZONE_STEP_NS) * ZONE_STEP_NS
     return zone_ns if abs(shift_ns - zone_ns) <= _TOLERANCE_NS else shift_ns

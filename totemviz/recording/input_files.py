@@ -1,6 +1,7 @@
 """Opening of the user's files, directories, archives, pipes, and pasted text.
 
-Input is classified by its content, not by its name.
+The commands, the terminal UI, the API, and the website all use `InputOpener.open_inputs`, so that an input gets the
+same answer everywhere. Input is classified by its content, not by its name.
 """
 
 from __future__ import annotations
@@ -19,13 +20,11 @@ from typing import IO, NamedTuple, Self
 
 from totemviz.errors import UserError
 from totemviz.fileio.atomic import add_path_to_errors
-from totemviz.fileio.input_streams import InputSource, InputWarning, is_literal_text_argument
-from totemviz.filetypes.detection import SUPPORTED_TYPES, FileType, detect_file_type
+from totemviz.fileio.input_streams import InputSource, InputWarning, decode_text, is_literal_text_argument
+from totemviz.filetypes.detection import CONF_SECTION, FileType, detect_file_type, is_mostly_prose
 from totemviz.filetypes.small_text import MAX_SMALL_FILE_BYTES
+from totemviz.protocols.corosync.conf import CorosyncConf
 from totemviz.recording.inputs import Inputs
-from totemviz.recording.logs.line_reader import clean_line
-from totemviz.recording.logs.structured_formats import find_structured_reader
-from totemviz.recording.logs.syslog_header import split_log_line
 
 MAX_EXTRACTED_BYTES = 4 << 30
 """Maximum total size of the files in an archive, to guard against decompression bombs."""
@@ -33,9 +32,9 @@ MAX_EXTRACTED_BYTES = 4 << 30
 _CHUNK_BYTES = 1 << 20
 _TEXT_LABEL_WIDTH = 40
 _ZIP_MAGIC = b"PK"
-_UNREADABLE_RECORDING_TYPES = (FileType.JOURNAL, FileType.SNOOP, FileType.COMPRESSED)
-"""Unsupported types that might hold logs or packets, so that skipping them makes the input incomplete."""
-_RECORDING_FILE_NAME = re.compile(r"\.(?:pcap|pcapng|log)[\d.a-z]*$")
+_MAX_NAMED_FILES = 5
+_RECORDING_FILE_NAME = re.compile(r"(?<!last)(?<!fail)log|journal|messages|cap|snoop|\.(?:lz4|lzo|7z|rar)$")
+"""Matches the name of a file that is likely to hold logs or packets, so that the input is incomplete without it."""
 
 
 class _File(NamedTuple):
@@ -43,8 +42,8 @@ class _File(NamedTuple):
     source: InputSource
 
 
-class _UnreadableInputError(UserError):
-    """A file might hold logs or packets, but it can't be read."""
+class _UnsupportedFileError(UserError):
+    """A file or archive has nothing in a format that totemviz reads."""
 
 
 class _StrictTarInfo(tarfile.TarInfo):
@@ -71,11 +70,12 @@ class InputOpener(ExitStack):
         super().__init__()
         self._cache: dict[str, list[_File]] = {}
 
-    def open_inputs(self, names: Iterable[str]) -> Inputs:
+    def open_inputs(self, names: Iterable[str], conf: str | None = None) -> Inputs:
         """Open and classify inputs, which must all belong to one cluster. Unrecognized text counts as a log.
 
         Args:
             names: Paths of files, directories, or archives, `-` for standard input, or literal text such as a log line.
+            conf: Another such name, which must stand for a corosync.conf. Unrecognized text counts as one here.
 
         Raises:
             UserError: An input has an unsupported type or can't be extracted.
@@ -83,62 +83,75 @@ class InputOpener(ExitStack):
         """
         inputs = Inputs()
         for name in dict.fromkeys(names):
-            if name not in self._cache:
-                self._cache[name] = self._open(name)
-            for file_type, source in self._cache[name]:
+            for file_type, source in self._open_once(name):
                 inputs.sources[FileType.LOG if file_type is FileType.TEXT else file_type].append(source)
+        if conf is not None:
+            known = inputs.sources[FileType.CONF]
+            known += [source for source in _select_confs(self._open_once(conf)) if source not in known]
         return inputs
+
+    def _open_once(self, name: str) -> list[_File]:
+        if name not in self._cache:
+            self._cache[name] = self._open(name)
+        return self._cache[name]
 
     def _open(self, name: str) -> list[_File]:
         if is_literal_text_argument(name):
             label = f'"{shorten(name, _TEXT_LABEL_WIDTH, placeholder="…")}" (text)'
-            text = re.sub(r"\r\n?", "\n", name)  # Terminals paste line breaks as carriage returns.
-            content = text.encode("utf-8", "surrogateescape")
-            return self._classify(InputSource("", label, time.time(), content))
+            return self._classify(InputSource("", label, time.time(), name.encode("utf-8", "surrogateescape")))
         if Path(name).is_dir():
             paths = sorted(path for path in Path(name).rglob("*") if path.is_file())
             return self._classify_members(map(InputSource, paths), name)
         return self._classify(InputSource(name))
 
     def _classify(self, source: InputSource) -> list[_File]:
+        file_type = detect_file_type(source.first_block)
+        if source.warnings:  # Not even the first byte can be decompressed.
+            raise UserError(str(source.warnings[0]))
+        if file_type is FileType.UNSUPPORTED:
+            raise _UnsupportedFileError(file_type.format_mismatch(source.name))
+        if file_type is FileType.LOG and CONF_SECTION.search(decode_text(source.first_block)):
+            message = "The file has log lines, so the corosync.conf in it is ignored. Pass that as a separate file."
+            source.warnings.append(InputWarning(source.name, message, is_damage=False))
+        if file_type is not FileType.ARCHIVE:
+            return [_File(file_type, source)]
         try:
-            file_type = detect_file_type(source.first_block)
-            if file_type is FileType.ARCHIVE:
-                return self._classify_members(self._extract(source), source.name)
-        except Exception as error:  # Each decompression library raises its own exception types.
+            return self._classify_members(self._extract(source), source.name)
+        except Exception as error:  # Each format has its own exception types.
             is_file_system_error = getattr(error, "filename", None) is not None
             if isinstance(error, UserError) or is_file_system_error:
                 raise
             message = f"{source.name}: The file can't be extracted ({error}). Copy it again, or extract it manually."
-            raise _UnreadableInputError(message) from None
-        is_garbled = file_type is FileType.BINARY and _RECORDING_FILE_NAME.search(source.name)
-        if file_type in _UNREADABLE_RECORDING_TYPES or is_garbled:
-            raise _UnreadableInputError(file_type.format_mismatch(source.name))
-        if file_type not in (*SUPPORTED_TYPES, FileType.TEXT):
-            raise UserError(file_type.format_mismatch(source.name))
-        return [_File(file_type, source)]
+            raise UserError(message) from None
 
     def _classify_members(self, sources: Iterable[InputSource], name: str) -> list[_File]:
-        """Classify the files in a directory or archive. Skipping a file that might be a recording adds a warning."""
+        """Classify the files in a directory or archive. Each file that is skipped and isn't empty gets a warning."""
         files = []
+        unrelated = []
         warnings = []
-        last_error: Exception = UserError(
-            f"{name}: No cluster log, packet capture, or corosync.conf was found. Check the path."
-        )
-        for source in sources:
+        nothing_found = f"{name}: No cluster log, packet capture, or corosync.conf was found. Check the path."
+        error: Exception = _UnsupportedFileError(nothing_found)
+        for source in filter(lambda source: source.size, sources):
             try:
                 files += self._classify(source)
-            except (_UnreadableInputError, OSError) as error:
-                last_error = error
-                message = "The file can't be read, so it was skipped. To see why, pass it to totemviz by itself."
-                warnings.append(InputWarning(source.name, message))
-            except UserError:  # The file is unrelated to the cluster.
-                continue
-        files = _drop_notes(files)
-        if not files:
-            raise last_error
-        files[0].source.warnings += warnings  # Skipped files aren't returned, so use the first file instead.
-        return files
+            except (UserError, OSError) as member_error:
+                file_is_foreign = isinstance(member_error, _UnsupportedFileError)
+                if file_is_foreign and not _RECORDING_FILE_NAME.search(Path(source.name).name.lower()):
+                    unrelated.append(source)
+                else:
+                    error = member_error
+                    message = "The file can't be read, so it was skipped. To see why, pass it to totemviz by itself."
+                    warnings.append(InputWarning(source.name, message))
+        # Notes that only quote log lines are kept if there is nothing else.
+        recognized = [file for file in files if file.type is not FileType.TEXT]
+        kept = [file for file in recognized if not _is_note(file)] or recognized
+        if not kept:
+            raise error
+        unrelated += (source for _, source in set(files) - set(kept))
+        if unrelated:
+            warnings.append(InputWarning(name, _describe_skipped_files(unrelated), is_damage=False))
+        kept[0].source.warnings += warnings  # Skipped files aren't returned, so use the first file instead.
+        return kept
 
     def _extract(self, archive: InputSource) -> Iterator[InputSource]:
         """Extract an archive to temporary files, and yield them."""
@@ -151,11 +164,19 @@ class InputOpener(ExitStack):
                     remaining_bytes -= target.write(chunk)
             if remaining_bytes < 0:
                 fix = "Pass only the logs that cover the incident."
-                raise _UnreadableInputError(f"{archive.name}: The archive is too large. {fix}")
+                raise UserError(f"{archive.name}: The archive is too large. {fix}")
             yield InputSource(copy, f"{archive.name}/{name}", archive.mtime_s)
         # Read the rest of the archive, because the checksum of compressed data is at the end.
         while remaining_bytes > 0 and (chunk := archive.file.read(_CHUNK_BYTES)):
             remaining_bytes -= len(chunk)
+
+
+def load_conf(name: str | Path) -> CorosyncConf:
+    """Read and validate a corosync.conf. `name` and the errors are as for `InputOpener.open_inputs`."""
+    with InputOpener() as opener:
+        conf = opener.open_inputs([], conf=str(name)).conf
+    assert conf is not None
+    return conf
 
 
 def _iter_members(archive: InputSource) -> Iterator[tuple[str, IO[bytes]]]:
@@ -174,18 +195,24 @@ def _iter_members(archive: InputSource) -> Iterator[tuple[str, IO[bytes]]]:
             yield member.name, file
 
 
-def _drop_notes(files: list[_File]) -> list[_File]:
-    """Leave out the text files that aren't logs. Notes that only quote log lines are kept if there is nothing else."""
-    files = [file for file in files if file.type is not FileType.TEXT]
-    without_notes = [file for file in files if file.type is not FileType.LOG or not _is_mostly_prose(file.source)]
-    return without_notes or files
+def _select_confs(files: list[_File]) -> list[InputSource]:
+    """Return the configurations among the files of one input, or raise `UserError` if there is none."""
+    if confs := [file.source for file in files if file.type is FileType.CONF]:
+        return confs
+    # A damaged file might not be recognized. Parse it anyway, to report what is wrong with it.
+    file_type, source = files[0]
+    if file_type is FileType.TEXT or CONF_SECTION.search(decode_text(source.first_block)):
+        return [source]
+    raise UserError(file_type.format_mismatch(source.name))
 
 
-def _is_mostly_prose(source: InputSource) -> bool:
-    """Return whether fewer than half of the unindented lines at the start of a file are log lines."""
-    lines = source.first_block.decode(errors="replace").splitlines()
-    if find_structured_reader(lines[0]) is not None:
-        return False
-    unindented = [line for line in lines if line[:1].strip()]
-    log_line_count = sum(split_log_line(clean_line(line)) is not None for line in unindented)
-    return log_line_count < len(unindented) / 2
+def _is_note(file: _File) -> bool:
+    return file.type is FileType.LOG and is_mostly_prose(file.source.first_block)
+
+
+def _describe_skipped_files(sources: list[InputSource]) -> str:
+    names = sorted(Path(source.name).name for source in sources)
+    listed = ", ".join(names[:_MAX_NAMED_FILES])
+    if len(names) > _MAX_NAMED_FILES:
+        listed += f", and {len(names) - _MAX_NAMED_FILES} more"
+    return f"Files that don't look like logs were skipped ({listed}). To read one of them, pass it separately."

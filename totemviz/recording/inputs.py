@@ -8,31 +8,19 @@ from functools import cached_property
 from pathlib import Path
 from typing import NoReturn
 
+import msgspec
+
 from totemviz.errors import UserError
 from totemviz.events.timeline import Timeline
-from totemviz.fileio.input_streams import InputSource, InputWarning, detect_encoding, ignore_progress
-from totemviz.filetypes.detection import SUPPORTED_TYPES, FileType, check_conf_file_type
-from totemviz.filetypes.small_text import MAX_SMALL_FILE_BYTES
-from totemviz.protocols.corosync.conf import ConfError, CorosyncConf, parse
+from totemviz.fileio.input_streams import InputSource, InputWarning, ignore_progress
+from totemviz.filetypes.detection import FileType
+from totemviz.filetypes.small_text import read_small_text
+from totemviz.protocols.corosync.conf import ConfError, CorosyncConf, dump, parse
 from totemviz.recording.capture_loader import Recording, load_recording
 from totemviz.recording.logs.hosts import Logs, read_logs
 from totemviz.recording.logs.line_reader import JOURNALCTL_COMMAND, LogError
 from totemviz.recording.merge import MergedRecording, merge_sources
 from totemviz.recording.packets.crypto import Keyring
-
-
-def read_conf_text(source: InputSource) -> str:
-    """Return the text of a corosync.conf.
-
-    Raises:
-        UserError: The source is recognizably something else, such as a capture.
-        OSError: The source can't be read.
-    """
-    check_conf_file_type(source.first_block, source.name)
-    content = source.peek(MAX_SMALL_FILE_BYTES)
-    if detect_encoding(content) == "utf-16":
-        return content.decode("utf-16", "replace")
-    return content.decode("utf-8", "surrogateescape")
 
 
 class Inputs:
@@ -43,16 +31,18 @@ class Inputs:
     Attributes:
         sources: The files, by type.
         on_capture_progress: Called regularly while the captures are loaded, with the completed fraction from 0 to 1.
+        needs_packets: Whether the timeline must have every packet and token visit. A report needs only the statuses.
     """
 
     def __init__(self) -> None:
         self.sources: defaultdict[FileType, list[InputSource]] = defaultdict(list)
         self.on_capture_progress: Callable[[float], object] = ignore_progress
+        self.needs_packets = True
 
     @property
     def primary_type(self) -> FileType:
-        """The first type in `SUPPORTED_TYPES` that has a file. The other files only add detail."""
-        return next(file_type for file_type in SUPPORTED_TYPES if self.sources[file_type])
+        """The first `FileType` that has a file. The other files only add detail."""
+        return next(file_type for file_type in FileType if self.sources[file_type])
 
     @property
     def command(self) -> str:
@@ -63,28 +53,47 @@ class Inputs:
     def warnings(self) -> list[InputWarning]:
         """The problems that were found in the files that have been read so far."""
         warnings = [warning for sources in self.sources.values() for source in sources for warning in source.warnings]
-        is_merged = "merged" in vars(self)  # Accessing the cached property itself would read the files.
-        if is_merged:
-            warnings += self.merged.warnings
+        loaded = vars(self)  # Accessing a cached property itself would read the files.
+        if conf := loaded.get("conf"):
+            for text in conf.warnings:
+                place, _, message = text.partition(": ")
+                warnings.append(InputWarning(place, message, is_damage=False))
+        if merged := loaded.get("merged"):
+            warnings += merged.warnings
         return list(dict.fromkeys(warnings))
+
+    @cached_property
+    def conf_texts(self) -> dict[InputSource, str]:
+        """The text of each corosync.conf."""
+        return {source: read_small_text(source, errors="replace") for source in self.sources[FileType.CONF]}
 
     @cached_property
     def conf(self) -> CorosyncConf | None:
         """The corosync.conf with the highest `config_version`, or None if there is none.
 
-        If logs accompany a file that corosync would reject, its error is only a warning, because it might be the cause
-        of the incident.
+        Its `warnings` also name the other files that differ from it. If logs accompany a file that corosync would
+        reject, its error is only a warning, because it might be the cause of the incident.
         """
         confs = []
-        for source in self.sources[FileType.CONF]:
+        for source, text in self.conf_texts.items():
             try:
-                confs.append(parse(read_conf_text(source), source.name))
+                confs.append(parse(text, source.name))
             except ConfError as error:
                 if not self.sources[FileType.LOG]:
                     raise
                 message = f"Corosync can't start with this file. Line {error.line}: {error.message}"
                 source.warnings.append(InputWarning(source.name, message))
-        return max(confs, key=lambda conf: conf.config_version, default=None)
+        if not confs:
+            return None
+        newest = max(confs, key=lambda conf: conf.config_version)
+        warnings = [warning for conf in confs for warning in conf.warnings]
+        warnings += (
+            f"{conf.path}: This file (config_version {conf.config_version}) wasn't used. It differs from "
+            f"{newest.path} (config_version {newest.config_version})."
+            for conf in confs
+            if dump(conf) != dump(newest)
+        )
+        return msgspec.structs.replace(newest, warnings=tuple(warnings))
 
     @cached_property
     def keys(self) -> Keyring | None:
@@ -96,7 +105,10 @@ class Inputs:
     def capture(self) -> Recording | None:
         """The decoded packet captures, or None if there are none."""
         sources = self.sources[FileType.CAPTURE]
-        return load_recording(sources, self.keys, self.conf, self.on_capture_progress) if sources else None
+        if not sources:
+            return None
+        is_outline = not self.needs_packets and not self.sources[FileType.LOG]  # Logs are placed between the packets.
+        return load_recording(sources, self.keys, self.conf, self.on_capture_progress, is_outline=is_outline)
 
     @cached_property
     def logs(self) -> Logs:
@@ -120,8 +132,11 @@ class Inputs:
     def timeline(self) -> Timeline:
         """The events of the recording, or of a saved run."""
         if self.primary_type is FileType.RUN:
-            source = self.sources[FileType.RUN][0]
-            return Timeline.load(source, source.warnings)
+            run, *others = self.sources[FileType.RUN] + self.sources[FileType.LOG]
+            for source in others:
+                message = f"The file was skipped, because it can't be combined with the saved run {run.name}."
+                source.warnings.append(InputWarning(source.name, message))
+            return Timeline.load(run)
         return self.merged.timeline
 
     def _raise_unsupported(self) -> NoReturn:

@@ -21,7 +21,7 @@ from totemviz.events.compact_token_runs import CompactTokenRun
 from totemviz.events.status import Part, State, Status
 from totemviz.events.timeline import CompressedTimeline, Timeline
 from totemviz.fileio.input_streams import InputWarning
-from totemviz.grouping import group_by
+from totemviz.grouping import group_by, select_between
 from totemviz.protocols.corosync.conf import CorosyncConf
 from totemviz.protocols.corosync.effects import QuorumChanged
 from totemviz.protocols.totem.config import TotemConfig
@@ -32,9 +32,10 @@ from totemviz.recording.clocks import align_logs, find_capture_shift_ns
 from totemviz.recording.logs.guests import find_guest_outages, find_guest_restarts
 from totemviz.recording.logs.host_events import read_host_events, to_log_event
 from totemviz.recording.logs.hosts import Logs
+from totemviz.recording.logs.line_order import restore_order
+from totemviz.recording.logs.log_line import LogLine
 from totemviz.recording.logs.logged_event import LoggedEvent
 from totemviz.recording.logs.node_ids import identify_nodes
-from totemviz.recording.logs.parser import LogLine
 from totemviz.recording.logs.restarts import add_silences, date_restarts
 from totemviz.recording.logs.stalled_syncs import find_stalled_syncs
 from totemviz.recording.node_labels import label_nodes
@@ -45,6 +46,10 @@ _SAME_EVENT_NS = 5 * SECOND
 """The time by which a log and a capture can disagree about the same event."""
 _UNRELATED_NS = 600 * SECOND
 """The gap between the logs and a capture above which they are considered unrelated."""
+_UNKNOWN_ZONE_WARNING = (
+    "The logs state no time zone, and share no membership with the capture, so they are left out of the timeline. "
+    "Export them with `-o short-iso-precise`."
+)
 _PROXMOX_PROGRAM_PREFIXES = ("pmxcfs", "pve", "watchdog-mux")
 
 
@@ -69,7 +74,7 @@ class MergedRecording(msgspec.Struct, frozen=True):
 
 
 def merge_sources(logs: Logs, capture: Recording | None, conf: CorosyncConf | None, title: str) -> MergedRecording:
-    """Build one timeline from logs, which must not be empty, and any captures. This corrects the times in `logs`.
+    """Build one timeline from logs, which must not be empty, and any captures. This corrects `logs` in place.
 
     `title` names the log files.
 
@@ -77,6 +82,8 @@ def merge_sources(logs: Logs, capture: Recording | None, conf: CorosyncConf | No
         LogError: The logs mention too many nodes.
     """
     warnings = list(align_logs(logs))
+    for lines in logs.by_host.values():
+        lines[:] = restore_order(lines)
     nodes = identify_nodes(logs, conf, _list_captured_nodes(capture) if capture else set())
     events = _read_events(logs, nodes)
     timeouts_ms = dict(conf.totem.timeouts_ms) if conf else _find_logged_timeouts_ms(logs)
@@ -86,11 +93,14 @@ def merge_sources(logs: Logs, capture: Recording | None, conf: CorosyncConf | No
         started = ev.RunStarted("recorded", title, label_nodes(nodes), timeouts_ms, has_pmxcfs=has_pmxcfs)
         merger = _Merger(started, events, events[0].time_ns, are_timeouts_known=bool(timeouts_ms))
     else:
-        shift_ns = find_capture_shift_ns(capture, logs)
+        known_shift_ns = find_capture_shift_ns(capture, logs)
+        shift_ns = known_shift_ns or 0
         started = _describe_cluster(capture.timeline.start, nodes, timeouts_ms)
         capture_start_ns = started.epoch_ns + shift_ns
-        if not logs.has_times:
-            events = []  # Lines without a timestamp can't be placed between the packets.
+        if known_shift_ns is None:
+            warnings.append(InputWarning(title, _UNKNOWN_ZONE_WARNING))
+        if known_shift_ns is None or not logs.has_times:
+            events = []  # These lines can't be placed between the packets.
         events = [_correct_pause_start(event, capture.timeline, capture_start_ns) for event in events]
         events.sort(key=lambda event: event.time_ns)
         warnings += [*capture.warnings, *_check_overlap(events, capture_start_ns, capture, title)]
@@ -244,8 +254,8 @@ class _Merger:
         for logged in self._pending_logged:
             time_ns = logged.time_ns - capture_start_ns
             candidates = by_key.get(_make_pairing_key(logged.node, logged.body), [])
-            nearest = min(candidates, key=lambda event: abs(event.time_ns - time_ns), default=None)
-            if nearest is not None and abs(nearest.time_ns - time_ns) <= _SAME_EVENT_NS:
+            if nearby := select_between(candidates, time_ns - _SAME_EVENT_NS, time_ns + _SAME_EVENT_NS):
+                nearest = min(nearby, key=lambda event: abs(event.time_ns - time_ns))
                 self._logged_versions.setdefault(nearest.id, logged)
                 if not _is_better_logged(nearest.body):
                     continue

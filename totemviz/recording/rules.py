@@ -32,7 +32,9 @@ class Rule(Enum):
     )
     CLOCKS = (
         "L3",
-        "Equal ring IDs mark the same moment, which aligns clocks and time zones. Missing dates come from the files.",
+        "Equal ring IDs mark the same moment, which aligns clocks and time zones. A log with a time zone and one "
+        "without are also aligned if their failures coincide, or if exactly one offset, in half-hour steps, matches "
+        "a node's failure to the HA master's report of it. Missing dates come from the files.",
         "`totemsrp.c`",
     )
     PAUSE = (

@@ -118,6 +118,7 @@ class StatusWriter:
             ev.StallEnded: lambda *_: None,
             ev.TimeoutsChanged: lambda *_: None,
         }
+        self.notable_types = frozenset(self._handlers)
 
     def append(
         self, time_ns: int, node: int, cause: int, body: ev.Body, inferred: bool = False, rule: Rule | None = None

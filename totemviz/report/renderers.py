@@ -16,6 +16,12 @@ DEFAULT_WIDTH = 80
 _UNBREAKABLE = re.compile(r"`[^`]+`|← [\d, ]+")
 """Matches a command in backticks, or a reference to the numbers of earlier entries, such as `← 1, 2`."""
 _STEP_NUMBER = re.compile(r"\d+\. ")
+_MARKUP = re.compile(r"[\\`*~$\[\]<>&|]|(?<![^\W_])_|_(?![^\W_])|^[#+=-]")
+"""Matches a character that Markdown might interpret. An underscore inside a word is only text."""
+_MARKDOWN_PART = re.compile(
+    r"(?P<quote>“[^”]*”)|(?<!`)`[^`]+`(?!`)|https://pve\.proxmox\.com/[\w/.#-]+|(?P<markup>" + _MARKUP.pattern + ")"
+)
+"""Matches a quote from the input, a command in backticks, a link to the Proxmox VE manual, or other markup."""
 
 
 class ReportLineType(StrEnum):
@@ -80,11 +86,12 @@ def render_markdown(report: Report) -> Iterator[str]:
     If the report has an abridged form (`short_sections`), that form is used.
     """
     is_abridged = bool(report.short_sections)
-    yield report.headline if is_abridged else f"**{report.headline}**"
+    headline = _escape_markdown(" ".join(report.headline.splitlines()))
+    yield headline if is_abridged else f"**{headline}**"
     for section in report.iter_sections(short=True):
         yield ""
         if section.title:
-            yield f"**{section.title}**"
+            yield f"**{_escape_markdown(section.title)}**"
             yield ""
         follows_code_block = False
         for item in section.items:
@@ -99,6 +106,15 @@ def render_markdown(report: Report) -> Iterator[str]:
             yield from _render_code_block(section.table, "")
 
 
+def _escape_markdown(text: str) -> str:
+    """Escape a line of prose, which can contain names and quotes from the input. Commands and our links are kept."""
+
+    def escape(part: re.Match[str]) -> str:
+        return _MARKUP.sub(r"\\\g<0>", part[0]) if part.lastgroup else part[0]
+
+    return _MARKDOWN_PART.sub(escape, text)
+
+
 def _format_markdown_bullet(section: ReportSection, item: ReportItem) -> str:
     if section.is_prose:
         return ""
@@ -107,7 +123,7 @@ def _format_markdown_bullet(section: ReportSection, item: ReportItem) -> str:
 
 def _render_markdown_item(text: str, bullet: str) -> Iterator[str]:
     """Yield the paragraphs and steps of an item, with a blank line between any two that aren't both steps."""
-    blocks = text.split("\n")
+    blocks = [_escape_markdown(block.strip()) for block in text.split("\n")]
     indent = "  " if bullet else ""
     yield f"{bullet}{blocks[0]}"
     for previous, block in pairwise(blocks):
@@ -118,10 +134,9 @@ def _render_markdown_item(text: str, bullet: str) -> Iterator[str]:
 
 
 def _render_code_block(lines: Iterable[str], indent: str) -> Iterator[str]:
-    yield f"{indent}```"
-    for line in lines:
-        yield indent + line.replace("```", "` ` `")  # A fence in the input must not end the block.
-    yield f"{indent}```"
+    text = "\n".join(lines)
+    fence = "``" + max(re.findall("`+", text), key=len, default="`")  # No backticks in the input can end the block.
+    return (indent + line for line in (fence, *text.splitlines(), fence))
 
 
 def render_json(report: Report) -> dict[str, Any]:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from pathlib import Path
 from typing import NamedTuple
 
+from totemviz.fileio.input_streams import InputSource
 from totemviz.fileio.strict_toml import find_line_number
 from totemviz.protocols.corosync.conf import CorosyncConf
 from totemviz.session.serialize import is_share_string, load_scenario_from_share_string
@@ -32,9 +33,11 @@ class ScenarioInput(NamedTuple):
             raise ScenarioError(f"{self.path}:{line}: {reason}")
 
 
-def open_scenario_file(path: Path) -> ScenarioInput:
+def open_scenario_file(file: Path | InputSource) -> ScenarioInput:
     """Open a file that holds TOML, a share string, or a link. Raise `UserError` if it is invalid, or `OSError`."""
-    text = read_scenario_text(path)
+    source = InputSource.coerce(file)
+    path = Path(source.name)
+    text = read_scenario_text(source)
     if is_share_string(next(iter(text.split(maxsplit=1)), "")):  # A comment in a TOML file can contain a link too.
         return ScenarioInput(*load_scenario_from_share_string(text))
     return ScenarioInput(*load_scenario_text(text, path), path, text)

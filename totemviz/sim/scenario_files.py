@@ -10,6 +10,7 @@ from typing import Any
 import msgspec
 
 from totemviz.errors import UserError
+from totemviz.fileio.input_streams import InputSource, decode_text
 from totemviz.fileio.strict_toml import escape_long_keys, find_line_number
 from totemviz.filetypes.small_text import read_small_text
 from totemviz.protocols.corosync.conf import CorosyncConf, parse
@@ -18,9 +19,14 @@ from totemviz.protocols.pmxcfs.vmlist import DuplicateVmidError
 from totemviz.sim.interventions import AnyIntervention
 from totemviz.sim.scenario import Scenario, ScenarioError, resolve_scenario
 from totemviz.sim.scenario_attachments import AttachmentError, read_attachment
-from totemviz.sim.scenario_limits import MAX_DATABASE_BYTES, MAX_SCENARIO_BYTES, parse_bounded_toml
+from totemviz.sim.scenario_limits import (
+    MAX_ATTACHED_CONF_BYTES,
+    MAX_DATABASE_BYTES,
+    MAX_SCENARIO_BYTES,
+    parse_bounded_toml,
+)
 from totemviz.sim.scenario_upgrade import FORMAT_VERSION, upgrade_scenario
-from totemviz.units import MIB, Duration
+from totemviz.units import Duration
 
 _DATABASE_PATTERN = re.compile(r'\ndatabase_compressed = "([A-Za-z0-9+/=]{100,}+)"')
 """Matches an embedded config.db. It bypasses the TOML libraries, which are too slow for it, and their size limit."""
@@ -36,7 +42,7 @@ def load_scenario(path: Path) -> tuple[Scenario, CorosyncConf]:
     return load_scenario_text(read_scenario_text(path), path)
 
 
-def read_scenario_text(path: Path) -> str:
+def read_scenario_text(path: Path | InputSource) -> str:
     """Read a file that might embed a config.db. For the errors, see `read_small_text`."""
     return read_small_text(path, max_bytes=MAX_SCENARIO_BYTES)
 
@@ -54,7 +60,7 @@ def _embed_attachments(scenario: Scenario, path: Path, text: str) -> Scenario:
     key = ["cluster", "conf"]  # Error messages point to this key's line.
     try:
         if cluster.conf:
-            content = read_attachment(path.parent, cluster.conf, MIB).decode("utf-8", "replace")
+            content = decode_text(read_attachment(path.parent, cluster.conf, MAX_ATTACHED_CONF_BYTES))
             # Parse the file now, so that an error names the file.
             parse(content, str(path.parent / cluster.conf))
             cluster = msgspec.structs.replace(cluster, conf="", conf_text=content)

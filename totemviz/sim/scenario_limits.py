@@ -24,6 +24,7 @@ MAX_DATABASE_BYTES = 64 * MIB
 """Maximum size of the config.db that a scenario starts with."""
 MAX_SCENARIO_BYTES = MAX_DATABASE_BYTES * 3 // 2
 """Maximum size of a scenario file or a decompressed share string. It allows for the TOML and a base64 config.db."""
+MAX_ATTACHED_CONF_BYTES = MIB
 MAX_RUN_NS = 24 * HOUR
 MAX_NODES = 64
 MAX_EVENTS = 5_000_000

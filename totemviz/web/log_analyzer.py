@@ -19,7 +19,7 @@ import msgspec
 from totemviz.errors import UserError
 from totemviz.explain.report import build_explain_report
 from totemviz.filetypes.detection import FileType
-from totemviz.lint.report import lint_post
+from totemviz.lint.report import lint_inputs
 from totemviz.recording.input_files import InputOpener
 from totemviz.recording.inputs import Inputs
 from totemviz.report.document import Report
@@ -37,7 +37,7 @@ MAX_SHARED_CHART_BYTES = 100_000
 
 
 def analyze_files(names: list[str], prefers_light: bool = False) -> str:
-    """Analyze the inputs in `names`, which are paths or literal log text, and return the result as a JSON object.
+    """Analyze the inputs in `names`, as `totemviz explain` does, and return the result as a JSON object.
 
     The timeline is dark, unless `prefers_light` is true. The object has one of three forms:
 
@@ -75,7 +75,7 @@ def render_shared_timeline_picture(encoded: str) -> str:
 
 def _analyze(inputs: Inputs, theme: Theme) -> dict[str, Any]:
     if inputs.primary_type is FileType.CONF:
-        report = lint_post(inputs.sources[FileType.CONF][0])
+        report = lint_inputs(inputs)
         chart = None
     elif inputs.primary_type is FileType.LOG:
         report = build_explain_report(inputs)

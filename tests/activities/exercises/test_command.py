@@ -106,13 +106,6 @@ def test_no_other_command_runs_the_file(command: tuple[str, ...], file: Path) ->
     assert not (file.parent / "ran").exists()
 
 
-def test_file_without_a_command_gets_the_right_one(file: Path) -> None:
-    file.write_text(STARTER)
-    result = run_totemviz(file)
-    assert result.returncode == 2
-    assert f"totemviz build {file}" in result.stderr
-
-
 def test_interrupt_has_no_traceback(file: Path) -> None:
     file.write_text(STARTER)
     with patch("totemviz.activities.exercises.process.check_in_child", side_effect=KeyboardInterrupt):

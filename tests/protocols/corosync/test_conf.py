@@ -11,8 +11,9 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from tests.tiers import IS_NIGHTLY
-from totemviz.protocols.corosync.conf import CONF_SCHEMA, ConfError, dump, load, parse, parse_leniently
+from totemviz.protocols.corosync.conf import CONF_SCHEMA, ConfError, dump, parse, parse_leniently
 from totemviz.protocols.totem.config import Transport
+from totemviz.recording.input_files import load_conf
 
 DATA = Path(__file__).parent / "data"
 FIVE_NODE_CONF = (DATA / "proxmox-5-nodes.conf").read_text()
@@ -39,7 +40,7 @@ quorum {
 
 
 def test_loads_proxmox_conf() -> None:
-    conf = load(DATA / "proxmox-5-nodes.conf")
+    conf = load_conf(DATA / "proxmox-5-nodes.conf")
     assert (conf.cluster_name, conf.config_version, conf.transport) == ("homelab", 9, Transport.KNET)
     assert [(node.nodeid, node.name, node.votes) for node in conf.nodes] == [
         (1, "atlas", 1),
@@ -58,7 +59,7 @@ def test_loads_proxmox_conf() -> None:
 
 
 def test_loads_udpu_conf() -> None:
-    conf = load(DATA / "lab-3-nodes-udpu.conf")
+    conf = load_conf(DATA / "lab-3-nodes-udpu.conf")
     assert conf.transport is Transport.UDPU
     assert (conf.totem.token_ms, conf.totem.hold_ms, conf.totem.net_mtu) == (3650, 685, 1410)
     assert not conf.encrypted
@@ -66,12 +67,12 @@ def test_loads_udpu_conf() -> None:
 
 
 def test_dump_matches_proxmox_format() -> None:
-    assert dump(load(DATA / "proxmox-5-nodes.conf")) == FIVE_NODE_CONF
+    assert dump(load_conf(DATA / "proxmox-5-nodes.conf")) == FIVE_NODE_CONF
 
 
 @pytest.mark.parametrize("name", ["proxmox-5-nodes.conf", "lab-3-nodes-udpu.conf"])
 def test_dump_round_trips(name: str) -> None:
-    conf = load(DATA / name)
+    conf = load_conf(DATA / name)
     reparsed = parse(dump(conf), conf.path)
     assert dump(reparsed) == dump(conf)
     assert (reparsed.totem, reparsed.quorum, reparsed.expected_votes) == (conf.totem, conf.quorum, conf.expected_votes)

@@ -10,7 +10,7 @@ from hypothesis import strategies as st
 
 from tests.protocols.corosync.bus import CorosyncBus
 from totemviz.protocols.corosync import wire
-from totemviz.protocols.corosync.conf import CorosyncConf, load, parse
+from totemviz.protocols.corosync.conf import CorosyncConf, parse
 from totemviz.protocols.corosync.effects import (
     ConfchgReason,
     CpgConfchg,
@@ -24,10 +24,11 @@ from totemviz.protocols.corosync.effects import (
 from totemviz.protocols.corosync.flow_control import RECHECK_TIMER, REQUESTS_PER_EVENT
 from totemviz.protocols.corosync.wire import decode_message
 from totemviz.protocols.totem.effects import Log, SetTimer
+from totemviz.recording.input_files import load_conf
 
 DATA = Path(__file__).parent / "data"
-THREE_NODE_CONF = load(DATA / "lab-3-nodes-udpu.conf")
-FIVE_NODE_CONF = load(DATA / "proxmox-5-nodes.conf")
+THREE_NODE_CONF = load_conf(DATA / "lab-3-nodes-udpu.conf")
+FIVE_NODE_CONF = load_conf(DATA / "proxmox-5-nodes.conf")
 GROUP = "pve_dcdb_v1\0"
 
 

@@ -8,13 +8,13 @@ import msgspec
 import pytest
 
 from tests.protocols.corosync.bus import CorosyncBus
-from totemviz.protocols.corosync.conf import load
 from totemviz.protocols.corosync.effects import ConfchgReason, CpgConfchg, CpgError, CpgMember
 from totemviz.protocols.corosync.sync import SyncState
 from totemviz.protocols.corosync.wire import CPG
 from totemviz.protocols.totem.config import Quirks
+from totemviz.recording.input_files import load_conf
 
-THREE_NODE_CONF = load(Path(__file__).parent / "data" / "lab-3-nodes-udpu.conf")
+THREE_NODE_CONF = load_conf(Path(__file__).parent / "data" / "lab-3-nodes-udpu.conf")
 GROUP = "pve_dcdb_v1\0"
 
 

@@ -5,12 +5,12 @@ from __future__ import annotations
 from pathlib import Path
 
 from tests.protocols.corosync.bus import CorosyncBus
-from totemviz.protocols.corosync.conf import load
 from totemviz.protocols.corosync.stall_monitors import CONTINUOUS_GATHER_WARNING, GATHER_MONITOR_TIMER
 from totemviz.protocols.totem.effects import Log, LogLevel, Output, RingId, SetTimer, StateEntered
 from totemviz.protocols.totem.states import GatherReason, MembershipState
+from totemviz.recording.input_files import load_conf
 
-THREE_NODE_CONF = load(Path(__file__).parent / "data" / "lab-3-nodes-udpu.conf")
+THREE_NODE_CONF = load_conf(Path(__file__).parent / "data" / "lab-3-nodes-udpu.conf")
 MS = 1_000_000
 
 

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from tests.protocols.corosync.bus import CorosyncBus
-from totemviz.protocols.corosync.conf import CorosyncConf, load, parse
+from totemviz.protocols.corosync.conf import CorosyncConf, parse
 from totemviz.protocols.corosync.effects import CpgError, QuorumChanged
 from totemviz.protocols.corosync.quorum import format_member_list
 from totemviz.protocols.corosync.vote_table import compute_majority
@@ -16,10 +16,11 @@ from totemviz.protocols.corosync.votequorum import LAST_MAN_STANDING_TIMER, Vote
 from totemviz.protocols.corosync.votequorum_qdevice import QDEVICE_TIMER as QDEVICE
 from totemviz.protocols.corosync.wire import NodeInfoMessage, QdeviceRegister, decode_message
 from totemviz.protocols.totem.effects import SetTimer
+from totemviz.recording.input_files import load_conf
 
 DATA = Path(__file__).parent / "data"
-THREE_NODE_CONF = load(DATA / "lab-3-nodes-udpu.conf")
-FIVE_NODE_CONF = load(DATA / "proxmox-5-nodes.conf")
+THREE_NODE_CONF = load_conf(DATA / "lab-3-nodes-udpu.conf")
+FIVE_NODE_CONF = load_conf(DATA / "proxmox-5-nodes.conf")
 
 
 def make_conf(votes: list[int], *options: str) -> CorosyncConf:

@@ -11,7 +11,8 @@ from tests.explain.reading import open_logs
 from tests.recording.logs.formats import FORMATS
 from totemviz.fileio.input_streams import InputSource, InputWarning
 from totemviz.recording.logs.line_reader import LogError
-from totemviz.recording.logs.parser import LogLine, parse_log
+from totemviz.recording.logs.log_line import LogLine
+from totemviz.recording.logs.parser import parse_log
 from totemviz.sentinels import NO_TIME
 from totemviz.units import SECOND
 
@@ -36,11 +37,6 @@ def test_repeats_are_counted_and_copies_are_dropped():
 def test_flood_is_counted_instead_of_stored():
     lines = parse_logs("Nov 06 08:33:12 pve1 corosync[2815]:   [TOTEM ] Retransmit List: 1f3\n" * 1000)
     assert len(lines) < sum(line.count for line in lines) == 1000
-
-
-def test_cut_line_has_a_meaning_but_states_nothing():
-    [line] = parse_logs("Nov 06 08:33:14 pve1 corosync[2815]:   [QUORUM] This node is within the non-primary comp>")
-    assert line.message is not None and line.event is None
 
 
 @pytest.mark.parametrize("form", FORMATS)

@@ -15,7 +15,6 @@ from pathlib import Path
 from totemviz.activities.exercises.catalog import STARTER
 from totemviz.errors import UserError
 from totemviz.fileio.atomic import write_atomic
-from totemviz.filetypes.detection import TEXT_TYPES, FileType
 from totemviz.filetypes.small_text import read_small_text
 
 _DEFAULT_EDITORS = ("editor", "nano", "vi", "notepad")
@@ -86,7 +85,7 @@ def _collect_function_names(source: str) -> frozenset[str]:
 def _read_text(path: Path) -> str:
     try:
         if stat.S_ISREG(path.stat().st_mode):  # Reading from a pipe could block the app.
-            return read_small_text(path, types=(*TEXT_TYPES, FileType.EXERCISES))
+            return read_small_text(path)
     except FileNotFoundError:
         raise UserError(f"{path} doesn't exist. Check the name, or save your code under that name.") from None
     except OSError as error:

@@ -7,10 +7,11 @@ A test checks that the catalog covers every line that the simulator can print.
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Mapping
+from collections.abc import Hashable, Iterable, Mapping
 from functools import cache, lru_cache
 from typing import NamedTuple
 
+from totemviz.events.logcatalog.pattern_start import StartMatch, match_start
 from totemviz.events.logcatalog.rows import ANY_PROGRAM, FIELD_PATTERNS, PLACEHOLDER, Message, load_messages
 from totemviz.protocols.totem.effects import Log
 
@@ -24,13 +25,24 @@ PROGRAMS = frozenset(program for message in MESSAGES for program in message.prog
 
 _MIN_DISTINCTIVE_LENGTH = 12
 """With less literal text than this, a pattern such as `ERROR: {}` could match a line from any program."""
+_MIN_CERTAIN_LENGTH = 32
+"""A line that begins with this much literal text of a pattern is no other message."""
 
 
 class LineMatch(NamedTuple):
-    """The catalog's row for a log line, and the text that matched each named placeholder."""
+    """The catalog's row for a log line.
+
+    Attributes:
+        message: The row.
+        values: The text that matched each named placeholder.
+        literal_length: The number of characters that matched literal text. The more, the more certain the match is.
+        lacks_values: Whether the line was cut off before the values that the row's event or statuses need.
+    """
 
     message: Message
     values: Mapping[str, str]
+    literal_length: int
+    lacks_values: bool = False
 
 
 class _Pattern(NamedTuple):
@@ -80,7 +92,7 @@ def compile_pattern(pattern: str) -> re.Pattern[str]:
 def _match_first(patterns: Iterable[_Pattern], text: str) -> LineMatch | None:
     for pattern in patterns:
         if pattern.longest_literal in text and (match := compile_pattern(pattern.text).fullmatch(text)):
-            return LineMatch(pattern.message, match.groupdict())
+            return LineMatch(pattern.message, match.groupdict(), pattern.literal_length)
     return None
 
 
@@ -101,13 +113,46 @@ def match_bare_message(text: str) -> LineMatch | None:
     return _match_first(patterns, text)
 
 
-def find_message_by_start(text: str) -> Message | None:
-    """Return the only message that starts with `text`, or None. Terminals and people often cut long lines short."""
-    start = text.rstrip(" .>…")
-    if len(start) < _MIN_DISTINCTIVE_LENGTH:
+@lru_cache(maxsize=4096)
+def match_cut_line(program: str | None, start: str, *, is_known_cut: bool) -> LineMatch | None:
+    """Look up a message whose end is missing. Return None if it is unknown, or if the rest could change its meaning.
+
+    Args:
+        program: The name of the program that wrote the message, or None if it is unknown.
+        start: The text that remains.
+        is_known_cut: Whether the line is known to be cut off. If not, it might be a whole message that is unknown.
+    """
+    patterns = _list_patterns(None) if program is None else _list_candidates(program, start[:1])
+    open_ended = (pattern for pattern in patterns if pattern.text.endswith("{}"))
+    if program is not None and (match := _match_first(open_ended, start)):
+        return match
+    candidates = _find_candidates(patterns, start)
+    looks_cut = is_known_cut or any(
+        found.ends_in_literal or found.literal_length >= _MIN_CERTAIN_LENGTH for found in candidates.values()
+    )
+    if not looks_cut or len({_get_statement(pattern.message) for pattern in candidates}) != 1:
         return None
-    messages = {pattern.message for pattern in _list_patterns(None) if pattern.text.startswith(start)}
-    return messages.pop() if len(messages) == 1 else None
+    incomplete = [pattern for pattern, found in candidates.items() if found.lacks_values]
+    # Of the rows that fit equally well, the least specific one says nothing about the missing part.
+    ranked = sorted(candidates.items(), key=lambda item: (-item[1].literal_length, item[0].literal_length))
+    for pattern, found in ranked:
+        # If another wording has a value in the missing part, this one must be true whatever follows.
+        if not found.lacks_values and (not incomplete or pattern.text.endswith("{}")):
+            return LineMatch(pattern.message, found.values, found.literal_length)
+    return LineMatch(incomplete[0].message, {}, candidates[incomplete[0]].literal_length, lacks_values=True)
+
+
+def _find_candidates(patterns: Iterable[_Pattern], start: str) -> dict[_Pattern, StartMatch]:
+    """Return the patterns that can begin with `start`, except those that fit much less of it than another does."""
+    matches = {pattern: found for pattern in patterns if (found := match_start(pattern.text, start))}
+    best_length = max((found.literal_length for found in matches.values()), default=0)
+    min_length = max(_MIN_DISTINCTIVE_LENGTH, best_length - _MIN_DISTINCTIVE_LENGTH)
+    return {pattern: found for pattern, found in matches.items() if found.literal_length >= min_length}
+
+
+def _get_statement(message: Message) -> Hashable:
+    """Return a key that is equal for the rows that state the same thing."""
+    return (message.event, message.statuses) if message.event or message.statuses else message
 
 
 _LIBRARY_LITERALS = tuple(pattern.longest_literal for pattern in _list_patterns(ANY_PROGRAM))

@@ -43,12 +43,15 @@ FIELD_PATTERNS = {
     "target": r"[\w.-]{1,64}",
     "seq": r"[0-9a-f]{1,8}",
     "guest": r"(?:vm|ct):[0-9]{1,10}",
+    "task": r".{1,64}?(?=:[0-9]+ )",
+    "age_s": r"[0-9]{1,8}",
+    "root_pool": r"[\w.:-]{1,255}",
 }
 """The regular expression of each named placeholder.
 
 `peer` and `ids` are node IDs, and `processes` are pairs of a node ID and a process ID. `host` is the name of the node
 that the message is about. `guest` is an HA service ID, `target` is the name of the guest's new node, and `seq` is the
-sequence number of a Totem message.
+sequence number of a Totem message. `age_s` is how many seconds the row's status has already lasted.
 """
 
 
@@ -58,7 +61,10 @@ class LogEvent(StrEnum):
     BOOTED = auto()
     RESET = auto()
     POWERED_OFF = auto()
+    ROOT_NAMED = auto()
     TASK_BLOCKED = auto()
+    DAEMON_BLOCKED = auto()
+    STACK_FRAME = auto()
     DAEMON_STARTED = auto()
     INITIALIZING = auto()
     ALREADY_RUNNING = auto()
@@ -127,11 +133,13 @@ class Message(msgspec.Struct, frozen=True, forbid_unknown_fields=True, eq=False)
         source: The upstream code that prints the message, as `file.c: function`.
         patterns: Each known wording of the message.
         meaning: An explanation for cluster admins.
+        hint: What to check next on the node `{who}`. It replaces the hint of the message's state.
         programs: The programs that print the message.
         is_routine: Whether reports leave the message out, because it is part of normal operation or only accompanies
             another message.
         is_routine_at_startup: Whether the message is routine while the daemons on its host are starting.
         is_serious: Whether the message describes a failure or its cause. A report can begin with such a message.
+        is_storage_fault: Whether the message reports failed or hung storage. It opens a report before its symptoms.
         event: What the message states, if anything.
         statuses: The statuses that the message states.
     """
@@ -139,10 +147,12 @@ class Message(msgspec.Struct, frozen=True, forbid_unknown_fields=True, eq=False)
     source: str
     patterns: tuple[str, ...]
     meaning: str
+    hint: str = ""
     programs: tuple[str, ...] = ()
     is_routine: bool = msgspec.field(default=False, name="routine")
     is_routine_at_startup: bool = msgspec.field(default=False, name="routine_at_startup")
     is_serious: bool = msgspec.field(default=False, name="serious")
+    is_storage_fault: bool = msgspec.field(default=False, name="storage_fault")
     event: LogEvent | None = None
     statuses: tuple[StatedStatus, ...] = msgspec.field(default=(), name="status")
 

@@ -8,6 +8,8 @@ they are uncertain if there are several faults.
 from __future__ import annotations
 
 from totemviz.events.events import EventId
+from totemviz.events.status import State
+from totemviz.model.spans.periods import collect_roots, select_spans
 from totemviz.model.spans.spans import Span, SpanLog
 
 
@@ -22,6 +24,21 @@ def list_ancestors(spans: SpanLog, span: Span) -> list[Span]:
     ancestors = [spans[span_id] for span_id in sorted(found)]
     # An intermediate cause can also stem from other faults, which didn't lead to this span.
     return [ancestor for ancestor in ancestors if span.shares_root_with(ancestor)]
+
+
+def find_lingering_links(spans: SpanLog) -> dict[EventId, list[Span]]:
+    """Map each token loss or timeout to the `knet_down` spans behind it, if its injected stall had ended in time."""
+    links = {}
+    last_timeout_ns = -1
+    for loss in select_spans(spans, State.TOKEN_LOST, State.TOKEN_TIMEOUT):
+        ancestors = list_ancestors(spans, loss)
+        stalls = [span for span in ancestors if span.row.is_stall and span.causes]
+        ended_in_time = all(last_timeout_ns < stall.start_ns < stall.last_change_ns < loss.start_ns for stall in stalls)
+        if ended_in_time and collect_roots(stalls) == set(loss.roots):
+            links[loss.id] = select_spans(ancestors, State.KNET_DOWN)
+        if loss.state is State.TOKEN_TIMEOUT:
+            last_timeout_ns = loss.start_ns
+    return links
 
 
 def trace_wait(spans: SpanLog, span: Span, now_ns: int) -> list[Span]:

@@ -7,7 +7,8 @@ state.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from bisect import bisect_right
+from collections.abc import Iterable, Iterator, Sequence
 
 from msgspec.structs import replace
 
@@ -98,6 +99,16 @@ def is_part_of(span: Span, period: Span) -> bool:
     if period.end_ns is None:
         return span.id >= period.id
     return span.id == period.id or period.id < span.id < (period.end_id or 0)
+
+
+def find_periods(spans: Iterable[Span], periods: Iterable[Span]) -> Iterator[Span]:
+    """Yield the period that contains each span, or the span itself if none does. `periods` must be oldest first."""
+    periods_by_kind = group_by(periods, lambda period: (period.key, period.state))
+    for span in spans:
+        alike = periods_by_kind.get((span.key, span.state), [])
+        earlier_count = bisect_right(alike, span.id, key=lambda period: period.id)
+        latest = alike[earlier_count - 1] if earlier_count else span
+        yield latest if is_part_of(span, latest) else span
 
 
 def is_serious(span: Span) -> bool:

@@ -50,7 +50,15 @@ def _is_lasting(loss: Span, now_ns: int) -> bool:
 def _collect_whole_stop_ids(spans: Sequence[Span]) -> set[EventId]:
     """Return the IDs of the requested stops that aren't part of a broader stop."""
     stops = [span for span in spans if span.status.is_requested]
-    return {stop.id for stop in stops if not any(_includes(other, stop) for other in stops)}
+    whole_ids = {stop.id for stop in stops}
+    ongoing: list[Span] = []
+    for stop in sorted(stops, key=lambda stop: stop.start_ns):
+        ongoing = [earlier for earlier in ongoing if not earlier.has_ended(stop.start_ns)]
+        whole_ids -= {earlier.id for earlier in ongoing if _includes(stop, earlier)}
+        if any(_includes(earlier, stop) for earlier in ongoing):
+            whole_ids.discard(stop.id)
+        ongoing.append(stop)
+    return whole_ids
 
 
 def _collect_effect_ids(spans: Sequence[Span], lasting_losses: Sequence[Span]) -> set[EventId]:

@@ -389,6 +389,9 @@ class SpanLog:
             or self._find_listed_action(span)
             or self._find_immediate_action(span)
         )
+        if not causes and span.state is State.KNET_DOWN:  # Links come back one by one, even long after their cause.
+            replaced = [other for other in self._list_latest(span.state) if other.end_id == span.id]
+            causes = [other for other in replaced if set(span.status.peers) < set(other.status.peers)]
         possible_intermediates = self.find_matches(span, span.row.via, earliest_ns)
         is_planned = self._is_planned(span, sorted([*causes, *possible_intermediates], key=attrgetter("id")))
         if not is_planned:

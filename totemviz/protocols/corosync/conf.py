@@ -15,18 +15,16 @@ from collections.abc import Iterable
 from difflib import get_close_matches
 from ipaddress import ip_address
 from itertools import count
-from pathlib import Path
 
 import msgspec
 
-from totemviz.filetypes.detection import check_conf_file_type
-from totemviz.filetypes.small_text import read_small_text
 from totemviz.protocols.corosync.conf_parser import (
     LINE_BYTES_MAX,
     ConfEntry,
     ConfError,
     ConfSection,
     ErrorCollector,
+    StrayLineError,
     describe_common_typo,
     fix_common_typos,
     format_tree,
@@ -44,7 +42,7 @@ from totemviz.protocols.corosync.conf_schema import (
 from totemviz.protocols.corosync.votequorum_options import QuorumOptions, read_quorum_options
 from totemviz.protocols.totem.config import PROCESSOR_COUNT_MAX, TOTEM_KEYS, TotemConfig, Transport
 
-__all__ = ["CONF_SCHEMA", "ConfError", "CorosyncConf", "NodeConf", "QuorumOptions", "dump", "load", "parse"]
+__all__ = ["CONF_SCHEMA", "ConfError", "CorosyncConf", "NodeConf", "QuorumOptions", "dump", "parse"]
 
 KNET_NODEID_MAX = 65535
 _MAX_CORRECTIONS = 200  # Each correction parses the file again.
@@ -181,29 +179,6 @@ class CorosyncConf(msgspec.Struct, frozen=True, kw_only=True):
         raise KeyError(nodeid)
 
 
-def load(path: str | Path) -> CorosyncConf:
-    """Read and validate a corosync.conf file.
-
-    Raises:
-        OSError: The file can't be read.
-        UserError: The file isn't a corosync.conf.
-        ConfError: Corosync would reject the file.
-    """
-    return parse(read_text(path), str(path))
-
-
-def read_text(path: str | Path) -> str:
-    """Return the text of a corosync.conf file without parsing it.
-
-    Raises:
-        OSError: The file can't be read.
-        UserError: The file is recognized as some other kind of file.
-    """
-    text = read_small_text(path, errors="replace")
-    check_conf_file_type(text.encode(), path)
-    return text
-
-
 def parse(text: str, path: str, errors: list[ConfError] | None = None) -> CorosyncConf:
     """Parse and validate the text of a corosync.conf.
 
@@ -222,11 +197,11 @@ def parse(text: str, path: str, errors: list[ConfError] | None = None) -> Corosy
         if not typo_hint:
             raise error from None
         problem, _, _ = error.message.partition("; ")
-        raise ConfError(path, error.line, f"{problem}: {typo_hint}") from None
+        raise type(error)(path, error.line, f"{problem}: {typo_hint}") from None
 
 
 def parse_leniently(text: str, path: str) -> tuple[CorosyncConf, tuple[ConfError, ...]]:
-    """Parse a corosync.conf even if corosync would reject it, correcting common typos.
+    """Parse a corosync.conf even if corosync would reject it, correcting common typos and skipping stray lines.
 
     `path` is the file name to use in messages.
 
@@ -244,6 +219,8 @@ def parse_leniently(text: str, path: str) -> tuple[CorosyncConf, tuple[ConfError
         except ConfError as error:
             lines = text.split("\n")
             corrected = correct_keyword_in_line(fix_common_typos(_get_line(text, error.line)))
+            if isinstance(error, StrayLineError):
+                corrected = ""
             if lines[error.line - 1] == corrected or len(corrected_errors) >= _MAX_CORRECTIONS:
                 all_errors = [*corrected_errors, *errors, error]
                 raise all_errors[0] from None

@@ -55,6 +55,10 @@ class ConfError(UserError):
         self.message = message
 
 
+class StrayLineError(ConfError):
+    """An invalid line outside all sections, such as a shell prompt. The rest of the file can still be parsed."""
+
+
 class ErrorCollector:
     """A collector of the errors and warnings that are found while a corosync.conf is validated.
 
@@ -208,8 +212,10 @@ def parse_tree(text: str, path: str, errors: list[ConfError] | None = None) -> C
     lines = text.encode(errors="replace").decode().split("\n")
     stack = [_OpenSection("", 1, "")]
     for number, raw in enumerate(lines, 1):
+        is_outside_sections = len(stack) == 1 and "{" not in raw and "}" not in raw
+        error_type = StrayLineError if is_outside_sections else ConfError
         if len(raw.encode()) > LINE_BYTES_MAX:
-            raise ConfError(path, number, f"line too long; keep it to {LINE_BYTES_MAX} bytes")
+            raise error_type(path, number, f"line too long; keep it to {LINE_BYTES_MAX} bytes")
         line = raw.removesuffix("\r").strip(WHITESPACE)
         if not line or line.startswith("#"):
             continue
@@ -220,7 +226,7 @@ def parse_tree(text: str, path: str, errors: list[ConfError] | None = None) -> C
                 errors.append(ConfError(path, number, MULTIPLE_STATEMENTS_ERROR))
         for part in parts:
             if error := _read_line(part.strip(WHITESPACE), number, stack):
-                raise ConfError(path, number, error)
+                raise error_type(path, number, error)
     if len(stack) > 1:
         unclosed = stack[-1]
         raise ConfError(

@@ -25,11 +25,11 @@ from totemviz.protocols.pmxcfs.dfsm_modes import DfsmMode
 from totemviz.protocols.pmxcfs.effects import DfsmModeChanged
 from totemviz.protocols.totem.effects import Log, LogLevel, MembershipInstalled, StateEntered
 from totemviz.protocols.totem.states import GATHER, OPERATIONAL, GatherReason
+from totemviz.recording.logs.log_line import LogLine, select_lines
 from totemviz.recording.logs.logged_event import UNEXPLAINED_STATES, LoggedEvent
 from totemviz.recording.logs.memberships import UNKNOWN_RING, parse_process_nodes, read_memberships
-from totemviz.recording.logs.parser import LogLine, select_lines
 from totemviz.recording.logs.resets import find_unlogged_resets
-from totemviz.recording.logs.stalls import find_stalls, find_unlogged_timeouts
+from totemviz.recording.logs.stalls import find_hangs, find_stalls, find_unlogged_timeouts, reports_hang
 from totemviz.recording.rules import Rule
 from totemviz.units import MS, SECOND
 
@@ -132,6 +132,7 @@ class _HostReader:
             self._expire_disk_error()
             self._read_line(line)
         self._events += find_stalls(self._lines, self._node)
+        self._events += find_hangs(self._lines, self._node)
         self._events += find_unlogged_timeouts(self._lines, self._memberships, self._node)
         end_ns = self._line.time_ns + _LAST_LINE_VALIDITY_NS
         if self._resets_ns:
@@ -147,8 +148,9 @@ class _HostReader:
             handler()
         if membership := self._memberships.get(self._index):
             self._add_membership(membership)
-        for stated in line.statuses:
-            self._add_stated_status(stated)
+        if not reports_hang(line):  # Otherwise, `find_hangs` reports the statuses.
+            for stated in line.statuses:
+                self._add_stated_status(stated)
         if line.program not in self._stops:
             self._pids[line.program] = line.header.pid
 

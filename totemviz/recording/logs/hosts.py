@@ -3,23 +3,25 @@
 from __future__ import annotations
 
 import re
-from collections import Counter, defaultdict
+from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from datetime import UTC, datetime
 from itertools import chain, pairwise
 from pathlib import Path
-from statistics import median_low
 from typing import NamedTuple
 
 from totemviz.events.events import UNNAMED_NODE
 from totemviz.events.logcatalog.rows import LogEvent
 from totemviz.fileio.input_streams import InputSource, InputWarning
 from totemviz.grouping import group_by
+from totemviz.recording.logs.boot_markers import insert_boot_markers
 from totemviz.recording.logs.line_reader import LogError
-from totemviz.recording.logs.parser import LogLine, parse_log
-from totemviz.recording.logs.timestamps import has_date
+from totemviz.recording.logs.log_line import LogLine
+from totemviz.recording.logs.outputs import split_outputs
+from totemviz.recording.logs.parser import parse_log
+from totemviz.recording.logs.time_zones import add_missing_dates, convert_to_one_zone
 from totemviz.sentinels import NO_TIME
-from totemviz.units import DAY, SECOND, US
+from totemviz.units import SECOND, US
 
 MAX_NODES = 128
 """The most nodes that the logs of one cluster can mention."""
@@ -31,9 +33,6 @@ _QUALIFIED_NAME = re.compile(r"[A-Za-z][\w-]*(?:\.[\w-]+)+")
 _SUNDAY = 7
 _CLOCK_CHANGE_MONTHS = (3, 4, 10, 11)
 _CLOCK_CHANGE_END_HOUR = 4
-
-_MIN_BACKWARD_RATIO = 4
-"""A file is in reverse order if the ratio of backward to forward time steps exceeds this value."""
 
 
 class Logs(NamedTuple):
@@ -67,23 +66,27 @@ def read_logs(sources: Sequence[InputSource]) -> Logs:
         LogError: The logs are from too many hosts.
         OSError: A file can't be read.
     """
-    files = []
+    outputs = []
     for source in sources:
         # If the lines have no host name, the file name identifies the node.
         default_host = Path(source.name).stem if len(sources) > 1 and source.path else UNNAMED_NODE
-        files.append(_read_file(source, default_host))
-    lines = list(chain(*files))
-    utc_offset_ns = _convert_to_one_zone(lines)
-    _add_missing_dates(files)
+        outputs += _read_file(source, default_host)
+    lines = list(chain(*outputs))
     _shorten_host_names(lines)
+    add_missing_dates(outputs)
+    utc_offset_ns, warnings = convert_to_one_zone(lines)
+    if warnings:
+        sources[0].warnings += warnings
 
     host_count = len({line.host for line in lines})
     if host_count > MAX_NODES:
         raise LogError(f"The logs are from {host_count} nodes. Pass the logs from only one cluster.")
-    by_host = group_by(_select_timed(_remove_copies(files)), lambda line: line.host)
-    untimed = [line for line in lines if line.time_ns == NO_TIME and line.is_informative]
+    by_host = group_by(_select_timed(_remove_copies(outputs)), lambda line: line.host)
+    untimed = [line for line in lines if line.time_ns == NO_TIME and line.is_informative and not line.is_boot_marker]
     for host_lines in by_host.values():
         _sort_by_time(host_lines)
+    insert_boot_markers(by_host, outputs)
+    for host_lines in by_host.values():
         _mark_startups(host_lines)
     return Logs(dict(sorted(by_host.items())), untimed, utc_offset_ns)
 
@@ -92,14 +95,13 @@ def _select_timed(lines: list[LogLine]) -> list[LogLine]:
     return [line for line in lines if line.time_ns != NO_TIME]
 
 
-def _read_file(source: InputSource, default_host: str) -> list[LogLine]:
+def _read_file(source: InputSource, default_host: str) -> list[list[LogLine]]:
+    """Return the lines of each command's output in a file."""
     lines = parse_log(source)
-    if not any(line.is_informative for line in lines):
+    if not any(line.is_informative and not line.is_boot_marker for line in lines):
         message = "The file has no log messages that totemviz recognizes."
         source.warnings.append(InputWarning(source.name, message, is_damage=False))
         return []
-    if _is_newest_first(_select_timed(lines)):
-        lines.reverse()
     if any(_might_be_clock_change(*pair) for pair in pairwise(_select_timed(lines))):
         message = (
             "Daylight saving time might start or end in this log, so durations might be off by an hour. "
@@ -111,15 +113,7 @@ def _read_file(source: InputSource, default_host: str) -> list[LogLine]:
     file_host = hosts.pop() if len(hosts) == 1 else default_host
     for line in lines:
         line.host = line.host or file_host
-    return list(_date_boot_markers(lines))
-
-
-def _is_newest_first(lines: list[LogLine]) -> bool:
-    """Return whether the time mostly runs backward, as in the output of `journalctl -r`."""
-    steps_ns = [second.time_ns - first.time_ns for first, second in pairwise(lines)]
-    backward = sum(step_ns < 0 for step_ns in steps_ns)
-    forward = sum(step_ns > 0 for step_ns in steps_ns)
-    return backward > _MIN_BACKWARD_RATIO * forward
+    return list(split_outputs(lines))
 
 
 def _might_be_clock_change(before: LogLine, after: LogLine) -> bool:
@@ -134,51 +128,6 @@ def _might_be_clock_change(before: LogLine, after: LogLine) -> bool:
     return is_early_sunday and time.month in _CLOCK_CHANGE_MONTHS
 
 
-def _date_boot_markers(lines: list[LogLine]) -> Iterator[LogLine]:
-    """Give each journalctl `-- Boot` line the next line's time and host, or drop it if the host changes there."""
-    marker = None
-    previous_host = ""
-    for line in lines:
-        if line.is_boot_marker:
-            marker = line
-            continue
-        if line.time_ns != NO_TIME:
-            if marker is not None and line.host == previous_host:
-                marker.host = line.host
-                marker.time_ns = line.time_ns
-                marker.utc_offset_ns = line.utc_offset_ns
-                yield marker
-            marker = None
-            previous_host = line.host
-        yield line
-
-
-def _convert_to_one_zone(lines: list[LogLine]) -> int | None:
-    """Convert the times that state a UTC offset to the most common offset, and return that offset."""
-    offsets = Counter(line.utc_offset_ns for line in lines if line.utc_offset_ns is not None)
-    if not offsets:
-        return None
-    [(common_ns, _)] = offsets.most_common(1)
-    for line in lines:
-        if line.utc_offset_ns is not None:
-            line.time_ns += common_ns - line.utc_offset_ns
-    return common_ns
-
-
-def _add_missing_dates(files: list[list[LogLine]]) -> None:
-    """Move the lines that have only a time of day to the day that is closest to the other lines (`Rule.CLOCKS`)."""
-    dated_ns = [line.time_ns for line in chain(*files) if has_date(line.time_ns)]
-    if not dated_ns:
-        return
-    middle_ns = median_low(dated_ns)
-    for lines in files:
-        undated = [line for line in _select_timed(lines) if not has_date(line.time_ns)]
-        if undated:
-            days = round((middle_ns - undated[0].time_ns) / DAY)
-            for line in undated:
-                line.time_ns += days * DAY
-
-
 def _shorten_host_names(lines: list[LogLine]) -> None:
     """Remove the domain from host names, as HA does, unless only the domain distinguishes two hosts."""
     names = {line.host for line in lines}
@@ -189,18 +138,18 @@ def _shorten_host_names(lines: list[LogLine]) -> None:
             line.host = short_names.get(line.host, line.host)
 
 
-def _remove_copies(files: list[list[LogLine]]) -> list[LogLine]:
-    """Return the lines of all files, without those that a daemon also wrote to another file or channel."""
+def _remove_copies(outputs: list[list[LogLine]]) -> list[LogLine]:
+    """Return the lines of all outputs, without those that a daemon also wrote to another output or channel."""
     by_second: defaultdict[int, list[tuple[int, LogLine]]] = defaultdict(list)
-    for file_number, lines in enumerate(files):
+    for output_number, lines in enumerate(outputs):
         for line in lines:
-            by_second[line.time_ns // SECOND].append((file_number, line))
+            by_second[line.time_ns // SECOND].append((output_number, line))
     originals = []
     for second in sorted(by_second):
-        # Within each second, keep a message only from the file and channel in which it first appears.
+        # Within each second, keep a message only from the output and channel in which it first appears.
         origins: dict[tuple[str, str, str], tuple[int, str]] = {}
-        for file_number, line in by_second[second]:
-            origin = (file_number, line.header.channel)
+        for output_number, line in by_second[second]:
+            origin = (output_number, line.header.channel)
             first_origin = origins.setdefault((line.host, line.program, line.text), origin)
             if origin == first_origin:
                 originals.append(line)

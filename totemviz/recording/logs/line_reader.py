@@ -1,33 +1,32 @@
-"""Reading of log files as numbered lines, and removal of copy-and-paste artifacts.
+"""Reading of log files as blocks of lines, and removal of copy-and-paste artifacts.
 
 Logs that were pasted into a forum contain HTML entities, quote markers, and unusual whitespace.
 """
 
 from __future__ import annotations
 
-import codecs
 import html
-import io
 import re
 from collections.abc import Iterator
-from functools import partial
 
 from totemviz.errors import UserError
-from totemviz.fileio.input_streams import DecompressionError, InputSource, InputWarning, detect_encoding
+from totemviz.fileio.input_streams import DecompressionError, InputSource
 
 JOURNALCTL_COMMAND = "journalctl --since yesterday -o short-iso-precise"
 """The command that exports all boots and programs, with the year, time zone, and microseconds.
 
 It doesn't filter by unit, because `-u` omits the kernel, and `-u` combined with `-k` matches no lines.
 """
-PROGRESS_INTERVAL_LINES = 1 << 14
-MAX_LINE_LENGTH = 1 << 16
+MAX_LINE_LENGTH = 1 << 25
+"""The length at which a line is split. A JSON export can consist of a single line."""
 MAX_MESSAGE_LENGTH = 1500
 """The length at which `clean_line` truncates a line. No known message is longer, and it bounds the parsers' work."""
 
-JOURNAL_EXPORT_PREFIXES = ("__CURSOR=", "__REALTIME_TIMESTAMP=")
-"""The possible beginnings of the output of `journalctl -o export`."""
-_BINARY_FIELD_NAME = re.compile(r"[A-Z_][A-Z0-9_]{0,63}")
+_JOURNAL_EXPORT_START = re.compile(rb"(?:^|\xef\xbb\xbf)__(?:CURSOR|REALTIME_TIMESTAMP)=", re.MULTILINE)
+BINARY_FIELD_NAME = re.compile(r"[A-Z_][A-Z0-9_]{0,63}")
+"""In a journal export, a name on a line of its own begins a binary field."""
+_MAX_FIELD_BYTES = 1 << 16
+_EXPORT_BLOCK_LINES = 1 << 13
 _BINARY_LENGTH_BYTES = 8
 _MAX_BINARY_FIELD_BYTES = 1 << 30
 """The journal doesn't store fields of this size, so a greater length must be corrupt."""
@@ -37,13 +36,20 @@ _CONTROL_SEQUENCES = re.compile(
     r"|[\x00-\x08\x0b-\x1f\x7f-\x9f\u200b-\u200f\u202a-\u202e\u2060\ufeff]"
 )
 """Terminal escape sequences, control characters, and invisible Unicode characters."""
-_ENDLESS_NUMBER = re.compile(r"(?<!\d)\d{1000}")
-"""Matches a number so long that the line must be corrupt. Python refuses to convert very long numbers."""
 _QUOTE_MARKERS = " \t>|│*•`…"
 _HTML_ENTITY = re.compile(r"&(?:#\d{1,6}|#x[0-9a-fA-F]{1,5}|[a-zA-Z]{2,8});")
 _HTML_TAGS = re.compile(r"</?(?:br|pre|code|p|div|span)\b[^>]*>")
 _BBCODE_TAGS = re.compile(
     r"\[/?(?:code|icode|quote|plain|pre|spoiler|size|color|font|b|i|u)(?:=[^\]]*)?\]", re.IGNORECASE
+)
+_SEPARATOR = re.compile(
+    r"[> ]*(?:"
+    r"[\w.-]{1,64}@[\w.-]{1,64}[: ][^#$]{0,200}[#$](?:\s|$)"  # root@pve1:~# journalctl
+    r"|\[\w{1,64}@[^]]{1,200}\][#$]"  # [root@pve1 ~]# journalctl
+    r"|[#$] [a-z]|PS [A-Z]:"  # Short prompts, and that of PowerShell
+    r"|(?:```|~~~)\w*\s*$|(?i:\[/?code[^]]*\])\s*$"  # The code fences of Markdown and of forums
+    r"|lines \d+-\d+|-- (?:No entries|Logs begin|Journal begins)"  # What journalctl and its pager add
+    r")"
 )
 
 
@@ -51,73 +57,69 @@ class LogError(UserError):
     """A file can't be used as a log. The one-line message names the file and the fix."""
 
 
-def read_numbered_lines(source: InputSource) -> Iterator[tuple[int, str]]:
-    """Yield (line number, text without its newline) for each line of a file, counting from 1.
+def read_blocks(source: InputSource) -> Iterator[str]:
+    """Yield the text of a file in blocks of whole lines. Each block lacks the newline after its last line.
 
-    The file can be compressed, and is closed afterward. A line of more than `MAX_LINE_LENGTH` characters is split. If
-    the compressed data is corrupt, reading stops and a warning is appended to `source.warnings`. In a journal export,
-    each line of a binary field is converted to the form of a text field, which is `NAME=VALUE`.
+    The file can be compressed, and is closed afterward. If the compressed data is corrupt, reading stops and a warning
+    is appended to `source.warnings`.
 
     Raises:
         OSError: The file can't be read.
     """
-    number = 0
-    garbled_line_numbers = []
+    is_export = _JOURNAL_EXPORT_START.search(source.peek(_MAX_FIELD_BYTES)) is not None
+    unfinished = ""
+    for text in _read_journal_export(source) if is_export else source.iter_text():
+        lines, newline, rest = text.rpartition("\n")
+        if newline or len(unfinished) > MAX_LINE_LENGTH:
+            yield unfinished + lines
+            unfinished = ""
+        unfinished += rest
+    if unfinished:
+        yield unfinished
+
+
+def _read_journal_export(source: InputSource) -> Iterator[str]:
+    """Yield a journal export as text. The length of a binary field counts bytes, so it must be read before decoding.
+
+    Each line of a binary field gets the form of a text field, `NAME=VALUE`. Of a damaged field, only the name remains.
+    """
+    lines: list[str] = []
     with source:
         try:
-            for line in _read_lines(source):
-                number += 1
-                if number % PROGRESS_INTERVAL_LINES == 0:
-                    source.report_progress()
-                if len(line) > MAX_MESSAGE_LENGTH and _ENDLESS_NUMBER.search(line) is not None:
-                    garbled_line_numbers.append(number)
-                    yield number, ""
+            while raw_line := source.file.readline(MAX_LINE_LENGTH):
+                line = raw_line.decode("utf-8-sig", "replace").rstrip("\r\n")
+                is_message = line == "MESSAGE"
+                is_binary = bool(lines) and BINARY_FIELD_NAME.fullmatch(line)
+                if is_binary and (value := _read_binary_value(source)) is not None:
+                    parts = value.decode(errors="replace").split("\n") if is_message else [""]
+                    lines += (f"{line}={part}" for part in parts)
                 else:
-                    yield number, line.rstrip("\n")
+                    lines.append(line)
+                if len(lines) >= _EXPORT_BLOCK_LINES and not line:
+                    source.report_progress()
+                    yield "\n".join(lines) + "\n"
+                    lines = []
         except DecompressionError:
             source.record_decompression_error()
-    if garbled_line_numbers:
-        message = f"Line {garbled_line_numbers[0]} contains an impossibly long number. All such lines were skipped."
-        source.warnings.append(InputWarning(source.name, message))
-
-
-def _read_lines(source: InputSource) -> Iterator[str]:
-    start = source.file.peek(len(codecs.BOM_UTF8))
-    if start.decode("utf-8-sig", errors="replace").lstrip().startswith(JOURNAL_EXPORT_PREFIXES):
-        if start.startswith(codecs.BOM_UTF8):
-            source.file.read(len(codecs.BOM_UTF8))
-        return _read_journal_export_lines(source)
-    text = io.TextIOWrapper(source.file, encoding=detect_encoding(start), errors="replace")
-    return iter(partial(text.readline, MAX_LINE_LENGTH), "")
-
-
-def _read_journal_export_lines(source: InputSource) -> Iterator[str]:
-    """Yield the lines of a journal export, in which a name on a line of its own begins a binary field."""
-    message = "A binary field is truncated or damaged, so messages might be missing. Export the journal again."
-    warning = InputWarning(source.name, message)
-    while raw_line := source.file.readline(MAX_LINE_LENGTH):
-        line = raw_line.decode(errors="replace").rstrip("\r\n")
-        yield line
-        if not _BINARY_FIELD_NAME.fullmatch(line):
-            continue
-        value = _read_binary_value(source)
-        if value is not None:
-            yield from (f"{line}={part}" for part in value.decode(errors="replace").split("\n"))
-        elif warning not in source.warnings:
-            source.warnings.append(warning)
+    yield "\n".join(lines)
 
 
 def _read_binary_value(source: InputSource) -> bytes | None:
-    """Read a length, that many bytes, and a newline. Return the first `MAX_LINE_LENGTH` bytes, or None if damaged."""
+    """Read a length, that many bytes, and a newline. Return the first `_MAX_FIELD_BYTES` bytes, or None if damaged."""
     length = int.from_bytes(source.file.read(_BINARY_LENGTH_BYTES), "little")
     if length > _MAX_BINARY_FIELD_BYTES:
         return None
-    value = source.file.read(min(length, MAX_LINE_LENGTH))
+    value = source.file.read(min(length, _MAX_FIELD_BYTES))
     unread = length - len(value)
-    while skipped := source.file.read(min(unread, MAX_LINE_LENGTH)):
+    while skipped := source.file.read(min(unread, _MAX_FIELD_BYTES)):
         unread -= len(skipped)
-    ending = source.file.readline(MAX_LINE_LENGTH)
+    ending = source.file.readline(_MAX_FIELD_BYTES)
     return value if ending in (b"\n", b"\r\n") else None
+
+
+def is_separator(line: str) -> bool:
+    """Return whether a line ends the output of a command, as a shell prompt or a code fence does."""
+    return _SEPARATOR.match(line) is not None
 
 
 def clean_line(line: str) -> str:
@@ -136,4 +138,5 @@ def clean_line(line: str) -> str:
     if not line.isascii() or not line.isprintable():
         line = _CONTROL_SEQUENCES.sub("", line.replace("\t", " "))
         line = line.replace("\N{NO-BREAK SPACE}", " ").replace("\N{NARROW NO-BREAK SPACE}", " ")
+        line = line.replace("\N{LEFT SINGLE QUOTATION MARK}", "'").replace("\N{RIGHT SINGLE QUOTATION MARK}", "'")
     return line.lstrip(_QUOTE_MARKERS).rstrip(" `|")

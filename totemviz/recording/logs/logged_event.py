@@ -6,7 +6,7 @@ from typing import NamedTuple
 
 from totemviz.events.events import Body
 from totemviz.events.status import State, Status
-from totemviz.recording.logs.parser import LogLine
+from totemviz.recording.logs.log_line import LogLine
 from totemviz.recording.rules import Rule
 
 UNEXPLAINED_STATES = (State.OK, State.UNKNOWN)

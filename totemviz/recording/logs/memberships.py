@@ -17,14 +17,14 @@ from typing import NamedTuple
 
 from totemviz.events.logcatalog.rows import LogEvent
 from totemviz.protocols.totem.effects import MembershipInstalled, RingId
-from totemviz.recording.logs.parser import LogLine
+from totemviz.recording.logs.log_line import LogLine
 from totemviz.units import SECOND
 
 UNKNOWN_RING = RingId(0, 0)
 
 _RING_ID = re.compile(r"([0-9]{1,10})\.([0-9a-f]{1,15})")
 _NODE_ID = re.compile(r"\b[1-9][0-9]{0,9}\b")
-_LINE_ORDER = (
+CHANGE_EVENTS = (
     LogEvent.MEMBERS_SYNCING,
     LogEvent.MEMBERS_JOINED,
     LogEvent.MEMBERS_LEFT,
@@ -83,6 +83,26 @@ def parse_process_nodes(line: LogLine) -> set[int]:
     return set(map(int, re.findall(r"\b([1-9][0-9]{0,9})/", line.values.get("processes", ""))))
 
 
+def belongs_to_change(line: LogLine, announcement: LogLine, next_announcement: LogLine | None = None) -> bool:
+    """Return whether a line's content fits a new membership, given the one that follows it."""
+    joined, left = map(set, parse_changes(announcement))
+    match line.event:
+        case LogEvent.NEW_MEMBERSHIP:
+            return line is announcement
+        case LogEvent.QUORUM_LOST | LogEvent.QUORUM_GAINED:
+            return bool(left if line.event is LogEvent.QUORUM_LOST else joined)
+        case LogEvent.MEMBERS_SYNCING | LogEvent.MEMBERS_LISTED:
+            members = parse_members(line)
+            joining, leaving = map(set, parse_changes(next_announcement) if next_announcement else _NO_CHANGES)
+            return _is_consistent(members, joined, left) and _is_consistent(members, leaving, joining)
+    return joined.issuperset(parse_changes(line).joined) and left.issuperset(parse_changes(line).left)
+
+
+def _is_consistent(members: tuple[int, ...], joined: set[int], left: set[int]) -> bool:
+    """Return whether a member list includes every node that joined, and no node that left without rejoining."""
+    return joined.issubset(members) and (left - joined).isdisjoint(members)
+
+
 def read_memberships(lines: list[LogLine]) -> dict[int, MembershipInstalled]:
     """Return the memberships in one host's log, each keyed by the index of its most representative line.
 
@@ -106,14 +126,14 @@ def _iter_changes(lines: list[LogLine]) -> Iterator[dict[LogEvent, int]]:
     last_position = -1
     last_ns = 0
     for index, line in enumerate(lines):
-        if line.event not in _LINE_ORDER:
+        if line.event not in CHANGE_EVENTS:
             continue
-        position = _LINE_ORDER.index(line.event)
+        position = CHANGE_EVENTS.index(line.event)
         begins_new_change = position <= last_position or line.time_ns - last_ns > SECOND
         if begins_new_change:
             yield indexes
             indexes = {}
-        indexes[_LINE_ORDER[position]] = index
+        indexes[CHANGE_EVENTS[position]] = index
         last_position = position
         last_ns = line.time_ns
     yield indexes
@@ -143,9 +163,7 @@ def _read_change(change: dict[LogEvent, LogLine], previous: MembershipInstalled)
         has_new_member_list = bool(members) and members != previous.members
         if not (joined or left or has_new_member_list):
             return None
-    # The list must include every node that joined, and no node that left without rejoining.
-    is_consistent = joined.issubset(members) and (left - joined).isdisjoint(members)
-    known_members = members if is_consistent else ()
+    known_members = members if _is_consistent(members, joined, left) else ()
     return MembershipInstalled(
         ring, known_members, _to_sorted_tuple(joined), _to_sorted_tuple(left), _to_sorted_tuple(failed)
     )

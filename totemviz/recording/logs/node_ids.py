@@ -16,8 +16,8 @@ from totemviz.events.logcatalog.rows import LogEvent
 from totemviz.protocols.corosync.conf import CorosyncConf
 from totemviz.recording.logs.hosts import MAX_NODES, Logs
 from totemviz.recording.logs.line_reader import LogError
+from totemviz.recording.logs.log_line import LogLine
 from totemviz.recording.logs.memberships import parse_changes, parse_members, parse_node_ids, parse_process_nodes
-from totemviz.recording.logs.parser import LogLine
 from totemviz.units import SECOND
 
 _HA_NOTICES_NS = 20 * SECOND

@@ -8,114 +8,44 @@ never guessed.
 from __future__ import annotations
 
 import re
-from collections import Counter, deque
-from collections.abc import Iterable, Iterator, Mapping
-from itertools import chain
-from types import MappingProxyType
-
-import msgspec
+from bisect import bisect
+from collections import deque
 
 from totemviz.events.logcatalog import matcher
-from totemviz.events.logcatalog.matcher import COROSYNC, PMXCFS, LineMatch
-from totemviz.events.logcatalog.rows import LogEvent, Message, StatedStatus
+from totemviz.events.logcatalog.matcher import COROSYNC, PMXCFS, PMXCFS_AND_HA, LineMatch
+from totemviz.events.logcatalog.rows import PLACEHOLDER, LogEvent, Message
 from totemviz.fileio.input_streams import InputSource
+from totemviz.recording.logs.cut_lines import CutDetector
+from totemviz.recording.logs.damaged_lines import Damage, DamagedLines
 from totemviz.recording.logs.error_lines import is_notable_error
-from totemviz.recording.logs.line_reader import clean_line, read_numbered_lines
-from totemviz.recording.logs.structured_formats import find_structured_reader
-from totemviz.recording.logs.syslog_header import UNRELATED_PROCESS, SplitLogLine, split_log_line, strip_function_name
+from totemviz.recording.logs.floods import FloodFilter
+from totemviz.recording.logs.line_reader import MAX_MESSAGE_LENGTH, is_separator, read_blocks
+from totemviz.recording.logs.line_window import LineWindow
+from totemviz.recording.logs.log_line import LogLine
+from totemviz.recording.logs.lookup import look_up, look_up_start, split_line
+from totemviz.recording.logs.structured_formats import RecordReader
+from totemviz.recording.logs.syslog_header import UNRELATED_PROCESS, SplitLogLine
 from totemviz.recording.logs.timestamps import TimestampParser
+from totemviz.recording.logs.wrapped_lines import join_wrapped_line
 from totemviz.sentinels import NO_TIME
-from totemviz.units import SECOND
 
 _MAX_PASTED_LINES = 300
-"""Messages without a header or an end are looked up only in this many lines at the top of a file."""
+"""Messages without a header are looked up only in this many lines at the top of a command's output."""
 _FINAL_LINES = 100
 """How many lines from other programs are searched for errors before each boot, and at the end of a file."""
-_FLOOD_LINES = 200
-_FLOOD_INTERVAL_NS = 60 * SECOND
-"""After a host has logged a message `_FLOOD_LINES` times, repeats within this time are only counted."""
 
-_CORE_PROGRAMS = (COROSYNC, PMXCFS, "pve-ha", "watchdog-mux", "kernel")
-"""The prefixes of the programs whose unknown errors are kept wherever they appear."""
-_DIGITS_TO_ZERO = bytes.maketrans(b"123456789", b"000000000")
-"""Maps a line to its shape. Lines that differ only in their digits have the same shape."""
-_MAX_SHAPES = 20_000
-_MAX_SHAPE_LENGTH = 300
+_CLUSTER_PROGRAMS = (COROSYNC, *PMXCFS_AND_HA)
+_CORE_PROGRAMS = (*_CLUSTER_PROGRAMS, "kernel")
+"""The programs whose unknown errors are kept wherever they appear."""
+_CLUSTER_PROGRAM_HEADER = re.compile(rf"(?:{'|'.join(_CLUSTER_PROGRAMS)})\[\d+\]: ")
+_EMBEDDED_CLUSTER_LINE = re.compile(rf"\d\d:\d\d:\d\d\S{{0,20}} \S{{1,64}} {_CLUSTER_PROGRAM_HEADER.pattern}")
+_MIN_RUN_TOGETHER_LENGTH = 100
+_WRONG_ENCODING = re.compile(r"[\u2000-\u7eff]{200}")
+"""Matches ASCII text that was decoded as UTF-16, because it was appended to such a file."""
+_ENDLESS_NUMBER = re.compile(r"(?<!\d)\d{1000}")
+"""Matches a number so long that the line must be corrupt. Python refuses to convert very long numbers."""
 _SYSLOG_TIMESTAMP_LENGTH = len("Oct 14 08:53:18 ")
-_BOOT_MARKERS = ("-- Boot ", "-- Reboot ")
 _REPEATED = re.compile(r"message repeated (\d{1,9}) times: \[ ?(.*?)\]?")
-_NO_VALUES: Mapping[str, str] = MappingProxyType({})
-
-
-class LogLine(msgspec.Struct, gc=False):
-    """A line of a log.
-
-    Attributes:
-        number: The line number in the file, starting from 1.
-        time_ns: The local wall-clock time since 1970, read as if it were UTC, or `NO_TIME`.
-        utc_offset_ns: The UTC offset that the timestamp states, or None.
-        host: The host name, or "" if it is unknown.
-        program: The name of the program, such as `corosync`, or "" if it is unknown.
-        header: The parts of the line as they were written.
-        message: The catalog's row, or None if the line is unknown.
-        values: The text that matched each named placeholder of the row.
-        is_cut: Whether the message is truncated. A truncated line has no values, event, or statuses.
-        is_unknown_error: Whether the line isn't in the catalog, but looks like an error.
-        is_at_startup: Whether the host or one of its daemons had just started.
-        count: The number of similar lines that this line stands for.
-        has_other_values: Whether some of those lines have different values from this one.
-    """
-
-    number: int
-    time_ns: int
-    utc_offset_ns: int | None
-    host: str
-    program: str
-    header: SplitLogLine
-    message: Message | None = None
-    values: Mapping[str, str] = _NO_VALUES
-    is_cut: bool = False
-    is_unknown_error: bool = False
-    is_at_startup: bool = False
-    count: int = 1
-    has_other_values: bool = False
-
-    @property
-    def text(self) -> str:
-        """The message without its header."""
-        return self.header.text.strip()
-
-    @property
-    def event(self) -> LogEvent | None:
-        """The event that the line reports, or None."""
-        return None if self.message is None or self.is_cut else self.message.event
-
-    @property
-    def statuses(self) -> tuple[StatedStatus, ...]:
-        """The statuses that the line reports."""
-        return () if self.message is None or self.is_cut else self.message.statuses
-
-    @property
-    def is_informative(self) -> bool:
-        """Whether the line is a known message or an unrecognized error."""
-        return self.message is not None or self.is_unknown_error
-
-    @property
-    def is_routine(self) -> bool:
-        """Whether the catalog knows the line as part of normal operation."""
-        if self.message is None:
-            return False
-        return self.message.is_routine or (self.message.is_routine_at_startup and self.is_at_startup)
-
-    @property
-    def is_serious(self) -> bool:
-        """Whether the catalog classifies the line as a failure or the cause of a failure."""
-        return self.message is not None and self.message.is_serious
-
-    @property
-    def is_boot_marker(self) -> bool:
-        """Whether this is the line that `journalctl` prints between two boots."""
-        return self.header.text.startswith(_BOOT_MARKERS)
 
 
 def parse_log(source: InputSource) -> list[LogLine]:
@@ -127,104 +57,158 @@ def parse_log(source: InputSource) -> list[LogLine]:
     return _LogParser(source).parse()
 
 
-def select_lines(lines: Iterable[LogLine], *events: LogEvent) -> list[LogLine]:
-    """Return the lines that report one of `events`."""
-    return [line for line in lines if line.event in events]
-
-
 class _LogParser:
     """Reads one log file. Call `parse` once."""
 
     def __init__(self, source: InputSource) -> None:
         self._source = source
+        self._window = LineWindow(read_blocks(source))
+        self._damaged = DamagedLines()
+        self._cuts = CutDetector(self._window)
+        self._records = RecordReader(self._window, self._damaged)
         self._timestamps = TimestampParser(source.mtime_s)
-        self._lines: list[LogLine] = []
+        self._kept = FloodFilter(self._window)
         self._skipped: deque[tuple[int, str | SplitLogLine]] = deque(maxlen=_FINAL_LINES)
         """The (line number, content) of the latest lines that weren't kept."""
-        self._awaits_first_timestamp = True
-        """True until a line with a timestamp is kept, and reset at each boot."""
-        self._counts: Counter[tuple[str, Message | None]] = Counter()
-        """The number of lines, by (host, catalog row)."""
-        self._latest_kept: dict[tuple[str, Message | None], LogLine] = {}
-        """The latest kept line, by (host, catalog row)."""
-        self._latest_event_lines: dict[str, LogLine] = {}
-        """The latest line of each host that reports an event or a status."""
+        self._read_count = 0
+        """The number of lines that have been read or skipped."""
+        self._unrelated_programs: set[str] = set()
+        self._separator_numbers: list[int] = []
+        self._output_start = 0
+        """The line number of the latest shell prompt or code fence."""
+        self._boot_ids: dict[str, str] = {}
+        self._awaits_timestamp = True
+        """True until a line with a timestamp is kept, and again after each boot or separator."""
 
     def parse(self) -> list[LogLine]:
-        for number, header in self._split_lines():
-            line = self._recognize(number, header)
-            if line is None and self._awaits_first_timestamp and header.stamp:
-                line = self._make_unknown_line(number, header)
-            if line is None:
-                self._skipped.append((number, header))
-            else:
-                self._keep(line)
+        for text in self._window:
+            self._note_skipped_lines(self._window.number - 1)
+            self._read_line(text)
+            self._read_count = self._window.number
+        self._note_skipped_lines(self._window.number)
         self._keep_final_lines()
-        return sorted(self._lines, key=lambda line: line.number)
+        self._kept.end_quiet_period()
+        for line in self._kept.lines:
+            line.separator_count = bisect(self._separator_numbers, line.number)
+        self._source.warnings += self._damaged.iter_warnings(self._source.name)
+        return sorted(self._kept.lines, key=lambda line: line.number)
 
-    def _split_lines(self) -> Iterator[tuple[int, SplitLogLine]]:
-        lines = read_numbered_lines(self._source)
-        nonblank_lines = ((number, text) for number, text in lines if text.strip())
-        first_number, first_text = next(nonblank_lines, (0, ""))
-        all_lines = chain([(first_number, first_text)], lines)
-        read_records = find_structured_reader(first_text)
-        if read_records is None:
-            return self._split_text_lines(all_lines)
-        return ((number, record) for number, record in read_records(all_lines) if record is not None)
+    def _note_skipped_lines(self, last_number: int) -> None:
+        """Remember the lines up to `last_number` that the window has passed over."""
+        if count := min(last_number - self._read_count, _FINAL_LINES):
+            texts = self._window.list_recent(count + self._window.number - last_number)[:count]
+            self._skipped.extend(enumerate(texts, last_number - count + 1))
 
-    def _split_text_lines(self, lines: Iterator[tuple[int, str]]) -> Iterator[tuple[int, SplitLogLine]]:
-        """Split each line, unless it is from an unrelated program, or differs from a skipped line only in its digits.
+    def _read_line(self, text: str) -> None:
+        number = self._window.number
+        is_unrelated = _peek_at_program(text) in self._unrelated_programs and not matcher.might_be_library_message(text)
+        if is_unrelated and not self._awaits_timestamp and not self._might_be_pasted(number):
+            self._skipped.append((number, text))
+            self._window.skip_same_shape()
+        elif len(text) > MAX_MESSAGE_LENGTH and _ENDLESS_NUMBER.search(text):
+            self._damaged.add(Damage.GARBLED, number)
+        elif is_separator(text):
+            self._begin_period()
+            self._separator_numbers.append(number)
+            self._output_start = number
+        elif (headers := self._records.read(text)) is not None:
+            for header in headers:
+                if self._boot_ids.get(header.node) != header.boot_id:
+                    self._boot_ids[header.node] = header.boot_id
+                    self._begin_period()
+                self._add(number, header)
+        else:
+            self._read_text(number, join_wrapped_line(text, self._window))
 
-        Most lines of a journal take one of these shortcuts.
-        """
-        unrelated_programs: set[str] = set()
-        unknown_shapes: set[bytes] = set()
-        for number, text in lines:
-            program = _peek_at_program(text)
-            can_skip = program in unrelated_programs and not self._awaits_first_timestamp
-            if can_skip and not matcher.might_be_library_message(text):
-                self._skipped.append((number, text))
-                continue
-            shape = text.encode().translate(_DIGITS_TO_ZERO)
-            if shape in unknown_shapes and not self._awaits_first_timestamp:
-                self._skipped.append((number, text))
-                continue
-            header = _split(text)
-            if program and header.process == UNRELATED_PROCESS and header.tag:
-                unrelated_programs.add(program)
-            yield number, header
-            # By now, the caller has kept or skipped the line.
-            if self._can_skip_same_shape(number, header) and len(unknown_shapes) < _MAX_SHAPES:
-                unknown_shapes.add(shape)
+    def _read_text(self, number: int, text: str) -> None:
+        header = split_line(text)
+        has_program = bool(header.tag or header.process)
+        is_plain = not has_program and not header.stamp
+        if is_plain and self._records.inspect_other_line(text):
+            return
+        if not has_program and _CLUSTER_PROGRAM_HEADER.search(header.text):
+            self._damaged.add(Damage.HEADER, number)
+            return
+        if len(text) > _MIN_RUN_TOGETHER_LENGTH and _EMBEDDED_CLUSTER_LINE.search(text, _MIN_RUN_TOGETHER_LENGTH // 2):
+            self._damaged.add(Damage.RUN_TOGETHER, number)
+            return
+        if header.process == UNRELATED_PROCESS and header.tag and _peek_at_program(text) == header.tag:
+            self._unrelated_programs.add(header.tag)
+        was_joined = number != self._window.number
+        if not was_joined and self._is_cut(text, header):
+            self._damaged.add(Damage.CUT, number)
+            self._add(number, header, is_cut=True)
+            return
+        is_irrelevant = self._add(number, header, is_whole_text=not was_joined)
+        if not is_irrelevant:
+            return
+        is_from_cluster = header.process in _CLUSTER_PROGRAMS and header.level not in ("debug", "trace")
+        if "\0\0" in text.strip("\0") or (is_from_cluster and "\ufffd" in text) or _WRONG_ENCODING.search(text):
+            self._damaged.add(Damage.GARBLED, number)
+        elif is_plain and self._might_be_pasted(number):
+            self._note_comment(number, text)
+        elif not is_from_cluster and not was_joined:  # With other numbers, a message of the cluster might be known.
+            self._window.skip_same_shape()
+            if not self._might_be_pasted(number):
+                self._window.is_skipping = True  # This log might have no timestamps at all.
 
-    def _can_skip_same_shape(self, number: int, header: SplitLogLine) -> bool:
-        """Return whether the latest line was skipped and lines that differ only in their digits can be skipped too."""
-        if not self._skipped:
+    def _is_cut(self, text: str, header: SplitLogLine) -> bool:
+        """Return whether the current line might matter, and lacks its end."""
+        might_lack_program = bool(header.stamp) and not header.tag
+        if not header.process and not might_lack_program:
             return False
-        skipped_number, _ = self._skipped[-1]
-        was_skipped = skipped_number == number
-        return was_skipped and header.process != COROSYNC and len(header.text) < _MAX_SHAPE_LENGTH
+        return self._cuts.is_cut(text.rstrip(), might_be_pasted=self._might_be_pasted(self._window.number))
 
-    def _recognize(self, number: int, header: SplitLogLine) -> LogLine | None:
-        """Return the line if the catalog knows it, or if it is an error from the cluster stack or the kernel."""
-        if _is_noise(header):
-            return None
+    def _might_be_pasted(self, number: int) -> bool:
+        return number - self._output_start <= _MAX_PASTED_LINES
+
+    def _note_comment(self, number: int, text: str) -> None:
+        """Begin a new output after a comment. An indented line is no comment, but a part of a message."""
+        # A boot marker is dated by the next line of its output.
+        follows_marker = any(line.is_boot_marker for line in self._kept.lines[-1:])
+        if text[:1].strip() and not follows_marker:
+            self._separator_numbers.append(number)
+
+    def _begin_period(self) -> None:
+        """Keep the lines that show when the previous boot or output ended, and when the next one begins."""
+        self._keep_final_lines()
+        self._awaits_timestamp = True
+        self._window.is_skipping = False
+
+    def _add(self, number: int, header: SplitLogLine, *, is_cut: bool = False, is_whole_text: bool = False) -> bool:
+        """Keep a line if it matters. Return whether it is irrelevant, as is any line that differs only in numbers."""
         header, count = _unwrap_repeats(header)
-        might_be_pasted = number <= _MAX_PASTED_LINES
-        line = None
-        if match := _look_up(header, might_be_pasted=might_be_pasted):
-            line = self._make_line(number, header)
+        is_unrelated = header.process == UNRELATED_PROCESS and bool(header.tag)
+        match = None if is_unrelated or _is_verbose(header) else self._look_up(number, header, is_cut=is_cut)
+        is_user_session = header.process == "systemd" and header.pid > 1  # It logs a shutdown at each logout.
+        if match is not None and not is_user_session:
+            line = self._make_line(number, _restore_text(header, match.message))
             line.message = match.message
             line.values = match.values
+            line.lacks_values = match.lacks_values
             line.program = line.program or match.message.programs[0]
             line.count = count
-        elif might_be_pasted and _might_be_cut(header) and (message := matcher.find_message_by_start(header.text)):
-            line = self._make_line(number, header)
-            line.message = message
-            line.is_cut = True
-        elif header.process.startswith(_CORE_PROGRAMS) and is_notable_error(header):
-            line = self._make_unknown_line(number, header)
-        return line
+            self._keep(line, is_whole_text=is_whole_text)
+            return False
+        is_error = header.process in _CORE_PROGRAMS and not _is_verbose(header) and is_notable_error(header)
+        if is_error or (header.stamp and self._awaits_timestamp):
+            self._keep(self._make_unknown_line(number, header))
+        else:
+            self._skipped.append((number, header))
+        return match is None and not is_error
+
+    def _look_up(self, number: int, header: SplitLogLine, *, is_cut: bool) -> LineMatch | None:
+        """Return the catalog's row for a line. If only the catalog shows that its end is missing, count the damage."""
+        if is_cut:
+            return look_up_start(header, is_known_cut=True)
+        might_be_pasted = self._might_be_pasted(number)
+        match = look_up(header, might_be_pasted=might_be_pasted)
+        is_from_cluster = header.process in _CLUSTER_PROGRAMS and header.level != "debug"
+        if match is None and (might_be_pasted or is_from_cluster):
+            match = look_up_start(header, is_known_cut=False)
+            if match is not None and header.stamp:
+                self._damaged.add(Damage.CUT, number)
+        return match
 
     def _make_line(self, number: int, header: SplitLogLine) -> LogLine:
         time_ns, utc_offset_ns = self._timestamps.parse(header.stamp_format, header.stamp)
@@ -232,58 +216,26 @@ class _LogParser:
 
     def _make_unknown_line(self, number: int, header: SplitLogLine) -> LogLine:
         line = self._make_line(number, header)
-        line.is_unknown_error = is_notable_error(header)
+        line.is_unknown_error = is_notable_error(header) and look_up(header, might_be_pasted=False) is None
         return line
 
-    def _keep(self, line: LogLine) -> None:
-        """Add a line to the result, or only count it if it is part of a flood of similar lines."""
+    def _keep(self, line: LogLine, *, is_whole_text: bool = False) -> None:
         if line.event is LogEvent.BOOTED:
-            self._keep_final_lines()
-            self._awaits_first_timestamp = True
+            self._begin_period()
         if line.time_ns != NO_TIME:
-            self._awaits_first_timestamp = False
-        key = line.host, line.message
-        self._counts[key] += 1
-        is_flood = self._counts[key] > _FLOOD_LINES
-        if is_flood and self._only_repeats(line, self._latest_kept[key]):
-            earlier = self._latest_kept[key]
-            earlier.count += line.count
-            if line.values != earlier.values:
-                earlier.has_other_values = True
-            return
-        self._latest_kept[key] = line
-        if _has_event_or_status(line):
-            self._latest_event_lines[line.host] = line
-        self._lines.append(line)
-
-    def _only_repeats(self, line: LogLine, earlier: LogLine) -> bool:
-        """Return whether a line adds nothing to a recent line with the same message."""
-        if not line.is_informative or abs(line.time_ns - earlier.time_ns) >= _FLOOD_INTERVAL_NS:
-            return False
-        # One line per second is enough to show how long a message stays in the retransmit list.
-        if line.event is LogEvent.RETRANSMIT:
-            return line.values != earlier.values or line.time_ns - earlier.time_ns < SECOND
-        if not _has_event_or_status(line):
-            return True
-        has_nothing_happened_since = self._latest_event_lines[line.host] is earlier
-        return has_nothing_happened_since and line.values == earlier.values
+            self._awaits_timestamp = False
+            self._window.is_skipping = True
+        self._kept.add(line, is_whole_text=is_whole_text)
 
     def _keep_final_lines(self) -> None:
         """Keep the errors among the latest skipped lines, and the last of these lines that has a time."""
         lines = [
-            self._make_unknown_line(number, _split(text) if isinstance(text, str) else text)
+            self._make_unknown_line(number, split_line(text) if isinstance(text, str) else text)
             for number, text in self._skipped
         ]
         last = next((line for line in reversed(lines) if line.time_ns != NO_TIME), None)
-        self._lines += (line for line in lines if line.is_unknown_error or line is last)
+        self._kept.lines += (line for line in lines if line.is_unknown_error or line is last)
         self._skipped.clear()
-
-
-def _split(raw_text: str) -> SplitLogLine:
-    text = clean_line(raw_text)
-    if text.startswith(_BOOT_MARKERS):
-        return SplitLogLine(process="journalctl", text=text)
-    return split_log_line(text) or SplitLogLine(text=text)
 
 
 def _peek_at_program(line: str) -> str:
@@ -295,18 +247,16 @@ def _peek_at_program(line: str) -> str:
     return line[start:end].partition("[")[0]
 
 
-def _is_noise(header: SplitLogLine) -> bool:
-    is_user_session = header.process == "systemd" and header.pid > 1  # It logs a shutdown at each logout.
-    is_verbose = header.level == "trace" or (header.level == "debug" and header.process == PMXCFS)
-    return is_user_session or is_verbose
+def _restore_text(header: SplitLogLine, message: Message) -> SplitLogLine:
+    """Complete a line that was cut off, if its message has only one possible text."""
+    wording = message.patterns[0]
+    if header.text == wording or len(message.patterns) > 1 or PLACEHOLDER.search(wording):
+        return header
+    return header._replace(text=wording)
 
 
-def _might_be_cut(header: SplitLogLine) -> bool:
-    return not header.tag or header.process in (COROSYNC, PMXCFS)
-
-
-def _has_event_or_status(line: LogLine) -> bool:
-    return line.message is not None and bool(line.message.event or line.message.statuses)
+def _is_verbose(header: SplitLogLine) -> bool:
+    return header.level == "trace" or (header.level == "debug" and header.process == PMXCFS)
 
 
 def _unwrap_repeats(header: SplitLogLine) -> tuple[SplitLogLine, int]:
@@ -315,16 +265,5 @@ def _unwrap_repeats(header: SplitLogLine) -> tuple[SplitLogLine, int]:
     if repeated is None:
         return header, 1
     count, text = repeated.groups()
-    inner = _split(text)
+    inner = split_line(text)
     return header._replace(tag=inner.tag or header.tag, text=inner.text), int(count)
-
-
-def _look_up(header: SplitLogLine, *, might_be_pasted: bool) -> LineMatch | None:
-    text = header.text.strip()
-    if header.process == UNRELATED_PROCESS:
-        is_pasted_without_header = might_be_pasted and not header.tag
-        return matcher.match_bare_message(text) if is_pasted_without_header else None
-    match = matcher.match_line(header.process, text)
-    if match is None and header.process == COROSYNC:
-        return matcher.match_line(COROSYNC, strip_function_name(text))
-    return match

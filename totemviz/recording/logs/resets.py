@@ -10,7 +10,7 @@ from collections.abc import Iterator
 
 from totemviz.events.logcatalog.rows import LogEvent
 from totemviz.protocols.ha.watchdog_mux import CLIENT_TIMEOUT_S, CLIENT_WARNING_S, DEVICE_TIMEOUT_S
-from totemviz.recording.logs.parser import LogLine
+from totemviz.recording.logs.log_line import LogLine
 from totemviz.units import SECOND
 
 _AFTER_EXPIRY_S = 1 + DEVICE_TIMEOUT_S

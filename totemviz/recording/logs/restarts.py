@@ -8,7 +8,6 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Iterable
-from itertools import islice
 
 from totemviz.events.events import HostLinkChanged, NodeBooted, ProcessStarted
 from totemviz.events.logcatalog.matcher import COROSYNC
@@ -16,8 +15,8 @@ from totemviz.events.logcatalog.rows import LogEvent
 from totemviz.events.status import Part, State, Status
 from totemviz.protocols.totem.effects import Log, MembershipInstalled, StateEntered
 from totemviz.protocols.totem.states import GatherReason
+from totemviz.recording.logs.log_line import LogLine
 from totemviz.recording.logs.logged_event import UNEXPLAINED_STATES, LoggedEvent
-from totemviz.recording.logs.parser import LogLine
 from totemviz.recording.rules import Rule
 from totemviz.units import SECOND
 
@@ -43,7 +42,8 @@ def _find_first_missed_ns(events: list[LoggedEvent], index: int) -> int | None:
     """
     node = events[index].node
     timeouts_ns = []
-    for event in islice(events, index, None):
+    for later_index in range(index, len(events)):
+        event = events[later_index]
         match event.body:
             case NodeBooted() if event.node == node:
                 break

@@ -21,11 +21,12 @@ from typing import NamedTuple
 from totemviz.events.logcatalog.matcher import PMXCFS_AND_HA
 from totemviz.events.logcatalog.rows import LogEvent
 from totemviz.events.status import Part, State, Status
+from totemviz.grouping import select_between
 from totemviz.protocols.pmxcfs.dfsm_modes import DfsmMode
 from totemviz.recording.logs.hosts import Logs
+from totemviz.recording.logs.log_line import LogLine, select_lines
 from totemviz.recording.logs.logged_event import LoggedEvent
 from totemviz.recording.logs.memberships import parse_process_nodes
-from totemviz.recording.logs.parser import LogLine, select_lines
 from totemviz.recording.rules import Rule
 from totemviz.recording.sync_rounds import MIN_STALL_NS, infer_statuses
 from totemviz.units import SECOND
@@ -38,7 +39,7 @@ _AFTER_SYNC = (LogEvent.PMXCFS_LEADER, LogEvent.PMXCFS_PROGRESSED)
 _SYNC_ENDS = (*_SUCCESSES, LogEvent.DAEMON_STOPPED, LogEvent.RESET)
 _RING_TROUBLE = (LogEvent.TOKEN_LATE, LogEvent.TOKEN_LOST, LogEvent.NEW_MEMBERSHIP, LogEvent.SYNC_AWAITED)
 """After one of these lines, a synchronization might be waiting for corosync instead of a member."""
-_RELATED_EVENTS = (*_DAEMON_STARTS, *_SYNC_ENDS, *_RING_TROUBLE, LogEvent.TASK_BLOCKED)
+_RELATED_EVENTS = (*_DAEMON_STARTS, *_SYNC_ENDS, *_RING_TROUBLE, LogEvent.TASK_BLOCKED, LogEvent.DAEMON_BLOCKED)
 _SHARED_STEPS = (LogEvent.PMXCFS_MEMBERS, LogEvent.PMXCFS_STATE_REQUESTED)
 """The events whose log text is identical on every member."""
 _MIN_HANG_NS = 20 * SECOND
@@ -131,7 +132,8 @@ def _read_round(sync_round: _Round, logs: Logs, ids: Mapping[str, int]) -> dict[
     A member is suspected of blocking the round if it didn't log the last step that the waiting host logged.
     """
     member_list = sync_round.member_list
-    nearby = [line for line in logs.iter_lines() if abs(line.time_ns - member_list.time_ns) < _MAX_LOGGING_DELAY_NS]
+    listed_ns = member_list.time_ns
+    nearby = _list_lines_within(logs, listed_ns - _MAX_LOGGING_DELAY_NS, listed_ns + _MAX_LOGGING_DELAY_NS)
     if select_lines(nearby, LogEvent.RETRANSMIT):
         return {}  # The states might be stuck in the network.
     steps = select_lines(filter(_is_related, nearby), *_SHARED_STEPS)
@@ -164,11 +166,15 @@ def _has_any_host_reached_leader(member_list: LogLine, nearby: list[LogLine]) ->
 
 def _has_finished_elsewhere(sync_round: _Round, logs: Logs, ids: Mapping[str, int]) -> bool:
     """Return whether another member received all states well before a round ended, so every member had answered."""
-    finishes = select_lines(filter(_is_related, logs.iter_lines()), LogEvent.PMXCFS_STATES_RECEIVED)
+    lines = _list_lines_within(logs, sync_round.member_list.time_ns, sync_round.end.time_ns - MIN_STALL_NS)
+    finishes = select_lines(filter(_is_related, lines), LogEvent.PMXCFS_STATES_RECEIVED)
     members = parse_process_nodes(sync_round.member_list)
-    times_ns = (line.time_ns for line in finishes if ids[line.host] in members)
-    latest_ns = sync_round.end.time_ns - MIN_STALL_NS
-    return any(sync_round.member_list.time_ns < time_ns < latest_ns for time_ns in times_ns)
+    return any(ids[line.host] in members for line in finishes)
+
+
+def _list_lines_within(logs: Logs, after_ns: int, before_ns: int) -> list[LogLine]:
+    """Return the lines of all hosts that are strictly between two times."""
+    return [line for lines in logs.by_host.values() for line in select_between(lines, after_ns + 1, before_ns - 1)]
 
 
 def _report(sync: list[LogLine], statuses: dict[int, Status]) -> Iterator[LoggedEvent]:

@@ -13,12 +13,12 @@ from itertools import pairwise
 from totemviz.events.logcatalog.rows import LogEvent
 from totemviz.events.state_table import NEUTRAL_STATES
 from totemviz.events.status import Part, State, Status
-from totemviz.grouping import split_series
+from totemviz.grouping import group_by, split_series
 from totemviz.protocols.totem.config import RING_SEQ_STEP
 from totemviz.protocols.totem.effects import MembershipInstalled
+from totemviz.recording.logs.log_line import LogLine, select_lines
 from totemviz.recording.logs.logged_event import UNEXPLAINED_STATES, LoggedEvent
 from totemviz.recording.logs.memberships import parse_ring_id
-from totemviz.recording.logs.parser import LogLine, select_lines
 from totemviz.recording.rules import Rule
 from totemviz.units import MS, SECOND
 
@@ -121,6 +121,28 @@ def _keeps_restarting(series: list[LogLine]) -> bool:
     restarts = len(select_lines(series, LogEvent.MEMBERS_SYNCING))
     later_rings = len(seqs) - 1
     return has_every_ring and later_rings > _MIN_REPEATS and restarts >= later_rings
+
+
+def reports_hang(line: LogLine) -> bool:
+    """Return whether a line says that corosync or pmxcfs has been blocked until the time of that line."""
+    return line.event is LogEvent.DAEMON_BLOCKED and line.statuses[0].part is not Part.HOST
+
+
+def find_hangs(lines: list[LogLine], node: int) -> Iterator[LoggedEvent]:
+    """Yield the start and the end of each period for which the kernel reports a daemon as blocked.
+
+    The kernel counts from the check at which it first saw the task waiting, so the hang began even earlier.
+    """
+
+    def get_start_ns(line: LogLine) -> int:
+        return max(0, line.time_ns - int(line.values.get("age_s", 0)) * SECOND)
+
+    for (stated,), own_lines in group_by(filter(reports_hang, lines), lambda line: line.statuses).items():
+        status = Status(stated.part, stated.state, has_unknown_start=True)
+        for series in split_series(own_lines, lambda series, line: get_start_ns(line) <= series[-1].time_ns):
+            last = series[-1]
+            yield LoggedEvent(min(map(get_start_ns, series)), node, status, last, ends=UNEXPLAINED_STATES)
+            yield LoggedEvent(last.time_ns, node, Status(stated.part, State.UNKNOWN), last, ends=(stated.state,))
 
 
 def find_unlogged_timeouts(

@@ -8,56 +8,162 @@ from __future__ import annotations
 
 import csv
 import re
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Iterator, Mapping
 from datetime import UTC, datetime, timedelta
 from typing import Any
 
 import msgspec
 
-from totemviz.recording.logs.line_reader import JOURNAL_EXPORT_PREFIXES, clean_line
+from totemviz.recording.logs.damaged_lines import Damage, DamagedLines
+from totemviz.recording.logs.line_reader import BINARY_FIELD_NAME, clean_line, is_separator
+from totemviz.recording.logs.line_window import CONTEXT_LINES, LineWindow
+from totemviz.recording.logs.lookup import split_line
 from totemviz.recording.logs.syslog_header import SplitLogLine, build_split_log_line, split_log_line
 from totemviz.recording.logs.timestamps import TIMESTAMP_PATTERN
+from totemviz.recording.logs.wrapped_lines import find_terminal_width, join_pieces
 
-_JSON_START = re.compile(r"\x1e?(?:data: )?\s*(?:\{|\[\s*(?:\{|$))")
-"""The start of an object, or of an array of objects. `journalctl -o json-seq` and `-o json-sse` add the prefixes."""
+_JSON_START = re.compile(r"\x1e?(?:data: |(?i:\[code[^]]*\]))?[\s>\[]{0,200}(?=\{\s*(?:\"|$))")
+"""What precedes an object, which can be in an array. `journalctl -o json-seq` and `-o json-sse` add the prefixes."""
+_EXPORT_STARTS = ("__CURSOR=", "__REALTIME_TIMESTAMP=")
+_SHORT_BINARY_VALUE = re.compile(r"([\x01-\x7f])\0{7}(.*)")
+"""A length in eight bytes, and a value. Saving an export as text leaves a length below 128 intact."""
 _VERBOSE_HEADER = re.compile(r"[^\[]{0,60}\[s=[0-9a-f]+;.{0,200};t=([0-9a-f]{1,16});")
 """The line before the fields of a verbose entry. Its `t` value is the time in microseconds."""
 
-_TIME_FIELDS = ("__REALTIME_TIMESTAMP", "@timestamp", "timestamp", "_time", "time", "date")
+# The source's time is when the message was sent. If journald is blocked, it receives the message much later.
+_TIME_FIELDS = (
+    "_SOURCE_REALTIME_TIMESTAMP",
+    "__REALTIME_TIMESTAMP",
+    "@timestamp",
+    "timestamp",
+    "_time",
+    "time",
+    "date",
+)
 _NODE_FIELDS = ("_HOSTNAME", "host.name", "hostname", "host", "source")
 _PROGRAM_FIELDS = ("SYSLOG_IDENTIFIER", "_COMM", "syslog_identifier", "process.name", "application_name", "program")
 _PID_FIELDS = ("_PID", "SYSLOG_PID", "process.pid", "process_id", "pid")
 _MESSAGE_FIELDS = ("MESSAGE", "message", "_raw", "messages", "line", "log", "msg")
 """The field names that can hold each part of a log line, most reliable first."""
+_MESSAGE_KEY = re.compile(rf"\"(?:__CURSOR|{'|'.join(_MESSAGE_FIELDS)})\" ?:|^\s*MESSAGE=")
 _UNIX_TIME = re.compile(r"\d{10,19}(?:\.\d+)?")
 """A Unix time in seconds, milliseconds, microseconds, or nanoseconds."""
 _MICROSECOND_DIGITS = 16
 """The number of digits in a Unix time in microseconds."""
 _EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 _MAX_FIELD_LENGTH = 64
-_MAX_OBJECT_LINES = 400
-"""Maximum number of lines in one pretty-printed JSON object."""
-
-NumberedLines = Iterator[tuple[int, str]]
-RecordReader = Callable[[NumberedLines], Iterator[tuple[int, SplitLogLine | None]]]
 
 
-def is_journal_export(line: str) -> bool:
-    """Return whether a file with this first line has the journal's export or verbose format."""
-    return line.startswith(JOURNAL_EXPORT_PREFIXES) or _VERBOSE_HEADER.match(line) is not None
+class RecordReader:
+    """Reads the records in a file, which can also have plain text between them.
+
+    Args:
+        window: The lines of the file.
+        damaged: Where to count the records that can't be read.
+    """
+
+    def __init__(self, window: LineWindow, damaged: DamagedLines) -> None:
+        self._window = window
+        self._damaged = damaged
+        self._csv_columns: list[str] = []
+
+    def read(self, line: str) -> list[SplitLogLine] | None:
+        """Consume the record that begins with the current line, and return its messages, or None for text."""
+        if _JSON_START.match(line):
+            return self._read_json(line)
+        if line.startswith(_EXPORT_STARTS) or _VERBOSE_HEADER.match(line):
+            return self._read_journal_entry(line)
+        if self._csv_columns:
+            row = _convert_record(dict(zip(self._csv_columns, _split_csv_line(line), strict=False)))
+            if any(header.stamp for header in row):
+                return row
+        return None
+
+    def inspect_other_line(self, line: str) -> bool:
+        """Return whether a line that has no header is the header of a CSV table, or the remainder of a record."""
+        if _MESSAGE_KEY.search(line):
+            self._damaged.add(Damage.RECORD, self._window.number)
+            return True
+        columns = [cell.lower().replace(" ", "") for cell in _split_csv_line(line)]
+        is_csv_header = not set(columns).isdisjoint(_TIME_FIELDS) and not set(columns).isdisjoint(_MESSAGE_FIELDS)
+        if is_csv_header:
+            self._csv_columns = columns
+        return is_csv_header
+
+    def _read_json(self, first_line: str) -> list[SplitLogLine] | None:
+        """Read JSON objects from one line, or from several if they are indented or wrapped."""
+        pieces = []
+        for piece in self._iter_json_lines(first_line):
+            pieces.append(piece)
+            if not piece.rstrip(", \t").endswith(("}", "]")):
+                continue
+            width = find_terminal_width([len(piece) for piece in pieces[:-1]]) if len(pieces) > 1 else None
+            records = _decode_records(join_pieces(pieces, width))
+            if records is not None:
+                self._window.consume(len(pieces) - 1)
+                return [header for record in records for header in _convert_record(record)]
+        is_container = len(pieces) > CONTEXT_LINES  # The records inside it are read one by one.
+        if is_container or not any(map(_MESSAGE_KEY.search, pieces)):
+            return None
+        self._damaged.add(Damage.RECORD, self._window.number)
+        self._window.consume(len(pieces) - 1)
+        return []
+
+    def _iter_json_lines(self, first_line: str) -> Iterator[str]:
+        """Yield the lines up to the next record or the next line of plain text."""
+        yield first_line
+        for line in self._window.list_next():
+            is_next_record = _JSON_START.match(line) and _measure_indent(line) <= _measure_indent(first_line)
+            if not line or is_next_record or is_separator(line) or split_line(line).pid:
+                return
+            yield line
+
+    def _read_journal_entry(self, first_line: str) -> list[SplitLogLine]:
+        """Read an entry of `journalctl -o export` or `-o verbose`."""
+        fields: dict[str, str] = {}
+        messages = []
+        damage = None
+        number = self._window.number
+        lines = iter(self._consume_entry())
+        if verbose_header := _VERBOSE_HEADER.match(first_line):
+            fields["__REALTIME_TIMESTAMP"] = str(int(verbose_header[1], 16))
+        else:
+            name, _, value = first_line.partition("=")
+            fields[name] = value
+        for line in lines:
+            name, equals, value = line.removeprefix("    ").partition("=")
+            if line == "MESSAGE":
+                binary = _SHORT_BINARY_VALUE.fullmatch(next(lines, ""))
+                if binary is not None and ord(binary[1]) == len(binary[2].encode()):
+                    messages.append(binary[2])
+                else:
+                    damage = damage or Damage.BINARY_FIELD
+            elif equals and name == "MESSAGE":
+                messages.append(value)
+            elif equals:
+                fields.setdefault(name, value)
+            elif not verbose_header:
+                damage = damage or (Damage.BINARY_FIELD if BINARY_FIELD_NAME.fullmatch(line) else Damage.RECORD)
+        if damage is not None:
+            self._damaged.add(damage, number)
+        return _convert_record(fields | {"MESSAGE": "\n".join(messages)})
+
+    def _consume_entry(self) -> list[str]:
+        """Consume and return the lines of a journal entry that follow its first line."""
+        lines = []
+        for line in self._window.list_next():
+            if not line or line.startswith("__CURSOR=") or is_separator(line):
+                break
+            is_field = line.partition("=")[0].isupper() or line.startswith(" ")
+            if not is_field and (_VERBOSE_HEADER.match(line) or split_line(line).stamp):
+                break
+            lines.append(line)
+        self._window.consume(len(lines))
+        return lines
 
 
-def is_json(line: str) -> bool:
-    """Return whether a file with this first line contains JSON objects."""
-    return _JSON_START.match(line) is not None
-
-
-def is_csv_header(line: str) -> bool:
-    """Return whether the line is a CSV header with a time column and a message column, such as `timestamp,message`."""
-    columns = _parse_column_names(line)
-    has_time = any(column in _TIME_FIELDS for column in columns)
-    has_message = any(column in _MESSAGE_FIELDS for column in columns)
-    return has_time and has_message
+def _measure_indent(line: str) -> int:
+    return len(line) - len(line.lstrip())
 
 
 def _split_csv_line(line: str) -> list[str]:
@@ -66,97 +172,19 @@ def _split_csv_line(line: str) -> list[str]:
     return next(csv.reader([text], delimiter=separator), [])
 
 
-def _parse_column_names(line: str) -> list[str]:
-    return [cell.lower().replace(" ", "") for cell in _split_csv_line(line)]
-
-
-def read_csv(lines: NumberedLines) -> Iterator[tuple[int, SplitLogLine | None]]:
-    """Parse a CSV log, given as (line number, text) pairs of which the first is the header.
-
-    Yields:
-        A tuple of (line number, parsed log line) for each row. The parsed line is None if the row has no message.
-    """
-    _, header = next(lines)
-    columns = _parse_column_names(header)
-    for number, line in lines:
-        yield number, _convert_record(dict(zip(columns, _split_csv_line(line), strict=False)))
-
-
-def read_journal_export(lines: NumberedLines) -> Iterator[tuple[int, SplitLogLine | None]]:
-    """Parse the output of `journalctl -o export` or `-o verbose`, given as (line number, text) pairs.
-
-    Yields:
-        A tuple of (number of the entry's last line, parsed log line) for each line of each entry's message. The parsed
-        line is None if that line is empty.
-    """
-    fields: dict[str, str] = {}
-    messages: list[str] = []
-    number = 0
-    for number, line in lines:
-        name, equals, value = line.removeprefix("    ").partition("=")
-        if (match := _VERBOSE_HEADER.match(line)) is not None:
-            yield from _convert_entry(number - 1, fields, messages)
-            fields = {"__REALTIME_TIMESTAMP": str(int(match[1], 16))}
-            messages = []
-        elif not line:
-            yield from _convert_entry(number, fields, messages)
-            fields = {}
-            messages = []
-        elif equals and name == "MESSAGE":
-            messages.append(value)
-        elif equals:
-            fields.setdefault(name, value)
-    yield from _convert_entry(number, fields, messages)
-
-
-def _convert_entry(
-    number: int, fields: dict[str, str], messages: list[str]
-) -> Iterator[tuple[int, SplitLogLine | None]]:
-    for message in messages:
-        fields["MESSAGE"] = message
-        yield number, _convert_record(fields)
-
-
-def read_json(lines: NumberedLines) -> Iterator[tuple[int, SplitLogLine | None]]:
-    """Parse a JSON log, given as (line number, text) pairs. Records can span lines, and can be in an array.
-
-    Yields:
-        A tuple of (number of the record's last line, parsed log line) for each record. The parsed line is None if the
-        record is invalid or has no message.
-    """
-    record_lines: list[str] = []
-    for number, line in lines:
-        text = line.lstrip("\x1e").removeprefix("data: ")
-        if text.startswith("{"):  # An unindented brace begins a new record, even if the previous one is incomplete.
-            record_lines = []
-        if not record_lines and text.strip() in ("", "[", "]"):
-            continue
-        record_lines.append(text)
-        is_too_long = len(record_lines) > _MAX_OBJECT_LINES
-        might_be_complete = text.rstrip(", \t\r").endswith(("}", "]"))
-        if not (might_be_complete or is_too_long):
-            continue
-        records = _decode_records("".join(record_lines).strip().rstrip(","))
-        is_indented = text[:1].isspace()
-        if records is None and is_indented and not is_too_long:
-            continue  # This line only closes a nested object.
-        if records:
-            yield from ((number, _convert_record(record)) for record in records)
-        else:
-            yield number, None
-        record_lines = []
-
-
 def _decode_records(text: str) -> list[Mapping[str, Any]] | None:
     """Return the objects that have a message field, or None if the JSON is invalid or incomplete."""
+    objects = text[text.index("{") : text.rfind("}") + 1]  # This drops the parts of an array that spans several lines.
     try:
-        return list(_find_records(msgspec.json.decode(text)))
+        return list(_find_records(msgspec.json.decode(f"[{objects}]"))) if objects else None
     except (msgspec.MsgspecError, UnicodeDecodeError, RecursionError):
         return None
 
 
 def _find_records(value: object) -> Iterator[Mapping[str, Any]]:
-    if isinstance(value, dict) and any(isinstance(value.get(name), str | list) for name in _MESSAGE_FIELDS):
+    if isinstance(value, dict) and "__CURSOR" in value:
+        yield value  # The journal's records have no nested objects.
+    elif isinstance(value, dict) and any(isinstance(value.get(name), str | list) for name in _MESSAGE_FIELDS):
         yield _flatten(value)
     elif isinstance(value, dict):
         yield from _find_records(list(value.values()))
@@ -177,22 +205,23 @@ def _flatten(record: dict[str, Any]) -> dict[str, Any]:
     return flattened | top_level
 
 
-def _convert_record(fields: Mapping[str, Any]) -> SplitLogLine | None:
-    """Convert the fields of a record to a log line, or return None if the record has no message."""
-    message = _pick_field(fields, _MESSAGE_FIELDS)
-    if not message:
-        return None
+def _convert_record(fields: Mapping[str, Any]) -> list[SplitLogLine]:
+    """Convert the fields of a record to a log line for each line of its message."""
     stamp_format, stamp = _normalize_timestamp(_pick_field(fields, _TIME_FIELDS)[:_MAX_FIELD_LENGTH])
     node = _pick_field(fields, _NODE_FIELDS)
     program = _pick_field(fields, _PROGRAM_FIELDS)
-    # If the record doesn't name the program, its message might be a whole log line with a header.
-    header = None if program else split_log_line(clean_line(message.strip()))
-    if header is None:
-        pid = _pick_field(fields, _PID_FIELDS)[:_MAX_FIELD_LENGTH]
-        return build_split_log_line(stamp_format, stamp, node, program, pid, clean_line(message))
-    if header.stamp_format:
-        return header
-    return header._replace(stamp_format=stamp_format, stamp=stamp, node=header.node or node)
+    pid = _pick_field(fields, _PID_FIELDS)[:_MAX_FIELD_LENGTH]
+    boot_id = _pick_field(fields, ("_BOOT_ID",))[:_MAX_FIELD_LENGTH]
+    headers = []
+    for message in filter(None, _pick_field(fields, _MESSAGE_FIELDS).split("\n")):
+        # If the record doesn't name the program, its message might be a whole log line with a header.
+        header = None if program else split_log_line(clean_line(message.strip()))
+        if header is None:
+            header = build_split_log_line(stamp_format, stamp, node, program, pid, clean_line(message))
+        elif not header.stamp_format:
+            header = header._replace(stamp_format=stamp_format, stamp=stamp, node=header.node or node)
+        headers.append(header._replace(boot_id=boot_id))
+    return headers
 
 
 def _pick_field(fields: Mapping[str, Any], names: tuple[str, ...]) -> str:
@@ -221,18 +250,9 @@ def _normalize_timestamp(time: str) -> tuple[str, str]:
     if _UNIX_TIME.fullmatch(time):
         digits = time.replace(".", "")
         micros = int(digits.ljust(_MICROSECOND_DIGITS, "0")[:_MICROSECOND_DIGITS])
-        return "iso", (_EPOCH + timedelta(microseconds=micros)).isoformat()
+        return "iso", f"{_EPOCH + timedelta(microseconds=micros):%Y-%m-%dT%H:%M:%S.%f}Z"
     without_kibana_separators = time.replace(",", "", 1).replace(" @", "", 1)
     match = re.match(TIMESTAMP_PATTERN, without_kibana_separators)
     if match is None:
         return "", ""
     return match.lastgroup or "", match.group()
-
-
-def find_structured_reader(first_line: str) -> RecordReader | None:
-    """Return the function that reads a file with this first line, or None if the file is plain text."""
-    if is_journal_export(first_line):
-        return read_journal_export
-    if is_json(first_line):
-        return read_json
-    return read_csv if is_csv_header(first_line) else None

@@ -45,6 +45,7 @@ class SplitLogLine(NamedTuple):
         tag: The corosync subsystem, the pmxcfs domain, or the name of another program.
         text: The message without its header.
         channel: How the line reached the log: `syslog`, `file`, or `stderr`. A daemon can log to several at once.
+        boot_id: The journal's ID of the boot, which only structured formats have.
     """
 
     stamp_format: str = ""
@@ -56,6 +57,7 @@ class SplitLogLine(NamedTuple):
     tag: str = ""
     text: str = ""
     channel: str = ""
+    boot_id: str = ""
 
 
 _STAMP_FIELD_COUNT: Final = 2
@@ -75,9 +77,19 @@ _SYSLOG = re.compile(
 _RFC5424 = re.compile(r"(?P<node>\S+) (?P<program>[\w@./-]+) (?P<pid>\d+|-) \S+ (?:-|\[.*?\]) (?:\ufeff)?")
 _COROSYNC_FILE_HEADER = re.compile(rf"\[(?P<pid>\d+)\] (?P<node>\S+) corosync ?(?P<level>(?:{_LEVELS})?) *(?=\[)")
 _LEVEL_BEFORE_TAG = re.compile(rf"(?P<level>(?:{_LEVELS})?) *(?=\[[A-Z]+ *\])")
+_PROGRAMS_BY_UNIT = {
+    "init.scope": "systemd",
+    "pve-cluster.service": PMXCFS,
+    "zfs-zed.service": "zed",
+    "smartmontools.service": "smartd",
+    "chrony.service": "chronyd",
+    "pacemaker.service": "pacemakerd",
+}
+"""The units that `journalctl -o with-unit` shows in place of a program with another name."""
+_DAEMON_NAMES = sorted([*PROGRAMS, *map(re.escape, _PROGRAMS_BY_UNIT)], reverse=True)
 _DAEMON = (
-    rf"(?P<program>{'|'.join(sorted(PROGRAMS, reverse=True))})(?:\[(?P<pid>[\d.…]+)\])?"
-    r"(?:: ?| (?=\[[A-Z]+ *\]))"
+    rf"(?P<program>{'|'.join(_DAEMON_NAMES)})(?:\.service)?(?:\[(?P<pid>[\d.…]+)\])?"
+    r"(?::(?!\d) ?| (?=\[[A-Z]+ *\]))"  # With a number directly after the colon, this is the kernel's name of a task.
 )
 _PACEMAKER_PROGRAMS = ("pacemaker", "crmd", "sbd")
 _OLD_PACEMAKER = re.compile(r"\[(?P<pid>\d+)\] (?P<node>\S+) +(?P<program>[\w-]+): +")
@@ -144,7 +156,8 @@ def split_log_line(line: str) -> SplitLogLine | None:
     stamp = timestamp[stamp_format]
     rest = line[timestamp.end() :]
     parsed = SplitLogLine(stamp_format, stamp, *_split_after_timestamp(rest)[_STAMP_FIELD_COUNT:])
-    is_from_dmesg = stamp_format in ("boot", "ctime") and not parsed.pid and parsed.process not in PROGRAMS
+    names_program = bool(parsed.pid) or (parsed.process in PROGRAMS and " " not in parsed.node)
+    is_from_dmesg = stamp_format in ("boot", "ctime") and not names_program
     if is_from_dmesg:
         return SplitLogLine(stamp_format, stamp, process="kernel", tag="kernel", text=rest, channel="syslog")
     return parsed
@@ -219,7 +232,8 @@ def build_split_log_line(
         text: The message, from which a leading tag such as `[TOTEM ]` is split off.
     """
     pid = int(pid_text) if pid_text.isdecimal() else 0
-    program = program.removesuffix(".service").rsplit("/", 1)[-1]
+    program = program.rsplit("/", 1)[-1]
+    program = _PROGRAMS_BY_UNIT.get(program) or program.removesuffix(".service")
     process = program
     level = ""
     tag = program

@@ -43,6 +43,8 @@ MONTH_NUMBERS = {name: number for number, names in enumerate(_MONTH_NAMES, 1) fo
 """The month numbers by lowercase name. If languages conflict, the more common one on servers wins."""
 
 _TIME_OF_DAY = re.compile(r"(\d\d):(\d\d):(\d\d)(?:[.,](\d+))?")
+_LOCAL_ZONE = re.compile(r"(?:[+-]\d\d:?\d\d|\d [A-Z]+)$")
+_STATED_YEAR = re.compile(f" {_YEAR} ")
 _NUMBERS = re.compile(r"\d+")
 _WORD = re.compile(f"{_LETTER}+")
 _MAX_DAY_OF_MONTH = 31
@@ -64,10 +66,9 @@ _ZONE_ABBREVIATIONS = {
     "-05:00": "EST",
     "-06:00": "MDT",
     "-07:00": "MST PDT",
-    "-08:00": "PST",
 }
 _OFFSETS_BY_ZONE = {zone: offset for offset, zones in _ZONE_ABBREVIATIONS.items() for zone in zones.split()}
-"""The UTC offset of each time zone abbreviation. Widely ambiguous ones, such as CST and IST, are left out."""
+"""The UTC offset of each time zone abbreviation. Ambiguous ones, such as CST, IST, and PST, are left out."""
 
 
 class TimestampParser:
@@ -185,6 +186,28 @@ def _to_time_of_day_ns(match: re.Match[str]) -> int:
     hour, minute, second, fraction = match.groups(default="")
     seconds_ns = (int(hour) * 3600 + int(minute) * 60 + int(second)) * SECOND
     return seconds_ns + int(fraction[:_NANOSECOND_DIGITS].ljust(_NANOSECOND_DIGITS, "0"))
+
+
+def get_zone_name(stamp_format: str, stamp: str) -> str:
+    """Return the abbreviation of the time zone in a timestamp, such as `CST`, or "" if it has none."""
+    return stamp.rpartition(" ")[2] if stamp_format == "full" else ""
+
+
+def states_local_zone(stamp_format: str, stamp: str) -> bool:
+    """Return whether a timestamp has the UTC offset of its host. One that ends with `Z` was converted to UTC."""
+    return stamp_format in ("iso", "full") and _LOCAL_ZONE.search(stamp) is not None
+
+
+def states_year(stamp_format: str, stamp: str) -> bool:
+    """Return whether a timestamp that has a date includes the year."""
+    return stamp_format not in ("month", "day") or _STATED_YEAR.search(stamp) is not None
+
+
+def add_years(time_ns: int, years: int) -> int:
+    """Return the same date and time of day in another year."""
+    day = _EPOCH + timedelta(days=time_ns // DAY)
+    moved = day.replace(year=day.year + years, day=1) + timedelta(days=day.day - 1)  # February 29 might not exist.
+    return time_ns + (moved - day).days * DAY
 
 
 def has_date(time_ns: int) -> bool:

@@ -63,9 +63,11 @@ class PendingEventBuffer:
         epoch_ns: The Unix time of time 0 in the timeline. Pending events use Unix time.
         timeline: The flushed events.
         writer: The writer that adds the status reports to `timeline`.
+        is_outline: Whether `timeline` may omit the events that can't change a status, such as packets and token visits.
     """
 
-    def __init__(self, epoch_ns: int) -> None:
+    def __init__(self, epoch_ns: int, *, is_outline: bool = False) -> None:
+        self.is_outline = is_outline
         self.epoch_ns = epoch_ns
         self.timeline = CompressedTimeline()
         self.writer = StatusWriter(self.timeline)
@@ -103,7 +105,8 @@ class PendingEventBuffer:
         return self._store(PendingEvent(anchor.time_ns, position, anchor.node, body, Rule.RING), cause)
 
     def _store(self, event: PendingEvent, cause: PendingEvent | None) -> PendingEvent:
-        event.set_cause(cause)
+        if not self.is_outline:
+            event.set_cause(cause)
         self._events.append(event)
         return event
 
@@ -111,7 +114,10 @@ class PendingEventBuffer:
         """Move the events before a Unix time to the timeline, in order. Afterward, don't add any earlier events."""
         self._events.sort(key=attrgetter("time_ns", "position"))
         due_count = bisect_left(self._events, until_ns, key=attrgetter("time_ns"))
-        for event in self._events[:due_count]:
+        due = self._events[:due_count]
+        if self.is_outline:  # The last event marks the end of the timeline.
+            due[:-1] = [event for event in due[:-1] if type(event.body) in self.writer.notable_types]
+        for event in due:
             body = event.body
             if isinstance(body, CompactTokenRun):
                 event.event_id = self.timeline.append_token_run(body)

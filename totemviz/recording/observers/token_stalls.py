@@ -70,9 +70,8 @@ def find_token_stalls(traffic: Traffic, coverage: Coverage, until_ns: int) -> It
             if ring not in observers:
                 observers[ring] = _RingObserver(traffic, coverage, wire.decode_ring_id(ring), until_ns)
             observers[ring].read_token(row, time_ns, route, token_seq)
-        elif packet_type == wire.HOLD_CANCEL:
-            for observer in observers.values():
-                observer.read_hold_cancel(time_ns)
+        elif packet_type == wire.HOLD_CANCEL and (observer := observers.get(data[wire.HEADER_SIZE :])):
+            observer.read_hold_cancel(time_ns)  # The message consists of its header and the ring ID.
     for observer in observers.values():
         observer.read_end()
         yield from observer.findings

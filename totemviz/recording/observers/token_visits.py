@@ -139,6 +139,9 @@ class TokenVisits:
         is_long_visit = event.time_ns - visit.start.time_ns >= self._hold_ns // 2
         has_waited = is_long_visit or visit.canceled is not None
         held = can_hold and is_idle and has_waited
+        if self._pending.is_outline:
+            self.passed = visit.start if held else event
+            return
         resends = [sent for sent in visit.sent if seq_lte(sent.seq, incoming.seq)]
         resent_seqs = tuple(sent.seq for sent in resends)
         check, send, passing = infer_token_stages(incoming, outgoing, self._node, target, resent_seqs, held=held)

@@ -4,14 +4,13 @@ The input can be compressed, and can be a file or a pipe. Datagrams are yielded 
 timestamps. `pcap_formats` splits a file into frames, and `udp_extraction` decodes them.
 
 Damage is always reported. A file that isn't a capture raises `CaptureError`. A truncated file yields the frames before
-the damage and adds a warning. Datagrams that were only partly captured are counted.
+the damage and adds a warning. Unreadable packets are listed with their likely cause.
 """
 
 from __future__ import annotations
 
 import re
 import struct
-from collections import Counter
 from collections.abc import Iterator, Sequence
 from heapq import merge
 from itertools import repeat
@@ -24,13 +23,12 @@ from totemviz.errors import UserError
 from totemviz.fileio.input_streams import DecompressionError, InputSource, InputWarning
 from totemviz.filetypes.detection import detect_file_type
 from totemviz.recording.packets.pcap_formats import CorruptCaptureError, Record, find_record_reader
-from totemviz.recording.packets.udp_extraction import UDP_HEADER_SIZE, FrameDecoder
+from totemviz.recording.packets.udp_extraction import UDP_HEADER_SIZE, FrameDecoder, Obstacle, UnreadablePacket
 from totemviz.units import SECOND
 
 _PROGRESS_INTERVAL_FRAMES = 2048
 _MAX_CLOCK_WARNINGS = 5
 _DETECTION_BYTES = 200
-_UDP_LENGTH = struct.Struct(">4xH")
 
 
 class CaptureError(UserError):
@@ -78,9 +76,7 @@ class Capture:
         clock_offsets: The corrections to apply to the timestamps.
         local_address: The IP address of the capturing host, if another capture reveals it.
         frames: The number of frames read so far.
-        truncated: The number of partly captured datagrams, by target port.
-        unfinished: The number of datagrams with missing IP fragments, by target port.
-        snapshot_length: The size in bytes at which frames were truncated, or 0.
+        unreadable: The packets that can't be used although they might be UDP, by frame number.
         warnings: Messages about damage and clock jumps.
     """
 
@@ -91,9 +87,7 @@ class Capture:
         self.source = path
         self.file = path.name if isinstance(path, InputSource) else str(path)
         self.frames = 0
-        self.truncated: Counter[int] = Counter()
-        self.unfinished: Counter[int] = Counter()
-        self.snapshot_length = 0
+        self.unreadable: dict[int, UnreadablePacket] = {}
         self.warnings: list[InputWarning] = []
 
     @property
@@ -104,8 +98,7 @@ class Capture:
     def iter_datagrams(self) -> Iterator[CapturedDatagram]:
         """Yield the UDP datagrams in file order.
 
-        Datagrams that were only partly captured are skipped and counted in `truncated`. If the file is damaged, reading
-        stops there, and an entry is added to `warnings`.
+        If the file is damaged, reading stops there, and an entry is added to `warnings`.
 
         Raises:
             CaptureError: The file can't be opened, is empty, or isn't a capture.
@@ -114,7 +107,7 @@ class Capture:
         first_ns = 0
         last_ns = 0
         decoder = FrameDecoder()
-        self.unfinished = decoder.fragments.unfinished
+        self.unreadable = decoder.unreadable
         ahead_ns = 0  # The current clock error.
         upcoming_offsets = list(self.clock_offsets)
         for raw_time_ns, link_type, frame in self._read_records():
@@ -133,18 +126,14 @@ class Capture:
             first_ns = first_ns or time_ns
             last_ns = time_ns
 
-            udp = decoder.extract_udp(link_type, frame)
+            udp = decoder.extract_udp(self.frames, link_type, frame)
             if udp is None:
                 continue
             (source, source_port, target, target_port), data, offset = udp
-            try:
-                (stated_size,) = _UDP_LENGTH.unpack_from(data, offset)
-            except struct.error:
-                continue  # The frame ends inside the UDP header.
+            stated_size = int.from_bytes(data[offset + 4 : offset + 6])
             size = stated_size or len(data) - offset  # The stated size is 0 with segmentation offload.
-            if offset + size > len(data):
-                self.truncated[target_port] += 1
-                self.snapshot_length = max(self.snapshot_length, len(frame))
+            if offset + size > len(data) or offset + UDP_HEADER_SIZE > len(data):
+                self.unreadable[self.frames] = UnreadablePacket(Obstacle.TRUNCATED, len(frame), target_port)
                 continue
             payload = data[offset + UDP_HEADER_SIZE : offset + size]
             yield CapturedDatagram(time_ns, source, source_port, target, target_port, payload, file, self.frames)

@@ -16,6 +16,9 @@ from totemviz.units import SECOND, US
 Record: TypeAlias = tuple[int, int, bytes]
 """The (Unix time in nanoseconds, link type, bytes) of a captured frame."""
 
+NO_TIMESTAMP = -1
+"""The placeholder link type for a frame whose block has no timestamp. Its record reuses the previous timestamp."""
+
 # pcapng constants
 SECTION_BLOCK = 0x0A0D0D0A
 INTERFACE_BLOCK = 1
@@ -23,6 +26,10 @@ PACKET_BLOCK = 6
 RESOLUTION_OPTION = 9
 BYTE_ORDER_MAGIC = 0x1A2B3C4D
 
+_SIMPLE_PACKET_BLOCK = 3
+_PACKET_FIELDS = {PACKET_BLOCK: "IIII", 2: "H2xIII"}
+"""The interface, the two halves of the time, and the length, in the current and the obsolete kind of packet block."""
+_TIME_OFFSET_OPTION = 14
 _WORD_SIZE = 4
 _BLOCK_HEADER_SIZE = 8
 _PACKET_HEADER_SIZE = 20
@@ -80,7 +87,8 @@ def _read_pcap(file: BinaryIO) -> Iterator[Record]:
 def _read_pcapng(file: BinaryIO) -> Iterator[Record]:
     """Yield the packets of a pcapng file. Each section has its own byte order and interfaces."""
     byte_order = "<"
-    interfaces: list[tuple[int, int]] = []  # The (link type, ticks per second) of each interface.
+    time_ns = 0
+    interfaces: list[tuple[int, int, int]] = []
     while header := _read_exactly(file, _BLOCK_HEADER_SIZE, allow_eof=True):
         if header.startswith(_SECTION_MAGIC):
             byte_order = _BYTE_ORDERS.get(_read_exactly(file, _WORD_SIZE), "<")
@@ -94,18 +102,22 @@ def _read_pcapng(file: BinaryIO) -> Iterator[Record]:
             raise CorruptCaptureError(f"The file is damaged (invalid length {size})")
         if block_type == INTERFACE_BLOCK:
             interfaces.append(_parse_interface_block(body, byte_order))
-        elif block_type == PACKET_BLOCK:
-            interface, ticks_high, ticks_low, length = struct.unpack_from(f"{byte_order}IIII", body)
-            link_type, ticks_per_second = interfaces[interface]
-            time_ns = (ticks_high << 32 | ticks_low) * SECOND // ticks_per_second
+        elif block_type == _SIMPLE_PACKET_BLOCK:
+            yield time_ns, NO_TIMESTAMP, b""
+        elif fields := _PACKET_FIELDS.get(block_type):
+            interface, ticks_high, ticks_low, length = struct.unpack_from(byte_order + fields, body)
+            link_type, ticks_per_second, offset_s = interfaces[interface]
+            time_ns = (ticks_high << 32 | ticks_low) * SECOND // ticks_per_second + offset_s * SECOND
             frame_end = _PACKET_HEADER_SIZE + length
-            if time_ns >= MAX_TIME_NS or frame_end > len(body):
+            if not 0 <= time_ns < MAX_TIME_NS or frame_end > len(body):
                 raise CorruptCaptureError("The file is damaged (invalid record)")
             yield time_ns, link_type, body[_PACKET_HEADER_SIZE:frame_end]
 
 
-def _parse_interface_block(body: bytes, byte_order: str) -> tuple[int, int]:
-    """Return the (link type, ticks per second) of an interface description block."""
+def _parse_interface_block(body: bytes, byte_order: str) -> tuple[int, int, int]:
+    """Return the (link type, ticks per second, seconds to add to each time) of an interface description block."""
+    ticks_per_second = _DEFAULT_TICKS_PER_SECOND
+    offset_s = 0
     (link_type,) = struct.unpack_from(f"{byte_order}H", body)
     option_header = struct.Struct(f"{byte_order}HH")
     options_end = len(body) - _WORD_SIZE
@@ -114,10 +126,12 @@ def _parse_interface_block(body: bytes, byte_order: str) -> tuple[int, int]:
         code, length = option_header.unpack_from(body, offset)
         offset += option_header.size
         if code == RESOLUTION_OPTION:
-            return link_type, _decode_resolution(body[offset])
+            ticks_per_second = _decode_resolution(body[offset])
+        elif code == _TIME_OFFSET_OPTION:
+            (offset_s,) = struct.unpack_from(f"{byte_order}q", body, offset)
         padding = -length % _WORD_SIZE
         offset += length + padding
-    return link_type, _DEFAULT_TICKS_PER_SECOND
+    return link_type, ticks_per_second, offset_s
 
 
 def _decode_resolution(exponent: int) -> int:

@@ -54,16 +54,23 @@ async function showResult(request) {
     return result;
 }
 
-/** Show the report for the files, or pass them to `openInSimulator` if they are captures or saved runs. */
-export async function analyze(files, openInSimulator) {
-    const result = await showResult({ files, prefersLight: document.documentElement.dataset.colorScheme === "light" });
-    if (result.openInSimulator) openInSimulator(files);
+function clearReport() {
+    latestRequest = undefined; // This discards the reply to a running analysis.
+    section.className = "";
+    section.textContent = "";
+}
+
+/** Show the report for the inputs, or pass them to `openInSimulator` if they are captures or saved runs. */
+export async function analyze(inputs, openInSimulator) {
+    if (!inputs.length) return clearReport();
+    const result = await showResult({ inputs, prefersLight: document.documentElement.dataset.colorScheme === "light" });
+    if (result.openInSimulator) openInSimulator(inputs);
     if (!result.post) return;
     byId("copy").onclick = async () => {
         await copyToClipboard(...result.post);
         byId("copy").textContent = "Copied";
     };
-    byId("open-logs").onclick = () => openInSimulator(files);
+    byId("open-logs").onclick = () => openInSimulator(inputs);
 }
 
 /** Show the timeline that is encoded in a shared link. */

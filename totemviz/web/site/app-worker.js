@@ -1,13 +1,12 @@
 // Runs the totemviz command line in a worker, so that the page stays responsive during a simulation.
 import { cbc } from "./aes.js";
-import { fetchBundle, loadBundleSync, startPython, unpackBundle } from "./python.js";
+import { fetchBundle, inputNames, loadBundleSync, startPython, unpackBundle, writeInputs } from "./python.js";
 import { persistDirectory } from "./storage.js";
 
 const STATE_DIRECTORY = "/kept/totemviz"; // This path is part of the keys in IndexedDB, so it must not change.
 const WORKING_DIRECTORY = "/home/pyodide/Downloads"; // Files that are written here are offered as downloads.
 const MIN_FRAME_BYTES = 5000; // A write of this size is a full screen, and not just terminal setup.
 
-const openedFiles = new Set(); // The names of the user's own files, which aren't offered as downloads.
 let FS, python, driver, terminalSize, colorScheme, prefetchTimer;
 let queue = Promise.resolve();
 let latestRequest;
@@ -80,24 +79,23 @@ async function prefetchRemainingModules() {
 function offerDownloads() {
     for (const name of FS.readdir(WORKING_DIRECTORY)) {
         const path = `${WORKING_DIRECTORY}/${name}`;
-        if (openedFiles.has(name) || !FS.isFile(FS.stat(path).mode)) continue;
+        if (inputNames.includes(name) || !FS.isFile(FS.stat(path).mode)) continue;
         postMessage({ download: { name, content: FS.readFile(path) } });
         FS.unlink(path);
     }
 }
 
-/** Run a totemviz command, or open files in the simulator. If a file has no content, its name is pasted text. */
+/** Run a totemviz command, or open the user's inputs in the simulator. */
 async function run(request) {
-    const { command = [], files = [] } = request;
+    const { command = [], inputs = [] } = request;
     if (!driver) return; // Initialization has failed, and the error has already been reported.
-    for (const { name, content } of files.filter(({ content }) => content)) {
-        openedFiles.add(name);
-        FS.writeFile(`${WORKING_DIRECTORY}/${name}`, new Uint8Array(content));
+    if (inputs.length) {
+        writeInputs(inputs);
+        installCipher();
     }
-    if (files.length) installCipher();
     postMessage({ started: true });
     const cli = python.pyimport("totemviz.cli");
-    await cli.run_in_browser(python.toPy(command), python.toPy(files.map(({ name }) => name)));
+    await cli.run_in_browser(python.toPy(command), python.toPy(inputs.map(({ name }) => name)));
     if (request === latestRequest) postMessage({ exited: true });
 }
 

@@ -1,11 +1,19 @@
 // The script of every page. It loads the simulator and the log analyzer only when they are needed.
+import { makeInput, makeTextInput, readItem } from "./inputs.js";
+
 const { body } = document;
 let app; // A promise for the simulator, which is set when it starts to load.
-const chosen = document.getElementById("chosen"); // Only the log analyzer's page has a list of files.
-const chosenFiles = new Map();
+// Only the log analyzer's page has a list of inputs and a text area.
+const chosen = document.getElementById("chosen");
+const textArea = document.getElementById("pasted");
+let chosenInputs = [];
 
 function showStatus(text) {
     Object.assign(document.getElementById("status"), { textContent: text, className: text && "loading" });
+}
+
+function showError(text) {
+    Object.assign(document.getElementById("status"), { textContent: text, className: "" });
 }
 
 function showLoadingStatus() {
@@ -57,50 +65,67 @@ async function route() {
     }
 }
 
-async function openInSimulator(files) {
+async function openInSimulator(inputs) {
     if (!parseCommand(location.hash)) history.pushState(null, "", "#play");
     showLoadingStatus();
-    (await loadApp("#play")).show(location.hash, { files });
+    (await loadApp("#play")).show(location.hash, { inputs });
 }
 
-/** Add files to the list, and return the full list. A file replaces an earlier one with the same name. */
-function chooseFiles(files) {
-    if (!chosen) return files;
-    for (const file of files) chosenFiles.set(file.name, file);
-    chosen.querySelector("span").textContent = `Files: ${[...chosenFiles.keys()].join(", ")}`;
-    chosen.hidden = false;
-    return [...chosenFiles.values()];
+/** List the chosen files and folders, each with a button that removes it. */
+function setChosenInputs(inputs) {
+    chosenInputs = inputs;
+    chosen?.replaceChildren(...inputs.map(input => {
+        const button = Object.assign(document.createElement("button"), { type: "button", textContent: "Remove" });
+        button.setAttribute("aria-label", `Remove ${input.name}`);
+        button.onclick = () => {
+            setChosenInputs(chosenInputs.filter(other => other !== input));
+            analyzeInputs();
+        };
+        const item = document.createElement("li");
+        item.append(input.name, " ", button);
+        return item;
+    }));
 }
 
-function removeFiles() {
-    chosenFiles.clear();
-    chosen.hidden = true;
-    document.getElementById("report").textContent = "";
+/** Analyze the chosen inputs together with the pasted text. Captures and saved runs open in the simulator. */
+async function analyzeInputs() {
+    const analyzer = await loadAnalyzer();
+    const pasted = textArea?.value.trim() ? [makeTextInput(textArea.value, chosenInputs)] : [];
+    analyzer.analyze([...chosenInputs, ...pasted], openInSimulator);
 }
 
-/** Analyze the files that the user has dropped or selected. Captures and saved runs open in the simulator. */
-async function openFiles(fileList) {
-    const reads = [...fileList].map(async file => ({ name: file.name, content: await file.arrayBuffer() }));
+/** Add the files or file system entries that the user has selected or dropped. */
+async function openFiles(items) {
     if (parseCommand(location.hash)) {
         // The report is part of the static page. The browser's Back button returns to the simulator.
         history.pushState(null, "", location.pathname);
         await route();
     }
-    const files = chooseFiles(await Promise.all(reads));
-    (await loadAnalyzer()).analyze(files, openInSimulator);
+    if (!chosen) chosenInputs = []; // Without a list, earlier inputs could be neither seen nor removed.
+    const unreadable = [];
+    for (const item of items) {
+        const content = await readItem(item).catch(() => undefined);
+        if (content) setChosenInputs([...chosenInputs, makeInput(item.name, content, chosenInputs)]);
+        else unreadable.push(item.name);
+    }
+    showError(unreadable.length ? `Can't read ${unreadable.join(", ")}. Check the permissions, and try again.` : "");
+    analyzeInputs();
 }
 
 async function analyzeExample() {
     const response = await fetch(new URL("example.log", import.meta.url)).catch(() => null);
     if (!response?.ok) return showStatus("The example couldn't be downloaded. Reload the page to try again.");
-    removeFiles(); // The example is from another cluster, so it is never combined with the user's files.
-    (await loadAnalyzer()).analyze([{ name: "example.log", content: await response.arrayBuffer() }], openInSimulator);
+    // The example is from another cluster, so it is never combined with the user's inputs.
+    setChosenInputs([]);
+    if (textArea) textArea.value = "";
+    const content = await readItem(new File([await response.blob()], "example.log"));
+    (await loadAnalyzer()).analyze([makeInput("example.log", content, [])], openInSimulator);
 }
 
 function handleFileInput() {
     addEventListener("change", ({ target }) => {
         if (target.type !== "file" || !target.files.length) return;
-        openFiles(target.files);
+        openFiles([...target.files]);
         target.value = ""; // Otherwise, selecting the same file again wouldn't fire an event.
     });
     addEventListener("dragover", event => {
@@ -111,21 +136,18 @@ function handleFileInput() {
     addEventListener("drop", event => {
         event.preventDefault();
         body.classList.remove("dropping");
-        if (event.dataTransfer.files.length) openFiles(event.dataTransfer.files);
+        const items = [...event.dataTransfer.items].filter(({ kind }) => kind === "file");
+        if (items.length) openFiles(items.map(item => item.webkitGetAsEntry() ?? item.getAsFile()));
     });
 }
 
 /** Analyze the text area whenever the user stops typing. */
-function handlePastedText(textArea) {
+function handlePastedText() {
     let timer;
     textArea.addEventListener("input", () => {
-        const analyzer = loadAnalyzer(); // Start loading immediately, because that takes a second or two.
+        loadAnalyzer(); // Start loading immediately, because that takes a second or two.
         clearTimeout(timer);
-        timer = setTimeout(async () => {
-            const text = textArea.value.trim();
-            // Python treats a name that ends with a line break as literal text.
-            if (text) (await analyzer).analyze([{ name: `${text}\n` }], openInSimulator);
-        }, 500);
+        timer = setTimeout(analyzeInputs, 500);
     });
 }
 
@@ -160,9 +182,7 @@ if (typeof WebAssembly !== "object" || typeof DecompressionStream !== "function"
 } else {
     addEventListener("popstate", route); // This also fires for links within the page.
     handleFileInput();
-    const textArea = document.getElementById("pasted");
-    if (textArea) handlePastedText(textArea);
-    chosen?.querySelector("button").addEventListener("click", removeFiles);
+    if (textArea) handlePastedText();
     document.getElementById("example")?.addEventListener("click", analyzeExample);
 
     // Preload the simulator while the pointer rests on the start button.

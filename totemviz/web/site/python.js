@@ -6,6 +6,9 @@ const GZIP_WBITS = 31; // This value makes zlib expect a gzip header.
 const bundleUrl = name => new URL(`${name}.bundle`, import.meta.url);
 let FS, python;
 
+/** The names of the user's files and folders in the working directory. */
+export const inputNames = [];
+
 /** Download and decompress a bundle. `onProgress` receives the downloaded fraction. */
 export async function fetchBundle(name, onProgress = () => {}) {
     const response = await fetch(bundleUrl(name));
@@ -43,6 +46,26 @@ export function loadBundleSync(name) {
     request.send();
     const bytes = python.pyimport("zlib").decompress(python.toPy(request.response), GZIP_WBITS).toJs();
     unpackBundle(bytes.buffer.slice(bytes.byteOffset, bytes.byteOffset + bytes.byteLength));
+}
+
+function removeRecursively(path) {
+    if (!FS.isDir(FS.stat(path).mode)) return FS.unlink(path);
+    for (const name of FS.readdir(path)) if (name !== "." && name !== "..") removeRecursively(`${path}/${name}`);
+    FS.rmdir(path);
+}
+
+/** Put the inputs that inputs.js has collected into the working directory, in place of the previous ones. */
+export function writeInputs(inputs) {
+    for (const name of inputNames.splice(0)) removeRecursively(name);
+    for (const { name, isFolder, files } of inputs) {
+        if (isFolder) FS.mkdir(name);
+        for (const { path, content, modifiedMs } of files) {
+            FS.mkdirTree(`${FS.cwd()}/${path}`.replace(/[^/]*$/, ""));
+            FS.writeFile(path, new Uint8Array(content));
+            FS.utime(path, modifiedMs, modifiedMs); // It supplies the year of log lines that have none.
+        }
+        inputNames.push(name);
+    }
 }
 
 /** Start Python with the modules of one bundle. `prepareFileSystem` runs before the interpreter starts. */

@@ -1,0 +1,498 @@
+"""Tests that a log as people really paste it gives the result of the clean log, or a warning that names the damage."""
+
+from __future__ import annotations
+
+import json
+import quopri
+import re
+import textwrap
+from pathlib import Path
+from random import Random
+
+import pytest
+from hypothesis import given, settings
+from hypothesis import strategies as st
+
+from tests.explain.reading import CASES, CRON, EXPIRY, SAMPLE_LOGS, explain, make_log, open_logs
+from tests.recording.logs import pasting
+from totemviz.errors import UserError
+from totemviz.events.logcatalog.matcher import match_cut_line
+from totemviz.events.logcatalog.rows import LogEvent
+from totemviz.examples.recordings import find_recording
+from totemviz.explain.report import build_explain_report
+from totemviz.fileio.input_streams import InputSource
+from totemviz.filetypes.detection import FileType, detect_file_type
+from totemviz.recording.input_files import InputOpener
+from totemviz.recording.logs import parser
+from totemviz.recording.logs.lookup import split_line
+from totemviz.report.renderers import render_json
+
+PASTED = Path(__file__).with_name("pasted")
+LOGS = sorted([*SAMPLE_LOGS.glob("*.log"), *CASES.glob("log-*"), PASTED / "full.log"])
+REPAIRABLE = (pasting.wrap_like_a_terminal, pasting.wrap_like_a_mail, pasting.wrap_and_quote)
+
+
+def explain_files(*names):
+    return explain(*((PASTED / name).read_bytes() for name in names))
+
+
+def get_incident(report):
+    return report["outcome"]["summary"], report["outcome"]["states_s"]
+
+
+def list_damage(report):
+    """Return the number of damaged lines and the first of them, for each warning."""
+    pattern = re.compile(r": ([\d,]+) [a-z ]+ couldn't be read in full, (?:starting )?at line ([\d,]+)")
+    found = filter(None, map(pattern.search, report["warnings"]))
+    return [tuple(int(number.replace(",", "")) for number in match.groups()) for match in found]
+
+
+def read_clean_lines(path):
+    lines = path.read_text(encoding="utf-8").splitlines()
+    return [line for line in lines if split_line(line).stamp or line.startswith("-- ")][:120]
+
+
+def explain_lines(lines):
+    return explain("\n".join(lines) + "\n")
+
+
+def list_timed_logs():
+    return [path for path in LOGS if len(read_clean_lines(path)) > 2]
+
+
+@pytest.mark.slow
+@settings(max_examples=400, derandomize=True)
+@given(
+    path=st.deferred(lambda: st.sampled_from(list_timed_logs())),
+    change=st.sampled_from([None, *REPAIRABLE, pasting.cut_like_a_pager]),
+    width=st.integers(66, 130),
+    seed=st.integers(0, 1000),
+    is_reordered=st.booleans(),
+    is_concatenated=st.booleans(),
+)
+def test_incident_survives_or_the_damage_is_named(path, change, width, seed, is_reordered, is_concatenated):
+    lines = read_clean_lines(path)
+    clean = explain_lines(lines)
+    random = Random(seed)
+    if is_reordered:
+        lines = pasting.interleave_within_seconds(lines, random)
+    outputs = pasting.split_into_outputs(lines, random) if is_concatenated else [lines]
+    if change is not None:
+        outputs = [change(output, width) for output in outputs]
+    try:
+        report = explain_lines(pasting.concatenate(outputs, random))
+    except UserError as error:
+        report = {"warnings": [str(error)], "outcome": {"summary": "", "states_s": {}}}
+    if change is not pasting.cut_like_a_pager:
+        assert (get_incident(report), list_damage(report)) == (get_incident(clean), list_damage(clean))
+    elif get_incident(report) != get_incident(clean):
+        assert list_damage(report) != list_damage(clean)
+
+
+# Wrapped lines
+
+
+def test_terminal_wrapping_is_undone():
+    assert explain_files("wrapped80.log") == explain_files("full.log")
+
+
+@pytest.mark.parametrize("prefix", ["    ", "> > > > "])
+@pytest.mark.parametrize(("name", "clean_name"), [("wrapped80.log", "full.log"), ("clean.json", "clean.json")])
+def test_quotation_changes_nothing(prefix, name, clean_name):
+    lines = (PASTED / name).read_text(encoding="utf-8").splitlines()
+    assert explain_lines([prefix + line for line in lines]) == explain_files(clean_name)
+
+
+def test_source_of_a_mail_keeps_the_fencing():
+    assert explain(quopri.encodestring((PASTED / "full.log").read_bytes()))["outcome"]["fenced"] == ("pve3",)
+
+
+def test_mail_wrapping_is_undone():
+    report = explain_files("mail.txt")
+    assert report["outcome"]["fenced"] == ("pve2",)
+    assert report["outcome"]["without_quorum_s"] == {"pve2": 67.0}
+    assert not report["warnings"]
+
+
+@pytest.mark.parametrize(("change", "width"), [(pasting.wrap_like_a_terminal, 68), (pasting.wrap_like_a_mail, 69)])
+def test_break_between_two_digits_keeps_the_node_ids(change, width):
+    texts = (
+        "[TOTEM ] Token has not been received in 2343 ms",
+        "[QUORUM] Sync members[3]: 1 12 13",
+        "[MAIN  ] Completed service synchronization, ready to provide service.",
+    )
+    lines = change([f"Mar 03 10:15:00 pve2 corosync[1400]:   {text}" for text in texts], width)
+    assert lines[2][-1].isdigit()
+    assert lines[3][0].isdigit()
+    _, listing, _ = open_logs("\n".join(lines)).logs.iter_lines()
+    assert listing.values["ids"].split() == ["1", "12", "13"]
+
+
+def test_question_after_a_line_is_no_continuation():
+    text = "I/O error, dev sda, sector 5 op 0x1:(WRITE)"
+    [line] = open_logs(f"Mar 03 10:15:00 pve2 kernel: {text}\nwhat does this mean?\n").logs.iter_lines()
+    assert line.text == text
+
+
+@pytest.mark.parametrize("change", [pasting.wrap_like_a_terminal, pasting.wrap_like_a_mail])
+def test_wrapped_json_is_read(change):
+    lines = (PASTED / "clean.json").read_text(encoding="utf-8").splitlines()
+    report = explain_lines(change(lines, 80))
+    assert (get_incident(report), report["warnings"]) == (get_incident(explain_files("clean.json")), ())
+
+
+@pytest.mark.parametrize("indent", ["  ", "      "])
+def test_hanging_indent_is_undone(indent):
+    wrapper = textwrap.TextWrapper(72, subsequent_indent=indent, break_on_hyphens=False)
+    lines = [piece for line in read_clean_lines(PASTED / "full.log") for piece in wrapper.wrap(line)]
+    assert get_incident(explain_lines(lines)) == get_incident(explain_files("full.log"))
+
+
+def test_stated_length_of_a_list_decides_where_an_id_ends():
+    lines = (
+        "Dec 23 02:02:05 pve-node01 corosync[2736]:   [TOTEM ] A new membership (1.d) was\n"
+        "formed. Members left: 3 4 5\n"
+        "Dec 23 02:02:05 pve-node01 corosync[2736]:   [QUORUM] Members[9]: 1 2 6 7 8 9 10\n"
+        "11 12\n"
+    )
+    _, listing = open_logs(lines).logs.iter_lines()
+    assert listing.values["ids"].split()[-3:] == ["10", "11", "12"]
+
+
+def test_curly_quotes_change_nothing():
+    text = (PASTED / "full.log").read_text(encoding="utf-8")
+    assert explain(re.sub("'(.*?)'", "\u2018\\1\u2019", text)) == explain(text)
+
+
+def test_lines_that_have_run_together_are_counted():
+    assert list_damage(explain(make_log({0: EXPIRY}) + " ".join(read_clean_lines(PASTED / "full.log")))) == [(1, 2)]
+
+
+def test_utf8_after_utf16_is_counted():
+    content = make_log({0: EXPIRY}).encode("utf-16") + (PASTED / "full.log").read_bytes()
+    assert list_damage(explain(content)) == [(1, 2)]
+
+
+def test_marker_alone_is_refused():
+    with pytest.raises(UserError):
+        explain("-- Boot 1f --\nsome text\n")
+
+
+# Cut lines
+
+
+def test_cut_line_about_a_pool_shows_a_failing_disk():
+    report = explain(make_log({0: "kernel: WARNING: Pool 'rpool' has encountered an uncorrect>"}))
+    assert "disk_failing" in report["outcome"]["states_s"]
+
+
+def test_pager_output_keeps_the_fencing_and_counts_the_cut_lines():
+    report = explain_files("pager80.log")
+    cut_count = sum(line.endswith(">") for line in (PASTED / "pager80.log").read_text(encoding="utf-8").splitlines())
+    assert report["outcome"]["fenced"] == ("pve3",)
+    assert report["outcome"]["states_s"]["watchdog_overdue"] == {"pve3": 60.0}
+    assert list_damage(report) == [(cut_count, 1)]
+
+
+@pytest.mark.parametrize("width", [80, 90, 100])
+def test_lines_that_are_cut_without_a_mark_are_named(width):
+    report = explain_lines(pasting.cut_without_a_mark(read_clean_lines(PASTED / "full.log"), width))
+    assert len(list_damage(report)) == 1
+    assert report["outcome"]["fenced"] == ("pve3",)
+
+
+@pytest.mark.parametrize(
+    ("program", "start", "event", "values"),
+    [
+        ("corosync", "This node is within the non-primary comp", LogEvent.QUORUM_LOST, {}),
+        ("corosync", "link: host: 3 link: 0 is d", LogEvent.LINK_DOWN, {"peer": "3", "link": "0"}),
+        (
+            "kernel",
+            "INFO: task kworker/0:1:77 blocked for more than 122 sec",
+            LogEvent.TASK_BLOCKED,
+            {"task": "kworker/0:1"},
+        ),
+        ("corosync", "A processor failed, forming new", LogEvent.TOKEN_LOST, {}),
+        ("watchdog-mux", "client (PID 5394) watchdog is about to", LogEvent.WATCHDOG_WARNED, {}),
+    ],
+)
+def test_start_of_a_line_identifies_its_message(program, start, event, values):
+    match = match_cut_line(program, start, is_known_cut=True)
+    assert (match.message.event, match.values, match.lacks_values) == (event, values, False)
+
+
+@pytest.mark.parametrize(
+    ("program", "start"),
+    [
+        ("corosync", "This node is within the "),  # This might be the primary component or the other.
+        ("corosync", "A new membership (1.d) was formed. Members left: 1"),  # This might be node 12.
+        ("corosync", "A new membership (1.d) was formed. Mem"),
+        ("corosync", "Token has not been received in 23"),
+        ("pve-ha-crm", "node 'pve3': state changed from 'online'"),
+        ("watchdog-mux", "client (PID 5394) watchdog "),
+    ],
+)
+def test_ambiguous_start_of_a_line_states_nothing(program, start):
+    match = match_cut_line(program, start, is_known_cut=True)
+    assert match is None or match.lacks_values
+
+
+def test_line_that_ends_with_an_angle_bracket_is_whole():
+    texts = ("kernel: <TASK>", "pvedaemon[5]: logout <root@pam>", "kernel: a =>", EXPIRY)
+    assert not explain(make_log(dict(enumerate(texts))))["warnings"]
+
+
+# Records
+
+
+def test_prompt_before_json_changes_nothing():
+    assert explain_files("prompt.json") == explain_files("clean.json")
+
+
+def test_forum_tag_on_the_line_of_a_record_changes_nothing():
+    assert explain(b"[CODE]" + (PASTED / "clean.json").read_bytes().strip() + b"[/CODE]") == explain_files("clean.json")
+
+
+def test_text_can_follow_a_verbose_entry_directly():
+    header = "Wed 2026-09-09 03:00:00.000000 UTC [s=ab;i=1;b=cd;m=1;t=65b0409a3ec00;x=1]"
+    entry = f"{header}\n    _HOSTNAME=pve2\n    SYSLOG_IDENTIFIER=CRON\n    MESSAGE=(root) CMD (true)\n"
+    assert explain(entry + make_log({0: EXPIRY}))["outcome"]["fenced"] == ("pve1",)
+
+
+def test_units_are_read_without_a_host_name():
+    text = (PASTED / "with-unit.log").read_text(encoding="utf-8")
+    outcome = explain(text.replace(" pve3 ", " "))["outcome"]
+    assert (len(outcome["fenced"]), [*outcome["without_quorum_s"].values()]) == (1, [64.0])
+    assert "pmxcfs_down" in outcome["states_s"]
+
+
+def test_damaged_json_record_is_counted():
+    assert list_damage(explain_files("cut-record.json")) == [(1, 2)]
+
+
+def test_json_and_text_can_share_a_paste():
+    report = explain(b"$ journalctl\n".join((PASTED / name).read_bytes() for name in ("pve3.json", "pve1.log")))
+    assert report["outcome"]["downtime_s"]["ct:103"] == pytest.approx(78, abs=0.1)
+
+
+def test_short_binary_fields_survive_utf16():
+    assert explain_files("utf16.export") == explain_files("utf8.export")
+
+
+def test_binary_field_that_utf16_has_damaged_is_counted():
+    entries = (PASTED / "utf16.export").read_bytes().decode("utf-16").replace("A\0\0\0\0\0\0\0", "\xc7\0\0\0\0\0\0\0")
+    report = explain(entries.encode("utf-16"))
+    assert list_damage(report) == [(1, 10)]
+    assert "UTF-16" in report["warnings"][0]
+
+
+@pytest.mark.parametrize(
+    ("name", "clean_name"),
+    [("by-unit.json", "by-unit.log"), ("late.json", "late.log"), ("with-unit.log", "late.log")],
+)
+def test_journal_formats_agree(name, clean_name):
+    report = explain_files(name)
+    clean = explain_files(clean_name)
+    assert report["outcome"]["summary"] == clean["outcome"]["summary"]
+    assert [step["text"] for step in report["outcome"]["chain"]] == [step["text"] for step in clean["outcome"]["chain"]]
+    assert report["outcome"]["fenced"] == ("pve3",)
+    assert report["outcome"]["without_quorum_s"] == {"pve3": 64.0}
+
+
+@pytest.mark.parametrize("is_reversed", [False, True])
+def test_export_has_boots(is_reversed):
+    records = [json.loads(line) for line in (PASTED / "by-unit.json").read_text(encoding="utf-8").splitlines()]
+    entries = [
+        "".join(f"{name}={record[name]}\n" for name in sorted(record, key=lambda name: name != "__CURSOR"))
+        for record in records
+    ]
+    report = explain("\n".join(entries[::-1] if is_reversed else entries))
+    assert report["outcome"]["fenced"] == ("pve3",)
+
+
+@pytest.mark.parametrize(
+    "line",
+    [
+        "2026/09/09-03.00.01 pve1 corosync[9]: [QUORUM] Members[1]: 1",
+        "2026-09-09T03:00:01+00:00 pve1 corosync[9]: [QUORUM] Mem\ufffd\ufffdrs[1]: 1",
+        'ID": "5181", "MESSAGE": "client watchdog is about to expire"}',
+    ],
+)
+def test_unreadable_lines_are_counted(line):
+    assert list_damage(explain(f"{make_log({0: EXPIRY})}{line}\n{line}\n")) == [(2, 2)]
+
+
+# Several outputs
+
+
+def test_boot_marker_orders_only_its_own_output():
+    report = explain_files("two-outputs.txt")
+    assert "restarted" not in report["outcome"]["states_s"]
+    assert [step["kind"] for step in report["outcome"]["chain"]] == ["pmxcfs_down", "off", "off_ended"]
+
+
+@pytest.mark.parametrize("separator", ["", "root@pve1:~# journalctl -u pve-cluster\n", "and the other one:\n"])
+def test_two_outputs_show_one_boot(separator):
+    def make_output(program, stop, started_s):
+        before = make_log({10: f"{program}[9]: {stop}"})
+        return f"{before}-- Boot 1f --\n{make_log({started_s: CRON, started_s + 200: CRON})}"
+
+    corosync = make_output("corosync", "[MAIN  ] Corosync Cluster Engine exiting normally", 108)
+    pmxcfs = make_output("pmxcfs", "[main] notice: teardown filesystem", 95)
+    lines = open_logs(corosync + separator + pmxcfs).logs.by_host["pve1"]
+    assert [line.time_ns - lines[0].time_ns for line in lines if line.is_boot_marker] == [85 * 10**9]
+
+
+def test_reversed_output_after_another_invents_no_restart():
+    other = [line.replace("pve3", "pve1") for line in read_clean_lines(PASTED / "by-unit.log")[:10]] * 4
+    report = explain_lines([*other, *read_clean_lines(PASTED / "by-unit.log")[::-1]])
+    assert report["outcome"]["fenced"] == ("pve3",)
+    assert "restarted" not in report["outcome"]["states_s"]
+
+
+# Time zones
+
+
+def test_unrelated_failures_are_no_evidence_of_a_zone():
+    unrelated = "Dec 25 09:27:45 pve1 corosync[4886]:   [KNET  ] link: host: 2 link: 0 is down\n" * 5
+    report = explain(unrelated, (PASTED / "pve3.json").read_bytes())
+    assert report["outcome"]["fenced"] == ("pve3",)
+    assert "link_down" not in report["outcome"]["states_s"]
+    assert len(report["warnings"]) == 1
+    assert not any("missing" in note or "moved" in note for note in report["notes"])
+
+
+def test_failures_at_the_same_time_show_the_same_zone():
+    other = "Sep 09 03:00:21 pve2 corosync[9]: [TOTEM ] A processor failed, forming new configuration.\n"
+    report = explain(make_log({10: EXPIRY}), other)
+    assert {"fenced", "token_timeout"} <= report["outcome"]["states_s"].keys()
+    assert not report["warnings"]
+
+
+def test_matching_failures_align_a_log_in_utc():
+    report = explain_files("pve1.log", "pve2.log", "pve3.json")
+    assert report["outcome"]["downtime_s"] == pytest.approx({"ct:103": 78, "vm:102": 78}, abs=0.1)
+    assert report["began"].startswith("2026-12-25T19:57:28")
+    assert report["began"].endswith("+01:00")
+    assert any("+3,600 s" in note for note in report["notes"])
+
+
+def test_long_log_without_years_keeps_its_order():
+    old_line = "Jan 10 03:00:00 pve1 corosync[4886]:   [KNET  ] link: host: 2 link: 0 is down\n"
+    logs = open_logs(old_line.encode() + (PASTED / "pve1.log").read_bytes(), (PASTED / "pve3.json").read_bytes()).logs
+    assert logs.by_host["pve1"][0].header.stamp == "Jan 10 03:00:00"
+
+
+def test_missing_year_comes_from_the_other_logs():
+    contents = [(PASTED / name).read_bytes() for name in ("pve1.log", "pve3.json")]
+    logs = open_logs(*contents, written_s=1_900_000_000).logs
+    assert abs(logs.by_host["pve1"][0].time_ns - logs.by_host["pve3"][-1].time_ns) < 15 * 10**9
+
+
+@pytest.mark.parametrize(
+    ("stamp", "cause"),
+    [("Sep 09 04:07:00", "time zone"), ("Wed 2026-09-09 04:07:00 PST", "PST"), ("Wed 2026-09-09 04:07:00 CST", "CST")],
+)
+def test_logs_that_cannot_be_aligned_are_not_joined(stamp, cause):
+    fenced = make_log({0: "watchdog-mux[7]: client (PID 9) watchdog is about to expire", 10: EXPIRY}, "pve3")
+    report = explain(fenced, f"{stamp} pve1 corosync[9]: [TOTEM ] A processor failed, forming new configuration.\n")
+    assert report["outcome"]["fenced"] == ("pve3",)
+    assert "token_timeout" not in report["outcome"]["states_s"]
+    [warning] = report["warnings"]
+    assert warning.startswith("pve1")
+    assert cause in warning
+
+
+@pytest.mark.parametrize(("stamp", "is_joined"), [("2026-12-25T{}:52:19+00:00", True), ("Dec 25 2026 {}:52:19", False)])
+def test_long_log_without_a_zone_is_not_joined_with_a_capture(stamp, is_joined, tmp_path):
+    texts = {17: CRON, 18: "pmxcfs[9]: [status] notice: node lost quorum", 20: CRON}
+    log = tmp_path / "pve1.log"
+    log.write_text("".join(f"{stamp.format(hour)} pve1 {text}\n" for hour, text in texts.items()), encoding="utf-8")
+    directory = find_recording("one-write").directory
+    with InputOpener() as opener:
+        inputs = opener.open_inputs(map(str, [log, directory / "pve1.pcap.gz", directory / "authkey"]))
+        report = render_json(build_explain_report(inputs))
+    assert ("no_quorum" in report["outcome"]["states_s"]) is is_joined
+    assert any("time zone" in warning for warning in report["warnings"]) is not is_joined
+
+
+def test_local_offset_applies_to_the_other_logs_of_its_host():
+    journal = f"2026-09-09T03:00:00+02:00 pve1 {EXPIRY}\n"
+    report = explain(journal, "Sep 09 02:59:00 pve1 pmxcfs[9]: [status] notice: node lost quorum\n")
+    assert (report["outcome"]["without_quorum_s"], report["warnings"]) == ({"pve1": 71.0}, ())
+
+
+# Long journals
+
+
+def test_irrelevant_and_routine_lines_are_skipped_in_bulk(monkeypatch):
+    split_count = 0
+
+    def count_split(text):
+        nonlocal split_count
+        split_count += 1
+        return split_line(text)
+
+    monkeypatch.setattr(parser, "split_line", count_split)
+    texts = (
+        "systemd[1]: Started session-{0}.scope - Session {0} of User root.",
+        "postfix/qmgr[{0}]: {0:X}: removed",
+        "pmxcfs[1190]: [status] notice: received log",
+    )
+    lines = {number / 10: texts[number % 3].format(number) for number in range(30_000)}
+    parsed = list(open_logs(make_log(lines | {1500.05: EXPIRY})).logs.iter_lines())
+    assert split_count < 1000
+    assert sum(line.count for line in parsed if line.event is LogEvent.PMXCFS_PROGRESSED) == 10_000
+    assert [line.number for line in parsed if line.event is LogEvent.WATCHDOG_ABANDONED] == [30_001]
+
+
+def test_each_host_keeps_its_last_routine_line():
+    routine = "pmxcfs[1190]: [status] notice: received log"
+    lines = [make_log({second: routine}, "pve1") for second in range(3000)]
+    lines += [make_log({second: routine}, "pve3") for second in range(2000)]
+    lines.sort()
+    last_lines = [host_lines[-1] for host_lines in open_logs("".join(lines)).logs.by_host.values()]
+    assert (last_lines[0].time_ns - last_lines[1].time_ns) / 10**9 == pytest.approx(1000, abs=60)
+
+
+def test_damage_is_found_at_any_block_boundary(monkeypatch):
+    expected = explain_files("wrapped80.log", "cut-record.json")
+    read_text = InputSource.iter_text
+
+    def read_small_blocks(source):
+        return re.findall("(?s).{1,97}", "".join(read_text(source)))
+
+    monkeypatch.setattr(InputSource, "iter_text", read_small_blocks)
+    assert explain_files("wrapped80.log", "cut-record.json") == expected
+
+
+# Logs with other content
+
+
+def explain_path(path):
+    with InputOpener() as opener:
+        return render_json(build_explain_report(opener.open_inputs([str(path)])))
+
+
+def test_hole_after_a_short_first_line_is_no_binary_header(tmp_path):
+    path = tmp_path / "syslog"
+    path.write_bytes(b"Dec 25 18:5" + bytes(4000) + b"\n" + (PASTED / "full.log").read_bytes())
+    assert explain_path(path)["outcome"]["fenced"] == ("pve3",)
+
+
+def test_configuration_in_a_log_is_mentioned(tmp_path):
+    path = tmp_path / "post.txt"
+    path.write_bytes((SAMPLE_LOGS / "card-hangs.conf").read_bytes() + (PASTED / "full.log").read_bytes())
+    assert sum(note.startswith(str(path)) and "corosync.conf" in note for note in explain_path(path)["notes"]) == 1
+
+
+def test_one_log_line_in_a_configuration_is_a_stray_line():
+    content = (SAMPLE_LOGS / "card-hangs.conf").read_bytes() + make_log({0: EXPIRY}).encode()
+    assert detect_file_type(content) is FileType.CONF
+
+
+@pytest.mark.parametrize(("day", "is_mentioned"), [("Dec 01", False), ("Dec 25", True)])
+def test_only_a_recent_problem_of_a_pool_is_in_the_opening(day, is_mentioned):
+    delay = f"{day} 18:50:00 pve1 zed[900]: eid=12 class=delay pool='rpool' vdev=sda3 size=4096 delay=30100ms\n"
+    report = explain(delay.encode() + (PASTED / "full.log").read_bytes())
+    assert ("the pool rpool" in report["summary"]) is is_mentioned
