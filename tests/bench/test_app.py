@@ -114,6 +114,33 @@ def test_cpu_time_of_a_step_of_a_write(benchmark: Any, nodes: int, environment: 
     benchmark.extra_info["cpu_ms"] = round(min(times_s) * 1000, 2)
 
 
+@pytest.mark.parametrize("nodes", [3, 7])
+def test_cpu_time_of_a_step_with_and_without_the_inspector(
+    benchmark: Any, nodes: int, environment: dict[str, str]
+) -> None:
+    """Measure the steps of a message and of the idle ring after it. The inspector should cost at most 1.15×."""
+    environment["TOTEMVIZ_ANIMATIONS"] = "false"
+    times_s: dict[str, list[float]] = {"open": [], "closed": []}
+
+    def measure_both() -> None:
+        for name, keys in ("open", "m"), ("closed", "im"):
+            terminal = TimedPtyProcess(["run", "--nodes", str(nodes)], SIZE, environment)
+            wait_until_booted(terminal)
+            for key in keys:
+                terminal.wait_until_quiet(BOOT_QUIET_S)
+                terminal.measure_key(key)
+            terminal.wait_until_quiet(BOOT_QUIET_S)
+            before = terminal.read_cpu_s()
+            for _ in range(KEY_PRESSES):
+                terminal.measure_key(RIGHT_ARROW)
+            times_s[name].append((terminal.read_cpu_s() - before) / KEY_PRESSES)
+            terminal.close()
+
+    benchmark.pedantic(measure_both, rounds=3, iterations=1)
+    closed_s = min(times_s["closed"])
+    benchmark.extra_info["open, CPU"] = f"{min(times_s['open']) / closed_s:.2f} × {closed_s * 1000:.2f} ms"
+
+
 @pytest.mark.parametrize("action", ["m", "w"])
 def test_cpu_time_of_the_motion(benchmark: Any, action: str, environment: dict[str, str]) -> None:
     """Measure the first frame of a press, each further frame, and a held key, on the ring (m) and on the rack (w)."""

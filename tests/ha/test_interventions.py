@@ -6,7 +6,6 @@ import pytest
 
 from tests.sim.runs import find_events, run_cluster, seconds
 from totemviz.events import events as ev
-from totemviz.model.analysis.diff import compare_runs
 from totemviz.model.debugger.cursor import Cursor
 from totemviz.model.narration.event_text import describe_event
 from totemviz.sim import interventions as do
@@ -28,8 +27,6 @@ def test_broken_watchdog_lets_guest_run_on_two_nodes(snapshot):
     assert descriptions == snapshot, "a future event is described as it will be when it happens"
     cursor.seek_time(seconds(175))
     assert cursor.state.guests["vm:130"].runs_on == (3, 1)
-    downtime_row = compare_runs(cursor, cursor, seconds(175)).rows[0]
-    assert downtime_row.first == snapshot, "zero downtime must not look like a success"
 
 
 def test_late_report_of_a_lost_lock_does_not_date_the_end_of_the_watchdog_updates(snapshot):

@@ -8,6 +8,7 @@ from collections.abc import Callable, Iterable, Iterator
 
 import click
 
+from tests.manual import limits_page
 from tests.manual.api_reference import render_api
 from tests.paths import ROOT
 from totemviz.activities.catalog import find_lesson, load_all_levels
@@ -17,6 +18,7 @@ from totemviz.events.events import BODY_BY_KIND
 from totemviz.events.state_table import load_table
 from totemviz.model.debugger import condition_attributes, conditions
 from totemviz.model.narration.glossary import GLOSSARY
+from totemviz.model.narration.packet_fields import FIELDS, TABLE_TITLES
 from totemviz.recording.rules import Rule
 from totemviz.sim import scenario_docs
 from totemviz.tui.commands.table import COMMANDS, CommandGroup, Keymap
@@ -56,7 +58,8 @@ def render_keys() -> Iterator[str]:
     yield "# Keys"
     yield (
         "Press `Ctrl+P` to search all commands, including those that have no key. To change a key, use the command's "
-        "ID in your settings file. `totemviz settings` shows that file's location and its current contents."
+        "ID in your settings file. `totemviz settings` shows that file's location and its current contents. "
+        "If you assign the default key of another command, that command remains available through `Ctrl+P`."
     )
     for group in CommandGroup:
         yield f"## {group}"
@@ -164,6 +167,27 @@ def render_states() -> Iterator[str]:
     yield format_table(("State", "Severity", "Meaning", "Possible causes"), rows)
 
 
+def render_limits() -> Iterator[str]:
+    yield "# Limits"
+    yield limits_page.INTRODUCTION
+    for title, limits in limits_page.LIMITS_BY_SECTION.items():
+        yield f"## {title}"
+        rows = ((subject, limit if isinstance(limit, str) else f"{limit:,}") for subject, limit in limits)
+        yield format_table(("What", "Limit"), rows)
+
+
+def render_packet_fields() -> Iterator[str]:
+    yield "# Packet fields"
+    yield (
+        "These are the fields of the Totem packets, with the names that corosync uses. To see their values, press `i` "
+        "in the simulator. The Packet page of the Details view also shows their bytes."
+    )
+    for kind, title in TABLE_TITLES.items():
+        yield f"## {title}"
+        rows = ((f"`{name}`", field.explanation) for name, field in FIELDS[kind].items())
+        yield format_table(("Field", "Meaning"), rows)
+
+
 def render_glossary() -> Iterator[str]:
     yield "# Glossary"
     for term in sorted(GLOSSARY, key=lambda term: term.lower().lstrip("/")):
@@ -179,6 +203,8 @@ PAGES: dict[str, Callable[[], Iterator[str]]] = {
     "reference/glossary.md": render_glossary,
     "reference/keys.md": render_keys,
     "reference/lessons.md": render_lessons,
+    "reference/limits.md": render_limits,
+    "reference/packet-fields.md": render_packet_fields,
     "reference/python.md": render_api,
     "reference/scenarios.md": render_scenarios,
     "reference/states.md": render_states,

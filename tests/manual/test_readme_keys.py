@@ -25,7 +25,7 @@ MAX_STEPS = 20
 def test_readme_names_only_the_keys_that_are_tested() -> None:
     text = (ROOT / "README.md").read_text(encoding="utf-8")
     keys = re.findall(r"`([^`\s]|[A-Z][\w+]+)`", text)
-    assert set(keys) == {"m", "→", "d", "Enter", "←", "Space", "w", "x", "y", "?", "q", "c"}
+    assert set(keys) == {"m", "→", "d", "Enter", "←", "Space", "w", "x", "y", "?", "q", "c", "i"}
 
 
 async def test_message_is_queued_multicast_dropped_and_resent() -> None:
@@ -42,6 +42,17 @@ async def test_message_is_queued_multicast_dropped_and_resent() -> None:
             if isinstance(body, RetransmitChecked) and body.resent:
                 return
         pytest.fail("The message wasn't resent.")
+
+
+async def test_token_is_inspected_and_two_futures_are_compared() -> None:
+    async with drive(TotemvizApp(start_sandbox()), SIZE) as user:
+        assert "aru_addr" not in user.text
+        await user.press("i")
+        assert "aru_addr" in user.text
+        for key in ("m", "right", "right", "right", "d", "enter", "c"):
+            await user.press(key)
+        await user.wait_until(lambda: user.simulator.page is Page.SEQUENCE)
+        assert user.simulator.views.sequence.comparison.stops
 
 
 async def test_other_keys_of_the_sandbox() -> None:

@@ -92,7 +92,7 @@ def test_exported_simulation_has_the_same_steps(tmp_path: Path) -> None:
     simulation.advance(6 * SECOND)
     first_id = simulation.cursor.position
     expected = list_kinds(simulation)
-    assert Counter(kind for kind, _ in expected) == {StepKind.VISIT: 20, StepKind.ARRIVAL: 3, StepKind.BEGINS: 1}
+    assert Counter(kind for kind, _ in expected) == {StepKind.VISIT: 21, StepKind.ARRIVAL: 3, StepKind.BEGINS: 1}
     simulation.advance(SECOND)
     export = tmp_path / "export.pcapng"
     write_capture(export, iter_packet_blocks(simulation.timeline, range(first_id, len(simulation.timeline))))

@@ -62,7 +62,7 @@ EXPERIMENTS = {
     ),
     "lost-token": Experiment(Picture.RING, [4, do.DropToken(), 4], {"ha": False}, LARGE),
     "new-membership": Experiment(Picture.RING, [do.CutPower(node=2), 7], {"ha": False}),
-    "split-ring": Experiment(Picture.RING, [do.CutLinks(nodes=(2, 4)), 9], {"ha": False, "nodes": 4}),
+    "split-ring": Experiment(Picture.RING, [do.CutLinks(nodes=(2, 4)), 8], {"ha": False, "nodes": 4}),
     "one-way-cut": Experiment(Picture.RACK, [do.CutLinkOneWay(source=1, target=2), 4], {"nodes": 2, "qdevice": True}),
     "write": Experiment(Picture.RACK, [write(2), 12], size=LARGE),
     "lost-write": Experiment(Picture.RACK, [write(1), 10, *(do.CutPower(node=each) for each in (1, 2, 3)), 1]),

@@ -155,7 +155,7 @@ def test_trail_is_drawn_at_every_step_of_a_fault_and_starts_at_its_root(picture:
     tour = start(picture)
     tour.act(do.CutLinks(nodes=(3,)))
     trails = []
-    for _ in range(12):
+    for _ in range(11):  # These steps lead up to the new membership, whose trail lists its phases instead.
         tour.forward()
         trail = read_scene(tour).trail
         assert all(trail[0].text in each for each in tour.frames[-1].pictures)

@@ -116,8 +116,7 @@ async def test_menus_of_a_recording_only_inspect() -> None:
         await user.press("d")
         assert len(user.app.screen.entries) == 1
         await user.press("enter")
-        assert "system_from" in user.text
-        await user.press("escape")
+        assert user.app.screen is user.simulator and "payload" in user.text
         await click(user, Selection(2))
         assert all(label.startswith("Show") for label in user.app.screen.entries)
 

@@ -236,7 +236,7 @@ async def test_change_in_the_past_creates_a_branch_that_can_be_compared_and_left
         assert session.branch is not main
         await user.command("branches")
         await user.press("up", "c")
-        assert "The first event that differs" in user.text
+        assert "other run  Branch “main”" in user.text
         await user.press("escape")
         await user.command("branches")
         await user.press("up", "enter")
@@ -251,9 +251,8 @@ async def test_a_branch_is_simulated_up_to_the_time_at_which_it_is_compared() ->
         await user.press("g", *"+9s", "enter")
         await user.command("branches")
         await user.press("up", "c")
-        assert "Comparison of two branches" in user.text
-        main = session.branches[0]
-        assert (main.world.now_ns, main.world.hosts[1].totem.members) == (session.cursor_time_ns, (1, 2))
+        await user.wait_until(lambda: user.simulator.comparison.run.end_ns == session.cursor_time_ns)
+        assert "removed" in [tile.kind for tile in user.simulator.comparison.run.history.tiles]
 
 
 @pytest.mark.slow
@@ -263,11 +262,11 @@ async def test_what_if_and_host_model_rerun_the_simulation() -> None:
         await user.press("g", *"+8s", "enter")
         await user.command("model")
         assert session.scenario.host_model is HostModel.ARTICLE
-        assert "Comparison of two branches" in user.text
+        assert user.simulator.comparison.run.history.start.host_model == HostModel.MEASURED
         await user.press("escape")
         await user.command("whatif")
         assert not list_applied(session)
-        assert "≠" in user.text
+        await user.wait_until(lambda: "loses power" in user.text.partition("Branch “article model”")[2])
 
 
 @pytest.mark.slow
@@ -375,7 +374,7 @@ async def test_menu_refuses_an_offline_node_before_it_asks_for_a_value() -> None
 
 
 @pytest.mark.slow
-async def test_a_comparison_lists_every_action_that_is_in_only_one_branch() -> None:
+async def test_a_comparison_shows_the_fault_of_each_branch() -> None:
     async with drive(TotemvizApp(session := started())) as user:
         session.intervene(do.CutPower(node=3))
         await user.command("undo")
@@ -383,9 +382,7 @@ async def test_a_comparison_lists_every_action_that_is_in_only_one_branch() -> N
         session.intervene(do.CutPower(node=1))
         await user.command("branches")
         await user.press("up", "c")
-        assert "Actions that are in only one branch" in user.text
-        assert user.text.count(" s  you: ") == 2
-        assert " │ offline" in user.text
+        await user.wait_until(lambda: user.text.count("loses power") == 2)
 
 
 async def test_escape_closes_the_list_of_all_steps() -> None:

@@ -602,7 +602,7 @@ async def test_challenge_hides_the_cause_until_it_is_solved() -> None:
         for key in "1", "2", "3", "y":
             await user.press(key)
             assert user.simulator.page is Page.LOG
-        for command_id in "filter", "compare", "compare.next", "tab.events", "branches":
+        for command_id in "filter", "compare.choose", "compare.next", "tab.events", "branches":
             await user.command(command_id)
             assert (user.simulator.page, user.app.screen) == (Page.LOG, user.simulator)
         assert not user.simulator.narration.text.startswith(("A ", "B ", "C "))

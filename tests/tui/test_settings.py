@@ -8,6 +8,7 @@ import pytest
 from tests.tui.harness import drive
 from tests.tui.sessions import started
 from totemviz.tui.app import TotemvizApp
+from totemviz.tui.commands.table import Keymap
 from totemviz.tui.settings import SETTINGS_FORMAT, Settings, format_settings, load_settings
 
 FORMAT_1 = Path(__file__).parent / "data" / "settings-format-1"
@@ -52,7 +53,7 @@ def test_bad_setting_leaves_the_others_valid(line, tmp_path):
         (['removed = "w"', 'write = "f2"'], {"write": "f2"}),
         (['removed = "w"', 'write = "space"', 'play = "f2"'], {"write": "space", "play": "f2"}),
         (['write = "space"', 'play = "Spacx"'], {"write": "space", "play": ""}),
-        (['write = "space"', 'play = "right"'], {"write": "space", "play": ""}),
+        (['write = "space"', 'play = "Ctrl+P"'], {"write": "space", "play": ""}),
     ],
 )
 @pytest.mark.parametrize("order", [1, -1])
@@ -69,3 +70,38 @@ async def test_command_without_a_valid_key_gives_up_its_default_key(tmp_path):
         await user.press("space")
         assert session.cursor.position > position
         assert user.workspace.playback.motion.name != "PLAYING"
+
+
+@pytest.mark.parametrize(
+    ("line", "keys"),
+    [
+        ('"step.back" = "b"\nbreakpoints = ""', {"step.back": "b", "breakpoints": ""}),
+        ('play = "f1"', {"play": "f1", "help": "question_mark"}),
+        ('compare = "k"\n"compare.choose" = ""', {"compare.choose": "k"}),
+    ],
+)
+def test_stored_key_outranks_the_defaults_of_this_version(line, keys, tmp_path):
+    settings = load(f"[keys]\n{line}", tmp_path)
+    assert (settings.keys, settings.ignored) == (keys, ())
+    assert Keymap(load(format_settings(settings), tmp_path).keys) == Keymap(keys)
+
+
+@pytest.mark.slow
+async def test_displaced_command_is_only_in_the_palette(tmp_path):
+    settings = load('[keys]\n"step.next" = "i"', tmp_path)
+    async with drive(TotemvizApp(session := started(), settings), (100, 40)) as user:
+        position = session.cursor.position
+        await user.press("i")
+        assert session.cursor.position > position and not user.simulator.shows_inspector
+        assert "i inspect" not in user.lines[-1] and "^p ▸ inspect" in user.lines[-1]
+        await user.press("?")
+        assert "Change the zoom level" in user.text and "Inspect the packet" not in user.text
+        await user.press("escape")
+        await user.command("inspect")
+        assert user.simulator.shows_inspector
+
+
+def test_palette_keeps_its_default_key_if_its_custom_key_is_rejected(tmp_path):
+    settings = load('[keys]\nfault = "ctrl+p"\npalette = "f2"\nquit = "f2"\n', tmp_path)
+    assert settings.keys == {"quit": "f2"}
+    assert len(settings.ignored) == 2

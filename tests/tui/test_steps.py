@@ -197,3 +197,44 @@ async def test_resize_is_harmless_while_a_slow_terminal_delays_the_redraw(
         await user.resize(100, 30)
         await user.wait_until(lambda: user.simulator.narration.canvas.width == 100)
         assert user.app.is_running
+
+
+async def test_a_step_from_a_later_lost_message_of_a_recording_leads_to_its_request() -> None:
+    session = find_recording("packet-loss").open_session()
+    async with drive(TotemvizApp(session)) as user:
+        await user.press("1", "end", "g", *"13.410075s", "enter", *["right"] * 8)
+        assert "adds message 73" in user.text
+
+
+async def test_test_messages_are_numbered() -> None:
+    async with drive(open_sandbox()) as user:
+        await user.press("m", "m")
+        assert [action.number for action in user.workspace.simulation.world.applied] == [1, 2]
+
+
+async def test_a_test_message_is_labeled_with_its_text() -> None:
+    async with drive(open_sandbox()) as user:
+        user.workspace.simulation.intervene(do.SendMessage(node=1, number=2))
+        user.workspace.simulation.advance(MS)
+        await user.press("3")
+        assert "hello #2" in user.text
+
+
+@pytest.mark.parametrize(("count", "label"), [(2, "hello, hello #2"), (4, "hello and 3 more")])
+async def test_a_multicast_is_labeled_with_all_its_test_messages(count: int, label: str) -> None:
+    async with drive(open_sandbox()) as user:
+        await user.press(*["m"] * count)
+        for _ in range(3):
+            if "multicasts" not in user.text:
+                await user.press("right")
+        assert f"It carries {count} test messages" in user.text
+        assert any("payload" in line and label in line for line in user.lines)
+        assert f": hello +{count - 1}" in user.text, "the ring has room for a short label"
+        await user.press("3")
+        assert label in user.text
+
+
+async def test_footer_offers_to_drop_a_message_at_80_columns() -> None:
+    async with drive(open_sandbox(), (80, 24)) as user:
+        await user.press("m", "right")
+        assert all(hint in user.lines[-1] for hint in ("d drop", "i inspect", "q quit"))

@@ -105,6 +105,22 @@ def test_token_slides_unless_the_visitor_prefers_reduced_motion(site: Path) -> N
         assert count_token_places("no-preference", 100) > resting_places
 
 
+def test_two_futures_are_compared_packet_by_packet(site: Path) -> None:
+    with open_site(site, (1280, 800), uses_keyboard=True) as user:
+        user.page.emulate_media(reduced_motion="reduce")
+        user.page.goto("#play")
+        user.page.click("#menu >> text=Step through the token")
+        user.wait_for_text("receives the token")
+        user.press("m", "ArrowRight", "ArrowRight", "ArrowRight")
+        user.wait_for_text("multicasts message")
+        user.press("d", "2", "Enter")
+        user.wait_for_text("Action: drop")
+        user.press("c")
+        user.wait_for_text("aru is 70 instead of 71")
+        user.press("ArrowRight")
+        user.wait_for_text("difference 2 of 3")
+
+
 def test_pasted_log_is_analyzed_and_opens_in_the_simulator(site: Path, sent_bytes: list[int]) -> None:
     with open_site(site) as user:
         page = user.page
@@ -134,8 +150,9 @@ def test_pasted_log_is_analyzed_and_opens_in_the_simulator(site: Path, sent_byte
             page.set_input_files("#drop input", logs / f"{name}.log")
         page.wait_for_selector("#report >> text=from pve1 and pve2")
         user.check_accessibility()
-        page.tap("#chosen button")
-        assert not page.inner_text("#report")
+        for name in ("pve1", "pve2"):
+            page.get_by_label(f"Remove {name}.log").tap()
+        page.wait_for_selector("#report:empty", state="attached")
 
 
 def test_lesson_can_be_read_before_python_has_loaded(site: Path) -> None:
@@ -206,6 +223,8 @@ def test_small_phone_has_buttons_to_drop_a_packet_and_to_switch_the_picture(site
         page.tap("#toolbar >> text=Packet")
         page.tap("#dialog >> text=Drop it")
         user.wait_for_text("✕")
+        page.tap("#toolbar >> text=Inspect")
+        user.wait_for_text("token_seq")
 
 
 def test_three_tasks_leave_room_for_the_buttons_below_them_on_a_small_phone(site: Path) -> None:
@@ -274,7 +293,8 @@ def check_first_lesson_on_a_phone(user: BrowserUser, sent_bytes: list[int]) -> N
     page = user.page
     page.goto(".")
     downloads = {url.rpartition("/")[2] for url in user.requested_urls}
-    assert downloads == {"", "shared.css", "page.css", "page.js", "color-scheme.js", "logo.svg", "overview-narrow.svg"}
+    scripts = {"page.js", "inputs.js", "color-scheme.js"}
+    assert downloads == {"", "shared.css", "page.css", *scripts, "logo.svg", "overview-narrow.svg"}
     sent_bytes.clear()
     page.tap("text=Start the first lesson")
     message = page.inner_text("#status.loading")

@@ -15,6 +15,7 @@ import msgspec
 
 from totemviz.protocols.corosync import wire as services
 from totemviz.protocols.pmxcfs import wire as pmxcfs
+from totemviz.protocols.pmxcfs.status import decode_status_update
 from totemviz.protocols.pmxcfs.tree_entry import ROOT_INODE
 from totemviz.protocols.pmxcfs.tree_index import decode_index
 from totemviz.protocols.totem import wire
@@ -83,7 +84,7 @@ class MessageContent(msgspec.Struct, frozen=True, gc=False):
         path: The path that the operation applies to, relative to /etc/pve. For an update in a synchronization,
             this is only the name of the entry, or "" for the root.
         target: The new path for a rename, and otherwise "".
-        data: The start of the written bytes.
+        data: The start of the written bytes, or the text of a test message.
         offset: The position of a write, in bytes.
         is_complete: Whether the message ends in this packet. A large message takes several packets.
         version: For the index that a node sends in a synchronization, the version of its tree. Otherwise, -1.
@@ -219,16 +220,19 @@ def read_cpg_content(group: str, payload: bytes) -> MessageContent:
         if isinstance(message, pmxcfs.StateMessage):
             return _read_sync_message(message) if group == pmxcfs.DCDB_GROUP else MessageContent(Purpose.STATUS_SYNC)
         if group == pmxcfs.STATUS_GROUP:
-            return MessageContent(_classify_status_message(message))
+            return _read_status_message(message)
         return _read_operation(pmxcfs.DcdbMessageType(message.subtype), message.payload)
     except ValueError:  # The message is malformed, or its operation is unknown.
         return _UNREADABLE
 
 
-def _classify_status_message(message: pmxcfs.NormalMessage) -> Purpose:
+def _read_status_message(message: pmxcfs.NormalMessage) -> MessageContent:
     if message.subtype == pmxcfs.StatusMessageType.LOG:
-        return Purpose.CLUSTER_LOG
-    return Purpose.TEST_MESSAGE if message.payload.startswith(TEST_MESSAGE_KEY.encode()) else Purpose.NODE_STATUS
+        return MessageContent(Purpose.CLUSTER_LOG)
+    if not message.payload.startswith(TEST_MESSAGE_KEY.encode()):
+        return MessageContent(Purpose.NODE_STATUS)
+    _, text = decode_status_update(message.payload)
+    return MessageContent(Purpose.TEST_MESSAGE, data=text)
 
 
 def _read_sync_message(message: pmxcfs.StateMessage) -> MessageContent:

@@ -25,6 +25,16 @@ def run_job(job: Job[T], on_progress: Callable[[float], object] = lambda _: None
             return result
 
 
+def scale_progress(job: Job[T], index: int, count: int) -> Job[T]:
+    """Run a job as the part `index` of `count` equal parts of another job."""
+    while True:
+        try:
+            yield (index + next(job)) / count
+        except StopIteration as stop:
+            result: T = stop.value
+            return result
+
+
 def limit_events(job: Job[T], timeline: Sized, max_events: int) -> Job[T | None]:
     """Return a job that runs `job`, but ends it and returns None once `timeline` has grown by more than `max_events`.
 

@@ -116,6 +116,8 @@ class BranchTree:
     def __init__(self, root: Branch) -> None:
         self.branches = [root]
         self.current = root
+        self.previous: Branch | None = None
+        """The branch that the session has left most recently, or None if a later action has outdated it."""
 
     def add(self, branch: Branch) -> None:
         """Add a branch, and rename it if its name is already in use."""
@@ -129,6 +131,8 @@ class BranchTree:
         if self.children(branch):
             raise ValueError(f"Other branches are based on “{branch.name}”. Delete those first.")
         self.branches.remove(branch)
+        if branch is self.previous:
+            self.previous = None
 
     def children(self, branch: Branch | None) -> list[Branch]:
         """Return the direct children of a branch, or the root branches if `branch` is None."""

@@ -5,7 +5,7 @@ from __future__ import annotations
 import msgspec
 
 from totemviz.events import events as ev
-from totemviz.jobs import Job, T, limit_events
+from totemviz.jobs import Job, limit_events, scale_progress
 from totemviz.model.analysis.counterfactuals import ActionEffect, Problem
 from totemviz.model.analysis.history import History
 from totemviz.model.analysis.why import Change, Topic
@@ -74,16 +74,6 @@ def _list_actions_to_test(problem: Problem) -> list[ev.EventId]:
     actions = [span for tile in history.tiles if tile.is_action for span in tile.spans]
     action_ids = {action.id for action in actions if action.start_ns <= problem.end_ns}
     return sorted(action_ids - repairs)[-MAX_TESTED_ACTIONS:]
-
-
-def scale_progress(job: Job[T], index: int, count: int) -> Job[T]:
-    """Run a job as the part `index` of `count` equal parts of another job."""
-    while True:
-        try:
-            yield (index + next(job)) / count
-        except StopIteration as stop:
-            result: T = stop.value
-            return result
 
 
 def _rerun_job(

@@ -16,7 +16,7 @@ from totemviz.errors import SimulationLimitError
 from totemviz.events import events as ev
 from totemviz.events.actions import measure_action_ns
 from totemviz.events.status import State
-from totemviz.jobs import Job
+from totemviz.jobs import Job, scale_progress
 from totemviz.model.outcomes.measurements import measure_watchdog_margins_s
 from totemviz.model.outcomes.outcome import Outcome
 from totemviz.model.outcomes.outcome_builder import build_outcome
@@ -27,7 +27,7 @@ from totemviz.protocols.corosync.conf import CorosyncConf
 from totemviz.protocols.ha.daemon_base import ROUND_S
 from totemviz.protocols.ha.watchdog_mux import CLIENT_TIMEOUT_S
 from totemviz.session.outcome import measure_outcome
-from totemviz.session.reruns import MAX_RERUN_EVENTS, scale_progress
+from totemviz.session.reruns import MAX_RERUN_EVENTS
 from totemviz.session.settling import find_faults_end_ns
 from totemviz.session.simulation import Simulation
 from totemviz.session.trials import SWEEP_RUNS, measure_scenario_job, sweep_timing

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
+from collections.abc import Callable, Iterable
 from dataclasses import replace
 from typing import NamedTuple
 
@@ -18,10 +19,12 @@ class _Trip(NamedTuple):
 class Trips:
     """Records the duration and the lap count of each *trip*, which is a forward move to a step.
 
-    Nothing is recorded for a step that was reached in another way.
+    Nothing is recorded for a step that was reached in another way. `list_members` returns the nodes whose laps count,
+    because each side of a partition has a token.
     """
 
-    def __init__(self) -> None:
+    def __init__(self, list_members: Callable[[], Iterable[int]]) -> None:
+        self._list_members = list_members
         self._start_ns = 0
         self._visits: Counter[int] = Counter()
         self._interrupted_at: Moment | None = None
@@ -49,7 +52,8 @@ class Trips:
         """Record the completed trip to the step at `moment`. The steps depend on the visible `layers`."""
         self._interrupted_at = None
         if moment.time_ns > self._start_ns:
-            laps = max(self._visits.values(), default=1) - 1  # Each lap is bounded by two visits to the same node.
+            visits = max((self._visits[nodeid] for nodeid in self._list_members()), default=0)
+            laps = max(0, visits - 1)  # Each lap is bounded by two visits to the same node.
             self._finished[moment, layers] = _Trip(moment.time_ns - self._start_ns, laps)
 
     def annotate(self, step: Step, layers: frozenset[Layer]) -> Step:

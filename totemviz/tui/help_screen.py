@@ -16,6 +16,7 @@ from textual.screen import Screen
 from textual.widgets import Input, Static
 
 from totemviz.model.narration.glossary import GLOSSARY
+from totemviz.model.narration.packet_fields import FIELDS, TABLE_TITLES
 from totemviz.tui.commands.table import CommandGroup, Keymap, format_key
 from totemviz.tui.widgets.dialogs import Dialog
 
@@ -26,7 +27,6 @@ MOUSE_ACTIONS = (
 )
 SYMBOLS = (
     ("◆", "The token, in amber. Only the node that has the token can send messages."),
-    ("seq, aru", "The token's fields: the latest message number, and the number up to which all were received."),
     ("Blue", "Data, such as a write or a message. A message or a new value has the color of the node that sent it."),
     ("72", "In a node on the ring, a delivered message, in its sender's color. Routine traffic is gray."),
     ("(72), ✕ 72", "A message that the node can't deliver yet, and one that it is missing. ·· is still on its way."),
@@ -85,6 +85,13 @@ def _list_key_sections(keymap: Keymap) -> list[HelpSection]:
         if entries:
             sections.append(HelpSection(group.value, entries))
     return sections
+
+
+def _list_field_sections() -> Iterator[HelpSection]:
+    """Yield a section with the fields of each type of packet, except for those that the glossary lists by name."""
+    for kind, title in TABLE_TITLES.items():
+        entries = [(name, field.explanation) for name, field in FIELDS[kind].items() if field.term != name]
+        yield HelpSection(f"Fields: {title}", entries)
 
 
 def _draw_section(section: HelpSection, width: int) -> Iterator[Content]:
@@ -147,7 +154,7 @@ class HelpDialog(Dialog[None]):
             if view_help:
                 self._text_sections.insert(0, HelpSection("This view", [view_help]))
         glossary = [(term, GLOSSARY[term]) for term in sorted(GLOSSARY, key=str.lower)]
-        self._text_sections.append(HelpSection("Glossary", glossary))
+        self._text_sections += *_list_field_sections(), HelpSection("Glossary", glossary)
         self._search = search.lower()
         self._text = Static()
 

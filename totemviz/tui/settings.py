@@ -53,7 +53,7 @@ class Settings(msgspec.Struct, frozen=True):
         animations: Whether the token and the messages slide, and puzzles and exercises play automatically.
         tour: Whether to begin with the start screen instead of the sandbox.
         page: The URL of the web version, which share links point to, or "".
-        keys: Custom keys, by command ID.
+        keys: Custom keys, by command ID. A command that has lost a default key to another has its remaining keys.
         ignored: One warning for each invalid setting, with its source and a fix.
     """
 
@@ -143,20 +143,25 @@ def _read_custom_keys(file: dict[str, Any], path: Path, ignored: list[str]) -> d
             keys[name] = value
     # `totemviz settings` writes "" for a command without a key, and a later version can give that command a key.
     keys = {name: key for name, key in keys.items() if key != ""}
+    if "compare" in keys and "compare.choose" not in keys:  # Version 2.5 had both commands.
+        keys["compare.choose"] = keys.pop("compare")
     for name in [*keys]:
         try:
             keys[name] = _parse_keys(keys[name])
         except ValueError as error:
             keys[name] = ""
             ignored.append(f"{path}: The keys of {name!r} are invalid. {error}")
-    for name in [*keys]:
+    for name in sorted(keys, key=lambda name: name != "palette"):  # The other checks depend on the palette's key.
         if keys[name] and (problem := _check_custom_key(keys, name)):
             keys[name] = ""
             ignored.append(f"{path}: {problem}")
-    # A command whose setting is ignored gets its default keys back, unless the user has given one to another command.
+    keys = {name: value for name, value in keys.items() if value}
+    # A custom key displaces a default key, because a later version can add a default that the user already uses.
     taken = {key for value in keys.values() for key in value.split(",")}
-    displaced = {command.id for command in COMMANDS if taken.intersection(command.key_names)}
-    return {name: value for name, value in keys.items() if value or name in displaced}
+    for command in COMMANDS:
+        if command.id not in keys and taken.intersection(command.key_names):
+            keys[command.id] = ",".join(key for key in command.key_names if key not in taken)
+    return keys
 
 
 def _parse_keys(value: object) -> str:
@@ -191,11 +196,12 @@ def _check_custom_key(keys: Mapping[str, Any], command_id: str) -> str:
     defaults = {command.id: command.keys for command in COMMANDS}
     if command_id not in defaults:
         return f"There is no command {command_id!r}. Run `totemviz settings` to list the commands."
-    command_by_key = {}
-    for other_id, default in defaults.items():
+    # The palette can't lose its key, because it is the only way to reach the commands that have none.
+    reserved = {**keys, "palette": keys.get("palette") or defaults["palette"]}
+    command_by_key: dict[str, str] = {}
+    for other_id in defaults:
         if other_id != command_id:
-            for name in str(keys.get(other_id, default)).split(","):
-                command_by_key[name.strip()] = other_id
+            command_by_key |= dict.fromkeys(reserved.get(other_id, "").split(","), other_id)
     for name in keys[command_id].split(","):
         if name in command_by_key:
             return f"{name!r} is already the key of {command_by_key[name]!r}. Change one of the two keys."

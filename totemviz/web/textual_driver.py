@@ -51,6 +51,7 @@ TOUCH_BUTTONS = {
     "play": "Play/pause",
     "send": "Send message",
     "packets": "Packet",
+    "inspect": "Inspect",
     "subject": "Ring/rack",
     "write": "Write file",
     "fault": "Inject fault",

@@ -9,12 +9,13 @@ import pytest
 
 from tests.views import mechanism_runs
 from tests.views.cluster.mechanism_situations import open_recording
-from totemviz.events.events import Event
+from totemviz.events.events import Event, is_sending_of
 from totemviz.model.state.cluster import ClusterState
 from totemviz.model.state.queries.kept_copies import CopyStatus, find_missed_message, get_copy_status
 from totemviz.protocols.totem import effects as totem
+from totemviz.protocols.totem import wire
 from totemviz.session.session import Session
-from totemviz.views.cluster.queries.commit_table import read_commit_table
+from totemviz.views.cluster.inspector.membership import find_missed_messages
 
 A = 1
 B = 2
@@ -54,24 +55,24 @@ def test_the_sets_show_which_node_was_just_added():
     assert [entry[1:] for entry in added] == [((), set())] * 3 + [((D,), {D})] * 3
 
 
+def list_commit_tokens(session: Session, since_ns: int = 0) -> list[wire.CommitToken]:
+    sent = (event for event in session.timeline if is_sending_of(event.body, "memb_commit_token"))
+    return [wire.decode(event.body.data) for event in sent if event.time_ns > since_ns]
+
+
 @pytest.mark.slow
 def test_the_commit_table_fills_row_by_row_and_shows_what_recovery_resends():
-    tables = []
+    session = mechanism_runs.recover_a_message()
+    tokens = list_commit_tokens(session, 3_000_000_000)
     resent = set()
-    for event, state in replay(mechanism_runs.recover_a_message()):
-        if event.time_ns > 3e9 and (table := read_commit_table(state, (A, B, C))):
-            if table.rows not in tables:
-                tables.append(table.rows)
-            resent |= {*state.multicasts.list_recovery_resends(A, table.ring_id)}
-    assert [sum(row.old_ring_id is not None for row in rows) for rows in tables] == [1, 2, 3]
-    assert [set(row.lacks) for row in tables[-1]] == [set(), set(), resent] and len(resent) == 1
-    assert read_commit_table(state, state.nodes) is None
+    for _, state in replay(session):
+        resent |= {*state.multicasts.list_recovery_resends(A, tokens[0].ring_id)}
+    (seq,) = resent
+    assert [find_missed_messages(token) for token in tokens[:3]] == [{}, {}, {C: seq}]
 
 
 def test_the_commit_table_of_a_real_recovery_names_the_node_that_lacked_a_message():
-    tables = [read_commit_table(state, state.nodes) for _, state in replay(open_recording("recovery"))]
-    table = next(table for table in tables if table and table.is_complete)
-    assert {row.nodeid: len(row.lacks) for row in table.rows} == {2: 0, 3: 1}
+    assert find_missed_messages(list_commit_tokens(open_recording("recovery"))[-1]) == {3: 45}
 
 
 @pytest.mark.slow

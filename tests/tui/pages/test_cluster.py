@@ -19,8 +19,10 @@ from totemviz.tui.headless.recorder import record_app
 
 
 @pytest.mark.slow
-async def test_idle_sandbox_has_at_most_100_words() -> None:
+async def test_idle_sandbox_has_at_most_150_words_and_100_without_the_inspector() -> None:
     async with drive(TotemvizApp(started(make_default_scenario()))) as user:
+        assert len(re.findall(r"[\w.]+", user.text)) <= 150
+        await user.press("i")
         assert len(re.findall(r"[\w.]+", user.text)) <= 100
 
 

@@ -167,7 +167,6 @@ async def test_another_branch_can_be_the_second_run():
         await user.press("c")
         model = user.simulator.comparison.run.history.start.host_model
         assert model == session.history.start.host_model, "without a disk fault, the other model comes last"
-        await user.press("c")
         await user.wait_until(lambda: "C removed at" in user.text.partition("Branch “main”")[2])
         session.switch_branch(session.branches[0])
         await user.press("right")

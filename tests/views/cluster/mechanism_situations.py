@@ -12,7 +12,6 @@ from totemviz.model.state.cluster import ClusterState
 from totemviz.model.state.queries.kept_copies import CopyStatus, find_missed_message, get_copy_status
 from totemviz.session.session import Session
 from totemviz.units import SECOND
-from totemviz.views.cluster.queries.commit_table import read_commit_table
 
 Moment = Callable[[ClusterState], object]
 
@@ -47,8 +46,7 @@ def has_two_entries(state: ClusterState) -> bool:
 
 
 def resends(state: ClusterState) -> bool:
-    table = read_commit_table(state, state.nodes)
-    return bool(table) and any(state.multicasts.list_recovery_resends(nodeid, table.ring_id) for nodeid in state.nodes)
+    return any(state.multicasts.list_recovery_resends(nodeid, node.ring_id) for nodeid, node in state.nodes.items())
 
 
 def sends_updates(state: ClusterState) -> bool:

@@ -8,6 +8,7 @@ from functools import cache
 from itertools import product
 
 import pytest
+from msgspec.structs import replace
 
 from tests.tui.snapshots import TextSnapshot
 from tests.views import mechanism_runs
@@ -23,7 +24,7 @@ from totemviz.views.drawing.context import RenderContext
 SITUATION_NAMES = [
     pytest.param(name, marks=pytest.mark.slow) if "12" in name or "recorded" in name else name for name in SITUATIONS
 ]
-MECHANISM_WORDS = "then aru", "A B C D", "old ring", "A leads"
+MECHANISM_WORDS = "then aru", "A B C D", "old 68", "A leads"
 """Some text from each mechanism. The second is a proc set, whose box keeps its title while it is empty."""
 
 
@@ -34,7 +35,10 @@ def get_context(situation: str) -> RenderContext:
 
 
 def draw(situation: str, size: tuple[int, int]) -> str:
-    return render(get_context(situation), size, resolve_layers(["copies" if "copy" in situation else "membership"]))
+    """Draw the picture of a lesson, which has the inspector if it shows the membership."""
+    name = "copies" if "copy" in situation else "membership"
+    context = replace(get_context(situation), shows_inspector=name == "membership")
+    return render(context, size, resolve_layers([name]))
 
 
 @pytest.mark.slow

@@ -1,4 +1,4 @@
 """The analysis of a whole run.
 
-`history` indexes a timeline, and `why` explains the causes of a step. `diff` compares two runs or two nodes.
+`history` indexes a timeline, and `why` explains the causes of a step.
 """

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-
 from totemviz.events import events as ev
 from totemviz.formatting import format_count, format_duration, pluralize
 from totemviz.model.narration.formatting import format_node, format_nodes
@@ -35,9 +33,8 @@ def describe_skipped_messages(folded: FoldedMessages) -> list[str]:
     return [f"{clause}.", "To follow each of them, choose a smaller step size."]
 
 
-def describe_deliveries(state: ClusterState, deliveries: Sequence[Delivery]) -> list[str]:
-    """Describe the first delivery that fills a gap, or the last one if none does. `deliveries` must not be empty."""
-    delivery = next((candidate for candidate in deliveries if candidate.closes_gap), deliveries[-1])
+def describe_delivery(state: ClusterState, delivery: Delivery) -> list[str]:
+    """Describe the delivery that `find_main_delivery` returns."""
     message = delivery.message
     is_captured = delivery.node in message.received
     evidence = [] if is_captured else ["This is inferred from the token's aru."]

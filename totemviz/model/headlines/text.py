@@ -25,7 +25,7 @@ from totemviz.model.state.records.token import is_duplicate_token
 from totemviz.model.state.records.writes import WriteStage
 from totemviz.model.steps.focus import Focus
 from totemviz.model.steps.layers import Layer
-from totemviz.model.steps.recorded_deliveries import list_deliveries
+from totemviz.model.steps.recorded_deliveries import find_main_delivery
 from totemviz.model.steps.resync import describe_resync_stage, find_resync_stage
 from totemviz.model.steps.stages import VISIT_STAGE_TYPES, find_arrived_message
 from totemviz.model.steps.step import Step, StepKind
@@ -166,6 +166,18 @@ def _describe_unaffected_token(state: ClusterState) -> list[str]:
     ]
 
 
+def _describe_resends(state: ClusterState) -> list[str]:
+    token = state.token
+    assert state.last_event is not None
+    sender, target = format_node(state, token.node), format_node(state, token.target)
+    if isinstance(state.last_event.body, ev.DatagramReceived):
+        return [f"The token reaches {target}, after {sender} has resent it {token.resends} times."]
+    return [
+        f"{sender} has now resent the token to {target} {token.resends} times.",
+        "There is still no sign that the token has arrived.",
+    ]
+
+
 def _describe_repeats(state: ClusterState) -> list[str]:
     assert state.retransmissions is not None
     return [
@@ -178,6 +190,7 @@ _DESCRIBERS: dict[StepKind, Callable[[ClusterState], list[str]]] = {
     StepKind.WRITE: write_text.describe_write_step,
     StepKind.SYNC: describe_resync_stage,
     StepKind.UNAFFECTED_TOKEN: _describe_unaffected_token,
+    StepKind.RESENDS: _describe_resends,
     StepKind.REPEATS: _describe_repeats,
     StepKind.STALL: recorded_text.describe_stall,
 }
@@ -190,8 +203,8 @@ def _describe_values(state: ClusterState, event: ev.Event) -> list[str]:
 
 
 def _describe_arrival(state: ClusterState, event: ev.Event) -> list[str]:
-    if state.is_recorded and (deliveries := list_deliveries(state)):
-        return recorded_text.describe_deliveries(state, deliveries)
+    if state.is_recorded and (delivery := find_main_delivery(state)):
+        return recorded_text.describe_delivery(state, delivery)
     message = find_arrived_message(state, event)
     assert message is not None
     node = format_node(state, event.node)

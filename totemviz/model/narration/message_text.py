@@ -16,11 +16,15 @@ from totemviz.model.state.records.watched_line import WatchedLine
 from totemviz.sanitize import escape_controls
 
 _OPERATION_VERBS = {"truncate": "clear", "mtime": "touch"}
+_MAX_LISTED_TEXTS = 3
 
 
 def select_main_content(contents: Sequence[MessageContent]) -> MessageContent:
-    """Return the content that names a multicast: its last change to a file, or else its first content."""
-    return next((content for content in reversed(contents) if content.purpose is Purpose.FILE_CHANGE), contents[0])
+    """Return the content that names a multicast: its last file change, its first test message, or its first content."""
+    changes = [content for content in contents if content.purpose is Purpose.FILE_CHANGE]
+    if changes:
+        return changes[-1]
+    return next((content for content in contents if content.purpose is Purpose.TEST_MESSAGE), contents[0])
 
 
 def label_message(state: ClusterState, contents: Sequence[MessageContent]) -> tuple[str, ...]:
@@ -36,8 +40,23 @@ def label_message(state: ClusterState, contents: Sequence[MessageContent]) -> tu
     if names := [update.path for update in updates if update.path]:
         return f"update: {', '.join(names)}", PURPOSE_LABELS[Purpose.SYNC_UPDATE].label
     if content.purpose is not Purpose.FILE_CHANGE:
-        return (PURPOSE_LABELS[content.purpose].label,)
+        texts = list_test_texts(contents)
+        return _label_test_messages(texts) if texts else (PURPOSE_LABELS[content.purpose].label,)
     return _label_file_change(content, state.files.watched)
+
+
+def list_test_texts(contents: Sequence[MessageContent]) -> list[str]:
+    """Return the texts of the test messages among the contents of a multicast."""
+    tests = (content for content in contents if content.purpose is Purpose.TEST_MESSAGE)
+    return [content.data.decode(errors="replace") for content in tests if content.data]
+
+
+def _label_test_messages(texts: Sequence[str]) -> tuple[str, ...]:
+    first, *others = texts
+    if not others:
+        return first, PURPOSE_LABELS[Purpose.TEST_MESSAGE].label
+    summaries = f"{first} and {len(others)} more", f"{first} +{len(others)}"
+    return (", ".join(texts), *summaries) if len(texts) <= _MAX_LISTED_TEXTS else summaries
 
 
 def _label_file_change(content: MessageContent, watched: WatchedLine | None) -> tuple[str, ...]:
@@ -65,6 +84,8 @@ def describe_message(contents: Sequence[MessageContent]) -> str:
     if content.purpose is Purpose.FILE_CHANGE:
         name = escape_controls(basename(content.file))
         phrase = f"a change to the temporary file for {name}" if content.is_temporary else f"a change to {name}"
+    elif (count := len(list_test_texts(contents))) > 1:
+        return f"{count} test messages"
     else:
         phrase = PURPOSE_LABELS[content.purpose].phrase
     is_partial = not content.is_complete or content.purpose is Purpose.FRAGMENT

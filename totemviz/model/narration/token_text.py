@@ -143,9 +143,19 @@ def _describe_pass(state: ClusterState, visit: TokenVisit, passed: totem.TokenPa
     return [sentence, *_explain_aru(state, visit, passed)]
 
 
+def has_caught_up(state: ClusterState, visit: TokenVisit) -> bool:
+    """Return whether a node that held the token's aru down for a lost message has released it in this visit."""
+    token = visit.received
+    message = state.multicasts.messages.get((token.ring_id, token.aru + 1))
+    has_released = token.aru_addr == visit.node and visit.passed is not None and not visit.passed.aru_addr
+    return has_released and message is not None and visit.node in message.missed_by
+
+
 def _explain_aru(state: ClusterState, visit: TokenVisit, passed: totem.TokenPassed) -> list[str]:
     """Explain why a visit has raised the token's aru, lowered it, or left it low."""
     aru = passed.aru
+    if has_caught_up(state, visit):
+        return [f"{format_node(state, visit.node)} has caught up, so it raises aru to {aru} and clears aru_addr."]
     has_sent = passed.seq > visit.received.seq
     if has_sent and aru == passed.seq:
         return [f"The sender raises aru to {aru}. Any node that lacks message {aru} lowers it again."]

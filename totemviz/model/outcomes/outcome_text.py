@@ -10,6 +10,7 @@ from itertools import chain, groupby
 
 from totemviz.events.actions import ActionTopic, is_repair
 from totemviz.events.events import EventId, Intervened
+from totemviz.events.message_contents import Purpose
 from totemviz.events.state_table import Severity
 from totemviz.events.status import Part, State
 from totemviz.formatting import format_count, format_duration, format_seconds, join_clauses, join_with_and, pluralize
@@ -18,7 +19,7 @@ from totemviz.model.narration.clauses import Phraser
 from totemviz.model.outcomes.recorded_downtime import describe_ring
 from totemviz.model.outcomes.summary import summarize
 from totemviz.model.outcomes.survival_text import describe_absent_ha, describe_qdevice_rescue
-from totemviz.model.outcomes.timeout_text import describe_long_timeouts
+from totemviz.model.outcomes.timeout_text import explain_timeouts
 from totemviz.model.outcomes.write_outcome_text import describe_competing_writes, describe_slowdown
 from totemviz.model.spans.periods import (
     collect_nodes,
@@ -35,6 +36,7 @@ from totemviz.model.state.cluster import ClusterState
 from totemviz.model.state.queries.durability import is_overwritten
 from totemviz.model.state.queries.guarantees import Guarantee, GuaranteeStatus, check_guarantees
 from totemviz.model.state.queries.settling import list_erratic_faults
+from totemviz.model.state.records.deliveries import Message
 from totemviz.model.state.records.experiment import Experiment
 from totemviz.model.state.records.writes import WriteProgress
 from totemviz.model.steps.step import Step, is_normal_operation
@@ -164,7 +166,7 @@ class _Outcome:
         return [
             *requests,
             *results,
-            *describe_long_timeouts(self._state, self._new_periods),
+            *explain_timeouts(self._state, self._new_periods),
             *self._describe_harmless_timeout(named),
             *self._explain_survival(named),
             *self._describe_shutdowns(),
@@ -230,7 +232,22 @@ class _Outcome:
         receivers = self._experiment.receivers
         nodeids = [nodeid for nodeid in self._state.nodes if receivers.count(nodeid) >= sent_count]
         who = self._phraser.name_nodes(nodeids) if nodeids else "no node"
-        yield f"{who} delivered {'the message' if sent_count == 1 else 'all of your messages'}"
+        if sent_count == 1:
+            yield f"{who} delivered the message"
+        else:
+            yield f"{who} delivered all of your messages{self._describe_order(nodeids, sent_count)}"
+
+    def _describe_order(self, nodeids: list[int], sent_count: int) -> str:
+        """Return a phrase about the order of the last `sent_count` test messages, or "" if it can't be compared."""
+        if len(nodeids) < 2:
+            return ""
+        if self._state.deliveries.conflict is None:
+            return " in the same order"
+        # The conflict might be about other messages, and only the latest deliveries are remembered.
+        orders = {_list_test_deliveries(self._state, nodeid)[-sent_count:] for nodeid in nodeids}
+        if any(len(order) < sent_count for order in orders):
+            return ""
+        return " in the same order" if len(orders) == 1 else ", but not in the same order"
 
     def _describe_candidate_faults(self) -> Iterator[str]:
         if self.candidate_faults:
@@ -412,3 +429,11 @@ class _Outcome:
     def _list_broken_guarantees(self) -> list[Guarantee]:
         verdicts = check_guarantees(self._state)
         return [guarantee for guarantee, verdict in verdicts.items() if verdict.status is GuaranteeStatus.BROKEN]
+
+
+def _list_test_deliveries(state: ClusterState, nodeid: int) -> tuple[Message, ...]:
+    """Return the multicast of each test message that a node has delivered recently, in the order of delivery."""
+    messages = (item for _, item in state.deliveries.list_deliveries(nodeid) if isinstance(item, Message))
+    return tuple(
+        message for message in messages for content in message.contents if content.purpose is Purpose.TEST_MESSAGE
+    )

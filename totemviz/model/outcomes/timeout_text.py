@@ -1,4 +1,4 @@
-"""Names the token and consensus timeouts in an outcome if they got healthy nodes fenced, or nearly did."""
+"""Explains a token timeout after a shorter stall, and timeouts that got healthy nodes fenced, or nearly did."""
 
 from __future__ import annotations
 
@@ -8,6 +8,7 @@ from totemviz.events.events import WORLD
 from totemviz.events.status import State
 from totemviz.formatting import format_seconds
 from totemviz.lint.timeouts import allows_second_attempt
+from totemviz.model.spans.causes import find_lingering_links
 from totemviz.model.spans.periods import select_spans
 from totemviz.model.spans.spans import Span
 from totemviz.model.state.cluster import ClusterState
@@ -16,8 +17,12 @@ from totemviz.protocols.ha.watchdog_mux import CLIENT_TIMEOUT_S
 from totemviz.units import MS
 
 
-def describe_long_timeouts(state: ClusterState, periods: Sequence[Span]) -> Iterator[str]:
-    """Yield a clause if the timeouts are too long, and have made a watchdog expire or nearly expire in `periods`."""
+def explain_timeouts(state: ClusterState, periods: Sequence[Span]) -> Iterator[str]:
+    """Yield a clause if knet caused every token timeout in `periods`, and one if long timeouts risked fencing."""
+    links = find_lingering_links(state.spans)
+    first_timeouts = {span.roots: span for span in reversed(select_spans(periods, State.TOKEN_TIMEOUT))}
+    if first_timeouts and all(links.get(timeout.id) for timeout in first_timeouts.values()):
+        yield "the token timed out after corosync resumed, because knet needed several pings to bring its links back up"
     expiries = [span for span in select_spans(periods, State.WATCHDOG_EXPIRED) if span.id in state.long_timeouts_ms]
     total_ms = max((state.long_timeouts_ms[expiry.id] for expiry in expiries), default=0)
     if expiries and not _was_network_unstable(state, expiries[0].start_ns):

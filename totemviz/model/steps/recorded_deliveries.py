@@ -43,6 +43,14 @@ def list_deliveries(state: ClusterState) -> list[Delivery]:
     return sorted(deliveries, key=lambda delivery: (delivery.message.seq, delivery.node))
 
 
+def find_main_delivery(state: ClusterState) -> Delivery | None:
+    """Return the delivery that a step at the latest event is about: the first that fills a gap, or else the last."""
+    deliveries = list_deliveries(state)
+    if not deliveries:
+        return None
+    return next((delivery for delivery in deliveries if delivery.closes_gap), deliveries[-1])
+
+
 def find_sent_message(state: ClusterState) -> MulticastProgress | None:
     """Return the message that was sent in the latest event, or None.
 

@@ -12,6 +12,7 @@ from __future__ import annotations
 
 from bisect import bisect_left
 from collections.abc import Iterable, Iterator
+from itertools import islice
 from math import inf
 from typing import NamedTuple
 
@@ -30,7 +31,7 @@ from totemviz.events.state_table import Severity, get_row
 from totemviz.events.status import State, Status
 from totemviz.events.timeline import Timeline
 from totemviz.model.state.records.file_sync import SYNC_PURPOSES
-from totemviz.model.state.records.multicasts import MessageKey
+from totemviz.model.state.records.multicasts import MessageKey, MulticastProgress
 from totemviz.model.state.records.retransmissions import PAUSE_NS
 from totemviz.model.steps.recorded_repeats import MembershipRepeats
 from totemviz.model.steps.step import FoldedMessages
@@ -87,7 +88,7 @@ class MessageSelection:
     Attributes:
         followed: The messages that have steps: the first of each purpose, the first of each kind of file operation,
             and the first that was lost.
-        first_loss: The first message that was lost, or None.
+        losses: The lost messages whose retransmission has steps: the first one, and those from `follow_loss`.
         folds: The repeats, by the time and the `token_seq` of the token pass at which a step summarizes them.
         memberships: The tracker for repeated memberships. A recurring one has no steps, so no summary precedes it.
     """
@@ -95,9 +96,12 @@ class MessageSelection:
     def __init__(self, timeline: Timeline, since_ns: int, until_ns: float = inf) -> None:
         self.timeline = timeline
         self.followed: dict[MessageKey, FollowedMessage] = {}
-        self.first_loss: MessageKey | None = None
+        self.losses: set[MessageKey] = set()
         self.folds: dict[tuple[int, int], FoldedMessages] = {}
         self.memberships = MembershipRepeats()
+        self._first_loss: MessageKey | None = None
+        self._chosen_period_ns = range(0)
+        """The notable period of the latest call of `follow_loss`."""
         self._since_ns = since_ns
         self._until_ns = until_ns
         self._items = timeline.iter_stored()
@@ -128,7 +132,20 @@ class MessageSelection:
         index = bisect_left(self._notable_ends_ns, since_ns)
         if index < len(self._notable_starts_ns):
             until_ns = min(until_ns, self._notable_starts_ns[index])
+        if since_ns < self._chosen_period_ns.stop:
+            until_ns = min(until_ns, self._chosen_period_ns.start)
         return max(since_ns, until_ns)
+
+    def follow_loss(self, message: MulticastProgress) -> None:
+        """Give steps to the retransmission of a lost message, because the user has jumped to it."""
+        key = message.ring_id, message.seq
+        self.losses.add(key)
+        self.followed.setdefault(key, FollowedMessage(has_all_stages=True))
+        later_events = self.timeline.iter_range(message.send_event_ids[-1], len(self.timeline))
+        passes = (event for event in later_events if isinstance(event.body, totem.TokenPassed))
+        followed_passes = islice(passes, _MAX_FOLLOWED_LAPS * len(self.timeline.start.nodes))
+        end_ns = max((event.time_ns for event in followed_passes), default=message.sent_ns)
+        self._chosen_period_ns = range(message.sent_ns, end_ns + 1)
 
     def _read_until(self, time_ns: int) -> None:
         while not self._is_complete and self._passed_ns <= time_ns + LOOKAHEAD_NS:
@@ -169,12 +186,11 @@ class MessageSelection:
                 self._read_pass(event.time_ns, event.body)
             case totem.TokenReceived(ring_id=ring_id):
                 self._ring_id = ring_id
-            case ev.DatagramDropped(kind="mcast", sent=sent) if self.first_loss is None:
+            case ev.DatagramDropped(kind="mcast", sent=sent) if self._first_loss is None:
                 self._read_loss(self.timeline[sent])
-            case totem.RetransmitChecked(requested=(seq, *_)) if self.first_loss is None:
+            case totem.RetransmitChecked(requested=(seq, *_)) if self._first_loss is None:
                 # The capture shows only the request, not the loss itself.
-                self.first_loss = self._ring_id, seq
-                self._follow(self.first_loss, FollowedMessage(has_all_stages=True))
+                self._follow_first_loss((self._ring_id, seq))
             case Status(state=State.FORMING | State.TOKEN_TIMEOUT) if self.memberships.is_recurring:
                 self._mark_notable(laps=1)
             case Status(state=state) if state is State.FORMING or get_row(state).severity is Severity.FAULT:
@@ -210,7 +226,7 @@ class MessageSelection:
         highest_seq = self._highest_seqs.get(message.ring_id)
         is_retransmission = highest_seq is not None and seq_lte(message.seq, highest_seq)
         if is_retransmission:
-            if key != self.first_loss:
+            if key != self._first_loss:
                 self._add_to_fold(time_ns, retransmissions=1)
             return
         self._highest_seqs[message.ring_id] = message.seq
@@ -231,11 +247,16 @@ class MessageSelection:
         message = decode_multicast(sent.body.data) if isinstance(sent.body, ev.DatagramSent) else None
         if message is None or message.encapsulated != wire.ORDINARY:
             return
-        self.first_loss = message.ring_id, message.seq
+        key = message.ring_id, message.seq
         fold = self._open_fold
-        if self.first_loss not in self.followed and fold is not None:  # The message was just counted as a repeat.
+        if key not in self.followed and fold is not None:  # The message was just counted as a repeat.
             self._open_fold = fold._replace(messages=fold.messages - 1) if fold.messages > 1 else None
-        self._follow(self.first_loss, FollowedMessage(has_all_stages=True))
+        self._follow_first_loss(key)
+
+    def _follow_first_loss(self, key: MessageKey) -> None:
+        self._first_loss = key
+        self.losses.add(key)
+        self._follow(key, FollowedMessage(has_all_stages=True))
 
     def _follow(self, key: MessageKey, message: FollowedMessage) -> None:
         self.followed.setdefault(key, message)

@@ -11,6 +11,7 @@ from dataclasses import dataclass, replace
 
 from totemviz.events import events as ev
 from totemviz.events.state_table import Severity
+from totemviz.model.narration.token_text import has_caught_up
 from totemviz.model.state.cluster import ClusterState
 from totemviz.model.state.records.multicasts import MulticastProgress
 from totemviz.model.state.records.token import TokenVisit
@@ -135,8 +136,8 @@ class RecordedStages:
             return False
         return followed.changes_file or not self.focus.follows_writes
 
-    def _is_first_loss(self, ring_id: totem.RingId, seq: int) -> bool:
-        return (ring_id, seq) == self.selection.first_loss
+    def _is_followed_loss(self, ring_id: totem.RingId, seq: int) -> bool:
+        return (ring_id, seq) in self.selection.losses
 
     def _find_summary(self, event: ev.Event) -> Step | None:
         """Return the step that counts the skipped messages, if it belongs to this event."""
@@ -161,33 +162,33 @@ class RecordedStages:
         check, multicast = self._look_ahead(visit)
         sent_seqs = multicast.seqs if multicast else ()
         followed = [self.selection.followed[ring_id, seq] for seq in sent_seqs if self._is_followed(ring_id, seq)]
-        handles_loss = self._handles_first_loss(visit, check)
+        handles_loss = self._handles_loss(visit, check)
+        first_missing_seq = visit.received.aru + 1
 
         match visit.stage:
             case 1:  # The token's aru can reveal that an uncaptured node has lost a message.
-                is_eventful = bool(visit.lowered_by) and self._is_first_loss(ring_id, visit.received.aru + 1)
+                is_eventful = bool(visit.lowered_by) and self._is_followed_loss(ring_id, first_missing_seq)
             case 2:  # The node resends a message, requests one, or notices that one is missing.
                 is_eventful = handles_loss and (not stage.is_routine or _find_new_gap(visit, check) is not None)
             case 3:  # The node sends new messages.
                 is_eventful = bool(followed)
-            case _:  # The node passes the token on, possibly with a request.
-                is_eventful = handles_loss and not stage.is_routine
+            case _:  # The node passes the token on, possibly with a request, or with the aru that it has released.
+                has_recovered = has_caught_up(self.state, visit) and self._is_followed_loss(ring_id, first_missing_seq)
+                is_eventful = (handles_loss or has_recovered) and not stage.is_routine
         if is_eventful:
             return replace(stage, is_routine=False)
 
         is_shown_in_full = handles_loss or any(message.has_all_stages for message in followed)
         return stage if is_shown_in_full and self.focus.stops_at_whole_visits else None
 
-    def _handles_first_loss(self, visit: TokenVisit, check: totem.RetransmitChecked | None) -> bool:
-        """Return whether a token visit detects the first lost message, or is part of the first attempt to resend it."""
-        first_loss = self.selection.first_loss
-        if check is None or first_loss is None:
+    def _handles_loss(self, visit: TokenVisit, check: totem.RetransmitChecked | None) -> bool:
+        """Return whether a visit detects a followed lost message, or is part of the first attempt to resend it."""
+        if check is None:
             return False
-        ring_id, seq = first_loss
-        is_handled = seq in check.resent or seq in check.requested or seq == _find_new_gap(visit, check)
-        if ring_id != visit.received.ring_id or not is_handled:
-            return False
-        return not self.state.multicasts.was_resent_earlier(first_loss)
+        gap = _find_new_gap(visit, check)
+        seqs = (*check.resent, *check.requested, *(() if gap is None else (gap,)))
+        losses = self.selection.losses.intersection((visit.received.ring_id, seq) for seq in seqs)
+        return not all(map(self.state.multicasts.was_resent_earlier, losses))
 
     def _look_ahead(self, visit: TokenVisit) -> tuple[totem.RetransmitChecked | None, totem.MessagesMulticast | None]:
         """Return the results of stages 2 and 3 of a visit, even if the cursor hasn't reached them."""
@@ -206,10 +207,10 @@ class RecordedStages:
         return check, None
 
     def _filter_token_resend(self, resend: Step, sender: int) -> Step | None:
-        """Keep the step only for the first resend of a token whose loss was shown as a cascade step."""
+        """Keep the step only for the resend of a token whose loss was shown as a cascade step."""
         latest = next(self.cascade.iter_before(resend.moment), None)
         was_loss_shown = latest is not None and latest.moment.time_ns >= self.state.nodes[sender].last_token_ns
-        return resend if was_loss_shown and self.state.token.resends == 1 else None
+        return resend if was_loss_shown else None
 
     # Packets
 
@@ -232,7 +233,7 @@ class RecordedStages:
             return StepKind.MEMBERSHIP if self._is_first_recovered_in_visit(message) else None
         send_count = len(message.send_event_ids)
         is_followed_send = send_count == 1 and self._is_followed(message.ring_id, message.seq)
-        is_first_resend = send_count == 2 and self._is_first_loss(message.ring_id, message.seq)
+        is_first_resend = send_count == 2 and self._is_followed_loss(message.ring_id, message.seq)
         return StepKind.MULTICAST if is_followed_send or is_first_resend else None
 
     def _will_send_in_visit(self, nodeid: int) -> bool:
@@ -251,12 +252,12 @@ class RecordedStages:
     def _is_notable_delivery(self, delivery: Delivery) -> bool:
         """Return whether a delivery gets a step.
 
-        It does if it fills the gap of the first lost message or of a message that recovery has resent. It also does if
+        It does if it fills the gap of a followed lost message or of a message that recovery has resent. It also does if
         a followed message has now reached every member whose copy wasn't lost.
         """
         message = delivery.message
         if delivery.closes_gap:
-            return self._is_first_loss(message.ring_id, message.seq) or bool(message.recovery_seq)
+            return self._is_followed_loss(message.ring_id, message.seq) or bool(message.recovery_seq)
         if delivery.node == message.origin or not self._is_followed(message.ring_id, message.seq):
             return False
         successor = message.ring_id, message.seq + 1
@@ -266,7 +267,7 @@ class RecordedStages:
         return all(has_message(self.state, nodeid, message) for nodeid in awaited)
 
     def _is_held_back(self, event: ev.Event) -> bool:
-        """Return whether `event` is the arrival of the first message that a node holds back after the first loss."""
+        """Return whether `event` is the arrival of the first message that a node holds back after a followed loss."""
         if self.focus.follows_writes or not isinstance(event.body, ev.DatagramReceived):
             return False
         multicasts = self.state.multicasts
@@ -276,7 +277,7 @@ class RecordedStages:
         if self._will_send_in_visit(message.source):  # The arrival must not be shown before the send.
             return False
         missing_seq = multicasts.get_aru(event.node, message.ring_id) + 1
-        if not self._is_first_loss(message.ring_id, missing_seq):
+        if not self._is_followed_loss(message.ring_id, missing_seq):
             return False
         _, held_back_seqs = multicasts.find_gaps(event.node)
         return held_back_seqs == (message.seq,)

@@ -18,13 +18,15 @@ class SendMessage(Intervention, frozen=True, kw_only=True, tag="send"):
     """Add one test message to the send queue of `node`, which multicasts it when it gets the token.
 
     The message is a status update of pmxcfs, so it needs no quorum and isn't written to disk. If several small messages
-    wait on the same node, corosync packs them into one Totem message.
+    wait on the same node, corosync packs them into one Totem message. The text is `hello`, or `hello #2` if `number`
+    is 2, and so on.
     """
 
     needs_power = True
     settle_ns = IPC_NS
 
     node: int
+    number: int = 1
 
     def explain_no_effect(self, world: SimulationApi) -> NoEffect | None:
         if no_effect := super().explain_no_effect(world):
@@ -36,10 +38,11 @@ class SendMessage(Intervention, frozen=True, kw_only=True, tag="send"):
 
     def apply(self, world: SimulationApi, event: EventId) -> None:
         processes = world.hosts[self.node].processes
+        text = "hello" if self.number == 1 else f"hello #{self.number}"
 
         def send() -> None:
             if processes.pmxcfs is not None:
-                effects = processes.pmxcfs.set_status(world.now_ns, TEST_MESSAGE_KEY, b"hello")
+                effects = processes.pmxcfs.set_status(world.now_ns, TEST_MESSAGE_KEY, text.encode())
                 processes.execute_effects(PMXCFS, effects, event)
 
         processes.run_on_worker_thread(PMXCFS, send)

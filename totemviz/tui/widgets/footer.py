@@ -13,7 +13,7 @@ from textual.widget import Widget
 from totemviz.tui.commands.table import Keymap
 from totemviz.tui.widgets.messages import CommandRequested
 
-MAX_KEYS = 12
+MAX_KEYS = 13
 
 # The priorities of hints. On a narrow screen, those with the lowest priority are dropped first.
 LOW_PRIORITY = -1
@@ -109,10 +109,27 @@ class KeyFooter(Widget):
                 max_keys -= len(hint.command_ids)
         return [hint for hint in self.hints if hint in fitting]
 
+    def _choose_gap(self, pinned: list[KeyHint]) -> int:
+        """Return the number of spaces after each caption. Wide gaps must not displace a useful key."""
+        useful = [hint for hint in self.hints if hint.priority >= NORMAL_PRIORITY]
+        needed = _measure(part for hint in (*useful, *pinned) for part in self._draw_hint(hint, gap=2)) - 1
+        return 2 if self.size.width >= max(_MIN_WIDTH_FOR_WIDE_GAPS, needed) else 1
+
+    def _choose_pinned(self) -> list[KeyHint]:
+        """Return the keys at the right end. The quit key gives way if that makes room for all the important hints."""
+        pinned = [KeyHint(name) for name, min_width in _PINNED_KEYS.items() if self.size.width >= min_width]
+        without_quit = [hint for hint in pinned if hint.command_id != "quit"]
+        important = [hint for hint in self.hints if hint.priority >= RAISED_PRIORITY]
+        for candidate in pinned, without_quit:
+            parts = (part for hint in (*important, *candidate) for part in self._draw_hint(hint, gap=1))
+            if _measure(parts) <= self.size.width:
+                return candidate
+        return pinned
+
     def render(self) -> Content:
         width = self.size.width
-        gap = 2 if width >= _MIN_WIDTH_FOR_WIDE_GAPS else 1
-        pinned = [KeyHint(name) for name, min_width in _PINNED_KEYS.items() if width >= min_width]
+        pinned = self._choose_pinned()
+        gap = self._choose_gap(pinned)
         *inner_hints, last_hint = pinned
         right = [part for hint in inner_hints for part in self._draw_hint(hint, gap)]
         right += self._draw_hint(last_hint, gap=1)

@@ -76,8 +76,10 @@ def _label_retransmit_check(state: ClusterState, check: totem.RetransmitChecked)
         yield create_label("resends", Tone.DIM, "nothing to resend", "nothing")
 
 
-def _is_token_at_node(state: ClusterState) -> bool:
-    return state.token.status in ("at", "held")
+def _is_token_at_node(state: ClusterState, nodeid: int) -> bool:
+    ring_id = state.nodes[nodeid].ring_id
+    position = state.tokens.get(ring_id, state.token) if ring_id and state.token.node != nodeid else state.token
+    return position.node == nodeid and position.status in ("at", "held")
 
 
 def _label_multicast(state: ClusterState, nodeid: int, multicast: totem.MessagesMulticast) -> Iterator[Label]:
@@ -88,7 +90,7 @@ def _label_multicast(state: ClusterState, nodeid: int, multicast: totem.Messages
         yield create_label("raises_seq", Tone.TEXT, f"seq {old_seq} → {new_seq}")
     elif multicast.queued > 0:
         yield create_label("window_full", Tone.TEXT, "can't send: the window is full", "window is full")
-    elif state.nodes[nodeid].queue > 0 and _is_token_at_node(state):  # The message was queued too late for this visit.
+    elif state.nodes[nodeid].queue > 0 and _is_token_at_node(state, nodeid):  # It was queued too late for this visit.
         yield TURN_IS_OVER
     else:
         yield create_label("sends", Tone.DIM, "nothing to send", "nothing")
@@ -108,7 +110,7 @@ def _label_pass(
             lacks = f"lacks {shorten_seq(token.aru + 1)}"
             yield create_label("limits_aru", Tone.PROBLEM, f"because it {lacks}", lacks)
             return
-    if token.held and _is_token_at_node(state):
+    if token.held and _is_token_at_node(state, visit.node):
         yield create_label("idle", Tone.DIM, "holds it while idle", "holds it")
     else:
         name = "the next node" if token.successor == UNKNOWN else format_node(state, token.successor)
@@ -143,7 +145,8 @@ def _label_nodes(
 
 def _label_gather(state: ClusterState, node: NodeSnapshot) -> Iterator[Label]:
     failed_template = pluralize(node.failed, "{} counts as failed", "{} count as failed")
-    yield from _label_nodes(state, "failed", Tone.PROBLEM, failed_template, node.failed)
+    for label in _label_nodes(state, "failed", Tone.PROBLEM, failed_template, node.failed):
+        yield label._replace(wordings=(*label.wordings, f"{format_node_set(state, node.failed)} failed"))
     if len(node.ring_members) > 1:
         yield from _label_nodes(state, "agreed", Tone.TEXT, "{} agree", node.ring_members)
     elif node.state == GATHER and state.is_simulated:  # A recording might not include the other nodes' replies.

@@ -9,13 +9,15 @@ from collections.abc import Sequence
 from typing import NamedTuple
 
 from totemviz.model.narration.formatting import format_node
-from totemviz.model.state.records.node import FORMING_STATES
+from totemviz.model.state.cluster import ClusterState
+from totemviz.model.state.records.node import FORMING_STATES, NodeSnapshot
 from totemviz.model.steps.layers import Layer
 from totemviz.protocols.totem.states import OPERATIONAL, GatherReason
 from totemviz.views.cluster.corosync_labels import has_passed_token
 from totemviz.views.cluster.label_row import PADDING
 from totemviz.views.cluster.queries.rings import RingStatus
 from totemviz.views.cluster.ring_style import draw_token_labels
+from totemviz.views.cluster.round_ring_layout import PANEL_HEIGHTS
 from totemviz.views.cluster.scene import (
     ClusterScene,
     Label,
@@ -33,7 +35,7 @@ from totemviz.views.drawing.palette import TINT, Blend, Tone
 _HEADER_HEIGHT = 2
 _INDENT = len(" ▸ 1 ")
 
-_STAGES = [
+STAGES = [
     create_label("stage", Tone.TOKEN, "receive", term="receive stage"),
     create_label("stage", Tone.TOKEN, "retransmit check", "retransmit", term="retransmit stage"),
     create_label("stage", Tone.TOKEN, "multicast", term="multicast stage"),
@@ -41,7 +43,7 @@ _STAGES = [
 ]
 _PHASE_STATES = (*FORMING_STATES, OPERATIONAL)
 _PHASES = [create_label("phase", Tone.MEMBERSHIP, state.lower(), term=state.lower()) for state in _PHASE_STATES]
-_NO_RESULTS = ((),) * len(_STAGES)
+_NO_RESULTS = ((),) * len(STAGES)
 _TOKEN_TITLES = {
     TokenMotion.VISITING: "◆ token at {}",
     TokenMotion.IN_FLIGHT: "◆ token has left {}",
@@ -69,7 +71,7 @@ class _Contents(NamedTuple):
 
     title: Label
     fields: Sequence[Label] = ()
-    stages: Sequence[Label] = _STAGES
+    stages: Sequence[Label] = STAGES
     results: Sequence[Sequence[Label]] = _NO_RESULTS
     current_number: int = 0
 
@@ -80,7 +82,22 @@ def draw_stage_panel(canvas: Canvas, scene: ClusterScene, region: Region) -> Non
     The height of `region` must be one of `round_ring_layout.PANEL_HEIGHTS`.
     """
     assert scene.active_ring is not None
-    contents = _describe(scene, scene.active_ring)
+    _draw(canvas, _describe(scene, scene.active_ring), region)
+
+
+def draw_phases(canvas: Canvas, scene: ClusterScene, nodeid: int, room: Region) -> None:
+    """At the bottom of `room`, draw the phases of a node's membership change, if it is in one and they fit."""
+    node = scene.state.nodes[nodeid]
+    height = next((height for height in PANEL_HEIGHTS[-2:] if height <= room.height), 0)
+    if height and (node.state in FORMING_STATES or _has_just_changed_phase(scene, node)):
+        _draw(canvas, _describe_membership(scene, nodeid), room.shrink(top=room.height - height))
+
+
+def _has_just_changed_phase(scene: ClusterScene, node: NodeSnapshot) -> bool:
+    return scene.state.is_simulated and node.state_since_ns == scene.now_ns and node.state in _PHASE_STATES
+
+
+def _draw(canvas: Canvas, contents: _Contents, region: Region) -> None:
     canvas.fill(region, Tone.BOX)
     _draw_header(canvas, contents, region)
     stage_height, padding = divmod(region.height - _HEADER_HEIGHT, len(contents.stages))
@@ -92,47 +109,55 @@ def draw_stage_panel(canvas: Canvas, scene: ClusterScene, region: Region) -> Non
 def _describe(scene: ClusterScene, ring: RingScene) -> _Contents:
     state = scene.state
     witness = state.nodes[ring.witness]
-    has_just_changed_phase = state.is_simulated and witness.state_since_ns == scene.now_ns
-    shows_phases = ring.status is RingStatus.FORMING or has_just_changed_phase or Layer.STAGES not in scene.layers
-    if shows_phases and witness.state in _PHASE_STATES:
-        return _describe_membership(scene, ring)
+    is_changing = ring.status is RingStatus.FORMING or _has_just_changed_phase(scene, witness)
+    if (is_changing or Layer.STAGES not in scene.layers) and witness.state in _PHASE_STATES:
+        return _describe_membership(scene, ring.witness)
     if ring.token is None:
         return _Contents(create_label("no_token", Tone.FAINT, "no token" if state.is_simulated else "token not seen"))
     return _describe_token(scene, ring.token, ring.token_fields)
 
 
+def label_token_title(state: ClusterState, token: TokenScene) -> Label:
+    """Return the title that says where a token is, such as `◆ token at A`."""
+    template = _TOKEN_TITLES[token.motion]
+    if token.motion is TokenMotion.IN_FLIGHT and state.token.node == token.node and state.token.resends:
+        template = "◆ token resent by {}"
+    elif token.motion is TokenMotion.VISITING and has_passed_token(state, token.node):
+        template = "◆ token leaves {}"
+    return create_label("token", token.tone, template.format(format_node(state, token.node)))
+
+
 def _describe_token(scene: ClusterScene, token: TokenScene, fields: Sequence[Label]) -> _Contents:
     state = scene.state
-
-    def create_title(template: str, nodeid: int = token.node) -> Label:
-        return create_label("token", token.tone, template.format(format_node(state, nodeid)))
-
-    title = create_title(_TOKEN_TITLES[token.motion])
+    title = label_token_title(state, token)
     if state.token.resends:  # A resend isn't a visit, so it has no stages.
-        is_in_flight = token.motion is TokenMotion.IN_FLIGHT
-        return _Contents(create_title("◆ token resent by {}") if is_in_flight else title, fields)
+        return _Contents(title, fields)
     visit = state.visit
     is_moving = token.motion in (TokenMotion.VISITING, TokenMotion.IN_FLIGHT)
     if visit is None or visit.node != token.node or not is_moving:
         return _Contents(title, fields)
     sent = state.multicasts.find_by_event(state.event_id)
     if sent is not None and sent.source != visit.node:  # The capture doesn't show the visit of the sender.
-        return _Contents(create_title(_TOKEN_TITLES[TokenMotion.VISITING], sent.source))
+        return _Contents(label_token_title(state, TokenScene(TokenMotion.VISITING, sent.source, ())))
     results = label_stages(state, visit, scene.layers)
     if token.motion is TokenMotion.IN_FLIGHT:
-        return _Contents(title, fields, _STAGES, results)
-    if has_passed_token(state, token.node):
-        title = create_title("◆ token leaves {}")
-    return _Contents(title, fields, _STAGES, results, visit.stage)
+        return _Contents(title, fields, STAGES, results)
+    return _Contents(title, fields, STAGES, results, visit.stage)
 
 
-def _describe_membership(scene: ClusterScene, ring: RingScene) -> _Contents:
+def _describe_membership(scene: ClusterScene, nodeid: int) -> _Contents:
     state = scene.state
-    witness = state.nodes[ring.witness]
-    text = "forming a new membership" if ring.status is RingStatus.FORMING else "the membership has formed"
+    witness = state.nodes[nodeid]
+    text = (
+        "forming a new membership"
+        if scene.find_ring(nodeid).status is RingStatus.FORMING
+        else "the membership has formed"
+    )
+    if scene.is_partitioned:  # Each side counts the other one as failed.
+        text = f"{format_node(state, nodeid)}'s view of the change"
     fields = []
     if timeout := _TIMEOUTS.get(witness.gather_reason):
-        wordings = f"{timeout} on {format_node(state, ring.witness)}", timeout
+        wordings = f"{timeout} on {format_node(state, nodeid)}", timeout
         fields.append(create_label("timed_out", Tone.MEMBERSHIP, *wordings, term=timeout))
     title = create_label("membership", Tone.MEMBERSHIP, text)
     phase_number = _PHASE_STATES.index(witness.state) + 1

@@ -121,6 +121,9 @@ class Row(msgspec.Struct, eq=False):
         is_background: Whether the row is HA or status traffic.
         is_minor: Whether the row is hidden by default, because it would distract from the packets between nodes.
         is_resent: Whether the row is a token that its node has already passed on.
+        is_ignored: Whether the row is a resent token that its target already had.
+        is_retransmission: Whether the row is a message that has been sent before.
+        is_recovered: Whether the row is a message of the old ring that recovery resends.
         seq: The sequence number of a message, or 0.
     """
 
@@ -137,6 +140,9 @@ class Row(msgspec.Struct, eq=False):
     is_background: bool = False
     is_minor: bool = False
     is_resent: bool = False
+    is_ignored: bool = False
+    is_retransmission: bool = False
+    is_recovered: bool = False
     seq: int = 0
 
     @property
@@ -421,7 +427,6 @@ class RowBuilder:
     def _add_message(self, event: Event, packet: wire.Mcast, data: bytes) -> Row:
         message = self._state.multicasts.find_by_event(event.id)
         seq = packet.seq if message is None else message.seq
-        is_recovered = packet.encapsulated == wire.ENCAPSULATED
         contents = self._state.deliveries.read_packet(data)
         is_background = all(content.purpose in BACKGROUND_PURPOSES for content in contents)
         is_file_change = has_purpose(contents, Purpose.FILE_CHANGE)
@@ -429,10 +434,12 @@ class RowBuilder:
         label = RowLabel(f"{seq}  {summary}", Emphasis.SUBJECT if is_file_change else Emphasis.NONE)
         row = self._add_row(RowKind.MESSAGE, event, Tone.DATA, label)
         row.seq = seq
+        row.is_recovered = packet.encapsulated == wire.ENCAPSULATED
+        row.is_retransmission = row.is_recovered or (message is not None and message.was_resent)
         name = format_node(self._state, event.node)
-        if is_recovered:
+        if row.is_recovered:
             row.note = Note(f"{name} resends an old message.", Tone.HEAD)
-        elif message is not None and message.was_resent:
+        elif row.is_retransmission:
             row.note = Note(f"{name} resends its copy.", Tone.HEAD)
         row.is_background = row.is_routine = is_background and row.note is None
         if not row.is_background:
@@ -561,6 +568,7 @@ class RowBuilder:
             self._add_event(event, ("ignores a duplicate token", Tone.DIM))
         elif row.is_resent and not is_repeated:
             row.tone = Tone.DIM
+            row.is_ignored = True
             row.is_routine &= row.event.node not in self._nodes_with_lost_resend
             self._nodes_with_lost_resend.discard(row.event.node)
             row.note = Note(f"{name} ignores {format_node(self._state, row.event.node)}'s resend.", Tone.DIM)

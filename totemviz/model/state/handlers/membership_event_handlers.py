@@ -64,6 +64,7 @@ def _enter_gather(state: ClusterData, node: NodeSnapshot, body: totem.StateEnter
     node.failed = body.failed
     node.answered = frozenset({nodeid})
     node.commit_token = None
+    node.join_packet_id = ev.UNKNOWN
     node.token_deadline_ns = NO_TIME
     if body.reason == ev.UNKNOWN:  # A capture might have missed the first join messages.
         node.consensus_deadline_ns = NO_TIME
@@ -144,12 +145,15 @@ def on_timer_expired(state: ClusterData, event: ev.Event, body: ev.TimerExpired)
 def record_membership_packet(state: ClusterData, event: ev.Event, body: ev.DatagramSent) -> None:
     """Remember a join message until it arrives, or record what a commit token says about each member's old ring."""
     message = decode_if_valid(body.data)
+    node = state.get_or_add_node(event)
     if isinstance(message, wire.Join):
+        node.join_packet_id = event.id
         state.joins[event.id] = message
         if len(state.joins) > MAX_PENDING_JOINS + len(state.packets_in_flight):
             _forget_old_joins(state)
     elif isinstance(message, wire.CommitToken):
-        state.get_or_add_node(event).commit_token = message
+        node.commit_token = message
+        node.commit_packet_id = event.id
         for nodeid, entry in zip(message.addr, message.entries, strict=True):
             state.multicasts.advance_aru(nodeid, entry.ring_id, entry.aru)
 

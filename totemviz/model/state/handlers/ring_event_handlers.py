@@ -26,8 +26,10 @@ def on_token_received(state: ClusterData, event: ev.Event, body: totem.TokenRece
     hop_ns = _measure_hop_ns(state.visit, event, body)
     lowered_by = _find_lowering_node(state, body) if body.aru_addr and state.is_recorded else NO_NODE
     stuck_hops = _count_stuck_hops(state.visit, body) if body.aru != body.seq else 0
+    if state.visit is not None:  # That visit no longer changes, so copies of the state can share it.
+        state.nodes[state.visit.node].earlier_visit = state.visit
     state.visit = TokenVisit(
-        event.node, event.time_ns, stage=1, received=body, hop_ns=hop_ns, lowered_by=lowered_by, stuck_hops=stuck_hops
+        event.node, event.time_ns, event.id, 1, body, hop_ns=hop_ns, lowered_by=lowered_by, stuck_hops=stuck_hops
     )
     state.move_token(TokenPosition("at", event.node, since_ns=event.time_ns))
     state.multicasts.record_token(event.node, body.ring_id, body.aru)
@@ -97,7 +99,7 @@ def on_retransmit_checked(state: ClusterData, event: ev.Event, body: totem.Retra
 
 
 def on_intervened(state: ClusterData, event: ev.Event, body: ev.Intervened) -> None:
-    """Record that a node has a test message to send, or that a packet is delayed.
+    """Record that a node has a test message to send, or that a packet is delayed or dropped.
 
     The test message's flag is needed because a message's content is unknown until the message is sent.
     """
@@ -106,6 +108,8 @@ def on_intervened(state: ClusterData, event: ev.Event, body: ev.Intervened) -> N
     match body.action, body.arguments:
         case "delay_packet", {"sent_event": int(sent_event), "target": int(target)}:
             state.multicasts.record_delayed(sent_event, target)
+        case "drop_packet", {"sent_event": int(sent_event), "target": int(target)} if not body.has_no_effect:
+            state.multicasts.record_lost(target, sent_event)  # The action's step can end before the drop is reported.
 
 
 def on_message_submitted(state: ClusterData, event: ev.Event, body: totem.MessageSubmitted) -> None:
@@ -197,9 +201,12 @@ def on_datagram_sent(state: ClusterData, event: ev.Event, body: ev.DatagramSent)
                 state.packets_in_flight[event.id, target] = packet
     match body.kind:
         case "orf_token":
+            state.get_or_add_node(event).token_packet_id = event.id
             _record_token_sent(state, event, body.target)
         case "mcast":
-            state.multicasts.record_sent(event, body, state.get_or_add_node(event).members)
+            node = state.get_or_add_node(event)
+            node.message_packet_id = event.id
+            state.multicasts.record_sent(event, body, node.members)
         case "memb_join" | "memb_commit_token":
             membership_event_handlers.record_membership_packet(state, event, body)
 

@@ -8,7 +8,7 @@ import msgspec
 
 from totemviz.events.events import UNKNOWN, NodeInfo
 from totemviz.events.status import STOP_ORDER
-from totemviz.model.state.records.token import AruReadings
+from totemviz.model.state.records.token import AruReadings, TokenVisit
 from totemviz.protocols.totem import effects as totem
 from totemviz.protocols.totem import wire
 from totemviz.protocols.totem.states import COMMIT, GATHER, OPERATIONAL, RECOVERY, MembershipState
@@ -109,6 +109,16 @@ class NodeSnapshot(msgspec.Struct):
     """Whether the user has requested a test message since the node last emptied its send queue."""
     sent_last_visit: int = 0
     """The number of messages that the node sent or resent in its last complete token visit, for flow control."""
+    earlier_visit: TokenVisit | None = None
+    """The node's latest token visit before `ClusterState.visit`."""
+
+    # The IDs of the events in which the node last sent each type of packet
+
+    token_packet_id: int = UNKNOWN
+    message_packet_id: int = UNKNOWN
+    join_packet_id: int = UNKNOWN
+    """This ID is cleared when the node enters gather, because that changes its sets."""
+    commit_packet_id: int = UNKNOWN
 
     # Quorum
 

@@ -43,6 +43,7 @@ class TokenVisit(msgspec.Struct):
     Attributes:
         node: The ID of the node.
         started_ns: The virtual time at which the node received the token.
+        start_id: The ID of the event in which it did so.
         stage: The last stage that was reached, from 1 to 4.
         received: Stage 1, in which the token arrives.
         checked: Stage 2, in which the node handles retransmit requests.
@@ -55,6 +56,7 @@ class TokenVisit(msgspec.Struct):
 
     node: int
     started_ns: int
+    start_id: int
     stage: int
     received: totem.TokenReceived
     checked: totem.RetransmitChecked | None = None

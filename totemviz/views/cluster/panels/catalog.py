@@ -6,10 +6,10 @@ To add a panel, define it in a module in this package, and list it here.
 from __future__ import annotations
 
 from totemviz.model.steps.layers import Layer
-from totemviz.views.cluster.panels import commit_token, kept_copies, order_log
+from totemviz.views.cluster.panels import kept_copies, order_log
 from totemviz.views.cluster.panels.panel import Panel
 
-PANELS = (kept_copies.COPIES, commit_token.MEMBERSHIP_CHANGE, order_log.ORDER_LOG)
+PANELS = (kept_copies.COPIES, order_log.ORDER_LOG)
 
 
 def list_panels(layers: frozenset[Layer]) -> list[Panel]:

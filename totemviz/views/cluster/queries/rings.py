@@ -6,6 +6,7 @@ one node, which is called the group's *witness*.
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from enum import StrEnum
 
 import msgspec
@@ -79,6 +80,23 @@ def group_rings(state: ClusterState) -> list[RingGroup]:
     if unassigned:
         groups.append(RingGroup(tuple(sorted(unassigned)), RingStatus.NONE, witness=min(unassigned)))
     return sorted(groups, key=lambda group: group.nodeids[0])
+
+
+def choose_ring(state: ClusterState, rings: Sequence[RingGroup], selected: int, *, is_time_lapse: bool) -> RingGroup:
+    """Return the ring of the node with the ID `selected` (0 for none), or else the most recently active ring.
+
+    Recent activity is ignored during fast playback to prevent flicker.
+    """
+
+    def rank(ring: RingGroup) -> tuple[int, ...]:
+        event = state.last_event
+        is_forming = ring.status is RingStatus.FORMING
+        actor = event.node if event and is_forming else state.token.node
+        has_acted = actor in ring.nodeids and not is_time_lapse
+        is_ring = ring.status is not RingStatus.NONE
+        return is_ring, selected in ring.nodeids, has_acted, is_forming, len(ring.nodeids)
+
+    return max(rings, key=rank)
 
 
 def _find_members(state: ClusterState, node: NodeSnapshot) -> set[int]:

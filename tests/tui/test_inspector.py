@@ -1,0 +1,92 @@
+"""How the user opens the inspector, and when it is open by default."""
+
+from __future__ import annotations
+
+import pytest
+
+from tests.tui.harness import drive
+from tests.tui.sessions import started
+from tests.views.cluster.situations import at, simulate
+from totemviz.model.narration.packet_fields import FIELDS
+from totemviz.sim import interventions as do
+from totemviz.tui.app import TotemvizApp
+from totemviz.views.names import Page
+
+pytestmark = pytest.mark.slow
+
+FIELD = "token_seq"
+
+
+@pytest.mark.parametrize(("size", "is_open"), [((45, 24), False), ((119, 40), False), ((120, 40), True)])
+async def test_the_key_toggles_it_and_the_arrow_keys_keep_working(size, is_open) -> None:
+    async with drive(TotemvizApp(started()), size) as user:
+        await user.press("right")
+        assert (FIELD in user.text) == is_open
+        await user.press("i")
+        position = user.workspace.session.cursor.position
+        await user.press("right")
+        assert user.workspace.session.cursor.position > position
+        assert (FIELD in user.text) != is_open
+
+
+async def test_it_is_closed_by_default_on_the_rack_and_opens_from_any_view() -> None:
+    async with drive(TotemvizApp(started()), (120, 40)) as user:
+        await user.press("w")
+        assert not user.simulator.shows_inspector and "i inspect" in user.lines[-1]
+        await user.press("3", "i")
+        assert user.simulator.page is Page.CLUSTER and user.simulator.shows_inspector
+        assert "page cache" in user.text
+
+
+async def test_a_lesson_keeps_the_stage_panel() -> None:
+    async with drive(TotemvizApp(started()), (120, 40)) as user:
+        await user.press("i", "i")
+        await user.app.run_action("open_activity('lesson', 'four-stages')")
+        await user.settle()
+        assert "retransmit check" in user.text and FIELD not in user.text
+
+
+async def test_the_menu_of_the_token_shows_no_value_from_the_future() -> None:
+    async with drive(TotemvizApp(started()), (80, 24)) as user:
+        await user.press("m", "right")
+        seq = user.workspace.state.visit.received.seq
+        await user.press("d")
+        await user.click_text("Show its fields")
+        assert user.app.screen is user.simulator
+        (row,) = (line for line in user.lines if "   seq " in line)
+        assert row.split()[-2:] == ["seq", str(seq)]
+
+
+async def test_a_menu_leaves_the_fields_visible() -> None:
+    async with drive(TotemvizApp(started()), (120, 40)) as user:
+        await user.press("m", "right", "right", "right")
+        names = [user.find(f" {name} ") for name in ("rtr", "aru_addr", "fcc", "backlog", FIELD, "payload")]
+        await user.press("d")
+        for number in "123":
+            await user.press(number)
+            menu = user.app.screen.query_one(".box").region
+            assert not any(menu.contains(x + 1, y) for x, y in names)
+
+
+async def test_the_help_finds_a_field() -> None:
+    async with drive(TotemvizApp(started()), (120, 40)) as user:
+        await user.press("?")
+        await user.type("high_delivered")
+        assert FIELDS["memb"]["high_delivered"].definition[:40] in user.text
+
+
+@pytest.mark.parametrize("width", [45, 48, 54, 80])
+async def test_a_suggested_comparison_does_not_displace_it_in_the_footer(width) -> None:
+    async with drive(
+        TotemvizApp(simulate(5.1, do.InjectDiskFault(at=at(5), node=3, fault="stuck"))), (width, 24)
+    ) as user:
+        assert user.workspace.suggested_model
+        assert "i inspect" in user.lines[-1]
+
+
+async def test_escape_closes_it_if_the_user_has_opened_it() -> None:
+    async with drive(TotemvizApp(started()), (80, 24)) as user:
+        await user.press("m", "right", "i")
+        assert "i hide" in user.lines[-1]
+        await user.press("escape")
+        assert user.app.screen is user.simulator and not user.simulator.shows_inspector

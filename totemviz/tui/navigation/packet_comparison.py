@@ -1,0 +1,119 @@
+"""The controller for the comparison of two runs packet by packet, which the Sequence view shows."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+from totemviz.events.events import DatagramSent, Event
+from totemviz.events.timeline import Timeline
+from totemviz.jobs import Job, scale_progress
+from totemviz.model.steps.layers import Picture
+from totemviz.model.steps.step import Moment
+from totemviz.protocols.totem.effects import MessagesMulticast, RetransmitChecked, StateEntered
+from totemviz.session import comparison_runs as compare
+from totemviz.session.branches import Branch
+from totemviz.session.simulation import Simulation
+from totemviz.session.world_jobs import run_world_job
+from totemviz.sim.scenario import Scenario
+from totemviz.tui.workspace.state import Workspace
+from totemviz.views.names import Page
+from totemviz.views.sequence.comparison import PacketComparison, compare_packets_job
+
+
+def compare_job(session: Simulation, other: compare.ComparisonRun, *, always: bool) -> Job[PacketComparison | None]:
+    """Return a job that simulates both runs and compares their packets.
+
+    The job returns None if the runs differ in their faults or states, unless `always` is true.
+    """
+    if not always and compare.have_different_faults(session.to_scenario(), other.world.scenario):
+        return None
+    own = compare.ComparisonRun(session.to_scenario(), session.conf)
+    end_ns = compare.find_comparison_end_ns(own, other)
+    for index, run in enumerate((own, other)):
+        yield from scale_progress(run.advance_job(end_ns), index, 3)
+        run.world.close_disks()
+    if not always and own.count_problems() != other.count_problems():
+        return None
+    names = session.branch.name, other.label or f"{other.world.scenario.host_model} model"
+    job = compare_packets_job(own.world.timeline, other.world.timeline, names, end_ns, session.cursor)
+    return (yield from scale_progress(job, 2, 3))
+
+
+def _find_stage_end(timeline: Timeline, event: Event) -> int:
+    """Return the ID of the event that ends the stage in which a packet was sent. Only then is the state up to date."""
+    instant = timeline.iter_range(event.id, timeline.position_at(event.time_ns) + 1)
+    ends = (later for later in instant if isinstance(later.body, StateEntered | RetransmitChecked | MessagesMulticast))
+    return next((end.id for end in ends if end.node == event.node), event.id)
+
+
+class PacketComparisonController:
+    """One open comparison with the run `other`. It leads from a difference to its packet in the session, and back.
+
+    Attributes:
+        comparison: The aligned packets.
+        previous_page: The page to show after the comparison.
+    """
+
+    def __init__(
+        self, workspace: Workspace, comparison: PacketComparison, other: compare.ComparisonRun, previous_page: Page
+    ) -> None:
+        self.workspace = workspace
+        self.comparison = comparison
+        self.previous_page = previous_page
+        self._session = workspace.simulation
+        self._branch = self._session.branch
+        self._moment = self._session.moment
+        self._other_branch = other.branch or Branch(other.label, self._session.conf, other.world.scenario, self._branch)
+        self._is_other_temporary = other.branch is None
+        self._inspected: tuple[Scenario, Moment] | None = None
+        """The run and the moment of the packet that the user has opened, or None."""
+
+    @property
+    def is_inspecting(self) -> bool:
+        """Whether the user has left the comparison to inspect a packet, and can return to it."""
+        return self._inspected is not None
+
+    def is_current(self, page: Page) -> bool:
+        """Return whether the user hasn't moved on. While a packet is inspected, only a change to the run counts."""
+        session = self._session
+        if session is not self.workspace.session:
+            return False
+        if self._inspected is not None:
+            return session.to_scenario().without_positions() == self._inspected[0]
+        return (session.branch, session.moment, page) == (self._branch, self._moment, Page.SEQUENCE)
+
+    @property
+    def sentences(self) -> tuple[str, str] | None:
+        """The narration of the selected difference, or None if the user has stepped away from its packet."""
+        if self._inspected is None:
+            return self.comparison.sentences
+        if self._session.moment != self._inspected[1]:
+            return None
+        place = "" if self._session.branch is self._branch else "This is the other run. "
+        return self.comparison.sentences[0], f"{place}Press {self.workspace.keymap.describe('back')} to go back."
+
+    def inspect(self, open_inspector: Callable[[int | None], None]) -> None:
+        """Go to the selected packet, in the other run if only that has it, and pass its event's ID to the callback."""
+        if (pair := self.comparison.selected) is None:
+            return
+        event = pair.first.row.event
+        branch = self._branch if pair.ours else self._other_branch
+
+        def on_done(_: None) -> None:
+            self._session.switch_branch(branch)
+            self.workspace.picture = Picture.RING
+            self.workspace.playback.seek_to_event(_find_stage_end(branch.timeline, event))
+            self._inspected = self._session.to_scenario().without_positions(), self._session.moment
+            open_inspector(event.id if isinstance(event.body, DatagramSent) else None)
+
+        self.workspace.run_job(run_world_job(branch.world, max(branch.world.now_ns, event.time_ns)), on_done)
+
+    def stop_inspecting(self) -> None:
+        """Return to the branch and the moment at which the comparison was opened."""
+        session = self._session
+        self.workspace.playback.pause()
+        session.switch_branch(self._branch)
+        if self._is_other_temporary and self._other_branch in session.branches:
+            session.branch_tree.remove(self._other_branch)
+        session.seek(self._moment.event_id, self._moment.time_ns)
+        self._inspected = None
