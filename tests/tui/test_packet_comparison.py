@@ -112,7 +112,8 @@ async def test_escape_goes_back_one_level_from_an_inspected_packet() -> None:
         assert (user.simulator.page, user.app.screen) == (Page.EVENTS, user.simulator)
 
 
-async def test_a_packet_that_only_the_other_run_has_is_inspected_there() -> None:
+@pytest.mark.parametrize("key", ["escape", "c"])
+async def test_a_packet_that_only_the_other_run_has_is_inspected_there(key) -> None:
     session = started()
     session.intervene(do.SendMessage(node=3))
     session.intervene(do.DropMessage(target=2))
@@ -125,7 +126,7 @@ async def test_a_packet_that_only_the_other_run_has_is_inspected_there() -> None
         sent = comparison.selected.theirs.row.event
         assert (session.timeline[sent.id], session.cursor_time_ns) == (sent, sent.time_ns)
         assert len(session.world.applied) == 2
-        await user.press("escape")
+        await user.press(key)
         assert (len(session.branches), len(session.world.applied), get_comparison(user)) == (1, 3, comparison)
 
 
@@ -206,6 +207,20 @@ async def test_a_power_cut_differs_first_in_the_lost_token_and_last_in_the_new_m
         assert isinstance(comparison.stops[-1].first.row.event.body, MembershipInstalled)
         assert "the token from D is lost" in user.lines[1]
         assert "without “E loses power”" in user.lines[2]
+
+
+async def test_a_fold_counts_the_packets_of_each_run_while_one_ring_is_stalled() -> None:
+    async with drive(open_sandbox(), (120, 40)) as user:
+        await user.press("x", "down", "enter", "3", "c")
+        counts = re.findall(r"(\d+) packets? in this run, (\d+) in the other", user.text)
+        assert any(int(theirs) > 20 * int(ours) for ours, theirs in counts)
+
+
+async def test_an_inspected_resend_is_not_titled_with_the_loss_of_a_later_token() -> None:
+    async with drive(open_sandbox(), (120, 40)) as user:
+        await user.press("x", "down", "enter", "3", "c", "right", "enter")
+        assert "token from C" in user.text
+        assert "last at B" not in user.text
 
 
 async def test_a_narrow_comparison_defines_the_field_and_covers_no_sender() -> None:

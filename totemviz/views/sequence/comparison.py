@@ -191,11 +191,20 @@ def _fold(pairs: list[Pair]) -> Iterator[Pair | Fold]:
         )
         if rest := packets[: len(packets) - len(matching)]:
             follows_difference = any(pair.is_stop for pair in pairs[: pairs.index(rest[0])])
-            count = format_count(len(rest), "packet")
-            kinds = "minor or repeated" if follows_difference else "minor"
-            yield Fold(rest[-1], (f"{count}, only {kinds} differences", count))
+            yield Fold(rest[-1], _label_fold(rest, follows_difference=follows_difference))
         if matching:
             yield Fold(packets[-1], (format_count(len(matching), "matching packet"),))
+
+
+def _label_fold(packets: list[Pair], *, follows_difference: bool) -> tuple[str, str]:
+    """Return a long and a short label for folded packets that don't all match."""
+    count = format_count(len(packets), "packet")
+    own_count = sum(pair.ours is not None for pair in packets)
+    other_count = sum(pair.theirs is not None for pair in packets)
+    if abs(own_count - other_count) > len(packets) / 2:  # The ring of one run is stalled, which isn't minor.
+        return f"{format_count(own_count, 'packet')} in this run, {other_count:,} in the other run", count
+    kinds = "minor or repeated" if follows_difference else "minor"
+    return f"{count}, only {kinds} differences", count
 
 
 def contrast_field(pair: Pair, name: str) -> str:

@@ -84,10 +84,14 @@ class Inspector:
 
     def _draw_visit(self, visit: TokenVisit, *, has_notes: bool) -> None:
         token = self._ring.token
-        title = label_token_title(self._state, token) if token else None
-        self._add_heading(
-            title.longest if title else "◆ token", title.tone if title else Tone.TOKEN, visit.received.ring_id
-        )
+        ring_id = visit.received.ring_id
+        if token is None:
+            self._add_heading("◆ token", Tone.TOKEN, ring_id)
+        elif token.motion is TokenMotion.LOST and token.node != visit.node:  # This is an older copy, such as a resend.
+            self._add_heading(f"◆ token from {format_node(self._state, visit.node)}", Tone.TOKEN, ring_id)
+        else:
+            title = label_token_title(self._state, token)
+            self._add_heading(title.longest, title.tone, ring_id)
         is_in_progress = token is not None and token.motion is TokenMotion.VISITING and token.node == visit.node
         fields = token_visit.read_visit(self._state, self._scene.timeline, visit)
         token_visit.draw_visit(self._sheet, self._state, visit, fields, lit=visit.stage if is_in_progress else 0)
