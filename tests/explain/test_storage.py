@@ -99,6 +99,13 @@ def test_hung_task_is_named_in_a_line_that_a_pager_has_cut(task: str, effect: st
     assert effect in explain_kernel("journal", f"INFO: task {task}:1201 {end}", *TRACE)["summary"]
 
 
+@pytest.mark.parametrize("header", ["Dec 01 10:00:30 pve2", "Dec 25 10:00:00 pve1"])
+def test_hung_task_of_another_node_or_day_is_named_separately(header: str) -> None:
+    summary = explain(f"Dec 01 10:00:00 pve1 kernel: {HUNG('smbd')}\n{header} kernel: {HUNG('kvm')}\n")["summary"]
+    assert not any("smbd" in sentence and "kvm" in sentence for sentence in summary.split(". "))
+    assert "smbd" in summary and "kvm" in summary
+
+
 def test_call_trace_of_another_task_is_not_borrowed() -> None:
     assert "call trace" not in explain_kernel("dmesg", HUNG("cfs_loop"), HUNG("kvm"), *TRACE)["summary"]
 
@@ -160,6 +167,13 @@ def test_name_of_a_failed_pool_only_suggests_whether_the_cluster_needs_it(line: 
 def test_boot_message_shows_the_system_pool(root: str, pool: str, verdict: str) -> None:
     log = make_log({0: f"kernel: Command line: BOOT_IMAGE=/vmlinuz root={root} ro", 900: POOL_FAULTS[0].format(pool)})
     assert verdict in explain(log)["summary"]
+
+
+@pytest.mark.parametrize("end", ["pool='rpo>", "pool='rpo", "pool='rpool>"])
+def test_name_of_a_pool_that_is_cut_off_suggests_nothing(end: str) -> None:
+    report = explain(make_log({0: f"zed[900]: eid=12 class=deadman {end}"}))
+    assert "zpool status" in report["hints"][0]
+    assert "the pool rpo" not in report["summary"] and "other storage" not in report["summary"]
 
 
 def test_failed_data_pool_does_not_hide_a_failed_system_pool() -> None:

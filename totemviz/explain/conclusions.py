@@ -31,7 +31,10 @@ _MAX_INCIDENT_NS = 3600 * SECOND
 _START_EVENTS = (LogEvent.BOOTED, LogEvent.DAEMON_STARTED)
 _MAX_TRACE_LINES = 50
 _MAX_NAMED_TASKS = 6
-_POOL_NAME = re.compile(r"(?:[Pp]ool '|pool='?|cannot [a-z ]+ '|PANIC: (?=\S+: blkptr))([A-Za-z](?:[\w.:-]*\w)?)")
+_POOL_NAME = re.compile(
+    r"(?:[Pp]ool '|pool='?|cannot [a-z ]+ '|PANIC: (?=\S+: blkptr))([A-Za-z](?:[\w.:-]*\w)?)(?=['/@ ]|: )"
+)
+"""Matches the name of a ZFS pool, unless a cut might have shortened it."""
 _INSTALLER_POOL = "rpool"
 
 
@@ -66,11 +69,26 @@ def _conclude_hung_task(line: LogLine, logs: Logs) -> str:
     frames = [frame for frame in trace if abs(frame.number - line.number) < _MAX_TRACE_LINES]
     # The outermost frame is the closest to what the task asked for.
     sentences = [known.message.meaning for known in (line, *frames[-1:]) if known.message]
-    tasks = dict.fromkeys(other.values["task"] for other in logs.iter_lines() if "task" in other.values)
     if "task" in line.values:
-        subject = "tasks include" if len(tasks) > 1 else "task is"
-        sentences.append(f"The blocked {subject} {join_with_and(islice(tasks, _MAX_NAMED_TASKS))}.")
+        sentences.append(_name_blocked_tasks(line, logs))
     return " ".join(sentences)
+
+
+def _name_blocked_tasks(line: LogLine, logs: Logs) -> str:
+    """Return sentences that name the tasks of the hang that `line` reports, and then those of other hangs."""
+    reports = [other for other in logs.iter_lines() if "task" in other.values]
+    tasks = dict.fromkeys(
+        other.values["task"]
+        for other in reports
+        if other.host == line.host and abs(other.time_ns - line.time_ns) <= _MAX_INCIDENT_NS
+    )
+    subject = "tasks include" if len(tasks) > 1 else "task is"
+    sentence = f"The blocked {subject} {join_with_and(islice(tasks, _MAX_NAMED_TASKS))}."
+    other_tasks = dict.fromkeys(other.values["task"] for other in reports if other.values["task"] not in tasks)
+    if not other_tasks:
+        return sentence
+    names = join_with_and(islice(other_tasks, _MAX_NAMED_TASKS))
+    return f"{sentence} At another time or on another node, {names} also hung."
 
 
 def describe_pools(logs: Logs, focus_ns: int | None) -> str:
