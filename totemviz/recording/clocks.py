@@ -47,7 +47,8 @@ def align_logs(logs: Logs) -> Iterator[InputWarning]:
 def find_capture_shift_ns(capture: Recording, logs: Logs) -> int | None:
     """Return what to add to the Unix times of a capture to get the times of the logs, which must be aligned.
 
-    Return None if the time zone of the logs is unknown, and they are so long that they might overlap in several zones.
+    Logs without a time zone or a shared membership are taken as UTC only if they are short, and then fit the capture.
+    Otherwise, return None.
     """
     epoch_ns: int = capture.timeline.start.epoch_ns
     captured_ns = {}
@@ -59,14 +60,18 @@ def find_capture_shift_ns(capture: Recording, logs: Logs) -> int | None:
     shift_ns = _measure_shift_ns(captured_ns, _date_memberships(lines))
     if shift_ns is not None:
         return shift_ns
-    if lines and not has_date(lines[0].time_ns):
+    if not lines:
+        return 0
+    if not has_date(lines[0].time_ns):
         # Lines without a date are placed on January 1, 1970, so move the capture to that day.
         time_of_day_ns = epoch_ns % DAY
         return time_of_day_ns - epoch_ns
     if logs.utc_offset_ns is not None:
         return logs.utc_offset_ns
-    times_ns = [line.time_ns for line in lines] or [0]
-    return 0 if max(times_ns) - min(times_ns) < ZONE_STEP_NS else None
+    start_ns = min(line.time_ns for line in lines)
+    end_ns = max(line.time_ns for line in lines)
+    distance_ns = max(start_ns - epoch_ns - capture.timeline[-1].time_ns, epoch_ns - end_ns)
+    return 0 if max(end_ns - start_ns, distance_ns) < ZONE_STEP_NS else None
 
 
 def _date_memberships(lines: list[LogLine]) -> dict[RingId, int]:

@@ -103,8 +103,8 @@ def test_quotation_changes_nothing(prefix, name, clean_name):
     assert explain_lines([prefix + line for line in lines]) == explain_files(clean_name)
 
 
-def test_source_of_a_mail_keeps_the_fencing():
-    assert explain(quopri.encodestring((PASTED / "full.log").read_bytes()))["outcome"]["fenced"] == ("pve3",)
+def test_source_of_a_mail_changes_nothing():
+    assert explain(quopri.encodestring((PASTED / "full.log").read_bytes())) == explain_files("full.log")
 
 
 def test_mail_wrapping_is_undone():
@@ -134,11 +134,14 @@ def test_question_after_a_line_is_no_continuation():
     assert line.text == text
 
 
+@pytest.mark.parametrize("quote", ["", "> ", pytest.param("    ", marks=pytest.mark.slow)])
 @pytest.mark.parametrize("change", [pasting.wrap_like_a_terminal, pasting.wrap_like_a_mail])
-def test_wrapped_json_is_read(change):
+def test_wrapped_json_is_read_at_any_width(change, quote):
     lines = (PASTED / "clean.json").read_text(encoding="utf-8").splitlines()
-    report = explain_lines(change(lines, 80))
-    assert (get_incident(report), report["warnings"]) == (get_incident(explain_files("clean.json")), ())
+    incident = get_incident(explain_files("clean.json"))
+    for width in range(66, 131, 1 if quote.isspace() else 6):
+        report = explain_lines([quote + line for line in change(lines, width)])
+        assert (get_incident(report), report["warnings"]) == (incident, ()), width
 
 
 @pytest.mark.parametrize("indent", ["  ", "      "])
@@ -164,8 +167,50 @@ def test_curly_quotes_change_nothing():
     assert explain(re.sub("'(.*?)'", "\u2018\\1\u2019", text)) == explain(text)
 
 
+def test_dashes_from_a_word_processor_change_nothing():
+    text = (PASTED / "full.log").read_text(encoding="utf-8")
+    assert explain(text.replace(" - ", " \N{EN DASH} ")) == explain(text)
+
+
+@pytest.mark.parametrize("template", ["{}  <-- here", "{} ← why?", "{} <<< see above", "**{}**", "{:160}│"])
+def test_note_after_a_message_changes_nothing(template):
+    lines = read_clean_lines(PASTED / "full.log")
+    report = explain_lines([template.format(line) for line in lines])
+    assert (get_incident(report), report["warnings"]) == (get_incident(explain_lines(lines)), ())
+
+
+@pytest.mark.parametrize("note", ["# why?", "(not really)", "and then it rebooted"])
+def test_message_with_other_text_after_it_is_counted(note):
+    report = explain(make_log({0: f"pmxcfs[9]: [status] notice: node lost quorum {note}", 10: EXPIRY}))
+    assert list_damage(report) == [(1, 1)]
+    assert "no_quorum" not in report["outcome"]["states_s"]
+
+
+@pytest.mark.parametrize(("old", "new"), [(" +", " "), (r"\[\d{3,}\]", "[xxx]"), (r"\[\d{3,}\]", "[<pid>]")])
+def test_collapsed_spaces_and_redacted_process_ids_change_nothing(old, new):
+    lines = read_clean_lines(PASTED / "full.log")
+    report = explain_lines([re.sub(old, new, line) for line in lines])
+    assert (get_incident(report), report["warnings"]) == (get_incident(explain_lines(lines)), ())
+
+
+def test_zero_bytes_before_a_line_are_no_damage():
+    lines = read_clean_lines(PASTED / "full.log")
+    assert explain_lines([*lines[:3], "\0" * 200 + lines[3], *lines[4:]]) == explain_lines(lines)
+
+
+def test_line_with_a_damaged_time_is_counted():
+    first, second, *others = read_clean_lines(PASTED / "full.log")
+    assert list_damage(explain_lines([first, second[1:], *others])) == [(1, 2)]
+
+
 def test_lines_that_have_run_together_are_counted():
     assert list_damage(explain(make_log({0: EXPIRY}) + " ".join(read_clean_lines(PASTED / "full.log")))) == [(1, 2)]
+
+
+@pytest.mark.parametrize("path", ["syslog", "/var/log/remote/pve.example.com/corosync.log.1"])
+def test_file_name_from_grep_changes_nothing(path):
+    lines = read_clean_lines(PASTED / "full.log")
+    assert explain_lines([f"{path}:{line}" for line in lines]) == explain_lines(lines)
 
 
 def test_utf8_after_utf16_is_counted():
@@ -268,6 +313,30 @@ def test_units_are_read_without_a_host_name():
 
 def test_damaged_json_record_is_counted():
     assert list_damage(explain_files("cut-record.json")) == [(1, 2)]
+
+
+@pytest.mark.parametrize("first_time", ["2026-12-25T18:56:00Z", "12/25/26 6:56 PM"])
+def test_row_with_an_unknown_time_is_counted_and_explained(first_time):
+    header = "time,host,program,message"
+    report = explain_lines(
+        [
+            header,
+            f'{first_time},pve2,corosync,"[KNET  ] link: host: 3 link: 0 is down"',
+            header,
+            '12/25/26 6:57 PM,pve3,watchdog-mux,"client (PID 5394) watchdog expired - disable watchdog updates"',
+        ]
+    )
+    assert list_damage(report) == [(2, 2) if first_time.endswith("PM") else (1, 4)]
+    assert "watchdog expired" in " ".join([report["summary"], *report["log_messages"]])
+
+
+def test_spaces_after_the_commas_of_a_table_change_nothing():
+    rows = [
+        "time,host,program,message",
+        '2026-12-25T18:57:38Z,pve3,watchdog-mux,"client watchdog expired - disable watchdog updates"',
+    ]
+    report = explain_lines([row.replace(",", ", ") for row in rows])
+    assert report["outcome"]["fenced"] == ("pve3",)
 
 
 def test_json_and_text_can_share_a_paste():
@@ -377,6 +446,15 @@ def test_matching_failures_align_a_log_in_utc():
     assert any("+3,600 s" in note for note in report["notes"])
 
 
+def test_coincidence_does_not_outweigh_the_report_of_the_ha_master():
+    flap = "Dec 25 18:57:30 pve1 corosync[4886]:   [KNET  ] link: host: 2 link: 1 is down\n"
+    contents = [(PASTED / name).read_bytes() for name in ("pve1.log", "pve2.log", "pve3.json")]
+    report = explain(flap, *contents)
+    assert report["outcome"]["fenced"] == ("pve3",)
+    assert "token_timeout" not in report["outcome"]["states_s"]
+    assert any("time zone" in warning for warning in report["warnings"])
+
+
 def test_long_log_without_years_keeps_its_order():
     old_line = "Jan 10 03:00:00 pve1 corosync[4886]:   [KNET  ] link: host: 2 link: 0 is down\n"
     logs = open_logs(old_line.encode() + (PASTED / "pve1.log").read_bytes(), (PASTED / "pve3.json").read_bytes()).logs
@@ -403,9 +481,17 @@ def test_logs_that_cannot_be_aligned_are_not_joined(stamp, cause):
     assert cause in warning
 
 
-@pytest.mark.parametrize(("stamp", "is_joined"), [("2026-12-25T{}:52:19+00:00", True), ("Dec 25 2026 {}:52:19", False)])
-def test_long_log_without_a_zone_is_not_joined_with_a_capture(stamp, is_joined, tmp_path):
-    texts = {17: CRON, 18: "pmxcfs[9]: [status] notice: node lost quorum", 20: CRON}
+@pytest.mark.parametrize(
+    ("stamp", "hours", "is_joined"),
+    [
+        ("2026-12-25T{}:52:19+00:00", [17, 18, 20], True),
+        ("Dec 25 2026 {}:52:19", [17, 18, 20], False),
+        ("Dec 25 2026 {}:52:19", [18], True),
+        ("Dec 25 2026 {}:52:19", [19], False),
+    ],
+)
+def test_log_without_a_zone_joins_a_capture_only_if_it_is_short_and_overlaps(stamp, hours, is_joined, tmp_path):
+    texts = dict.fromkeys(hours, CRON) | {hours[len(hours) // 2]: "pmxcfs[9]: [status] notice: node lost quorum"}
     log = tmp_path / "pve1.log"
     log.write_text("".join(f"{stamp.format(hour)} pve1 {text}\n" for hour, text in texts.items()), encoding="utf-8")
     directory = find_recording("one-write").directory

@@ -27,6 +27,7 @@ _MIN_DISTINCTIVE_LENGTH = 12
 """With less literal text than this, a pattern such as `ERROR: {}` could match a line from any program."""
 _MIN_CERTAIN_LENGTH = 32
 """A line that begins with this much literal text of a pattern is no other message."""
+_SPACES = re.compile(" {2,}")
 
 
 class LineMatch(NamedTuple):
@@ -54,13 +55,18 @@ class _Pattern(NamedTuple):
     message: Message
 
 
+def _collapse_spaces(text: str) -> str:
+    """Replace each run of spaces with one space, as web pages and mail programs might have done."""
+    return _SPACES.sub(" ", text)
+
+
 @lru_cache(maxsize=256)
 def _list_patterns(program: str | None) -> list[_Pattern]:
     """Return the patterns of one program, or of all programs, starting with the most specific."""
     patterns = []
     for message in MESSAGES:
         if program is None or program in message.programs or ANY_PROGRAM in message.programs:
-            for text in message.patterns:
+            for text in map(_collapse_spaces, message.patterns):
                 literals = PLACEHOLDER.split(text)[::2]  # Literals alternate with the names of placeholders.
                 longest_literal = max(literals, key=len)
                 literal_length = sum(map(len, literals))
@@ -104,13 +110,24 @@ def match_line(program: str, text: str) -> LineMatch | None:
         program: The name of the program that wrote the message, such as `corosync` or `pve-ha-lrm`.
         text: The message without its timestamp, host, and tag.
     """
-    return _match_first(_list_candidates(program, text[:1]), text)
+    return _match_first(_list_candidates(program, text[:1]), _collapse_spaces(text))
+
+
+@lru_cache(maxsize=4096)
+def begins_with_finding(program: str, text: str) -> bool:
+    """Return whether a text begins with a message that reports an event or a status, whatever follows it."""
+    text = _collapse_spaces(text)
+    return any(
+        pattern.longest_literal in text and compile_pattern(pattern.text).match(text)
+        for pattern in _list_candidates(program, text[:1])
+        if pattern.literal_length >= _MIN_DISTINCTIVE_LENGTH and (pattern.message.event or pattern.message.statuses)
+    )
 
 
 def match_bare_message(text: str) -> LineMatch | None:
     """Look up a message that was pasted without the name of its program, and return None if it is unknown."""
     patterns = (pattern for pattern in _list_patterns(None) if pattern.literal_length >= _MIN_DISTINCTIVE_LENGTH)
-    return _match_first(patterns, text)
+    return _match_first(patterns, _collapse_spaces(text))
 
 
 @lru_cache(maxsize=4096)
@@ -122,6 +139,7 @@ def match_cut_line(program: str | None, start: str, *, is_known_cut: bool) -> Li
         start: The text that remains.
         is_known_cut: Whether the line is known to be cut off. If not, it might be a whole message that is unknown.
     """
+    start = _collapse_spaces(start)
     patterns = _list_patterns(None) if program is None else _list_candidates(program, start[:1])
     open_ended = (pattern for pattern in patterns if pattern.text.endswith("{}"))
     if program is not None and (match := _match_first(open_ended, start)):

@@ -3,8 +3,9 @@
 The data flows through these modules in order:
 
 1. `line_reader` and `line_window` read the lines of a file, and skip the irrelevant ones in bulk.
-2. `structured_formats` reads records, `wrapped_lines` and `cut_lines` recognize what copying has done to a line, and
-   `damaged_lines` counts what can't be read. `syslog_header` splits a line, and `timestamps` parses its time.
+2. `structured_formats` reads records. `wrapped_lines`, `json_lines`, and `cut_lines` recognize what copying has done to
+   a line, and `damaged_lines` counts what can't be read. `syslog_header` splits a line, and `timestamps` parses its
+   time.
 3. `parser` turns each line that matters into a `log_line`, with the row that `lookup` finds in the catalog.
    `error_lines` selects the unknown lines that are worth quoting, and `floods` counts repeats.
 4. `hosts` sorts the lines of all files by host and time, with the help of `outputs`, `time_zones`, and `boot_markers`.

@@ -37,6 +37,8 @@ _CONTROL_SEQUENCES = re.compile(
 )
 """Terminal escape sequences, control characters, and invisible Unicode characters."""
 _QUOTE_MARKERS = " \t>|│*•`…"
+_ARROW_AND_NOTE = re.compile(r" (?:<[-=<]{2}|←).*")
+"""What people add to a line to point at it, such as `<-- here`."""
 _HTML_ENTITY = re.compile(r"&(?:#\d{1,6}|#x[0-9a-fA-F]{1,5}|[a-zA-Z]{2,8});")
 _HTML_TAGS = re.compile(r"</?(?:br|pre|code|p|div|span)\b[^>]*>")
 _BBCODE_TAGS = re.compile(
@@ -123,7 +125,7 @@ def is_separator(line: str) -> bool:
 
 
 def clean_line(line: str) -> str:
-    """Remove HTML, forum markup, quote markers, and terminal control characters from a line, and limit its length."""
+    """Remove markup, quote markers, notes after an arrow, and control characters from a line, and limit its length."""
     if len(line) > MAX_MESSAGE_LENGTH:
         line = line.replace("\0", "").strip()  # After a crash, a log can have many zero bytes before a line.
         if len(line) > MAX_MESSAGE_LENGTH:
@@ -139,4 +141,7 @@ def clean_line(line: str) -> str:
         line = _CONTROL_SEQUENCES.sub("", line.replace("\t", " "))
         line = line.replace("\N{NO-BREAK SPACE}", " ").replace("\N{NARROW NO-BREAK SPACE}", " ")
         line = line.replace("\N{LEFT SINGLE QUOTATION MARK}", "'").replace("\N{RIGHT SINGLE QUOTATION MARK}", "'")
-    return line.lstrip(_QUOTE_MARKERS).rstrip(" `|")
+        line = line.replace(" \N{EN DASH} ", " - ")
+    if "<" in line or "←" in line:
+        line = _ARROW_AND_NOTE.sub("", line)
+    return line.lstrip(_QUOTE_MARKERS).rstrip(" `|│").removesuffix("**")

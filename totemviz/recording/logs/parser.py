@@ -129,7 +129,7 @@ class _LogParser:
         if not has_program and _CLUSTER_PROGRAM_HEADER.search(header.text):
             self._damaged.add(Damage.HEADER, number)
             return
-        if len(text) > _MIN_RUN_TOGETHER_LENGTH and _EMBEDDED_CLUSTER_LINE.search(text, _MIN_RUN_TOGETHER_LENGTH // 2):
+        if len(text) > _MIN_RUN_TOGETHER_LENGTH and _EMBEDDED_CLUSTER_LINE.search(header.text):
             self._damaged.add(Damage.RUN_TOGETHER, number)
             return
         if header.process == UNRELATED_PROCESS and header.tag and _peek_at_program(text) == header.tag:
@@ -188,6 +188,8 @@ class _LogParser:
             line.lacks_values = match.lacks_values
             line.program = line.program or match.message.programs[0]
             line.count = count
+            if line.time_ns == NO_TIME and header.stamp_format not in ("", "boot"):  # An uptime isn't a time of day.
+                self._damaged.add(Damage.TIME, number)
             self._keep(line, is_whole_text=is_whole_text)
             return False
         is_error = header.process in _CORE_PROGRAMS and not _is_verbose(header) and is_notable_error(header)
@@ -198,7 +200,7 @@ class _LogParser:
         return match is None and not is_error
 
     def _look_up(self, number: int, header: SplitLogLine, *, is_cut: bool) -> LineMatch | None:
-        """Return the catalog's row for a line. If only the catalog shows that its end is missing, count the damage."""
+        """Return the catalog's row for a line. If only the catalog shows that its end is wrong, count the damage."""
         if is_cut:
             return look_up_start(header, is_known_cut=True)
         might_be_pasted = self._might_be_pasted(number)
@@ -208,6 +210,8 @@ class _LogParser:
             match = look_up_start(header, is_known_cut=False)
             if match is not None and header.stamp:
                 self._damaged.add(Damage.CUT, number)
+        if match is None and is_from_cluster and matcher.begins_with_finding(header.process, header.text.strip()):
+            self._damaged.add(Damage.EXTRA_TEXT, number)
         return match
 
     def _make_line(self, number: int, header: SplitLogLine) -> LogLine:

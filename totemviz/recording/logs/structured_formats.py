@@ -15,15 +15,13 @@ from typing import Any
 import msgspec
 
 from totemviz.recording.logs.damaged_lines import Damage, DamagedLines
+from totemviz.recording.logs.json_lines import JSON_START, iter_json_lines, list_json_joins, might_end_json
 from totemviz.recording.logs.line_reader import BINARY_FIELD_NAME, clean_line, is_separator
 from totemviz.recording.logs.line_window import CONTEXT_LINES, LineWindow
-from totemviz.recording.logs.lookup import split_line
+from totemviz.recording.logs.lookup import look_up, split_line
 from totemviz.recording.logs.syslog_header import SplitLogLine, build_split_log_line, split_log_line
 from totemviz.recording.logs.timestamps import TIMESTAMP_PATTERN
-from totemviz.recording.logs.wrapped_lines import find_terminal_width, join_pieces
 
-_JSON_START = re.compile(r"\x1e?(?:data: |(?i:\[code[^]]*\]))?[\s>\[]{0,200}(?=\{\s*(?:\"|$))")
-"""What precedes an object, which can be in an array. `journalctl -o json-seq` and `-o json-sse` add the prefixes."""
 _EXPORT_STARTS = ("__CURSOR=", "__REALTIME_TIMESTAMP=")
 _SHORT_BINARY_VALUE = re.compile(r"([\x01-\x7f])\0{7}(.*)")
 """A length in eight bytes, and a value. Saving an export as text leaves a length below 128 intact."""
@@ -69,15 +67,11 @@ class RecordReader:
 
     def read(self, line: str) -> list[SplitLogLine] | None:
         """Consume the record that begins with the current line, and return its messages, or None for text."""
-        if _JSON_START.match(line):
+        if JSON_START.match(line):
             return self._read_json(line)
         if line.startswith(_EXPORT_STARTS) or _VERBOSE_HEADER.match(line):
             return self._read_journal_entry(line)
-        if self._csv_columns:
-            row = _convert_record(dict(zip(self._csv_columns, _split_csv_line(line), strict=False)))
-            if any(header.stamp for header in row):
-                return row
-        return None
+        return self._read_csv_row(line) if self._csv_columns else None
 
     def inspect_other_line(self, line: str) -> bool:
         """Return whether a line that has no header is the header of a CSV table, or the remainder of a record."""
@@ -90,33 +84,37 @@ class RecordReader:
             self._csv_columns = columns
         return is_csv_header
 
+    def _read_csv_row(self, line: str) -> list[SplitLogLine] | None:
+        """Return the messages in a row of the latest table, or None if the line isn't such a row."""
+        cells = _split_csv_line(line)
+        fields = dict(zip(self._csv_columns, cells, strict=False))
+        row = _convert_record(fields)
+        if any(header.stamp for header in row):
+            return row
+        has_unknown_time = any(map(str.isdigit, _pick_field(fields, _TIME_FIELDS)))
+        if has_unknown_time and len(cells) == len(self._csv_columns) and not split_line(line).pid:
+            self._damaged.add(Damage.TIME, self._window.number)
+            return row
+        return None
+
     def _read_json(self, first_line: str) -> list[SplitLogLine] | None:
         """Read JSON objects from one line, or from several if they are indented or wrapped."""
         pieces = []
-        for piece in self._iter_json_lines(first_line):
+        for piece in iter_json_lines(first_line, self._window):
             pieces.append(piece)
-            if not piece.rstrip(", \t").endswith(("}", "]")):
+            if not might_end_json(piece):
                 continue
-            width = find_terminal_width([len(piece) for piece in pieces[:-1]]) if len(pieces) > 1 else None
-            records = _decode_records(join_pieces(pieces, width))
-            if records is not None:
+            texts = list_json_joins(pieces, self._window)
+            readings = [headers for headers in map(_read_json_text, texts) if headers is not None]
+            if readings:
                 self._window.consume(len(pieces) - 1)
-                return [header for record in records for header in _convert_record(record)]
+                return readings[0] if len(readings) == 1 else max(readings, key=_rate_reading)
         is_container = len(pieces) > CONTEXT_LINES  # The records inside it are read one by one.
         if is_container or not any(map(_MESSAGE_KEY.search, pieces)):
             return None
         self._damaged.add(Damage.RECORD, self._window.number)
         self._window.consume(len(pieces) - 1)
         return []
-
-    def _iter_json_lines(self, first_line: str) -> Iterator[str]:
-        """Yield the lines up to the next record or the next line of plain text."""
-        yield first_line
-        for line in self._window.list_next():
-            is_next_record = _JSON_START.match(line) and _measure_indent(line) <= _measure_indent(first_line)
-            if not line or is_next_record or is_separator(line) or split_line(line).pid:
-                return
-            yield line
 
     def _read_journal_entry(self, first_line: str) -> list[SplitLogLine]:
         """Read an entry of `journalctl -o export` or `-o verbose`."""
@@ -162,23 +160,26 @@ class RecordReader:
         return lines
 
 
-def _measure_indent(line: str) -> int:
-    return len(line) - len(line.lstrip())
-
-
 def _split_csv_line(line: str) -> list[str]:
     separator = max(",;\t", key=line.count)
     text = line.replace("\0", "").replace("\r", "")[: csv.field_size_limit()]
-    return next(csv.reader([text], delimiter=separator), [])
+    return next(csv.reader([text], delimiter=separator, skipinitialspace=True), [])
 
 
-def _decode_records(text: str) -> list[Mapping[str, Any]] | None:
-    """Return the objects that have a message field, or None if the JSON is invalid or incomplete."""
+def _rate_reading(headers: list[SplitLogLine]) -> int:
+    """Return how many characters of the messages the catalog recognizes."""
+    matches = (look_up(header, might_be_pasted=False) for header in headers)
+    return sum(match.literal_length for match in matches if match is not None)
+
+
+def _read_json_text(text: str) -> list[SplitLogLine] | None:
+    """Return the messages in JSON objects, or None if the JSON is invalid or incomplete."""
     objects = text[text.index("{") : text.rfind("}") + 1]  # This drops the parts of an array that spans several lines.
     try:
-        return list(_find_records(msgspec.json.decode(f"[{objects}]"))) if objects else None
+        records = list(_find_records(msgspec.json.decode(f"[{objects}]")))
     except (msgspec.MsgspecError, UnicodeDecodeError, RecursionError):
         return None
+    return [header for record in records for header in _convert_record(record)] if objects else None
 
 
 def _find_records(value: object) -> Iterator[Mapping[str, Any]]:

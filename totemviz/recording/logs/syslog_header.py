@@ -88,7 +88,8 @@ _PROGRAMS_BY_UNIT = {
 """The units that `journalctl -o with-unit` shows in place of a program with another name."""
 _DAEMON_NAMES = sorted([*PROGRAMS, *map(re.escape, _PROGRAMS_BY_UNIT)], reverse=True)
 _DAEMON = (
-    rf"(?P<program>{'|'.join(_DAEMON_NAMES)})(?:\.service)?(?:\[(?P<pid>[\d.…]+)\])?"
+    # People also redact the process ID.
+    rf"(?P<program>{'|'.join(_DAEMON_NAMES)})(?:\.service)?(?:\[(?P<pid>[^]\s]{{1,16}})\])?"
     r"(?::(?!\d) ?| (?=\[[A-Z]+ *\]))"  # With a number directly after the colon, this is the kernel's name of a task.
 )
 _PACEMAKER_PROGRAMS = ("pacemaker", "crmd", "sbd")

@@ -6,6 +6,7 @@ space. The lengths of the nearby lines suggest which happened, if any, and the c
 
 from __future__ import annotations
 
+import quopri
 from collections.abc import Sequence
 from itertools import pairwise, takewhile
 
@@ -31,15 +32,15 @@ def join_wrapped_line(line: str, window: LineWindow) -> str:
     header = split_line(line)
     if not header.stamp and not header.process:
         return line
-    quote = min(map(_find_quote, lines[:2]), key=len)
+    quote = find_common_quote(lines)
     pieces = [piece.removeprefix(quote) for piece in lines]
     has_stamp = bool(header.stamp)
     continuations = takewhile(lambda pair: _might_continue(*pair, has_stamp=has_stamp), pairwise(pieces))
     pieces = pieces[: 1 + len(list(continuations))]
     if len(pieces) == 1:
         return line
-    nearby = [*window.list_recent(_NEARBY_LINES), *window.list_next(_NEARBY_LINES)]
-    candidates = [_guess_from_widths(pieces, [other.removeprefix(quote) for other in nearby])]
+    nearby = [other.removeprefix(quote) for other in list_nearby_lines(window)]
+    candidates = [*_decode_mail_source(pieces), _guess_from_widths(pieces, nearby)]
     for count in range(1, len(pieces) + 1):
         candidates += ((count, text) for text in _list_joins(pieces[:count]))
     # Of equally good candidates, the first wins.
@@ -48,10 +49,22 @@ def join_wrapped_line(line: str, window: LineWindow) -> str:
     return text
 
 
+def list_nearby_lines(window: LineWindow) -> list[str]:
+    """Return the current line and those around it, which were probably wrapped in the same way."""
+    return [*window.list_recent(_NEARBY_LINES), *window.list_next(_NEARBY_LINES)]
+
+
+def _decode_mail_source(pieces: list[str]) -> list[tuple[int, str]]:
+    """Return the number of pieces and their text if they might be quoted-printable, which ends a break with `=`."""
+    count = 1 + len(list(takewhile(lambda piece: piece.endswith("="), pieces[:-1])))
+    encoded = "\n".join(pieces[:count]).encode()
+    return [(count, quopri.decodestring(encoded).decode(errors="replace"))] if count > 1 else []
+
+
 def _list_joins(pieces: list[str]) -> list[str]:
-    """Return the ways to join pieces. The source of a mail and some editors put a mark at each break."""
+    """Return the ways to join pieces. Some editors put a backslash at each break."""
     unindented = " ".join(piece.strip() for piece in pieces)
-    unmarked = "".join(piece.removesuffix("=").removesuffix("\\") for piece in pieces)
+    unmarked = "".join(piece.removesuffix("\\") for piece in pieces)
     return list(dict.fromkeys([unindented, "".join(pieces), unmarked]))
 
 
@@ -62,11 +75,21 @@ def join_pieces(pieces: Sequence[str], terminal_width: int | None) -> str:
     return "".join(piece.ljust(terminal_width) for piece in pieces).rstrip()
 
 
-def find_terminal_width(broken_lengths: Sequence[int]) -> int | None:
+def might_be_terminal_rows(broken_lengths: Sequence[int]) -> bool:
+    """Return whether broken lines are so similar in length that they might all have filled a terminal's row."""
+    return min(broken_lengths) >= max(broken_lengths) - _MAX_SPACES
+
+
+def _find_terminal_width(broken_lengths: Sequence[int]) -> int | None:
     """Return the width of the terminal that broke lines at these lengths, or None if they vary, as in a mail."""
     width = max(broken_lengths)
-    are_even = min(broken_lengths) >= width - _MAX_SPACES and broken_lengths.count(width) > len(broken_lengths) / 2
+    are_even = might_be_terminal_rows(broken_lengths) and broken_lengths.count(width) > len(broken_lengths) / 2
     return width if are_even else None
+
+
+def find_common_quote(pieces: Sequence[str]) -> str:
+    """Return the markers or the indentation that a quotation has added to each piece of a wrapped line."""
+    return min(map(_find_quote, pieces[:2]), key=len)
 
 
 def _find_quote(line: str) -> str:
@@ -99,7 +122,7 @@ def _guess_from_widths(pieces: list[str], nearby: list[str]) -> tuple[int, str]:
     if len(broken_lengths) < 2 or not stamped:
         return 1, pieces[0]
     count = 1 + len(list(takewhile(lambda pair: is_broken(*pair), pairwise(pieces))))
-    return count, join_pieces(pieces[:count], find_terminal_width(broken_lengths))
+    return count, join_pieces(pieces[:count], _find_terminal_width(broken_lengths))
 
 
 def _rate(line: str) -> tuple[int, bool, int]:
