@@ -214,6 +214,7 @@ async def test_a_fold_counts_the_packets_of_each_run_while_one_ring_is_stalled()
         await user.press("x", "down", "enter", "3", "c")
         counts = re.findall(r"(\d+) packets? in this run, (\d+) in the other", user.text)
         assert any(int(theirs) > 20 * int(ours) for ours, theirs in counts)
+        assert "minor" not in user.text  # The join messages of one run have nothing to do with the other's tokens.
 
 
 async def test_an_inspected_resend_is_not_titled_with_the_loss_of_a_later_token() -> None:

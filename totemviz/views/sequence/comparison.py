@@ -201,7 +201,8 @@ def _label_fold(packets: list[Pair], *, follows_difference: bool) -> tuple[str, 
     count = format_count(len(packets), "packet")
     own_count = sum(pair.ours is not None for pair in packets)
     other_count = sum(pair.theirs is not None for pair in packets)
-    if abs(own_count - other_count) > len(packets) / 2:  # The ring of one run is stalled, which isn't minor.
+    shared_count = own_count + other_count - len(packets)
+    if shared_count < len(packets) / 2:  # The runs do different things, as when only one of them gathers.
         return f"{format_count(own_count, 'packet')} in this run, {other_count:,} in the other run", count
     kinds = "minor or repeated" if follows_difference else "minor"
     return f"{count}, only {kinds} differences", count
