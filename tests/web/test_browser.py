@@ -150,8 +150,11 @@ def test_pasted_log_is_analyzed_and_opens_in_the_simulator(site: Path, sent_byte
             page.set_input_files("#drop input", logs / f"{name}.log")
         page.wait_for_selector("#report >> text=from pve1 and pve2")
         user.check_accessibility()
-        for name in ("pve1", "pve2"):
-            page.get_by_label(f"Remove {name}.log").tap()
+        page.get_by_label("Remove pve1.log").tap()
+        page.wait_for_selector("#report >> text=from pve1 and pve2", state="detached")
+        page.wait_for_selector("#report h2")
+        assert page.get_by_label("Remove pve2.log").bounding_box()["y"] >= 0, "the list stays in view"
+        page.get_by_label("Remove pve2.log").tap()
         page.wait_for_selector("#report:empty", state="attached")
 
 

@@ -29,14 +29,14 @@ worker.onerror = () => {
 };
 
 /** Send a request to the worker and show the result. Return the result, or {} if a newer request has replaced it. */
-async function showResult(request) {
+async function showResult(request, { shouldScroll = true } = {}) {
     const loading = `Loading the log analyzer. The first visit downloads about ${document.body.dataset.analyzerMb} MB.`;
     section.textContent = isWorkerReady ? "Analyzing…" : loading;
     section.className = "loading";
     // The user might still be typing, so the text area must stay in view. The report starts directly below it.
     const textArea = byId("pasted");
     const isTyping = document.activeElement === textArea;
-    section.scrollIntoView({ block: isTyping ? "nearest" : "center" });
+    if (shouldScroll) section.scrollIntoView({ block: isTyping ? "nearest" : "center" });
     latestRequest = request;
     const result = await new Promise(resolve => {
         pendingReplies.push(resolve);
@@ -49,7 +49,7 @@ async function showResult(request) {
         const chart = result.chart && `<figure tabindex="0">${result.chart}</figure>`; // The keyboard can scroll it.
         const extras = chart + (result.post ? ACTIONS_HTML : "");
         section.innerHTML = result.html.replace("</h2>", () => `</h2>${extras}`);
-        (isTyping ? textArea : section).scrollIntoView();
+        if (shouldScroll) (isTyping ? textArea : section).scrollIntoView();
     }
     return result;
 }
@@ -61,9 +61,10 @@ function clearReport() {
 }
 
 /** Show the report for the inputs, or pass them to `openInSimulator` if they are captures or saved runs. */
-export async function analyze(inputs, openInSimulator) {
+export async function analyze(inputs, openInSimulator, options) {
     if (!inputs.length) return clearReport();
-    const result = await showResult({ inputs, prefersLight: document.documentElement.dataset.colorScheme === "light" });
+    const prefersLight = document.documentElement.dataset.colorScheme === "light";
+    const result = await showResult({ inputs, prefersLight }, options);
     if (result.openInSimulator) openInSimulator(inputs);
     if (!result.post) return;
     byId("copy").onclick = async () => {

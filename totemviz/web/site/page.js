@@ -79,7 +79,7 @@ function setChosenInputs(inputs) {
         button.setAttribute("aria-label", `Remove ${input.name}`);
         button.onclick = () => {
             setChosenInputs(chosenInputs.filter(other => other !== input));
-            analyzeInputs();
+            analyzeInputs({ shouldScroll: false }); // The next button must not move away under the user's finger.
         };
         const item = document.createElement("li");
         item.append(input.name, " ", button);
@@ -88,10 +88,10 @@ function setChosenInputs(inputs) {
 }
 
 /** Analyze the chosen inputs together with the pasted text. Captures and saved runs open in the simulator. */
-async function analyzeInputs() {
+async function analyzeInputs(options) {
     const analyzer = await loadAnalyzer();
     const pasted = textArea?.value.trim() ? [makeTextInput(textArea.value, chosenInputs)] : [];
-    analyzer.analyze([...chosenInputs, ...pasted], openInSimulator);
+    analyzer.analyze([...chosenInputs, ...pasted], openInSimulator, options);
 }
 
 /** Add the files or file system entries that the user has selected or dropped. */
