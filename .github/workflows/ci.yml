@@ -9,15 +9,17 @@ permissions:
 jobs:
   checks:
     runs-on: ubuntu-latest
-    timeout-minutes: 40
+    timeout-minutes: 60
     # The tests against real daemons use Debian's corosync packages, and need privileges to create network namespaces.
     container:
-      image: debian:12
+      image: python:3.14-bookworm
       options: --privileged --init
     env:
       LANG: C.UTF-8
     steps:
-      - run: apt-get update -q && apt-get install -y -q --no-install-recommends ca-certificates git python3
       - uses: actions/checkout@v4
+      - uses: actions/setup-node@v4
+        with:
+          node-version: 26
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - run: bash .ci/run

@@ -38,7 +38,7 @@ jobs:
       - uses: actions/checkout@v4
       - uses: actions/setup-python@v5
         with:
-          python-version: "3.13"
+          python-version-file: .python-version
       - run: pip install -e '.[test]' && mkdir failures
       - run: ${{ matrix.command }}
       - if: failure()

@@ -14,10 +14,10 @@ jobs:
       fail-fast: false
       matrix:
         os: [ubuntu-latest]
-        python: ["3.11", "3.12", "3.13", "3.14"]
+        python: ["3.14", "3.15"]
         include:
-          - { os: macos-latest, python: "3.13" }
-          - { os: windows-latest, python: "3.13" }
+          - { os: macos-latest, python: "3.15" }
+          - { os: windows-latest, python: "3.15" }
     defaults:
       run:
         shell: bash

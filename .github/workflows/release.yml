@@ -11,14 +11,17 @@ jobs:
     runs-on: ubuntu-latest
     steps:
       - uses: actions/checkout@v4
+      - uses: actions/setup-python@v5
+        with:
+          python-version-file: .python-version
       - name: Check the tag against the version
         run: |
-          version=$(pipx run hatchling version)
+          version=$(pipx run --python python hatchling version)
           if [ "$GITHUB_REF_NAME" != "v$version" ]; then
             echo "::error::The tag is $GITHUB_REF_NAME, but the version is $version. Use the tag v$version."
             exit 1
           fi
-      - run: pipx run build && pipx run twine check --strict dist/*
+      - run: pipx run --python python build && pipx run twine check --strict dist/*
       - uses: actions/upload-artifact@v4
         with:
           name: packages

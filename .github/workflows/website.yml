@@ -25,10 +25,10 @@ jobs:
           ref: ${{ inputs.ref }}
       - uses: actions/setup-python@v5
         with:
-          python-version: "3.13"
+          python-version-file: .python-version
       - uses: actions/setup-node@v4
         with:
-          node-version: 22
+          node-version: 26
       - uses: actions/configure-pages@v5
         id: pages
       - run: pip install -c .ci/constraints.txt '.[web]' && python -m totemviz.web site --url "$URL" --source "$SOURCE"

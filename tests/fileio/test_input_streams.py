@@ -4,10 +4,9 @@ import bz2
 import codecs
 import gzip
 import lzma
-import sys
+from compression import zstd
 
 import pytest
-import zstandard
 
 from totemviz.fileio.input_streams import InputSource
 
@@ -45,10 +44,9 @@ def test_truncated_compression_gives_the_text_before_the_damage():
     assert [warning.is_damage for warning in warnings] == [True]
 
 
-@pytest.mark.parametrize("compress", [gzip.compress, bz2.compress, lzma.compress, zstandard.compress])
-def test_every_compressed_format_is_read_without_an_extra(compress, monkeypatch):
+@pytest.mark.parametrize("compress", [gzip.compress, bz2.compress, lzma.compress, zstd.compress])
+def test_every_compressed_format_is_read_without_an_extra(compress):
     content = compress(TEXT.encode())
-    monkeypatch.setitem(sys.modules, "zstandard", None)
     assert read(content * 2) == (TEXT * 2, [])
     text, warnings = read(content + content[:-50])
     assert text.startswith(TEXT)

@@ -10,7 +10,7 @@ from totemviz.errors import UserError
 from totemviz.recording.packets.knet import decompress
 
 
-@pytest.mark.parametrize(("model", "module"), [(2, "lz4.block"), (4, "lzallright"), (7, "zstandard")])
+@pytest.mark.parametrize(("model", "module"), [(2, "lz4.block"), (4, "lzallright")])
 def test_compressed_packet_names_the_extra(model, module, monkeypatch) -> None:
     monkeypatch.setitem(sys.modules, module, None)
     with pytest.raises(UserError, match=r"totemviz\[compression\]"):

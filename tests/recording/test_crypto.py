@@ -5,11 +5,11 @@ from __future__ import annotations
 import bz2
 import lzma
 import zlib
+from compression import zstd
 from pathlib import Path
 
 import lzallright
 import pytest
-import zstandard
 
 from tests.recording.capture_files import (
     KEY,
@@ -90,7 +90,7 @@ def test_every_compression_model_is_decompressed(model: int) -> None:
         4: lambda data: lzallright.LZOCompressor().compress(data),
         5: lambda data: lzma.compress(data, check=lzma.CHECK_NONE),
         6: bz2.compress,
-        7: zstandard.ZstdCompressor(write_content_size=False).compress,
+        7: lambda data: zstd.compress(data, options={zstd.CompressionParameter.content_size_flag: 0}),
     }[model](data)
     assert len(compressed) < len(data)
     assert knet.decompress(compressed, model) == data

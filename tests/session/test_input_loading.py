@@ -9,11 +9,11 @@ import os
 import random
 import tarfile
 import zipfile
+from compression import zstd
 from pathlib import Path
 from threading import Thread
 
 import pytest
-import zstandard
 
 from tests.commands import run_totemviz
 from totemviz.filetypes.detection import FileType, detect_file_type
@@ -98,7 +98,7 @@ def write_input_variants(directory: Path) -> list[tuple[str, ...]]:
     """Write one log and corosync.conf in every supported form, and return the argument lists."""
     (directory / "log").write_bytes(LOG)
     (directory / "c.conf").write_bytes(CONF)
-    compressors = gzip.compress, bz2.compress, lzma.compress, zstandard.compress
+    compressors = gzip.compress, bz2.compress, lzma.compress, zstd.compress
     for number, compress in enumerate(compressors):
         (directory / f"{number}").write_bytes(compress(LOG))
     for name, mode in (("tar", "w"), ("tgz", "w:gz")):

@@ -9,10 +9,10 @@ import lzma
 import re
 import tarfile
 from collections.abc import Callable
+from compression import zstd
 from pathlib import Path
 
 import pytest
-import zstandard
 
 from tests.commands import run_totemviz
 from tests.paths import ROOT
@@ -40,7 +40,7 @@ def has_warning(path: Path) -> bool:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("compress", [gzip.compress, lzma.compress, zstandard.compress], ids=["gzip", "xz", "zstd"])
+@pytest.mark.parametrize("compress", [gzip.compress, lzma.compress, zstd.compress], ids=["gzip", "xz", "zstd"])
 def test_truncated_compressed_log_is_reported(compress: Callable[[bytes], bytes], tmp_path: Path) -> None:
     path = tmp_path / "syslog.1"
     half = len(HEALTHY_LOG) // 2

@@ -201,7 +201,7 @@ def test_quitting_a_lesson_warns_if_its_progress_cannot_be_saved(tmp_path):
 
 @pytest.mark.slow
 def test_traceback_has_no_color_codes():
-    """Python 3.13 and later color a traceback in a terminal. With -E, they ignore the variables that prevent this."""
+    """Python colors a traceback in a terminal. With -E, it ignores the variables that prevent this."""
 
     class CrashingProcess(PtyProcess):
         PROGRAM = (sys.executable, "-E", "-c")

@@ -8,10 +8,10 @@ import lzma
 import shutil
 import zipfile
 from collections.abc import Iterator
+from compression import zstd
 from pathlib import Path
 
 import pytest
-import zstandard
 
 from tests.commands import run_totemviz
 from tests.paths import TESTS
@@ -103,7 +103,7 @@ def test_inputs_that_are_removed_during_the_analysis_leave_no_report(user: Brows
 
 def test_compressed_files_and_folders_are_read(user: BrowserUser, tmp_path: Path) -> None:
     page = user.page
-    for suffix, module in {"gz": gzip, "xz": lzma, "bz2": bz2, "zst": zstandard}.items():
+    for suffix, module in {"gz": gzip, "xz": lzma, "bz2": bz2, "zst": zstd}.items():
         path = tmp_path / f"pve3.{suffix}"
         path.write_bytes(module.compress(LOGS[2].read_text().encode("utf-16")))
         page.set_input_files("#drop input", path)

@@ -5,7 +5,6 @@ from __future__ import annotations
 import io
 import os
 import stat
-import sys
 from collections.abc import Callable, Iterable, Iterator
 from functools import cached_property
 from importlib import import_module
@@ -23,7 +22,7 @@ _MODULE_BY_MAGIC = {
     b"\x1f\x8b": "gzip",
     b"BZh": "bz2",
     b"\xfd7zXZ\x00": "lzma",
-    b"(\xb5/\xfd": "compression.zstd" if sys.version_info >= (3, 14) else "backports.zstd",
+    b"(\xb5/\xfd": "compression.zstd",
 }
 """The module of the standard library that opens each compressed format."""
 _DAMAGE_MESSAGE = "The compressed data is truncated or damaged, so part of the file is missing. Copy the file again."

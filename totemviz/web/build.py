@@ -61,7 +61,7 @@ def build_site(directory: Path, addresses: Addresses, log: Callable[[str], None]
         OSError: The directory can't be written.
     """
     if not (shutil.which("node") and shutil.which("npm")):
-        raise UserError("Can't find node and npm. To build the website, install Node.js 20 or newer.")
+        raise UserError("Can't find node and npm. To build the website, install Node.js 26 or newer.")
     check_manual_tools()
     dependencies = fetch_dependencies(log)
     log("Building the site...")

@@ -172,7 +172,7 @@ def test_step_limit_does_not_apply_between_calls() -> None:
 
 
 def test_only_recorded_runs_switch_the_tracer() -> None:
-    """Since Python 3.12, a switch for each call makes the full search three times slower."""
+    """A switch for each call makes the full search three times slower."""
     attack = EXERCISES[DISCARD].example
     with patch("sys.settrace", wraps=sys.settrace) as settrace:
         assert AttackTrial(SOLUTION, DISCARD, attack).run() is None

@@ -1,8 +1,7 @@
 """Runs the learner's functions, and records the executed lines, the output, and any errors.
 
 To catch endless loops, the code is compiled with a counter of steps. A step is a loop iteration, or a call to one of
-the learner's functions. Only recorded runs are traced, because switching a tracer on and off is very slow in Python
-3.12 and later.
+the learner's functions. Only recorded runs are traced, because switching a tracer on and off is very slow.
 """
 
 from __future__ import annotations

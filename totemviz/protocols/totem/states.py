@@ -31,7 +31,7 @@ class MembershipState(StrEnum):
 OPERATIONAL, GATHER, COMMIT, RECOVERY = MembershipState
 """Module-level aliases of the states, for code that runs on every token visit.
 
-In Python 3.11, looking up an enum member on its class costs as much as three function calls.
+Looking up an enum member on its class is slower than looking up a global name.
 """
 
 

@@ -48,7 +48,15 @@ _SIMPLE_DATA_HEADER = re.compile(rb"\x01\x00.{6}\x00\x00[\x00\x01]\x01\x00\x00",
 """The header of a data packet that is neither compressed nor fragmented, for unicast or for broadcast."""
 _HOST_AND_SEQ = struct.Struct(">2xH2xH")
 
-_COMPRESSION_MODULES = {1: "zlib", 2: "lz4.block", 3: "lz4.block", 4: "lzallright", 5: "lzma", 6: "bz2", 7: "zstandard"}
+_COMPRESSION_MODULES = {
+    1: "zlib",
+    2: "lz4.block",
+    3: "lz4.block",
+    4: "lzallright",
+    5: "lzma",
+    6: "bz2",
+    7: "compression.zstd",
+}
 """The Python module that implements each compression model."""
 
 MAX_SEQ_REORDERING = 64
@@ -195,7 +203,7 @@ def decompress(data: bytes, model: int) -> bytes:
             case "bz2":
                 decompressed = library.BZ2Decompressor().decompress(data, MAX_MESSAGE_SIZE)
             case _:
-                decompressed = library.ZstdDecompressor().decompress(data, max_output_size=MAX_MESSAGE_SIZE)
+                decompressed = library.ZstdDecompressor().decompress(data, MAX_MESSAGE_SIZE)
     except ModuleNotFoundError as error:
         raise UserError(
             f"The capture has compressed packets that need the {error.name} module. Install totemviz[compression]."
