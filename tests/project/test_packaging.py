@@ -39,7 +39,7 @@ def test_a_local_build_invents_no_address(monkeypatch):
 
 def test_metadata_claims_only_the_platforms_that_the_readme_calls_tested():
     metadata = build_metadata()
-    tested = re.search(r"tested on (\w+) with Python 3\.(\d+) to 3\.(\d+)", metadata.get_payload())
+    tested = re.search(r"tested on (\w+) with Python 3\.(\d+) (?:to|and) 3\.(\d+)", metadata.get_payload())
     system, oldest, newest = tested.groups()
     versions = [f"Programming Language :: Python :: 3.{minor}" for minor in range(int(oldest), int(newest) + 1)]
     claimed = [each for each in metadata.get_all("Classifier") if each.startswith(("Operating", "Programming"))]
