@@ -4,10 +4,7 @@ from __future__ import annotations
 
 from bisect import bisect_left, bisect_right
 from collections.abc import Callable, Iterable, Sequence
-from typing import Protocol, TypeVar
-
-_Item = TypeVar("_Item")
-_Key = TypeVar("_Key")
+from typing import Protocol
 
 
 class _HasTime(Protocol):
@@ -15,27 +12,24 @@ class _HasTime(Protocol):
     def time_ns(self) -> int: ...
 
 
-_Timed = TypeVar("_Timed", bound=_HasTime)
-
-
-def group_by(items: Iterable[_Item], key: Callable[[_Item], _Key]) -> dict[_Key, list[_Item]]:
+def group_by[Item, Key](items: Iterable[Item], key: Callable[[Item], Key]) -> dict[Key, list[Item]]:
     """Return the items that have each key, in their original order. The items don't have to be sorted."""
-    groups: dict[_Key, list[_Item]] = {}
+    groups: dict[Key, list[Item]] = {}
     for item in items:
         groups.setdefault(key(item), []).append(item)
     return groups
 
 
-def select_between(items: Sequence[_Timed], first_ns: int, last_ns: int) -> Sequence[_Timed]:
+def select_between[Timed: _HasTime](items: Sequence[Timed], first_ns: int, last_ns: int) -> Sequence[Timed]:
     """Return the items from `first_ns` to `last_ns` inclusive, by binary search. `items` must be in time order."""
     first = bisect_left(items, first_ns, key=lambda item: item.time_ns)
     end = bisect_right(items, last_ns, key=lambda item: item.time_ns)
     return items[first:end]
 
 
-def split_series(items: Iterable[_Item], continues: Callable[[list[_Item], _Item], bool]) -> list[list[_Item]]:
+def split_series[Item](items: Iterable[Item], continues: Callable[[list[Item], Item], bool]) -> list[list[Item]]:
     """Split items into consecutive series. `continues` returns whether an item belongs to the current series."""
-    result: list[list[_Item]] = []
+    result: list[list[Item]] = []
     for item in items:
         if result and continues(result[-1], item):
             result[-1].append(item)

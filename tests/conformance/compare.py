@@ -20,7 +20,7 @@ from collections import deque
 from collections.abc import Iterator, Sequence
 from difflib import SequenceMatcher
 from itertools import zip_longest
-from typing import Any, TypeAlias
+from typing import Any
 
 import msgspec
 
@@ -41,7 +41,7 @@ from totemviz.protocols.totem.effects import RingId
 from totemviz.protocols.totem.wire import Mcast, Token
 from totemviz.units import MS
 
-_Pair: TypeAlias = tuple[SentDatagram | None, SentDatagram | None]
+type _Pair = tuple[SentDatagram | None, SentDatagram | None]
 
 NUMBERED_TYPES = ("orf_token", "mcast")
 """The message types that have a sequence number in their ring."""

@@ -12,7 +12,6 @@ from __future__ import annotations
 
 from bisect import bisect_left
 from collections.abc import Iterator
-from typing import TypeAlias
 
 import msgspec
 
@@ -28,7 +27,7 @@ from totemviz.protocols.totem.effects import (
     TokenPassed,
 )
 
-RingOutput: TypeAlias = ConfigurationChange | DeliverPacket
+type RingOutput = ConfigurationChange | DeliverPacket
 
 
 class DaemonHistory(msgspec.Struct):

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from bisect import bisect_left, bisect_right
 from collections.abc import Iterator
-from typing import Any, TypeAlias
+from typing import Any
 
 import msgspec
 
@@ -36,7 +36,7 @@ SILENT_START_NS = 1000 * MS
 """Minimum time that a knet daemon is silent after it starts, because its links need three pongs."""
 
 
-TokenKey: TypeAlias = tuple[RingId, int]
+type TokenKey = tuple[RingId, int]
 """The identity of a token: its ring and its token_seq."""
 
 

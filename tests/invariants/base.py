@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
-from typing import Any, ClassVar, TypeAlias
+from typing import Any, ClassVar
 
 import msgspec
 
@@ -29,7 +29,7 @@ class Violation(msgspec.Struct, frozen=True):
         return f"invariant {self.invariant}, event {self.event_id}, {self.time_ns / 1e9:.6f} s, {where}: {self.reason}"
 
 
-Handler: TypeAlias = Callable[[Event, Any], None]
+type Handler = Callable[[Event, Any], None]
 """A function that is called with an event and its body. It is registered for the body's type."""
 
 

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import TypeAlias
 
 from tests.invariants.base import Handler, Invariant
 from tests.invariants.facts import Facts
@@ -17,7 +16,7 @@ from totemviz.protocols.totem.effects import (
     RingId,
 )
 
-Label: TypeAlias = tuple[object, ...]
+type Label = tuple[object, ...]
 """Identifies something that a node delivers: a packet or a configuration."""
 
 

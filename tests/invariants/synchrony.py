@@ -3,14 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import TypeAlias
 
 from tests.invariants.base import Handler, Invariant
 from tests.invariants.facts import Facts
 from totemviz.events.events import Event, ProcessStarted
 from totemviz.protocols.totem.effects import ConfigurationChange, PacketDelivered, RingId
 
-RingTransition: TypeAlias = tuple[RingId | None, RingId]
+type RingTransition = tuple[RingId | None, RingId]
 """A pair of old and new ring IDs. The old ID is None for a node that has just started."""
 
 

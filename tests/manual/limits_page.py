@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import get_args
+from typing import TypeAliasType, get_args
 
 from totemviz.activities.dials import cache, chain, dial
 from totemviz.activities.exercises import child, program
@@ -47,8 +47,8 @@ def format_duration(duration_ns: float) -> str:
     return f"{duration_ns / SECOND:g} seconds"
 
 
-def format_length(text_type: object) -> str:
-    _, constraints = get_args(text_type)
+def format_length(text_type: TypeAliasType) -> str:
+    _, constraints = get_args(text_type.__value__)
     return f"{constraints.max_length} characters"
 
 

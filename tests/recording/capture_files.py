@@ -8,7 +8,6 @@ import io
 import struct
 from collections.abc import Iterable
 from pathlib import Path
-from typing import TypeAlias
 
 import dpkt
 from cryptography.hazmat.primitives.ciphers import Cipher, algorithms, modes
@@ -22,7 +21,7 @@ from totemviz.recording.packets.pcap import Capture
 PORT = 5405
 EPOCH_S = 1_700_000_000
 
-Frame: TypeAlias = tuple[float, bytes]
+type Frame = tuple[float, bytes]
 
 
 def get_udp_payload(frame: bytes) -> bytes:

@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Collection
 from functools import cache
 from pathlib import Path
-from typing import TypeVar
 
 from totemviz.api.scenario_builder import ClusterOptions, build_scenario
 from totemviz.events.events import Event
@@ -21,8 +20,6 @@ from totemviz.units import Duration
 
 SCENARIOS = Path(__file__).parent / "scenarios"
 GOLDEN = Path(__file__).parent / "golden"
-
-Body = TypeVar("Body")
 
 
 def seconds(value: float) -> Duration:
@@ -77,7 +74,7 @@ def run_lab_cluster(
     )
 
 
-def find_events(
+def find_events[Body](
     timeline: Timeline, body: type[Body], node: int | None = None, after_s: float = 0.0
 ) -> list[tuple[Event, Body]]:
     """Return (event, body) for each event with the given body type, optionally by node and start time."""

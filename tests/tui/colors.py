@@ -21,7 +21,7 @@ def to_xyz(color: Color, vision: str = "normal") -> list[float]:
     parts = color.get_truecolor().normalized
     parts = [part / 12.92 if part <= 0.03928 else ((part + 0.055) / 1.055) ** 2.4 for part in parts]
     for matrix in (COLOR_VISION[vision], RGB_TO_XYZ):
-        parts = [min(1, max(0, sum(map(mul, row, parts)))) for row in matrix]
+        parts = [min(1, max(0, sum(map(mul, row, parts, strict=True)))) for row in matrix]
     return parts
 
 

@@ -70,7 +70,7 @@ def find_level(name: str) -> Level | None:
 def _is_level_file(name: str) -> bool:
     try:
         return name.endswith(".toml") and bool(LEVEL_LINE.search(read_small_text(name)))
-    except (OSError, UserError):  # `find_lesson` reports a file that can't be read.
+    except OSError, UserError:  # `find_lesson` reports a file that can't be read.
         return False
 
 

@@ -217,5 +217,5 @@ def _read_records(path: Path) -> dict[str, ProgressRecord]:
         return {}
     except OSError as error:
         raise UserError(f"Can't read your progress in {path}: {error.strerror}. Check its permissions.") from None
-    except (msgspec.MsgspecError, UnicodeDecodeError, RecursionError):
+    except msgspec.MsgspecError, UnicodeDecodeError, RecursionError:
         raise UserError(f"Can't read your progress in {path}: the file is damaged. Restore or delete it.") from None

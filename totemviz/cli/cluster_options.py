@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from typing import TYPE_CHECKING, Any
 
 import click
 
-from totemviz.cli.options import CommandT, add_options
+from totemviz.cli.options import add_options
 
 if TYPE_CHECKING:
     from totemviz.api.scenario_builder import ClusterOptions
@@ -51,7 +52,7 @@ _OPTIONS = (
 )
 
 
-def add_cluster_options(command: CommandT) -> CommandT:
+def add_cluster_options[CommandT: Callable[..., Any]](command: CommandT) -> CommandT:
     """Decorate a click command with the options that `make_cluster_options` collects."""
     return add_options(command, _OPTIONS)
 

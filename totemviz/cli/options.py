@@ -3,14 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Sequence
-from typing import Any, TypeVar
+from typing import Any
 
 import click
 from click.core import ParameterSource
 
 from totemviz.errors import UserError
-
-CommandT = TypeVar("CommandT", bound=Callable[..., Any])
 
 conf_option = click.option("--conf", metavar="FILE", help="Read the node names and timeouts from this corosync.conf.")
 authkey_option = click.option(
@@ -35,14 +33,16 @@ until_option = click.option(
 force_option = click.option("--force", is_flag=True, help="Overwrite existing files.")
 
 
-def add_options(command: CommandT, options: Sequence[Callable[[CommandT], CommandT]]) -> CommandT:
+def add_options[CommandT: Callable[..., Any]](
+    command: CommandT, options: Sequence[Callable[[CommandT], CommandT]]
+) -> CommandT:
     """Decorate a click command with several options, which `--help` lists in the given order."""
     for option in reversed(options):
         command = option(command)
     return command
 
 
-def add_report_options(command: CommandT) -> CommandT:
+def add_report_options[CommandT: Callable[..., Any]](command: CommandT) -> CommandT:
     """Decorate a click command with the options `--markdown` and `--json`.
 
     The command receives the parameter `output_format` ("markdown", "json", or None).
@@ -54,7 +54,7 @@ def add_report_options(command: CommandT) -> CommandT:
     return add_options(command, [markdown_option, json_option])
 
 
-def make_print_and_exit_option(
+def make_print_and_exit_option[CommandT: Callable[..., Any]](
     name: str, print_text: Callable[[], None], help_text: str
 ) -> Callable[[CommandT], CommandT]:
     """Return a click decorator for a flag that prints something and exits before other options are checked.

@@ -15,7 +15,6 @@ from totemviz.api.scenario_builder import ClusterOptions, build_scenario
 from totemviz.cli.errors import EXIT_BAD_INPUT, EXIT_INTERRUPTED
 from totemviz.cli.output import print_json, print_lines, show_progress_bar, warn
 from totemviz.errors import SimulationLimitError
-from totemviz.jobs import T
 
 _FIELDS_WITHOUT_OPTION = ("scenario", "prefix")
 
@@ -46,7 +45,7 @@ def print_repeated_runs(options: ClusterOptions, count: int, duration_ns: int | 
     return exit_code
 
 
-def collect_results(runs: Generator[T, None, None], count: int) -> tuple[list[T], int]:
+def collect_results[T](runs: Generator[T], count: int) -> tuple[list[T], int]:
     """Wait for `count` runs with a progress bar, and return the results of those that finish, and an exit code.
 
     The exit code is 130 if the user interrupts the runs, 2 if a run reaches a limit of the simulator, and otherwise 0.

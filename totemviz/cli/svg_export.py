@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Callable
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 import click
 
-from totemviz.cli.options import CommandT, add_options
+from totemviz.cli.options import add_options
 from totemviz.errors import UserError
 from totemviz.fileio.atomic import write_atomic
 
@@ -87,7 +88,7 @@ def _parse_size(_context: click.Context, _option: click.Parameter, text: str | N
     raise click.BadParameter(f"Use a size from {MIN_SIZE} to {MAX_SIZE}.")
 
 
-def add_svg_options(command: CommandT) -> CommandT:
+def add_svg_options[CommandT: Callable[..., Any]](command: CommandT) -> CommandT:
     """Decorate a click command with `--timeline`, `--animation`, and the options that modify them.
 
     Use `SvgOptions.pop_from` to collect their values.

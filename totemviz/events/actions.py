@@ -180,7 +180,7 @@ def _render(source: str, action: Intervened, format_nodes: NodeFormatter) -> str
 
     try:
         text = ENGINE.render(source, action.arguments | {"format_nodes": format_nodes})
-    except (TemplateError, TypeError, ValueError, LookupError, ArithmeticError):
+    except TemplateError, TypeError, ValueError, LookupError, ArithmeticError:
         text = ""
     return text or action.action.replace("_", " ")
 

@@ -17,7 +17,7 @@ from __future__ import annotations
 from enum import StrEnum
 from functools import reduce
 from operator import or_
-from typing import TYPE_CHECKING, Any, TypeAlias, TypeGuard
+from typing import TYPE_CHECKING, Any, TypeGuard
 
 import msgspec
 
@@ -31,7 +31,7 @@ from totemviz.protocols.totem.config import ProtocolRule
 from totemviz.protocols.totem.effects import Observation
 from totemviz.units import DAY, MS, SECOND, US
 
-EventId: TypeAlias = int
+type EventId = int
 """The ID of an event, which is its index in the timeline."""
 
 NO_CAUSE = -1
@@ -609,7 +609,7 @@ BODY_BY_KIND = dict(sorted((str(body.__struct_config__.tag), body) for body in O
 """The registry of event body types, by kind name."""
 
 if TYPE_CHECKING:
-    Body: TypeAlias = Observation
+    type Body = Observation
 else:
     Body = reduce(or_, BODY_BY_KIND.values())
     """The union of all body types, which msgspec needs to decode an event."""

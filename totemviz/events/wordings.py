@@ -4,9 +4,8 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Collection, Mapping
-from typing import TypeAlias
 
-NodeFormatter: TypeAlias = Callable[[Collection[int]], str]
+type NodeFormatter = Callable[[Collection[int]], str]
 """Returns the words for some node IDs, such as `A and B` or `pve1 and pve2`."""
 
 _PLACEHOLDER_NAMES = frozenset(

@@ -9,15 +9,12 @@ from __future__ import annotations
 import re
 import tomllib
 from collections.abc import Callable
-from typing import Any, TypeVar
+from typing import Any
 
 import msgspec
 
 from totemviz.errors import UserError
 from totemviz.units import MIB, Duration
-
-T = TypeVar("T")
-
 
 MAX_TOML_BYTES = 2 * MIB
 """Maximum size of the text that is parsed as TOML."""
@@ -74,7 +71,7 @@ def _resolve_table_name(dotted_name: str, last_indexes: dict[tuple[str, ...], in
     return [*key_path, name]
 
 
-def parse_toml(
+def parse_toml[T](
     text: str,
     path: object,
     struct_type: type[T],

@@ -9,13 +9,11 @@ from __future__ import annotations
 
 from collections.abc import Callable, Generator, Sized
 from contextlib import closing
-from typing import TypeAlias, TypeVar
 
-T = TypeVar("T")
-Job: TypeAlias = Generator[float, None, T]
+type Job[T] = Generator[float, None, T]
 
 
-def run_job(job: Job[T], on_progress: Callable[[float], object] = lambda _: None) -> T:
+def run_job[T](job: Job[T], on_progress: Callable[[float], object] = lambda _: None) -> T:
     """Run a job, which is a generator that yields its progress, to completion and return its result."""
     while True:
         try:
@@ -25,7 +23,7 @@ def run_job(job: Job[T], on_progress: Callable[[float], object] = lambda _: None
             return result
 
 
-def scale_progress(job: Job[T], index: int, count: int) -> Job[T]:
+def scale_progress[T](job: Job[T], index: int, count: int) -> Job[T]:
     """Run a job as the part `index` of `count` equal parts of another job."""
     while True:
         try:
@@ -35,7 +33,7 @@ def scale_progress(job: Job[T], index: int, count: int) -> Job[T]:
             return result
 
 
-def limit_events(job: Job[T], timeline: Sized, max_events: int) -> Job[T | None]:
+def limit_events[T](job: Job[T], timeline: Sized, max_events: int) -> Job[T | None]:
     """Return a job that runs `job`, but ends it and returns None once `timeline` has grown by more than `max_events`.
 
     Yields:

@@ -6,12 +6,12 @@ from collections.abc import Callable
 from concurrent.futures import CancelledError, Future, wait
 from threading import Event, Thread
 
-from totemviz.jobs import Job, T
+from totemviz.jobs import Job
 
 THREAD_POLL_S = 0.005
 
 
-def run_in_thread(work: Callable[[Callable[[float], None]], T]) -> Job[T]:
+def run_in_thread[T](work: Callable[[Callable[[float], None]], T]) -> Job[T]:
     """Return a job that runs a function in a background thread, for work that can't be written as a generator.
 
     `work` receives a callback, and calls it regularly with its progress. After the job has been canceled, the callback

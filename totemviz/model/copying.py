@@ -1,12 +1,9 @@
 """Copies the parts of the cluster state, so that earlier states can be kept for stepping backward."""
 
 import copy
-from typing import TypeVar
-
-_T = TypeVar("_T")
 
 
-def copy_with_fields(original: _T) -> _T:
+def copy_with_fields[T](original: T) -> T:
     """Copy an object, and each of its fields that has a `copy` method. The items in a collection stay shared."""
     clone = copy.copy(original)
     for name, value in vars(original).items():

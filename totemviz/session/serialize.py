@@ -299,7 +299,7 @@ def load_scenario_from_share_string(text: str) -> tuple[Scenario, CorosyncConf]:
         payload = base64.b64decode(body + padding, altchars=b"-_", validate=True)
         decompressor = zlib.decompressobj()
         content = decompressor.decompress(payload[CHECKSUM_BYTES:], MAX_SCENARIO_BYTES)
-    except (binascii.Error, ValueError, zlib.error):
+    except binascii.Error, ValueError, zlib.error:
         raise damaged from None
     if not decompressor.eof or _compute_checksum(content) != payload[:CHECKSUM_BYTES]:
         raise damaged

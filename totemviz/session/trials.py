@@ -11,13 +11,12 @@ import gc
 from collections.abc import Callable, Generator, Sequence
 from concurrent.futures import BrokenExecutor
 from dataclasses import dataclass
-from typing import Generic
 
 from msgspec.structs import replace
 
 from totemviz.errors import SimulationLimitError, UserError
 from totemviz.events.timeline import CompressedTimeline
-from totemviz.jobs import Job, T, run_job
+from totemviz.jobs import Job, run_job
 from totemviz.jobs.process_pool import count_cpus, open_process_pool
 from totemviz.model.state.queries.settling import SETTLING_CHECK_NS
 from totemviz.protocols.corosync.conf import CorosyncConf
@@ -56,7 +55,7 @@ _WAL_PERCENT_PER_S = 0.25
 
 
 @dataclass(frozen=True)
-class Trial(Generic[T]):
+class Trial[T]:
     """One run of a scenario. It might be sent to another process, so its functions must be picklable.
 
     Attributes:
@@ -131,7 +130,7 @@ def shift_interventions(scenario: Scenario, shift_ns: int) -> Scenario:
     return replace(scenario, interventions=interventions, stop_after=stop_after)
 
 
-def run_trial_job(trial: Trial[T]) -> Job[T]:
+def run_trial_job[T](trial: Trial[T]) -> Job[T]:
     """Return a job that simulates a trial in this process, and returns its result.
 
     Yields:
@@ -145,7 +144,7 @@ def run_trial_job(trial: Trial[T]) -> Job[T]:
     return (yield from measure_scenario_job(scenario, conf, trial.measure, trial.can_stop, trial.max_events))
 
 
-def measure_scenario_job(
+def measure_scenario_job[T](
     scenario: Scenario,
     conf: CorosyncConf,
     measure: Callable[[Simulation], T],
@@ -191,7 +190,7 @@ def _read_new_events(session: Simulation, max_events: int) -> None:
     session.history.update()
 
 
-def run_trials(trials: Sequence[Trial[T]]) -> Generator[T, None, None]:
+def run_trials[T](trials: Sequence[Trial[T]]) -> Generator[T]:
     """Run trials on all CPUs, and yield their results in order. Closing the generator stops the child processes.
 
     Raises:
@@ -213,7 +212,7 @@ def run_trials(trials: Sequence[Trial[T]]) -> Generator[T, None, None]:
             ) from None
 
 
-def run_trial(trial: Trial[T]) -> T:
+def run_trial[T](trial: Trial[T]) -> T:
     """Simulate a trial in this process, and return its result. See `run_trial_job` for the possible exceptions."""
     gc.collect()  # After a long trial, only a full collection frees its cluster.
     return run_job(run_trial_job(trial))

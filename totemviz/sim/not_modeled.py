@@ -9,7 +9,6 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Iterator
 from fnmatch import fnmatchcase
-from typing import TypeAlias
 
 from totemviz.protocols.corosync.conf import ConfError, CorosyncConf, parse
 from totemviz.protocols.corosync.conf_parser import ConfSection, format_tree, parse_tree
@@ -19,7 +18,7 @@ from totemviz.protocols.ha import file_formats
 from totemviz.protocols.pmxcfs.corosync_conf import COROSYNC_CONF
 from totemviz.protocols.totem.config import TOTEM_KEYS
 
-FileReader: TypeAlias = Callable[[str], bytes | None]
+type FileReader = Callable[[str], bytes | None]
 """Returns the content of a file, given its path in /etc/pve, or None if it doesn't exist."""
 
 MODELED_KEYS = (

@@ -8,15 +8,13 @@ is checked elsewhere.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator
-from typing import Any, NamedTuple, TypeAlias, TypeVar
+from typing import Any, NamedTuple
 
 import msgspec
 
 from totemviz.errors import UserError
 from totemviz.fileio.strict_toml import find_line_number, parse_toml
 from totemviz.units import HOUR, MIB, Duration, SignedDuration
-
-T = TypeVar("T")
 
 YEAR = 366 * 24 * HOUR
 
@@ -38,8 +36,8 @@ class Bounds(NamedTuple):
     maximum: float
 
 
-KeyPath: TypeAlias = list[str]
-LimitViolation: TypeAlias = tuple[KeyPath, str]
+type KeyPath = list[str]
+type LimitViolation = tuple[KeyPath, str]
 """The keys that lead to a value that is out of range, and the error message."""
 
 LIMITS_BY_KEY: dict[str, Bounds] = {
@@ -72,7 +70,7 @@ _MAX_FORMATTED_NUMBER = 10**300
 """A much larger integer can't be converted to a float, which formatting requires."""
 
 
-def parse_bounded_toml(
+def parse_bounded_toml[T](
     text: str,
     path: object,
     struct_type: type[T],

@@ -10,14 +10,14 @@ import re
 from bisect import bisect_right, insort
 from collections.abc import Iterator
 from contextlib import suppress
-from typing import Any, TypeAlias
+from typing import Any
 
 from totemviz.events.event_upgrade import FORMAT_1_KINDS
 from totemviz.fileio.format_numbers import read_format_number
 from totemviz.fileio.strict_toml import find_line_number
 from totemviz.units import Duration
 
-Table: TypeAlias = dict[str, Any]
+type Table = dict[str, Any]
 
 _LAST_UNMARKED_FORMAT = 2
 """Up to this format, the number doesn't show that totemviz wrote a file. Format 1 didn't even have the key."""

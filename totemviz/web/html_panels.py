@@ -12,7 +12,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from html import escape
 from itertools import pairwise
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any
 
 from textual.command import CommandPalette
 from textual.containers import VerticalScroll
@@ -43,7 +43,6 @@ if TYPE_CHECKING:
     from totemviz.tui.app import TotemvizApp
     from totemviz.tui.simulator.screen import SimulatorScreen
 
-_Screen = TypeVar("_Screen")
 
 COMMANDS_SHOWN_ELSEWHERE = ("step.back", "step.next", "play", "write", "fault", "back", "lesson.next", "page.down")
 """The commands that need no button below the lesson, because the toolbar or the lesson text has one."""
@@ -88,7 +87,7 @@ def render_page_state(app: TotemvizApp) -> dict[str, Any]:
     return state | _render_simulator(app)
 
 
-def _find_screen(screens: Iterable[Screen[Any]], screen_type: type[_Screen]) -> _Screen | None:
+def _find_screen[ScreenT](screens: Iterable[Screen[Any]], screen_type: type[ScreenT]) -> ScreenT | None:
     return next((screen for screen in screens if isinstance(screen, screen_type)), None)
 
 

@@ -68,7 +68,7 @@ def render_shared_timeline_picture(encoded: str) -> str:
         content = zlib.decompressobj().decompress(base64.urlsafe_b64decode(encoded), MAX_SHARED_CHART_BYTES)
         headline, picture = msgspec.json.decode(content, type=tuple[str, TimelinePicture])
         svg = render_picture_svg(picture)
-    except (ValueError, zlib.error, msgspec.DecodeError):
+    except ValueError, zlib.error, msgspec.DecodeError:
         return json.dumps({"error": "This link is incomplete or damaged. Copy the entire link and try again."})
     return json.dumps({"html": f"<h2>{_render_inline(headline)}</h2>", "chart": svg})
 

@@ -5,7 +5,7 @@ A shared link contains the picture itself, as rows of colored text, so it reveal
 
 from __future__ import annotations
 
-from typing import Annotated, NamedTuple, TypeAlias
+from typing import Annotated, NamedTuple
 
 import msgspec
 from rich.segment import Segment
@@ -22,9 +22,9 @@ from totemviz.views.timeline.scene_renderer import draw_timeline
 PICTURE_COLUMNS = 100
 MAX_PICTURE_ROWS = 400
 
-_Color: TypeAlias = Annotated[str, msgspec.Meta(pattern="^#[0-9a-f]{6}$")]
-_StyleIndex: TypeAlias = Annotated[int, msgspec.Meta(ge=0)]
-_Row: TypeAlias = Annotated[list[tuple[str, _StyleIndex]], msgspec.Meta(min_length=1)]
+type _Color = Annotated[str, msgspec.Meta(pattern="^#[0-9a-f]{6}$")]
+type _StyleIndex = Annotated[int, msgspec.Meta(ge=0)]
+type _Row = Annotated[list[tuple[str, _StyleIndex]], msgspec.Meta(min_length=1)]
 
 
 class TimelinePicture(NamedTuple):

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 from itertools import chain
-from typing import NamedTuple, TypeAlias
+from typing import NamedTuple
 
 from totemviz.views.cluster.layout import lay_out_round_ring, measure_ideal_height
 from totemviz.views.cluster.panels.panel import Panel
@@ -22,7 +22,7 @@ NARROW = 62
 _JOINING_DISTANCE = {"columns": 1, "rows": 2}
 """Parts share an outline if they touch, or if only one line is between them."""
 
-Focus: TypeAlias = Panel | str | int | tuple[Panel | str, int]
+type Focus = Panel | str | int | tuple[Panel | str, int]
 """What to outline: a panel below the ring, a tooltip's glossary term, a node ID, or a (panel or term, node ID)."""
 
 

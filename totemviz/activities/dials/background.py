@@ -42,7 +42,7 @@ class BackgroundRuns:
             for chain in finished:
                 self._collect(chain)
             self._delegate()
-        except (BrokenExecutor, OSError, NotImplementedError):  # A child process died or couldn't be started.
+        except BrokenExecutor, OSError, NotImplementedError:  # A child process died or couldn't be started.
             self._process_count = 0
             self.close()
         return bool(finished)

@@ -100,7 +100,7 @@ def _decode_run(encoded: bytes) -> DialRun | None:
     try:
         content = zlib.decompress(encoded)  # This also verifies a checksum.
         return msgspec.msgpack.decode(content, type=DialRun, dec_hook=_restore_series)
-    except (zlib.error, msgspec.DecodeError):
+    except zlib.error, msgspec.DecodeError:
         return None
 
 

@@ -7,7 +7,7 @@ from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from functools import cached_property
 from pathlib import Path
-from typing import Annotated, Any, NamedTuple, TypeAlias
+from typing import Annotated, Any, NamedTuple
 
 import msgspec
 
@@ -49,8 +49,8 @@ MAX_SCRIPT_TIME = Duration(900 * SECOND)
 _DOMINO_STATES = [state.value for state in State if state not in {*NEUTRAL_STATES, State.ACTION}]
 _GUIDE_HINT = ". The guide “Write a dial” describes all keys."
 
-Value: TypeAlias = Annotated[str, msgspec.Meta(max_length=40)] | bool | int | float
-_Text: TypeAlias = Annotated[str, msgspec.Meta(max_length=300)]
+type Value = Annotated[str, msgspec.Meta(max_length=40)] | bool | int | float
+type _Text = Annotated[str, msgspec.Meta(max_length=300)]
 
 
 class DialError(UserError):

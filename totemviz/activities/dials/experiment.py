@@ -143,7 +143,7 @@ class _MissingRun(NamedTuple):
     repetition: int
 
 
-def complete_chains(chains: Iterable[Chain]) -> Generator[DialRun, None, None]:
+def complete_chains(chains: Iterable[Chain]) -> Generator[DialRun]:
     """Compute the missing runs on all CPUs, and yield each one after adding it to its chain.
 
     Every chain runs once before any chain is repeated. Afterward, the experiment might need more runs near its limit.

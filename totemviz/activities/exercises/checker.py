@@ -92,7 +92,7 @@ class Checker:
         except SyntaxError as error:
             yield Abort(Mistake(f"{type(error).__name__}: {error.msg}", error.lineno or 0))
             return
-        except (ValueError, RecursionError, MemoryError):
+        except ValueError, RecursionError, MemoryError:
             yield Abort(Mistake("Python can't compile this file. Check that it contains your code."))
             return
         try:

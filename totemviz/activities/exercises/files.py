@@ -65,9 +65,9 @@ def read_source(path: Path) -> str:
     source = _read_text(path)
     try:
         functions = _collect_function_names(source)
-    except (SyntaxError, ValueError):
+    except SyntaxError, ValueError:
         return source  # This code can't run, and the checker reports the error.
-    except (RecursionError, MemoryError):
+    except RecursionError, MemoryError:
         raise UserError(f"{path} is too complex for Python to parse. Check that it contains your code.") from None
     if "update_and_pass" not in functions:  # The names of the other functions are common in unrelated network scripts.
         problem = f"{path} doesn't define update_and_pass, so it wasn't run."

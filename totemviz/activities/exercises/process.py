@@ -34,7 +34,7 @@ async def check_in_child(request: Request) -> AsyncGenerator[Update]:
         while True:
             try:
                 update = decoder.decode(await child.stdout.readline())
-            except (ValueError, msgspec.DecodeError):  # The line is too long, or the child has exited.
+            except ValueError, msgspec.DecodeError:  # The line is too long, or the child has exited.
                 update = _CRASH
             yield update
             if isinstance(update, Abort) or (isinstance(update, Progress) and update.is_done):

@@ -7,7 +7,6 @@ Interventions are written as in a scenario, but without `at`, because they are a
 from __future__ import annotations
 
 from dataclasses import replace
-from typing import TypeAlias
 
 import msgspec
 
@@ -66,8 +65,8 @@ class WhatIfAction(_NavigationAction, frozen=True, tag="what_if"):
     """A lesson action that reruns the simulation without the intervention that caused the event at the cursor."""
 
 
-NavigationAction: TypeAlias = WaitAction | StepForwardAction | StepBackAction | UndoAction | WhatIfAction
-LessonAction: TypeAlias = AnyIntervention | NavigationAction
+type NavigationAction = WaitAction | StepForwardAction | StepBackAction | UndoAction | WhatIfAction
+type LessonAction = AnyIntervention | NavigationAction
 
 TIMED_COMMANDS = ("send", "packets")
 """The commands whose effect depends on exact timing. The simulation pauses while a task asks for one of them."""

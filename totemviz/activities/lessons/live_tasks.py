@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from enum import StrEnum
-from typing import Literal, NamedTuple, TypeAlias
+from typing import Literal, NamedTuple
 
 import msgspec
 
@@ -159,7 +159,7 @@ def _had_close_call(cluster: StallCluster) -> bool:
     return cluster.rescue is not None and cluster.rescue.margin_ns < CLOSE_CALL_NS
 
 
-_Test: TypeAlias = Callable[[StallCluster], bool]
+type _Test = Callable[[StallCluster], bool]
 
 
 class _Rule(NamedTuple):
@@ -310,7 +310,7 @@ class RaceTask:
                 yield (len(chain.runs) + chain.progress) / chain.run_count
 
 
-LiveTask: TypeAlias = StallTask | RaceTask
+type LiveTask = StallTask | RaceTask
 
 
 class LiveTasks:

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Sequence
-from typing import Any, Literal, TypeAlias
+from typing import Any, Literal
 
 import msgspec
 
@@ -25,7 +25,7 @@ from totemviz.model.narration.formatting import format_sentence, format_wall_tim
 from totemviz.sim.interventions import AnyIntervention
 from totemviz.units import SECOND, Duration
 
-AnswerTopic: TypeAlias = Literal["", "cause", "fix"]
+type AnswerTopic = Literal["", "cause", "fix"]
 """The topic of a question about a variant, or "" if the question's choices don't depend on the variant."""
 
 STARTUP_NS = 10 * SECOND

@@ -9,7 +9,6 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from random import Random
-from typing import TypeAlias
 
 import msgspec
 
@@ -24,7 +23,7 @@ CHOICE_KEYS = "abcdef"
 DURATION_TOLERANCE = 0.25
 """Maximum relative error of a typed duration that still counts as correct."""
 
-QuizAnswer: TypeAlias = int | tuple[int, ...]
+type QuizAnswer = int | tuple[int, ...]
 """A choice index, a tuple of choice indexes in the order given, or a duration in nanoseconds."""
 
 

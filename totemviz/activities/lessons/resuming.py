@@ -170,7 +170,7 @@ def _restore_run(lesson: Lesson, record: ProgressRecord) -> LessonRun | None:
         try:
             source = parse_scenario(record.scenario, lesson.name, is_saved=True)
             validate_scenario(source, lesson.conf, lesson.name)
-        except (ScenarioError, ConfError):
+        except ScenarioError, ConfError:
             return None
         as_authored = msgspec.structs.replace(
             source, interventions=lesson.scenario.interventions, host_model=lesson.scenario.host_model

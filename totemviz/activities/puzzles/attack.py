@@ -9,7 +9,6 @@ from __future__ import annotations
 from collections import deque
 from collections.abc import Generator, Iterable, Iterator, Sequence
 from itertools import count
-from typing import TypeAlias
 
 from totemviz.activities.puzzles.cluster import OBSERVED_TYPES, PuzzleCluster
 from totemviz.activities.puzzles.goals import Verdict
@@ -25,7 +24,7 @@ MAX_EVENTS = 300_000
 
 RUNAWAY = Verdict(False, "The simulation was stopped, because the cluster never settled.")
 
-_Turns: TypeAlias = Generator[Turn, Move | None, None]
+type _Turns = Generator[Turn, Move | None]
 """A generator for part of an attack. It yields each turn and receives the learner's move, or None for a pass."""
 
 

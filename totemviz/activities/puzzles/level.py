@@ -11,7 +11,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterator
 from pathlib import Path
-from typing import Annotated, Literal, TypeAlias
+from typing import Annotated, Literal
 
 import msgspec
 
@@ -40,10 +40,10 @@ MAX_SETTLE_NS = 30 * SECOND
 MAX_WAIT_NS = 300 * SECOND
 _MAX_QUOTED_LENGTH = 40
 
-_Line: TypeAlias = Annotated[str, msgspec.Meta(min_length=1, max_length=100)]
-_Text: TypeAlias = Annotated[str, msgspec.Meta(min_length=1, max_length=600)]
-_PacketVerbs: TypeAlias = tuple[Literal["drop", "delay", "duplicate"], ...]
-_NodeVerbs: TypeAlias = tuple[Literal["write", "cut_power", "boot", "isolate", "reconnect"], ...]
+type _Line = Annotated[str, msgspec.Meta(min_length=1, max_length=100)]
+type _Text = Annotated[str, msgspec.Meta(min_length=1, max_length=600)]
+type _PacketVerbs = tuple[Literal["drop", "delay", "duplicate"], ...]
+type _NodeVerbs = tuple[Literal["write", "cut_power", "boot", "isolate", "reconnect"], ...]
 
 
 class LevelError(UserError):

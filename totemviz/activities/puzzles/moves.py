@@ -8,9 +8,9 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from enum import StrEnum
-from typing import Literal, NamedTuple, TypeAlias
+from typing import Literal, NamedTuple
 
-Node: TypeAlias = Literal["A", "B", "C"]
+type Node = Literal["A", "B", "C"]
 
 NODE_IDS: dict[Node, int] = {"A": 1, "B": 2, "C": 3}
 NODES: dict[int, Node] = {nodeid: node for node, nodeid in NODE_IDS.items()}

@@ -35,7 +35,7 @@ def decode_solution(level: Level, code: str) -> tuple[Move, ...]:
     padded_code = f"{code}=="  # The decoder ignores any excess padding.
     try:
         moves = msgspec.msgpack.decode(base64.urlsafe_b64decode(padded_code), type=tuple[Move, ...])
-    except (ValueError, msgspec.MsgspecError):
+    except ValueError, msgspec.MsgspecError:
         raise LevelError("The shared solution is damaged or incomplete. Copy the whole line again.") from None
     attack = PuzzleAttack.play(level, moves[:MAX_MOVES])
     were_all_moves_made = tuple(attack.moves) == moves

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 from itertools import takewhile
-from typing import NamedTuple, TypeAlias
+from typing import NamedTuple
 
 from totemviz.events import events as ev
 from totemviz.events.actions import ActionTopic, get_action_row
@@ -90,7 +90,7 @@ class Change(NamedTuple):
         return self.edge.get_event_id(self.span)
 
 
-Topic: TypeAlias = Change | ev.Event
+type Topic = Change | ev.Event
 
 
 class Reason(NamedTuple):

@@ -14,7 +14,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from functools import partial
 from posixpath import basename
-from typing import Any, Literal, NamedTuple, TypeAlias
+from typing import Any, Literal, NamedTuple
 
 from totemviz.events import events as ev
 from totemviz.events.actions import describe_action
@@ -50,7 +50,7 @@ from totemviz.protocols.totem.states import OPERATIONAL
 MILESTONE_TIMERS = ("token loss", "consensus", "token warning", "token retransmit")
 
 
-ToneName: TypeAlias = Literal["text", "dim", "head", "problem", "data", "membership"]
+type ToneName = Literal["text", "dim", "head", "problem", "data", "membership"]
 
 
 class EventStyle(NamedTuple):

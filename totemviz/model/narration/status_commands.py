@@ -58,7 +58,7 @@ def render_pvecm_status(node: NodeSnapshot, quorum: QuorumChanged | None, tree: 
         return PMXCFS_DOWN_ERROR
     try:
         conf = parse(tree["corosync.conf"].data.decode(), "corosync.conf")
-    except (ConfError, KeyError, UnicodeDecodeError):
+    except ConfError, KeyError, UnicodeDecodeError:
         return PMXCFS_DOWN_ERROR
     cluster_section = _PVECM_TEMPLATES["cluster"].format(conf=conf, secure="on" if conf.encrypted else "off")
     if not node.corosync_alive or quorum is None:

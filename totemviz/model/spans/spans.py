@@ -12,7 +12,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 from operator import attrgetter
-from typing import NamedTuple, TypeAlias
+from typing import NamedTuple
 
 import msgspec
 from msgspec.structs import replace
@@ -33,7 +33,7 @@ from totemviz.events.status import Part, State, Status
 from totemviz.model.copying import copy_with_fields
 from totemviz.units import MS, SECOND
 
-PartKey: TypeAlias = tuple[int, Part, str]
+type PartKey = tuple[int, Part, str]
 """The node ID, the kind of part, and the name, which together identify a part."""
 
 IMMEDIATE_NS = MS

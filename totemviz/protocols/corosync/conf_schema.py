@@ -12,7 +12,7 @@ import tomllib
 from collections.abc import Mapping, Sequence
 from difflib import get_close_matches
 from pathlib import Path
-from typing import Any, NamedTuple, TypeAlias
+from typing import Any, NamedTuple
 
 import msgspec
 
@@ -52,7 +52,7 @@ class LenientKeywordChoice(msgspec.Struct, frozen=True):
     fallback: str
 
 
-ValueRule: TypeAlias = IntegerRange | KeywordChoice | LenientKeywordChoice | None
+type ValueRule = IntegerRange | KeywordChoice | LenientKeywordChoice | None
 """The rule for a key's value. None accepts any text."""
 
 _INTEGER_RANGES = {f"u{bits}": IntegerRange(0, 2**bits - 1) for bits in (8, 16, 32, 64)}

@@ -12,7 +12,7 @@ from __future__ import annotations
 
 import struct
 from collections.abc import Mapping
-from typing import Any, ClassVar, Self, TypeAlias
+from typing import Any, ClassVar, Self
 
 import msgspec
 
@@ -458,7 +458,7 @@ class CryptoReconfig(KnownServiceMessage, frozen=True, tag="crypto_reconfig"):
 
 # Decoding
 
-ServiceMessage: TypeAlias = KnownServiceMessage | OpaqueMessage
+type ServiceMessage = KnownServiceMessage | OpaqueMessage
 
 _SERVICE_MESSAGE_TYPES: Mapping[int, type[KnownServiceMessage]] = {
     kind.message_id: kind
@@ -519,5 +519,5 @@ def _decode(body: bytes, kinds: Mapping[int, type[KnownServiceMessage]]) -> Serv
     try:
         _, _, *fields = kind.layout.unpack_from(body)
         return kind.from_fields(body[kind.layout.size :], *fields)
-    except (ValueError, struct.error):
+    except ValueError, struct.error:
         return OpaqueMessage(body)

@@ -11,7 +11,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from contextlib import suppress
-from typing import ClassVar, TypeVar
+from typing import ClassVar
 
 from totemviz.protocols.ha import file_formats
 from totemviz.protocols.ha.daemon_base import IDLE_ROUND_S, ROUND_S, DaemonStateSpec, HaDaemon
@@ -34,8 +34,6 @@ MASTER = "master"
 LOST = "lost_manager_lock"
 MAX_IDLE_ROUNDS = 90
 """Number of rounds without any service after which the master goes idle (about 15 minutes)."""
-
-_T = TypeVar("_T")
 
 
 class ClusterResourceManager(HaDaemon):
@@ -84,7 +82,7 @@ class ClusterResourceManager(HaDaemon):
                 return
         yield from super().feed_watchdog()
 
-    def _read_or_log(self, description: str, reader: HaCoroutine[_T]) -> HaCoroutine[_T | None]:
+    def _read_or_log[T](self, description: str, reader: HaCoroutine[T]) -> HaCoroutine[T | None]:
         try:
             return (yield from reader)
         except SyscallError as error:

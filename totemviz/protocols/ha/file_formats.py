@@ -7,7 +7,7 @@ The formats follow `PVE/HA/Config.pm` and `PVE/SectionConfig.pm`, and the defaul
 from __future__ import annotations
 
 import re
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 import msgspec
 
@@ -121,10 +121,7 @@ class LrmStatus(msgspec.Struct):
     timestamp: int = 0
 
 
-_T = TypeVar("_T")
-
-
-def decode_json(content: bytes | None, struct_type: type[_T]) -> _T:
+def decode_json[T](content: bytes | None, struct_type: type[T]) -> T:
     """Decode the `content` of a JSON status file into a `struct_type`. Empty content or None gives the defaults.
 
     Raises:

@@ -8,7 +8,7 @@ thrown into the generator. Operations that never block, such as reading the cloc
 from __future__ import annotations
 
 from collections.abc import Callable, Generator, Mapping
-from typing import Any, Literal, NamedTuple, Protocol, TypeAlias, TypeVar
+from typing import Any, Literal, NamedTuple, Protocol
 
 PMXCFS_DOWN_ERROR = "ipcc_send_rec[1] failed: Connection refused"
 """The error of a Proxmox VE daemon or command that can't connect to pmxcfs."""
@@ -225,7 +225,7 @@ class PingWatchdogDevice(NamedTuple):
     """
 
 
-Syscall: TypeAlias = (
+type Syscall = (
     RefreshClusterCall
     | CheckQuorumCall
     | ReadFileCall
@@ -240,6 +240,5 @@ Syscall: TypeAlias = (
     | PollWatchdogClients
     | PingWatchdogDevice
 )
-_T = TypeVar("_T")
-HaCoroutine: TypeAlias = Generator[Syscall, Any, _T]
+type HaCoroutine[T] = Generator[Syscall, Any, T]
 """A generator that yields `Syscall` requests, receives their results, and returns a value."""

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
-from typing import TypeAlias
 
 import msgspec
 
@@ -12,7 +11,7 @@ from totemviz.protocols.pmxcfs.coroutines import Blocking
 from totemviz.protocols.pmxcfs.process_context import ProcessId
 from totemviz.protocols.pmxcfs.wire import DfsmMessageType, NormalMessage
 
-SendState: TypeAlias = Callable[[DfsmMessageType, bytes], Blocking[CpgError]]
+type SendState = Callable[[DfsmMessageType, bytes], Blocking[CpgError]]
 """A function that multicasts a state message in the current epoch."""
 
 

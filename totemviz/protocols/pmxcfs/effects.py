@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import math
 import re
-from typing import TypeAlias
 
 import msgspec
 
@@ -200,4 +199,4 @@ class PmxcfsExited(Observation, frozen=True, gc=False, omit_defaults=True, tag="
     signal: str = ""
 
 
-Output: TypeAlias = Observation | CpgCall | SetTimer | CancelTimer
+type Output = Observation | CpgCall | SetTimer | CancelTimer

@@ -12,7 +12,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 from functools import wraps
-from typing import Any, ParamSpec
+from typing import Any
 
 import msgspec
 from msgspec.structs import replace
@@ -26,9 +26,6 @@ from totemviz.protocols.pmxcfs.vmlist import GuestList, GuestPath, parse_guest_p
 FILE_SIZE_MAX_BYTES = 1024 * 1024
 PATH_MAX = 4096
 LOCK_DIRECTORY = "priv/lock"
-
-
-Arguments = ParamSpec("Arguments")
 
 
 class TreeChange(msgspec.Struct, frozen=True, gc=False):
@@ -65,7 +62,9 @@ class _ErrnoError(Exception):
         self.errno = errno
 
 
-def _returns_errno(operation: Callable[Arguments, OperationResult]) -> Callable[Arguments, OperationResult]:
+def _returns_errno[**Arguments](
+    operation: Callable[Arguments, OperationResult],
+) -> Callable[Arguments, OperationResult]:
     """Wrap a file operation so that it returns a negative errno instead of raising `_ErrnoError`."""
 
     @wraps(operation)

@@ -12,7 +12,6 @@ from __future__ import annotations
 
 import struct
 from enum import IntEnum
-from typing import TypeAlias
 
 import msgspec
 
@@ -152,7 +151,7 @@ class StateMessage(msgspec.Struct, frozen=True, gc=False):
     payload: bytes
 
 
-DfsmMessage: TypeAlias = NormalMessage | StateMessage
+type DfsmMessage = NormalMessage | StateMessage
 
 
 def encode_message(message: DfsmMessage) -> bytes:

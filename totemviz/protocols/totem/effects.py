@@ -10,7 +10,6 @@ Times are integer nanoseconds. Node IDs and sequence numbers are unsigned 32-bit
 from __future__ import annotations
 
 from enum import StrEnum
-from typing import TypeAlias
 
 import msgspec
 
@@ -400,6 +399,4 @@ class PacketDelivered(Observation, frozen=True, gc=False, tag="packet_delivered"
     checksum: int
 
 
-Output: TypeAlias = (
-    Observation | SendPacket | SetTimer | CancelTimer | DeliverPacket | TokenSent | StoreRingId | FlushSocket
-)
+type Output = Observation | SendPacket | SetTimer | CancelTimer | DeliverPacket | TokenSent | StoreRingId | FlushSocket

@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import struct
 from collections.abc import Callable
-from typing import TypeAlias
 
 import msgspec
 from msgspec.structs import astuple
@@ -224,7 +223,7 @@ class HoldCancel(msgspec.Struct, gc=False, tag="token_hold_cancel"):
         return _HOLD.pack(_HEADERS[HOLD_CANCEL], self.nodeid, self.target, self.ring_id.rep, self.ring_id.seq)
 
 
-TotemMessage: TypeAlias = Token | Mcast | MergeDetect | Join | CommitToken | HoldCancel
+type TotemMessage = Token | Mcast | MergeDetect | Join | CommitToken | HoldCancel
 
 _HEADERS = tuple(struct.pack("<HBBB", MAGIC, VERSION, kind, NOT_ENCAPSULATED) for kind in range(len(TYPE_NAMES)))
 # Every message starts with a five-byte header, followed by the sender and the target.

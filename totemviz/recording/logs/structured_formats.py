@@ -177,7 +177,7 @@ def _read_json_text(text: str) -> list[SplitLogLine] | None:
     objects = text[text.index("{") : text.rfind("}") + 1]  # This drops the parts of an array that spans several lines.
     try:
         records = list(_find_records(msgspec.json.decode(f"[{objects}]")))
-    except (msgspec.MsgspecError, UnicodeDecodeError, RecursionError):
+    except msgspec.MsgspecError, UnicodeDecodeError, RecursionError:
         return None
     return [header for record in records for header in _convert_record(record)] if objects else None
 

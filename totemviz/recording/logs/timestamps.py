@@ -110,7 +110,7 @@ class TimestampParser:
                     offset_ns = 0
                 case "clock":
                     time_ns = self._parse_clock(stamp)
-        except (ValueError, OverflowError, LookupError):
+        except ValueError, OverflowError, LookupError:
             return NO_TIME, None
         return (time_ns, offset_ns) if 0 <= time_ns < MAX_TIME_NS else (NO_TIME, None)
 

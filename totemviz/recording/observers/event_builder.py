@@ -16,7 +16,7 @@ from collections.abc import Callable, Iterable, Iterator
 from functools import lru_cache, partial
 from itertools import count
 from operator import itemgetter
-from typing import NamedTuple, TypeAlias
+from typing import NamedTuple
 
 import msgspec
 
@@ -47,7 +47,7 @@ _FLUSH_INTERVAL_MESSAGES = 4096
 
 _decode_cached = lru_cache(maxsize=8)(wire.decode)  # The copies of a multicast are consecutive.
 
-_MessageKey: TypeAlias = tuple[int, int, bytes]
+type _MessageKey = tuple[int, int, bytes]
 """The identity of a message in transit: (sender, knet sequence number or 0, bytes)."""
 
 

@@ -11,7 +11,6 @@ from __future__ import annotations
 from bisect import bisect_right
 from collections import defaultdict, deque
 from operator import attrgetter
-from typing import TypeAlias
 
 import msgspec
 
@@ -108,7 +107,7 @@ def find_link_changes(traffic: Traffic, resets: list[Inference]) -> list[Inferen
     return changes
 
 
-_PongTimes: TypeAlias = defaultdict[tuple[int, int, int], list[int]]
+type _PongTimes = defaultdict[tuple[int, int, int], list[int]]
 """The times at which pongs arrived, by (receiving node, host, link number)."""
 
 

@@ -55,7 +55,7 @@ class MessageTable:
     def sort(self) -> None:
         """Sort the messages by time, because the frames of a file can be out of order."""
         times_ns = self.times_ns
-        is_sorted = all(map(le, times_ns, islice(times_ns, 1, None)))
+        is_sorted = all(map(le, times_ns, islice(times_ns, 1, None), strict=False))
         if not is_sorted:
             self.keep(sorted(range(len(self)), key=times_ns.__getitem__))
 

@@ -161,7 +161,7 @@ class Capture:
             raise CaptureError(f"{self.file}: {error.strerror}. Check the path and its permissions.") from None
         except CorruptCaptureError as error:
             self._warn_of_damage(str(error))
-        except (DecompressionError, struct.error, IndexError):
+        except DecompressionError, struct.error, IndexError:
             self._warn_of_damage("The file is damaged")
 
     def _start_reading(self, source: InputSource) -> Iterator[Record]:

@@ -8,12 +8,12 @@ from __future__ import annotations
 
 import struct
 from collections.abc import Callable, Iterator
-from typing import BinaryIO, TypeAlias
+from typing import BinaryIO
 
 from totemviz.sentinels import MAX_TIME_NS
 from totemviz.units import SECOND, US
 
-Record: TypeAlias = tuple[int, int, bytes]
+type Record = tuple[int, int, bytes]
 """The (Unix time in nanoseconds, link type, bytes) of a captured frame."""
 
 NO_TIMESTAMP = -1

@@ -9,7 +9,7 @@ import struct
 from enum import Enum
 from functools import lru_cache
 from socket import AF_INET, AF_INET6, inet_ntop
-from typing import NamedTuple, TypeAlias
+from typing import NamedTuple
 
 from totemviz.recording.packets.pcap_formats import NO_TIMESTAMP
 
@@ -82,9 +82,9 @@ class _Fragment(NamedTuple):
     frame: int
 
 
-Endpoints: TypeAlias = tuple[str, int, str, int]
+type Endpoints = tuple[str, int, str, int]
 """The (source address, source port, target address, target port) of a datagram."""
-_Packet: TypeAlias = tuple[bytes, bytes, bytes]
+type _Packet = tuple[bytes, bytes, bytes]
 """The (source address, target address, payload) of a complete IP packet that carries UDP."""
 
 
@@ -133,7 +133,7 @@ class FrameDecoder:
                 return None
             source, target, data = packet
             source_port, target_port = _PORTS.unpack_from(data)
-        except (struct.error, IndexError):  # The frame ends inside a header.
+        except struct.error, IndexError:  # The frame ends inside a header.
             self.unreadable[number] = UnreadablePacket(Obstacle.TRUNCATED, len(frame))
             return None
         endpoints = (_format_address(source), source_port, _format_address(target), target_port)

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping
 from functools import partial
-from typing import Any, TypeAlias
+from typing import Any
 
 from totemviz.events import events as ev
 from totemviz.events.events import EventId
@@ -33,7 +33,7 @@ STOP_DETECTION_NS = 1300 * MS
 REMOTE_COMMAND_NS = 100 * MS
 """The time to run a command on another node over SSH."""
 
-GuestTaskCallback: TypeAlias = Callable[[Any, EventId], None]
+type GuestTaskCallback = Callable[[Any, EventId], None]
 """Called with the result of a task and the ID of its last event."""
 
 

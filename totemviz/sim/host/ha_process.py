@@ -6,7 +6,7 @@ The HA daemons are the cluster resource manager (CRM), the local resource manage
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import TYPE_CHECKING, Any, Literal, TypeAlias
+from typing import TYPE_CHECKING, Any, Literal
 
 from totemviz.events.events import EventId, GuestNotFound, HaCommandIgnored
 from totemviz.protocols.ha import syscalls
@@ -18,10 +18,10 @@ if TYPE_CHECKING:
 
 _LOG_LEVELS = {"err": LogLevel.ERROR, "warning": LogLevel.WARNING, "notice": LogLevel.NOTICE, "info": LogLevel.INFO}
 
-ExitCallback: TypeAlias = Callable[[EventId], None]
+type ExitCallback = Callable[[EventId], None]
 """Called with the ID of the event at which a process exited."""
 
-StateChangeCallback: TypeAlias = Callable[["HaProcess", str, str, str, str], None]
+type StateChangeCallback = Callable[["HaProcess", str, str, str, str], None]
 """Called with a process, and the arguments of its `report_state_change` call."""
 
 

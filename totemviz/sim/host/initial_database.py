@@ -140,7 +140,7 @@ def decompress_database(text: str) -> bytes:
     decompressor = zlib.decompressobj()
     try:
         content = decompressor.decompress(b64decode(text), MAX_DATABASE_BYTES)
-    except (zlib.error, ValueError):
+    except zlib.error, ValueError:
         raise DatabaseError("it is damaged") from None
     if not decompressor.eof:
         raise DatabaseError(f"it has more than {MAX_DATABASE_BYTES} bytes")

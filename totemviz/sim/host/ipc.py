@@ -13,7 +13,7 @@ from __future__ import annotations
 from collections import deque
 from collections.abc import Callable
 from functools import partial
-from typing import Any, NamedTuple, TypeAlias
+from typing import Any, NamedTuple
 
 from msgspec.structs import replace
 
@@ -27,10 +27,10 @@ from totemviz.protocols.totem.shared_decode_cache import shared_by_receivers
 from totemviz.sim.host.processes import IPC_NS, HostProcesses
 from totemviz.sim.host.threads import COROSYNC, PMXCFS, EffectHandlers, ObservationListeners, ThreadTask
 
-CpgEvent: TypeAlias = corosync.CpgConfchg | corosync.CpgDelivered
-CpgResponse: TypeAlias = tuple[corosync.CpgError, list[Any]]
+type CpgEvent = corosync.CpgConfchg | corosync.CpgDelivered
+type CpgResponse = tuple[corosync.CpgError, list[Any]]
 """The result of a request, and the effects that corosync has to execute."""
-CpgRequest: TypeAlias = Callable[[CorosyncDaemon], CpgResponse]
+type CpgRequest = Callable[[CorosyncDaemon], CpgResponse]
 
 
 RING_BUFFER_BYTES = 1 << 20

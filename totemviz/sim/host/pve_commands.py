@@ -14,7 +14,7 @@ broadcasts.
 from __future__ import annotations
 
 from collections.abc import Callable, Generator
-from typing import NamedTuple, TypeAlias
+from typing import NamedTuple
 
 from totemviz.protocols.ha.cluster_fs import LOCK_DIRECTORY
 from totemviz.protocols.ha.file_formats import parse_resources
@@ -90,8 +90,8 @@ class ErrorMessage(NamedTuple):
     reason: str
 
 
-ClientProgram: TypeAlias = Generator[SystemCall | SleepStep | ClusterLogWrite | NextWrite | ErrorMessage, int, int]
-ReadFile: TypeAlias = Callable[[str], bytes | None]
+type ClientProgram = Generator[SystemCall | SleepStep | ClusterLogWrite | NextWrite | ErrorMessage, int, int]
+type ReadFile = Callable[[str], bytes | None]
 """Function that returns a file's content in /etc/pve: None if it is missing, empty for a directory."""
 
 

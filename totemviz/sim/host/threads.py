@@ -12,7 +12,7 @@ from __future__ import annotations
 from collections import deque
 from collections.abc import Callable
 from enum import StrEnum
-from typing import Any, Literal, NamedTuple, TypeAlias
+from typing import Any, Literal, NamedTuple
 
 import msgspec
 
@@ -32,17 +32,17 @@ HA_DAEMONS = (WATCHDOG_MUX, PVE_HA_CRM, PVE_HA_LRM)
 HOST = "host"
 """The process name that selects all processes on a host."""
 
-EffectHandlers: TypeAlias = dict[type, Callable[[str, Any, EventId], EventId | None]]
+type EffectHandlers = dict[type, Callable[[str, Any, EventId], EventId | None]]
 """Handlers, by effect type. An effect is an action that a daemon requests, such as sending a packet.
 
 Each handler takes the process name, the effect, and its cause, and returns the ID of the event that it recorded, or
 None.
 """
 
-ObservationListeners: TypeAlias = dict[type, Callable[[Any, EventId], None]]
+type ObservationListeners = dict[type, Callable[[Any, EventId], None]]
 """Callbacks, by observation type. Each takes the observation (a fact that a daemon reports) and its event ID."""
 
-_TimerKey: TypeAlias = tuple[str, str]
+type _TimerKey = tuple[str, str]
 """The name of a process, and the name of one of its timers."""
 
 NOTICEABLE_BLOCK_NS = 1_000_000

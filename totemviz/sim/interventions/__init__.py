@@ -13,7 +13,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from functools import reduce
 from operator import or_
-from typing import TYPE_CHECKING, TypeAlias
+from typing import TYPE_CHECKING
 
 from totemviz.sim.interventions.base import Intervention as Intervention
 from totemviz.sim.interventions.config import *
@@ -38,7 +38,7 @@ INTERVENTION_TYPES = {str(kind.__struct_config__.tag): kind for kind in _iter_le
 """All concrete intervention classes, by their `action` tag."""
 
 if TYPE_CHECKING:
-    AnyIntervention: TypeAlias = Intervention
+    type AnyIntervention = Intervention
 else:
     AnyIntervention = reduce(or_, INTERVENTION_TYPES.values())
     """The union of all intervention classes, which msgspec needs for decoding."""

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from typing import TYPE_CHECKING, ClassVar, Final, Literal, NamedTuple, Self, TypeAlias
+from typing import TYPE_CHECKING, ClassVar, Final, Literal, NamedTuple, Self
 
 import msgspec
 
@@ -23,10 +23,10 @@ if TYPE_CHECKING:
 QNETD: Final = "qnetd"
 """The name of the QNetd host in interventions."""
 
-Endpoint: TypeAlias = int | Literal["qnetd"]
+Endpoint = int | Literal["qnetd"]  # A `type` statement would hide the union from the code that inspects the fields.
 """One end of a network link: a node ID, or `QNETD`."""
 
-FieldError: TypeAlias = tuple[str, str] | None
+type FieldError = tuple[str, str] | None
 """The name of an invalid field and an error message, or None if there is no error."""
 
 

@@ -8,17 +8,17 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Callable
-from typing import Any, NamedTuple, Protocol, TypeAlias
+from typing import Any, NamedTuple, Protocol
 
 from totemviz.events import events as ev
 from totemviz.events.status import Part, State, Status
 from totemviz.sim.host.host import Host, HostEnvironment
 from totemviz.sim.net.links import PacketInFlight
 
-Listener: TypeAlias = Callable[[int, Any], None]
+type Listener = Callable[[int, Any], None]
 """Called with the node ID and the body of an event, as soon as it has been recorded."""
 
-Reader: TypeAlias = Callable[[int], None]
+type Reader = Callable[[int], None]
 """Called with a node ID at the end of a step. It reports the current status of some of the node's parts."""
 
 HOST_EVENTS = (ev.NodeAdded, ev.NodeBooted, ev.BootStalled, ev.NodeFenced, ev.NodePoweredOff)

@@ -15,7 +15,7 @@ from __future__ import annotations
 import itertools
 from collections.abc import Callable
 from contextlib import suppress
-from typing import TypeAlias, cast
+from typing import cast
 
 import apsw
 import msgspec
@@ -24,7 +24,7 @@ from totemviz.protocols.pmxcfs.effects import DiskIo
 from totemviz.protocols.pmxcfs.linux_errno import Errno
 from totemviz.sim.storage.file_content import FileContent, share_bytes
 
-FileContents: TypeAlias = dict[str, FileContent]
+type FileContents = dict[str, FileContent]
 """File contents by file name."""
 
 _SQLITE_ERROR: dict[int, int] = {Errno.EIO: apsw.SQLITE_IOERR, Errno.ENOSPC: apsw.SQLITE_FULL}

@@ -5,7 +5,7 @@ These are the stall screen and the dial screen. Both also work outside a lesson.
 
 from __future__ import annotations
 
-from typing import ClassVar, TypeVar
+from typing import ClassVar
 
 from textual import on
 from textual.app import ComposeResult
@@ -28,12 +28,10 @@ from totemviz.tui.widgets.messages import QuestionAnswered
 from totemviz.views.drawing.palette import Palette, create_palette
 from totemviz.views.drawing.theme import DARK
 
-_Result = TypeVar("_Result")
-
 _CONTINUE_HINT = KeyHint("lesson.next", priority=TOP_PRIORITY)
 
 
-class LessonHostScreen(Screen[_Result]):
+class LessonHostScreen[Result](Screen[Result]):
     """A screen with one picture and a footer. During a lesson, the lesson panel is between them.
 
     Subclasses implement `list_own_hints`, and call `redraw` after each change.

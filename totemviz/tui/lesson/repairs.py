@@ -7,7 +7,7 @@ downtime and time without quorum.
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import Literal, NamedTuple, TypeAlias
+from typing import Literal, NamedTuple
 
 from totemviz.activities.lessons.outage_variants import STARTUP_NS
 from totemviz.activities.lessons.repairs import Damage, Repair, measure_damage, simulate_repair_job
@@ -20,7 +20,7 @@ from totemviz.units import SECOND
 BAR_WIDTH = 12
 WATCH_KEY = "w"
 
-_Choice: TypeAlias = Repair | Literal["unchanged"]
+type _Choice = Repair | Literal["unchanged"]
 
 
 class _Trial(NamedTuple):

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import textwrap
 from collections.abc import Collection, Iterable, Iterator
-from typing import Literal, NamedTuple, TypeAlias
+from typing import Literal, NamedTuple
 
 from totemviz.activities.progress import GLYPH_FINISHED, GLYPH_NOT_STARTED
 from totemviz.activities.puzzles.game import Game, Phase, Review
@@ -20,7 +20,7 @@ from totemviz.formatting import format_count, join_with_and
 from totemviz.model.narration.formatting import format_sentence
 from totemviz.tui.commands.table import Keymap
 
-Mood: TypeAlias = Literal["plain", "dim", "damage", "safe"]
+type Mood = Literal["plain", "dim", "damage", "safe"]
 """The meaning of a piece of text, which determines its color."""
 
 SHARE_KEY = "s"

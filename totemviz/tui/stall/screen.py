@@ -9,7 +9,7 @@ from __future__ import annotations
 import re
 from collections.abc import Callable
 from time import monotonic
-from typing import ClassVar, Literal, TypeAlias
+from typing import ClassVar, Literal
 
 from textual.binding import Binding, BindingType
 
@@ -36,7 +36,7 @@ FRAME_S = 0.05
 BUTTONS = {"fault": "Stall/release", "step.next": "Next change", "lesson.back": "start over"}
 """The labels that replace the keys on a touch screen, by command ID."""
 
-Destination: TypeAlias = StallCluster | Literal["dial"] | None
+type Destination = StallCluster | Literal["dial"] | None
 """Where the user wants to go: to one cluster's run in the simulator, to the dial, or back."""
 
 _LESSONS_KEY = "l"

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
-from typing import NamedTuple, TypeAlias
+from typing import NamedTuple
 
 from rich.cells import cell_len
 from textual import events, on
@@ -14,7 +14,7 @@ from textual.widgets import OptionList
 
 from totemviz.tui.widgets.dialogs import Dialog
 
-Action: TypeAlias = Callable[[], object]
+type Action = Callable[[], object]
 
 
 class Surroundings(NamedTuple):

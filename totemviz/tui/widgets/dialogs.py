@@ -5,7 +5,7 @@ from __future__ import annotations
 import textwrap
 import time
 from collections.abc import Callable, Iterable, Mapping, Sequence
-from typing import Any, ClassVar, Generic, NamedTuple, TypeVar
+from typing import Any, ClassVar, NamedTuple
 
 from rich.cells import cell_len
 from textual import events, on
@@ -20,8 +20,6 @@ from textual.widgets.option_list import Option
 
 from totemviz.jobs import Job
 from totemviz.tui.commands.table import format_key
-
-T = TypeVar("T")
 
 MAX_FIELD_CHARS = 65_536
 MIN_DETAIL_WIDTH = 38
@@ -127,7 +125,7 @@ class PromptField(NamedTuple):
     value: str = ""
 
 
-class PromptDialog(Dialog[T | None]):
+class PromptDialog[T](Dialog[T | None]):
     """A dialog with one or more text fields. Its result is the parsed input, or None if the user cancels.
 
     Args:
@@ -181,7 +179,7 @@ class PromptDialog(Dialog[T | None]):
             self.dismiss(result)
 
 
-class MenuItem(NamedTuple, Generic[T]):
+class MenuItem[T](NamedTuple):
     """A row of a menu.
 
     Attributes:
@@ -195,7 +193,7 @@ class MenuItem(NamedTuple, Generic[T]):
     detail: str = ""
 
 
-def build_menu_options(items: Sequence[MenuItem[T]], width: int, *, is_stacked: bool = False) -> list[Option]:
+def build_menu_options[T](items: Sequence[MenuItem[T]], width: int, *, is_stacked: bool = False) -> list[Option]:
     """Convert menu items to the options of a Textual `OptionList` that is `width` cells wide.
 
     The details form a second column if there is room, and otherwise, or with `is_stacked`, a second line. Headings
@@ -219,14 +217,14 @@ def build_menu_options(items: Sequence[MenuItem[T]], width: int, *, is_stacked: 
     return options
 
 
-class MenuChoice(NamedTuple, Generic[T]):
+class MenuChoice[T](NamedTuple):
     """The result of a `MenuDialog`: the `value` of the chosen item, and the Textual name of the `key` that chose it."""
 
     value: T
     key: str
 
 
-class MenuDialog(Dialog[MenuChoice[T] | None]):
+class MenuDialog[T](Dialog[MenuChoice[T] | None]):
     """A dialog with a list of items. Its result is a `MenuChoice`, or None if the user cancels.
 
     Args:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import TYPE_CHECKING, Any, Protocol, TypeVar
+from typing import TYPE_CHECKING, Any, Protocol
 
 from textual.screen import Screen
 
@@ -18,8 +18,6 @@ from totemviz.tui.settings import Settings
 
 if TYPE_CHECKING:
     from totemviz.activities.lessons.runner import LessonRun
-
-T = TypeVar("T")
 
 
 class WorkspaceApi(Protocol):
@@ -57,7 +55,7 @@ class WorkspaceApi(Protocol):
 
     def show_notice(self, text: str, *, is_optional: bool = False) -> None: ...
 
-    def run_job(
+    def run_job[T](
         self,
         job: Job[T],
         on_done: Callable[[T], object],

@@ -8,7 +8,7 @@ from __future__ import annotations
 import math
 from collections import defaultdict
 from functools import lru_cache
-from typing import NamedTuple, TypeAlias
+from typing import NamedTuple
 
 from totemviz.views.drawing.geometry import Offset, Region
 
@@ -44,7 +44,7 @@ class Point(NamedTuple):
         return Point(self.x + (other.x - self.x) * share, self.y + (other.y - self.y) * share)
 
 
-Curve: TypeAlias = tuple[Point, ...]
+type Curve = tuple[Point, ...]
 _SHARES = tuple(index / _SAMPLES_PER_CURVE for index in range(_SAMPLES_PER_CURVE + 1))
 """The positions along a curve, from 0 to 1, at which it is sampled."""
 
@@ -110,7 +110,7 @@ def trace_route(circle: Circle, source: int, target: int) -> Curve:
 
 def _trace_bend(start: Point, control: Point, end: Point) -> Curve:
     """Return a quadratic Bézier curve."""
-    return tuple(map(Point.move_toward, trace_line(start, control), trace_line(control, end), _SHARES))
+    return tuple(map(Point.move_toward, trace_line(start, control), trace_line(control, end), _SHARES, strict=True))
 
 
 @lru_cache(maxsize=256)

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from enum import StrEnum
-from typing import NamedTuple, TypeAlias
+from typing import NamedTuple
 
 from rich.color import Color, blend_rgb
 from rich.style import Style
@@ -72,7 +72,7 @@ class Blend(NamedTuple):
     share: float
 
 
-Paint: TypeAlias = Tone | Blend
+type Paint = Tone | Blend
 
 CURSOR_BACKGROUND = Blend(Tone.PAGE, Tone.TEXT, 0.12)
 """The background of the current row in a list. The row also needs a marker, for terminals without shades."""

@@ -9,15 +9,15 @@ import sys
 from collections.abc import Mapping, Sequence
 from enum import IntEnum, auto
 from types import MappingProxyType
-from typing import NamedTuple, TypeAlias
+from typing import NamedTuple
 
 from totemviz.views.drawing.geometry import Offset, Region
 from totemviz.views.drawing.palette import Paint, Tone
 
-Cell: TypeAlias = tuple[str, Paint, Paint, bool]
+type Cell = tuple[str, Paint, Paint, bool]
 """A character, its color, its background color, and whether it is bold."""
 
-Patch: TypeAlias = Mapping[tuple[int, int], Cell]
+type Patch = Mapping[tuple[int, int], Cell]
 """A subset of the cells of a canvas, keyed by (column, row)."""
 
 ON_APPEARANCE = sys.maxsize

@@ -9,7 +9,6 @@ from collections.abc import Iterable
 from functools import lru_cache
 from io import StringIO
 from itertools import zip_longest
-from typing import TypeAlias
 
 from rich.cells import cell_len, set_cell_size
 from rich.console import Console
@@ -18,8 +17,8 @@ from rich.text import Text
 from totemviz.sanitize import escape_controls
 from totemviz.views.drawing.palette import Tone
 
-Span: TypeAlias = tuple[str, Tone]
-Line: TypeAlias = list[Span]
+type Span = tuple[str, Tone]
+type Line = list[Span]
 """Pieces of text that follow each other in one row. `Canvas.put_line` draws them."""
 
 _CONSOLE = Console(file=StringIO())

@@ -6,13 +6,12 @@ from collections import defaultdict
 from enum import Enum
 from functools import lru_cache
 from itertools import pairwise
-from typing import TypeAlias
 
 from totemviz.views.drawing.canvas import Canvas
 from totemviz.views.drawing.geometry import Offset, Region
 from totemviz.views.drawing.palette import Blend, Paint, Tone
 
-Wire: TypeAlias = tuple[Offset, ...]
+type Wire = tuple[Offset, ...]
 """Adjacent cells. The first and the last belong to the parts that the wire joins, so they aren't drawn."""
 
 IDLE_COLOR = Blend(Tone.LINE, Tone.FAINT, 0.5)

@@ -183,7 +183,7 @@ def _identify_by_header(items: list[Item], others: list[Item]) -> Iterator[Item]
 
 def _spell_out_contents(ours: Item, theirs: Item) -> None:
     """Set both payloads to their contents from the last common one, because a label names only the main content."""
-    common = takewhile(bool, map(eq, ours.contents, theirs.contents))
+    common = takewhile(bool, map(eq, ours.contents, theirs.contents, strict=False))
     start = max(0, sum(common) - 1)
     for item in ours, theirs:
         item.fields["payload"] = ("… + " if start else "") + " + ".join(item.contents[start:])

@@ -9,7 +9,6 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from enum import Enum, member
-from typing import TypeAlias
 
 from totemviz.events import events as ev
 from totemviz.events.status import State
@@ -33,7 +32,7 @@ from totemviz.sim.host.threads import HostModel
 from totemviz.sim.host.watchdog import WatchdogDevice
 from totemviz.sim.storage.disk import Disk
 
-Function: TypeAlias = Callable[..., object]
+type Function = Callable[..., object]
 
 
 class Case(Enum):

@@ -6,7 +6,7 @@ Values that a recording doesn't provide are `UNKNOWN` and are omitted.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
-from typing import Any, NamedTuple, TypeAlias
+from typing import Any, NamedTuple
 
 from totemviz.events import events as ev
 from totemviz.events.events import UNKNOWN, Event
@@ -22,7 +22,7 @@ from totemviz.protocols.totem.states import GATHER, RECOVERY
 from totemviz.sim.host.watchdog import TIMEOUT_NS
 from totemviz.views.listing import Value
 
-_Fields: TypeAlias = dict[str, object]
+type _Fields = dict[str, object]
 
 
 class _Change(NamedTuple):

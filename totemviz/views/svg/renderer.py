@@ -16,7 +16,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from enum import IntEnum
 from html import escape
 from itertools import accumulate, groupby
-from typing import NamedTuple, TypeAlias
+from typing import NamedTuple
 
 from rich.cells import cell_len
 from rich.color import blend_rgb
@@ -45,7 +45,7 @@ _WORD = r"[!-~¡-ſ]+"  # Printable ASCII, Latin-1, and Latin Extended-A.
 _TEXT_PIECE = re.compile(rf"(?P<words>{_WORD}(?: {_WORD})*)|(?P<graphic>[─-▟⠀-⣿])(?P=graphic)*|\S")
 """Matches Latin words, repetitions of a graphic character, or one other character, whose width depends on the font."""
 
-Rows: TypeAlias = Sequence[Iterable[Segment]]
+type Rows = Sequence[Iterable[Segment]]
 
 
 class Frame(NamedTuple):

@@ -160,7 +160,7 @@ def _list_segments(surface: RunCanvas, spans: list[Span]) -> list[Segment]:
 def _look_alike(log: SpanLog, lane: Lane, other: Lane) -> bool:
     if lane.part is not other.part or len(lane.problems) != len(other.problems):
         return False
-    return all(map(partial(_match_segments, log), lane.problems, other.problems))
+    return all(map(partial(_match_segments, log), lane.problems, other.problems, strict=True))
 
 
 def _match_segments(log: SpanLog, one: Segment, other: Segment) -> bool:

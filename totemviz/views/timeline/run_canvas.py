@@ -6,7 +6,6 @@ from bisect import bisect_right
 from collections.abc import Iterable, Iterator
 from functools import partial
 from itertools import groupby
-from typing import TypeVar
 
 from totemviz.events.state_table import Severity
 from totemviz.events.status import Part, State
@@ -31,8 +30,6 @@ _NON_TEXT = frozenset(" ─╌┄┊│▏▁▂▃▄▅▆▇█▒░")
 _PART_TONES = {Part.TOKEN: Tone.TOKEN, Part.MEMBERSHIP: Tone.MEMBERSHIP, Part.CLIENT: Tone.DATA}
 _STATE_TONES = {State.ACTION: Tone.HEAD, State.TOKEN_TIMEOUT: Tone.PROBLEM, State.WRITE_LOST: Tone.PROBLEM}
 
-_Value = TypeVar("_Value")
-
 
 def tint(tone: Tone, share: float) -> Blend:
     """Return the background color of the Timeline view with a fraction `share` (0 to 1) of `tone` mixed in."""
@@ -45,7 +42,7 @@ def choose_tone(span: Span) -> Tone:
     return _STATE_TONES.get(span.state) or _PART_TONES.get(span.status.part, default)
 
 
-def group_columns(values: Iterable[_Value], start: int = 0) -> Iterator[tuple[_Value, range]]:
+def group_columns[Value](values: Iterable[Value], start: int = 0) -> Iterator[tuple[Value, range]]:
     """Yield each value that consecutive columns share, with these columns. The first value is in column `start`."""
     for value, same in groupby(values):
         end = start + len(list(same))

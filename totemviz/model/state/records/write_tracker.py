@@ -10,7 +10,7 @@ therefore uses copy-on-write: `copy` duplicates only a few dicts, and a write is
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 import msgspec
 
@@ -30,8 +30,6 @@ from totemviz.protocols.pmxcfs.tree_entry import TreeEntry
 from totemviz.protocols.totem import effects as totem
 
 _STORAGE_LOCK_PREFIX = "priv/lock/storage-"
-
-_Key = TypeVar("_Key")
 
 
 class _ChangeRef(NamedTuple):
@@ -340,7 +338,7 @@ class WriteTracker:
             self._record_stage(event, WriteStage.FINISHED, [_ChangeRef(body.write, WHOLE_WRITE)])
 
 
-def _set_or_remove(table: dict[_Key, _Refs], key: _Key, refs: Sequence[_ChangeRef]) -> None:
+def _set_or_remove[Key](table: dict[Key, _Refs], key: Key, refs: Sequence[_ChangeRef]) -> None:
     """Store operations under a key. Any earlier entry is replaced or removed, because IDs can be reused."""
     if refs:
         table[key] = tuple(refs)

@@ -12,7 +12,7 @@ from collections.abc import Mapping, Sequence
 from enum import Enum, auto
 from itertools import pairwise, zip_longest
 from math import inf
-from typing import NamedTuple, TypeAlias
+from typing import NamedTuple
 
 from msgspec.structs import astuple
 
@@ -32,7 +32,7 @@ from totemviz.protocols.pmxcfs.linux_errno import Errno
 from totemviz.protocols.totem.effects import RingId
 from totemviz.views.cluster.queries.order_blocks import OrderBlock
 
-Item: TypeAlias = Message | Configuration
+type Item = Message | Configuration
 
 
 class _SortKey(NamedTuple):
