@@ -477,7 +477,7 @@ def test_knet_fragments_are_reassembled(tmp_path: Path) -> None:
     capture.send_raw(0, 1, 2, build_knet_fragment(1, 5, data[300:], 2, 2))
     capture.send_raw(1, 1, 2, build_knet_fragment(1, 5, data[:300], 2, 1))
     capture.send_raw(2, 1, 2, build_knet_fragment(1, 6, data[:300], 2, 1))
-    capture.send_raw(3, 1, 2, build_knet_fragment(1, 7, data, model=3))
+    capture.send_raw(3, 1, 2, build_knet_fragment(1, 7, data, model=1))
     capture.send_raw(4, 1, 2, build_knet_fragment(1, 8, data, fragment_count=2, number=3))
     capture.send_raw(
         5, 1, 2, build_knet_fragment(1, 9, data[:300], 2, 1)
@@ -485,7 +485,7 @@ def test_knet_fragments_are_reassembled(tmp_path: Path) -> None:
     recording = capture.load()
     assert recording.summary.messages["mcast"] == 1
     assert recording.summary.frames - recording.summary.decoded == 2
-    assert "frame 5: damaged compressed data (knet compression model 3)" in recording.summary.warnings[0]
+    assert "frame 5: damaged compressed data (knet compression model 1)" in recording.summary.warnings[0]
 
 
 def test_two_node_capture_infers_both_nodes(tmp_path: Path) -> None:
