@@ -100,19 +100,21 @@ def cache_stylesheets():
 
 
 @pytest.fixture(scope="session", autouse=True)
-def isolate_dials(tmp_path_factory):
-    """Keep shared fixtures away from the user's cache, and keep open dials from using the CPUs of other tests."""
+def isolate_shared_fixtures(tmp_path_factory):
+    """Keep shared fixtures away from the user's files, and keep open dials from using the CPUs of other tests."""
     with pytest.MonkeyPatch.context() as patch:
         patch.setenv("TOTEMVIZ_CACHE_DIR", str(tmp_path_factory.getbasetemp() / "cache"))
+        patch.setenv("TOTEMVIZ_STATE_DIR", str(tmp_path_factory.getbasetemp() / "state"))
         patch.setattr("totemviz.activities.dials.background.MAX_PROCESSES", 0)
         yield
 
 
 @pytest.fixture(autouse=True)
-def start_with_empty_cache(tmp_path_factory):
-    """Give each test a cache directory of its own, which is created only if it is used."""
+def start_with_empty_directories(tmp_path_factory):
+    """Give each test its own directories for the cache and the state, which are created only if they are used."""
     with pytest.MonkeyPatch.context() as patch:
         patch.setenv("TOTEMVIZ_CACHE_DIR", str(tmp_path_factory.getbasetemp() / f"cache-{uuid4()}"))
+        patch.setenv("TOTEMVIZ_STATE_DIR", str(tmp_path_factory.getbasetemp() / f"state-{uuid4()}"))
         yield
 
 
