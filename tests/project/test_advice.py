@@ -21,7 +21,7 @@ from tests.project.advised_commands import ADMIN_PROGRAMS, READ_ONLY_COMMANDS, S
 from tests.project.linked_sections import LINKED_SECTIONS
 from totemviz.report.pve_manual import MANUAL_SECTIONS
 
-OWN_PROGRAMS = {"totemviz", "python", "python3", "pip", "pipx", "uvx", "pytest", "source", "cd", "git", "bash"}
+OWN_PROGRAMS = {"totemviz", "python", "python3", "pip", "uv", "pytest", "source", "cd", "git", "bash"}
 """The programs that install, run, and test totemviz itself."""
 
 MENTIONS = tomllib.loads(Path(__file__).with_name("mentioned_commands.toml").read_text(encoding="utf-8"))
