@@ -106,6 +106,15 @@ def test_hung_task_of_another_node_or_day_is_named_separately(header: str) -> No
     assert "smbd" in summary and "kvm" in summary
 
 
+@pytest.mark.parametrize("form", ["dmesg", "dmesg -T"])
+def test_excerpt_of_dmesg_is_not_taken_for_another_hang(form: str) -> None:
+    journal = "\n".join(FORMATS["journal"](HUNG(task)) for task in ("kvm", "smbd"))
+    report = explain(journal, FORMATS[form](HUNG("smbd")))
+    sentences = " ".join([report["summary"], *report["log_messages"]]).split(". ")
+    assert any("smbd" in sentence and "kvm" in sentence for sentence in sentences)
+    assert not any("another node" in sentence for sentence in sentences)
+
+
 def test_call_trace_of_another_task_is_not_borrowed() -> None:
     assert "call trace" not in explain_kernel("dmesg", HUNG("cfs_loop"), HUNG("kvm"), *TRACE)["summary"]
 

@@ -210,3 +210,9 @@ def test_encrypted_lab_recording_loads_only_with_its_key() -> None:
     assert summary.memberships[-1].members == (1, 2, 3)
     with pytest.raises(UserError, match="The traffic is encrypted"):
         load_recording(captures)
+
+
+@pytest.mark.parametrize(("model", "module"), [(1, zlib), (5, lzma), (6, bz2), (7, zstd)])
+def test_truncated_compressed_data_is_damaged(model: int, module) -> None:
+    with pytest.raises(knet.KnetError):
+        knet.decompress(module.compress(b"abc" * 300)[:-3], model)

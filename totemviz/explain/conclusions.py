@@ -77,11 +77,7 @@ def _conclude_hung_task(line: LogLine, logs: Logs) -> str:
 def _name_blocked_tasks(line: LogLine, logs: Logs) -> str:
     """Return sentences that name the tasks of the hang that `line` reports, and then those of other hangs."""
     reports = [other for other in logs.iter_lines() if "task" in other.values]
-    tasks = dict.fromkeys(
-        other.values["task"]
-        for other in reports
-        if other.host == line.host and abs(other.time_ns - line.time_ns) <= _MAX_INCIDENT_NS
-    )
+    tasks = dict.fromkeys(other.values["task"] for other in reports if _might_be_one_hang(line, other))
     subject = "tasks include" if len(tasks) > 1 else "task is"
     sentence = f"The blocked {subject} {join_with_and(islice(tasks, _MAX_NAMED_TASKS))}."
     other_tasks = dict.fromkeys(other.values["task"] for other in reports if other.values["task"] not in tasks)
@@ -89,6 +85,13 @@ def _name_blocked_tasks(line: LogLine, logs: Logs) -> str:
         return sentence
     names = join_with_and(islice(other_tasks, _MAX_NAMED_TASKS))
     return f"{sentence} At another time or on another node, {names} also hung."
+
+
+def _might_be_one_hang(line: LogLine, other: LogLine) -> bool:
+    """Return whether two reports might have the same host and time. The output of `dmesg` can lack both."""
+    has_other_host = bool(line.header.node and other.header.node) and line.host != other.host
+    has_times = NO_TIME not in (line.time_ns, other.time_ns)
+    return not has_other_host and not (has_times and abs(other.time_ns - line.time_ns) > _MAX_INCIDENT_NS)
 
 
 def describe_pools(logs: Logs, focus_ns: int | None) -> str:

@@ -47,8 +47,8 @@ def align_logs(logs: Logs) -> Iterator[InputWarning]:
 def find_capture_shift_ns(capture: Recording, logs: Logs) -> int | None:
     """Return what to add to the Unix times of a capture to get the times of the logs, which must be aligned.
 
-    Logs without a time zone or a shared membership are taken as UTC only if they are short, and then fit the capture.
-    Otherwise, return None.
+    If the logs have no time zone and share no membership with the capture, assume UTC only if they span less than 15
+    minutes and are within 15 minutes of the capture. Otherwise, return None.
     """
     epoch_ns: int = capture.timeline.start.epoch_ns
     captured_ns = {}

@@ -34,8 +34,8 @@ class Rule(Enum):
         "L3",
         "Equal ring IDs mark the same moment, which aligns clocks and time zones. A log with a time zone and one "
         "without are also aligned if their failures coincide, or if exactly one offset, in half-hour steps, matches "
-        "a node's failure to the HA master's report of it. If these two tests disagree, neither counts. Missing "
-        "dates come from the files.",
+        "a node's failure to the HA master's report of it. If these two methods disagree, neither is used. "
+        "Missing dates come from the files.",
         "`totemsrp.c`",
     )
     PAUSE = (

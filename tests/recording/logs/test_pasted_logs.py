@@ -107,6 +107,14 @@ def test_source_of_a_mail_changes_nothing():
     assert explain(quopri.encodestring((PASTED / "full.log").read_bytes())) == explain_files("full.log")
 
 
+def test_break_after_an_equals_sign_is_not_decoded_as_a_mail():
+    text = "zio pool=rpool vdev=/dev/sda3 error=5 type=2 offset=8192 size=4096 flags=1572992"
+    line = f"Mar 03 10:15:00 pve2 kernel: {text}"
+    for width in (match.end() for match in re.finditer("=", line) if match.end() > len(line) / 2):
+        [joined] = open_logs("\n".join(pasting.wrap_like_a_terminal([line], width))).logs.iter_lines()
+        assert text.replace(" ", "").startswith(joined.text.replace(" ", "")), width
+
+
 def test_mail_wrapping_is_undone():
     report = explain_files("mail.txt")
     assert report["outcome"]["fenced"] == ("pve2",)
@@ -191,6 +199,10 @@ def test_collapsed_spaces_and_redacted_process_ids_change_nothing(old, new):
     lines = read_clean_lines(PASTED / "full.log")
     report = explain_lines([re.sub(old, new, line) for line in lines])
     assert (get_incident(report), report["warnings"]) == (get_incident(explain_lines(lines)), ())
+
+
+def test_redacted_host_name_is_no_arrow():
+    assert len(explain(f"Dec 01 10:00:00 <<<host>>> {EXPIRY}\n")["outcome"]["fenced"]) == 1
 
 
 def test_zero_bytes_before_a_line_are_no_damage():
@@ -328,6 +340,11 @@ def test_row_with_an_unknown_time_is_counted_and_explained(first_time):
     )
     assert list_damage(report) == [(2, 2) if first_time.endswith("PM") else (1, 4)]
     assert "watchdog expired" in " ".join([report["summary"], *report["log_messages"]])
+
+
+def test_sentence_after_a_table_is_no_row():
+    rows = ["time,host,message", f"2026-12-25T18:57:38Z,pve3,{EXPIRY}", "", "We have 3 nodes, one QDevice, and ZFS."]
+    assert not explain_lines(rows)["warnings"]
 
 
 def test_spaces_after_the_commas_of_a_table_change_nothing():

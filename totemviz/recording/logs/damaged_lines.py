@@ -19,11 +19,11 @@ class Damage(Enum):
 
     CUT = "line", "The text is cut off, probably by a pager or a narrow window."
     RECORD = "record", "The export is cut off, or it has been edited."
-    TIME = "line", "The time is damaged, or its format is unknown."
+    TIME = "line", "The timestamp is damaged or has an unknown format."
     BINARY_FIELD = "binary field", "The export is truncated, or it was saved as text, such as UTF-16."
     GARBLED = "line", "The text is garbled, probably by a crash or by a change of encoding."
     RUN_TOGETHER = "line", "Several messages share a line, probably because copying removed the line breaks."
-    EXTRA_TEXT = "line", "Other text follows a known message, perhaps a note that someone has added."
+    EXTRA_TEXT = "line", "A known message is followed by extra text, such as a note that someone added."
     HEADER = "line", "The text before the name of the daemon has an unknown format."
 
 

@@ -42,7 +42,7 @@ def list_json_joins(lines: list[str], window: LineWindow) -> list[str]:
         return lines
     quote = find_common_quote(lines)
     pieces = [line.removeprefix(quote) for line in lines]
-    # One record has too few breaks to show what made them.
+    # One record has too few line breaks to show how it was wrapped, so also use the nearby records.
     broken = [*lines[:-1], *_iter_broken_lines(list_nearby_lines(window))]
     lengths = [len(line.removeprefix(quote)) for line in broken]
     widths = [max(lengths), None] if might_be_terminal_rows(lengths) else [None]
@@ -50,7 +50,7 @@ def list_json_joins(lines: list[str], window: LineWindow) -> list[str]:
 
 
 def _iter_broken_lines(lines: Iterable[str]) -> Iterator[str]:
-    """Yield the lines of JSON records that the next line continues."""
+    """Yield each line of a JSON record that continues on the next line."""
     is_in_record = False
     for line in lines:
         is_in_record = is_in_record or JSON_START.match(line) is not None

@@ -37,7 +37,7 @@ _CONTROL_SEQUENCES = re.compile(
 )
 """Terminal escape sequences, control characters, and invisible Unicode characters."""
 _QUOTE_MARKERS = " \t>|│*•`…"
-_ARROW_AND_NOTE = re.compile(r" (?:<[-=<]{2}|←).*")
+_ARROW_AND_NOTE = re.compile(r" (?:<[-=]{2}|<{3,} |←).*")
 """What people add to a line to point at it, such as `<-- here`."""
 _HTML_ENTITY = re.compile(r"&(?:#\d{1,6}|#x[0-9a-fA-F]{1,5}|[a-zA-Z]{2,8});")
 _HTML_TAGS = re.compile(r"</?(?:br|pre|code|p|div|span)\b[^>]*>")

@@ -200,7 +200,7 @@ class _LogParser:
         return match is None and not is_error
 
     def _look_up(self, number: int, header: SplitLogLine, *, is_cut: bool) -> LineMatch | None:
-        """Return the catalog's row for a line. If only the catalog shows that its end is wrong, count the damage."""
+        """Return the catalog's row for a line. If the catalog shows a cut or extra text, count the damage."""
         if is_cut:
             return look_up_start(header, is_known_cut=True)
         might_be_pasted = self._might_be_pasted(number)

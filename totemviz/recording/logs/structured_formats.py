@@ -46,6 +46,8 @@ _MESSAGE_FIELDS = ("MESSAGE", "message", "_raw", "messages", "line", "log", "msg
 _MESSAGE_KEY = re.compile(rf"\"(?:__CURSOR|{'|'.join(_MESSAGE_FIELDS)})\" ?:|^\s*MESSAGE=")
 _UNIX_TIME = re.compile(r"\d{10,19}(?:\.\d+)?")
 """A Unix time in seconds, milliseconds, microseconds, or nanoseconds."""
+_ANY_TIME = re.compile(r"\d+(?:[-/.,]\d|$)|.*\d:\d\d")
+"""Matches the start of a date or a time in any format, including a spreadsheet's serial number."""
 _MICROSECOND_DIGITS = 16
 """The number of digits in a Unix time in microseconds."""
 _EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
@@ -91,7 +93,7 @@ class RecordReader:
         row = _convert_record(fields)
         if any(header.stamp for header in row):
             return row
-        has_unknown_time = any(map(str.isdigit, _pick_field(fields, _TIME_FIELDS)))
+        has_unknown_time = _ANY_TIME.match(_pick_field(fields, _TIME_FIELDS)) is not None
         if has_unknown_time and len(cells) == len(self._csv_columns) and not split_line(line).pid:
             self._damaged.add(Damage.TIME, self._window.number)
             return row

@@ -144,7 +144,7 @@ def _find_shift_ns(group: list[LogLine], reference: list[LogLine]) -> int | None
     shifts_ns = _match_missed_hosts(group, reference)
     shifts_ns |= {-shift_ns for shift_ns in _match_missed_hosts(reference, group)}
     if 0 in _find_coincidences(_date_failures(group), _date_failures(reference)):
-        shifts_ns = {0} if 0 in shifts_ns else shifts_ns | {0}  # Conflicting evidence decides nothing.
+        shifts_ns = {0} if 0 in shifts_ns else shifts_ns | {0}  # If the two methods disagree, use neither.
     if len(shifts_ns) == 1:
         return shifts_ns.pop()
     # A host has only one zone. Records and container logs use UTC, whatever that zone is.
@@ -204,6 +204,6 @@ def _describe_unknown_zone(group: list[LogLine], reference: list[LogLine]) -> st
     problem = f"{name} can stand for several time zones" if name else "Only some of the logs state their time zone"
     lines = "with a UTC offset" if group[0].utc_offset_ns is not None else "without a UTC offset"
     return (
-        f"{problem}, and the events don't settle the difference, so the lines {lines} are left out of the timeline. "
+        f"{problem}, and the events don't prove the offset, so the lines {lines} are left out of the timeline. "
         f"Pass them by themselves, or export all logs again: `{JOURNALCTL_COMMAND} > NODE.log`"
     )

@@ -7,6 +7,7 @@ space. The lengths of the nearby lines suggest which happened, if any, and the c
 from __future__ import annotations
 
 import quopri
+import re
 from collections.abc import Sequence
 from itertools import pairwise, takewhile
 
@@ -15,6 +16,8 @@ from totemviz.recording.logs.line_reader import is_separator
 from totemviz.recording.logs.line_window import LineWindow
 from totemviz.recording.logs.lookup import BOOT_MARKERS, look_up, split_line
 
+_QUOTED_PRINTABLE_LINE = re.compile(r"(?=.{,76}$)(?:[^=]|=(?:3D|20|09|[89A-F][0-9A-F]|$))*")
+"""A line of at most 76 characters, in which `=` encodes only what mail programs have to encode (RFC 2045)."""
 _MIN_WIDTH = 30
 _MAX_PIECES = 8
 _NEARBY_LINES = 16
@@ -55,10 +58,12 @@ def list_nearby_lines(window: LineWindow) -> list[str]:
 
 
 def _decode_mail_source(pieces: list[str]) -> list[tuple[int, str]]:
-    """Return the number of pieces and their text if they might be quoted-printable, which ends a break with `=`."""
+    """Return the number of pieces and their text if they might be quoted-printable, which marks each break with `=`."""
     count = 1 + len(list(takewhile(lambda piece: piece.endswith("="), pieces[:-1])))
+    if count == 1 or not all(map(_QUOTED_PRINTABLE_LINE.fullmatch, pieces[:count])):
+        return []
     encoded = "\n".join(pieces[:count]).encode()
-    return [(count, quopri.decodestring(encoded).decode(errors="replace"))] if count > 1 else []
+    return [(count, quopri.decodestring(encoded).decode(errors="replace"))]
 
 
 def _list_joins(pieces: list[str]) -> list[str]:

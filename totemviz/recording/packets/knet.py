@@ -9,6 +9,7 @@ from __future__ import annotations
 import re
 import struct
 from importlib import import_module
+from typing import Any
 
 import msgspec
 
@@ -193,17 +194,17 @@ def decompress(data: bytes, model: int) -> bytes:
         library = import_module(module_name)
         match module_name:
             case "zlib":
-                decompressed = library.decompressobj().decompress(data, MAX_MESSAGE_SIZE)
+                decompressed = _decompress_stream(library.decompressobj(), data)
             case "lz4.block":
                 decompressed = library.decompress(data, uncompressed_size=MAX_MESSAGE_SIZE)
             case "lzallright":
                 decompressed = library.LZOCompressor.decompress(data, MAX_MESSAGE_SIZE)
             case "lzma":
-                decompressed = library.LZMADecompressor().decompress(data, MAX_MESSAGE_SIZE)
+                decompressed = _decompress_stream(library.LZMADecompressor(), data)
             case "bz2":
-                decompressed = library.BZ2Decompressor().decompress(data, MAX_MESSAGE_SIZE)
+                decompressed = _decompress_stream(library.BZ2Decompressor(), data)
             case _:
-                decompressed = library.ZstdDecompressor().decompress(data, MAX_MESSAGE_SIZE)
+                decompressed = _decompress_stream(library.ZstdDecompressor(), data)
     except ModuleNotFoundError as error:
         raise UserError(
             f"The capture has compressed packets that need the {error.name} module. Install totemviz[compression]."
@@ -211,6 +212,14 @@ def decompress(data: bytes, model: int) -> bytes:
     except Exception:  # Each library raises its own exception types.
         raise KnetError(f"damaged compressed data (knet compression model {model})") from None
     return bytes(decompressed)
+
+
+def _decompress_stream(decompressor: Any, data: bytes) -> bytes:
+    """Return up to `MAX_MESSAGE_SIZE` decompressed bytes, or raise `EOFError` if the data is truncated."""
+    decompressed: bytes = decompressor.decompress(data, MAX_MESSAGE_SIZE)
+    if not decompressor.eof and len(decompressed) < MAX_MESSAGE_SIZE:
+        raise EOFError("the compressed data is truncated")
+    return decompressed
 
 
 class KnetReassembler:

@@ -202,7 +202,7 @@ def _label_fold(packets: list[Pair], *, follows_difference: bool) -> tuple[str, 
     own_count = sum(pair.ours is not None for pair in packets)
     other_count = sum(pair.theirs is not None for pair in packets)
     shared_count = own_count + other_count - len(packets)
-    if shared_count < len(packets) / 2:  # The runs do different things, as when only one of them gathers.
+    if shared_count < len(packets) / 2:  # The runs diverge, for example if only one is in the gather state.
         return f"{format_count(own_count, 'packet')} in this run, {other_count:,} in the other run", count
     kinds = "minor or repeated" if follows_difference else "minor"
     return f"{count}, only {kinds} differences", count
