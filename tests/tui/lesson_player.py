@@ -90,7 +90,7 @@ async def play_live_task(user: User, on_frame: Callable[[], object] = lambda: No
         await user.press("x")
     for _ in range(MAX_CHANGES):
         if not run.is_at_task(index):
-            return 2 * LIVE_STEP_S if goal in (Goal.ENDED, Goal.CLOSE_CALL) else LIVE_STEP_S
+            return 2 * LIVE_STEP_S if goal in (Goal.ENDURED, Goal.ENDED, Goal.CLOSE_CALL) else LIVE_STEP_S
         on_frame()
         is_due = re.search(RELEASE_CUES[goal], user.text) if goal in RELEASE_CUES else None
         await user.press("x" if is_due and run.live.run.is_stalled else "right")

@@ -33,6 +33,8 @@ SLOW_DISK = "40 fsyncs/s and 5 MB/s"
 NOTICEABLE_WAIT_NS = SECOND // 2
 MIN_WATCHING_NS = 4 * SECOND
 """How long the learner watches a stall, even if pmxcfs blocks sooner."""
+ENDURED_STALL_NS = 60 * SECOND
+"""How long the learner watches a stall that a node survives. The run hasn't ended by then, so the token is drawn."""
 CLOSE_CALL_NS = 10 * SECOND
 """A release counts as a close call if less than this much time remains on the countdown."""
 
@@ -46,6 +48,7 @@ class Goal(StrEnum):
 
     STUCK = "stuck"
     BLOCKED = "blocked"
+    ENDURED = "endured"
     RESCUED = "rescued"
     REMOVED = "removed"
     REJOINED = "rejoined"
@@ -121,6 +124,12 @@ def _has_waited_for_disk(cluster: StallCluster) -> bool:
     return has_watched and cluster.chain.queued > 0 and _is_write_hanging(cluster, VICTIM)
 
 
+def _has_endured_stall(cluster: StallCluster) -> bool:
+    if not cluster.chain.is_disk_stalled or not cluster.chain.is_circulating:
+        return False
+    return cluster.list_stalls()[-1].get_duration_ns(cluster.now_ns) >= ENDURED_STALL_NS
+
+
 def _can_write(cluster: StallCluster, nodeid: int) -> bool:
     """Return whether a client's last two writes have succeeded."""
     return all(write.succeeded for write in cluster.list_writes(nodeid)[-2:])
@@ -180,6 +189,7 @@ class _Rule(NamedTuple):
 _RULES = {
     Goal.STUCK: _Rule(HostModel.ARTICLE, _has_waited_for_token),
     Goal.BLOCKED: _Rule(HostModel.MEASURED, _has_waited_for_disk),
+    Goal.ENDURED: _Rule(HostModel.MEASURED, _has_endured_stall),
     Goal.RESCUED: _Rule(
         HostModel.ARTICLE, _has_survived_timeout, should_release=_has_timed_out, is_missed=_was_removed
     ),

@@ -20,6 +20,7 @@ from totemviz.views.drawing.wires import IDLE_COLOR
 _LIMIT_LABELS = {State.REMOVED: "C is removed", State.WATCHDOG_EXPIRED: "watchdog expires", State.FENCED: "C is reset"}
 _TIME_WIDTH = len("┃  in 0.0 s")
 _MIN_WIDTH_WITH_LONG_LABEL = 56
+_MIN_WIDTH_WITH_LIMIT = 72
 _PARTIAL_BLOCKS = ("", *"▏▎▍▌▋▊▉")
 """The characters for the end of a bar, indexed by the number of eighths of a cell that they fill."""
 
@@ -50,10 +51,12 @@ def draw_countdown(canvas: Canvas, row: Region, cluster: StallCluster, *, is_fad
         label = f"{format_wait(stopped.margin_ns)} to spare"
         if countdown.limit is State.WATCHDOG_EXPIRED:
             label = f"watchdog: {label}"
+        elif countdown.limit is State.REMOVED and row.width >= _MIN_WIDTH_WITH_LIMIT:
+            label = f"consensus timeout at {format_wait(countdown.end_ns - countdown.start_ns)}: {label}"
         colors = _STOPPED_COLORS
     else:
         return
-    label_width = len(_LIMIT_LABELS[countdown.limit]) + _TIME_WIDTH
+    label_width = max(len(_LIMIT_LABELS[countdown.limit]) + _TIME_WIDTH, len(f"┃ {label}"))
     bar = row._replace(width=row.width - label_width)
     timeout_label = "┃ token timeout " if row.width >= _MIN_WIDTH_WITH_LONG_LABEL else "┃ timeout "
     _draw_bar(canvas, bar, countdown, reached_ns, timeout_label, colors)
