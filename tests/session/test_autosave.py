@@ -200,3 +200,35 @@ def test_the_summary_describes_the_moment_at_which_the_session_resumes(forks):
     (autosave,) = list_autosaves()
     assert autosave.interventions == ((WriteFile(node=1, path="branch.cfg").describe(format_letters),) if forks else ())
     assert autosave.cursor_time_ns == restore_session(*load_scenario(autosave.path)).cursor.state.time_ns
+
+
+def save_periodically(autosaver: Autosaver, **options) -> None:
+    """Save as the app's timer does, and wait for the background write."""
+    autosaver._next_save_s = 0.0
+    autosaver.save(**options)
+    with autosaver._write_lock:
+        pass
+
+
+@pytest.mark.parametrize("start", ["action", "own cluster", "resumed"])
+def test_the_position_is_saved_without_an_exit(start):
+    autosaver = Autosaver(session := start_simulation())
+    if start == "own cluster":
+        autosaver.keeps_unchanged = True
+    else:
+        write_file(session, "new.cfg")
+    save_periodically(autosaver)
+    (path,) = list_autosave_paths()
+    if start == "resumed":
+        autosaver = Autosaver(session := restore_session(*load_scenario(path)))
+    before_ns = session.cursor_time_ns
+
+    session.advance(SECOND)
+    save_periodically(autosaver, ignores_position=True)
+    assert [autosave.cursor_time_ns for autosave in list_autosaves()] == [before_ns]
+    save_periodically(autosaver)
+    assert [autosave.cursor_time_ns for autosave in list_autosaves()] == [before_ns + SECOND]
+
+    os.utime(path, (0, 0))
+    save_periodically(autosaver)
+    assert path.stat().st_mtime == 0, "a resting cursor causes no more writes"

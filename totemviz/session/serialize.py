@@ -150,6 +150,7 @@ def restore_session_job(session: Simulation, saved_session: SavedSession, source
     session.switch_branch(branches_by_name[saved_session.current])
     session.panel = saved_session.panel
     _restore_breakpoints(session, saved_session, source)
+    session.is_restored = True
 
 
 def _count_own_events(branch: Branch) -> int:

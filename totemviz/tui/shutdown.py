@@ -81,7 +81,9 @@ class ShutdownGuard:
             return
         if (autosaver := self._workspace.autosaver) is None:
             return
-        autosaver.save()
+        playback = self._workspace.playback
+        if not playback.is_booting:
+            autosaver.save(ignores_position=playback.is_moving)
         is_warning_due = time.monotonic() - self._last_warning_s > WARNING_INTERVAL_S
         if autosaver.error and is_warning_due:
             self._last_warning_s = time.monotonic()
