@@ -72,3 +72,11 @@ def test_every_picture_is_valid_and_fits_into_a_link(log: Path) -> None:
     result = analyze(log)
     assert not result["chart"] or read_text(result["chart"]).strip()
     assert all(len(link) < MAX_LINK_LENGTH for link in re.findall(r"#outage=[\w=-]+", result["post"][1]))
+
+
+def test_picture_and_report_agree_on_how_long_a_watchdog_was_not_updated() -> None:
+    result = analyze(CASES / "log-switch-outage-two-fenced.txt")
+    durations = re.findall(
+        r"updated for ([\d.]+) s", read_text(result["chart"]) + result["html"].partition("messages mean")[0]
+    )
+    assert set(durations) == {"60.0"}
