@@ -1,5 +1,6 @@
 """Settings of every format. Each file in `data` is named after the release that wrote it, so don't update it."""
 
+import re
 import tomllib
 from pathlib import Path
 
@@ -7,9 +8,10 @@ import pytest
 
 from tests.tui.harness import drive
 from tests.tui.sessions import started
+from totemviz.fileio.storage_paths import get_settings_path
 from totemviz.tui.app import TotemvizApp
 from totemviz.tui.commands.table import Keymap
-from totemviz.tui.settings import SETTINGS_FORMAT, Settings, format_settings, load_settings
+from totemviz.tui.settings import SETTINGS_FORMAT, Settings, format_settings, load_settings, save_theme
 
 FORMAT_1 = Path(__file__).parent / "data" / "settings-format-1"
 
@@ -105,3 +107,63 @@ def test_palette_keeps_its_default_key_if_its_custom_key_is_rejected(tmp_path):
     settings = load('[keys]\nfault = "ctrl+p"\npalette = "f2"\nquit = "f2"\n', tmp_path)
     assert settings.keys == {"quit": "f2"}
     assert len(settings.ignored) == 2
+
+
+@pytest.fixture
+def settings_path(monkeypatch):
+    monkeypatch.delenv("TOTEMVIZ_THEME", raising=False)
+    return get_settings_path()
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        "# Mine\ntheme = 'dracula'  # For the projector\nspeed = 2\n",
+        '# theme = "gruvbox"\nspeed = 2 # Faster\n\n[keys]\n# Theme\ntheme = "T"\n',
+        '[keys]\nstep.next = "l"',
+        "",
+    ],
+)
+def test_saving_a_theme_keeps_the_other_settings_and_the_comments(text, settings_path):
+    settings_path.write_text(text)
+    save_theme("nord")
+    saved = settings_path.read_text()
+    assert tomllib.loads(saved) == tomllib.loads(text) | {"theme": "nord"}
+    assert re.findall("#.*", saved) == re.findall("#.*", text)
+
+
+def test_saved_theme_takes_the_place_of_the_commented_default(settings_path):
+    save_theme("nord")
+    assert load_settings() == Settings(theme="nord")
+    uncommented = re.sub("(?m)^# ", "", settings_path.read_text())
+    assert tomllib.loads(uncommented) == tomllib.loads(format_settings(Settings(theme="nord")))
+
+
+async def choose_light_theme():
+    """Choose the theme in an app, and return the app's notifications."""
+    async with drive(TotemvizApp(start_screen=True)) as user:
+        await user.command("theme")
+        await user.press("down", "enter")
+        assert user.app.theme == "totemviz-light"
+        return [notification.message for notification in user.app._notifications]
+
+
+async def test_chosen_theme_is_remembered(settings_path):
+    settings_path.write_text('theme = "nord"')
+    assert await choose_light_theme() == []
+    assert load_settings().theme == "totemviz-light"
+
+
+async def test_environment_overrides_the_chosen_theme(monkeypatch):
+    monkeypatch.setenv("TOTEMVIZ_THEME", "nord")
+    (warning,) = await choose_light_theme()
+    assert "TOTEMVIZ_THEME" in warning
+    assert load_settings().theme == "nord"
+
+
+@pytest.mark.parametrize("text", ["speed = = 2", f"format = {SETTINGS_FORMAT + 1}"])
+async def test_choosing_a_theme_leaves_an_unreadable_file_alone(text, settings_path):
+    settings_path.write_text(text)
+    (warning,) = await choose_light_theme()
+    assert str(settings_path) in warning
+    assert settings_path.read_text() == text

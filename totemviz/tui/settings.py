@@ -1,7 +1,8 @@
 """User settings, read from a TOML file and from environment variables.
 
 `totemviz settings` prints the effective settings and the location of the file. Each setting except `keys` has an
-environment variable, such as `TOTEMVIZ_THEME`, that overrides the file. `NO_COLOR` is also honored.
+environment variable, such as `TOTEMVIZ_THEME`, that overrides the file. `NO_COLOR` is also honored. The app
+writes one setting itself, which is the theme that the user chooses.
 
 Invalid settings never prevent startup, because commands and themes change between versions. They are ignored and
 reported in `Settings.ignored`.
@@ -17,8 +18,9 @@ from typing import Annotated, Any, NamedTuple
 import msgspec
 
 from totemviz.errors import UserError, suggest_names
+from totemviz.fileio.atomic import write_atomic
 from totemviz.fileio.format_numbers import NewerFormatError, read_format_number
-from totemviz.fileio.storage_paths import get_settings_path
+from totemviz.fileio.storage_paths import get_settings_path, write_private_file
 from totemviz.fileio.strict_toml import parse_toml, parse_validation_error
 from totemviz.filetypes.small_text import read_small_text
 from totemviz.tui.commands.table import COMMANDS, Keymap, parse_key
@@ -223,3 +225,29 @@ def format_settings(settings: Settings, prefix: str = "") -> str:
     ]
     keys = [format_line(f'"{command.id}"', command.keys, command.title) for command in Keymap(settings.keys).values()]
     return "\n".join([f"format = {SETTINGS_FORMAT}", *lines, "", "[keys]", *keys, ""])
+
+
+def save_theme(name: str) -> None:
+    """Set the theme in the user's settings file, and keep its other lines. A missing file is created.
+
+    Raises:
+        UserError: The file is invalid or from a newer version, so it hasn't been changed.
+        OSError: The file can't be read or written.
+    """
+    import tomlkit  # noqa: PLC0415 - slow to import
+
+    path = get_settings_path()
+    template = format_settings(Settings(), "# ")
+    if not os.path.lexists(path):
+        write_private_file(path, template)
+    if path.exists() and not os.access(path, os.W_OK):  # An atomic write would ignore the file's permissions.
+        raise UserError(f"{path} is read-only.")
+    text = read_small_text(path)
+    file = parse_toml(text, path, dict[str, Any], _SettingsError, lambda _: "")
+    read_format_number(file, SETTINGS_FORMAT, path)
+    if "theme" not in file:  # Use the template's line, which would be a duplicate if the user uncommented it later.
+        (line,) = (line for line in template.splitlines() if line.startswith("# theme "))
+        text = text.replace(line, line.removeprefix("# "), 1)
+    document = tomlkit.parse(text)
+    document["theme"] = name
+    write_atomic(path, tomlkit.dumps(document))
