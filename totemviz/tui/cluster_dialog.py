@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import sys
 from collections.abc import Sequence
 from contextlib import suppress
 from statistics import mode
@@ -154,7 +155,8 @@ class ClusterDialog(Dialog[Simulation | None]):
         return options
 
     def _read_node_count(self) -> int:
-        advice = "For more nodes, use totemviz run --nodes."
+        has_shell = sys.platform != "emscripten"
+        advice = "For more nodes, use totemviz run --nodes." if has_shell else ""
         return self._read_number("node-count", "number of nodes", NODE_COUNTS, advice)
 
     def _read_number(self, field_id: str, name: str, allowed: range, advice: str) -> int:
@@ -162,7 +164,7 @@ class ClusterDialog(Dialog[Simulation | None]):
         field = self.query_one(f"#{field_id}", Input)
         text = field.value.strip() or field.placeholder
         if not text.isdecimal() or int(text) not in allowed:
-            raise UserError(f"The {name} must be a whole number from {allowed[0]} to {allowed[-1]}. {advice}")
+            raise UserError(f"The {name} must be a whole number from {allowed[0]} to {allowed[-1]}. {advice}".strip())
         return int(text)
 
     def _read_choice(self, field_id: str) -> str:
