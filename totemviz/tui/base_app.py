@@ -17,6 +17,7 @@ from textual.signal import Signal
 from textual.widgets import OptionList
 
 from totemviz.sanitize import escape_controls_multiline, sanitize_paste
+from totemviz.tui.commands.table import Keymap
 from totemviz.tui.settings import Settings
 from totemviz.tui.terminal.frame_throttle import FrameThrottle
 from totemviz.tui.terminal.input_queue import InputQueue
@@ -63,7 +64,7 @@ class BaseApp(App[None]):
         self.settings = settings
         self.terminal: Driver | None = None
         self.throttle = FrameThrottle(self, self._write_to_terminal)
-        self.input_queue = InputQueue(self)
+        self.input_queue = InputQueue(self, toggle_keys=Keymap(settings.keys)["play"].key_names)
         self.input_signal: Signal[events.Event] = Signal(self, "input")
         if not settings.animations:
             self.animation_level = "none"

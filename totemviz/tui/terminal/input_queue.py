@@ -9,15 +9,17 @@ from __future__ import annotations
 
 import asyncio
 from collections import deque
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 from contextlib import suppress
 from itertools import pairwise
+from math import inf
 from typing import Any, NamedTuple
 
 from textual import events
 from textual.app import App
 from textual.command import CommandPalette
 from textual.message_pump import MessagePump
+from textual.widgets import Input, TextArea
 
 MAX_SETTLE_ROUNDS = 10
 """The limit for waiting on messages, because playback never stops sending them."""
@@ -27,6 +29,10 @@ HELD_KEY_COUNT = 6
 
 MIN_REPEAT_INTERVAL_S = 0.01
 MAX_REPEAT_INTERVAL_S = 0.1
+MAX_REPEAT_DELAY_S = 0.8
+"""The longest time from a press to its first repeat. Keyboards wait for 0.25 to 0.66 seconds."""
+MIN_RELEASE_S = 0.2
+"""The silence after which a held key counts as released. It allows for repeats that a connection delays."""
 
 SEARCH_POLL_INTERVAL_S = 0.01
 
@@ -38,12 +44,18 @@ def _is_repeat_interval(interval_s: float) -> bool:
 class InputQueue:
     """Holds back each key or click until the previous one has taken effect, so that it reaches the right widget.
 
-    The constructor takes the app, which must pass each input event to `admit`. All input is held until `open` is
-    called.
+    All input is held until `open` is called.
+
+    Args:
+        app: The app, which must pass each input event to `admit`.
+        toggle_keys: The keys that count as one press if they are held down, except in a text field.
     """
 
-    def __init__(self, app: App[Any]) -> None:
+    def __init__(self, app: App[Any], toggle_keys: Collection[str]) -> None:
         self._app = app
+        self._toggle_keys = toggle_keys
+        self._is_toggle_held = False
+        self._possible_repeat: events.Key | None = None  # A second press, or the first repeat of a held key.
         self._pending: deque[events.Event] = deque()
         self._released: events.Event | None = None  # The last reposted event, which is allowed through.
         self._latest_keys: deque[events.Key] = deque(maxlen=HELD_KEY_COUNT)
@@ -75,16 +87,35 @@ class InputQueue:
         self._drain_task = asyncio.create_task(self._drain())
 
     def admit(self, event: events.Event) -> bool:
-        """Return whether the app can handle `event` now. If not, the event is posted to the app again later."""
+        """Return whether the app can handle `event` now. If not, it is posted again later, or dropped as a repeat."""
         if event is self._released:
             return True
         if isinstance(event, events.Key):
+            self._track_toggle(event)
             self._latest_keys.append(event)
-        if not self.is_idle:
+            if self._is_toggle_held:
+                return False
+        must_wait = not self.is_idle or event is self._possible_repeat
+        if must_wait:
             self._pending.append(event)
-            return False
-        self._drain_task = asyncio.create_task(self._drain())
-        return True
+        if self.is_idle:
+            self._drain_task = asyncio.create_task(self._drain())
+        return not must_wait
+
+    def _track_toggle(self, event: events.Key) -> None:
+        """Determine whether a toggle key is held, given the next key.
+
+        The first repeat looks like a second press. It therefore waits briefly, and is dropped if another one follows.
+        """
+        is_again = self._latest_keys and self._latest_keys[-1].key == event.key and event.key in self._toggle_keys
+        is_typing = self._app.screen_stack and isinstance(self._app.focused, Input | TextArea)
+        interval_s = event.time - self._latest_keys[-1].time if is_again and not is_typing else inf
+        if self._possible_repeat is not None and interval_s <= MAX_REPEAT_INTERVAL_S:
+            self._pending.remove(self._possible_repeat)
+            self._is_toggle_held = True
+        self._is_toggle_held &= interval_s < MIN_RELEASE_S
+        might_repeat = not self._is_toggle_held and MIN_REPEAT_INTERVAL_S <= interval_s <= MAX_REPEAT_DELAY_S
+        self._possible_repeat = event if might_repeat else None
 
     def call_in_order(self, callback: Callable[[], None]) -> None:
         """Call a function in order with the keys and clicks. Use this for input that has no Textual event."""
@@ -95,6 +126,12 @@ class InputQueue:
     async def _drain(self) -> None:
         await self._settle()
         while self._pending and self._app.is_running:
+            if (event := self._pending[0]) is self._possible_repeat:
+                await asyncio.sleep(MAX_REPEAT_INTERVAL_S)
+                await flush_messages(self._app)
+                if event is self._possible_repeat:  # No repeat has followed, so this was a press.
+                    self._possible_repeat = None
+                continue
             self._released = self._pending.popleft()
             if isinstance(self._released, events.Key) and self._released.key == "enter":
                 await self._wait_for_search()
