@@ -10,12 +10,13 @@ import pytest
 
 from tests.paths import TESTS
 from tests.tui.harness import User, drive
-from tests.tui.lesson_checks import read_picture
+from tests.tui.lesson_checks import MAX_PRESSES, read_picture, step_without_waiting
 from tests.tui.lesson_player import finish_phase, open_lesson, read_boxes
 from totemviz.activities.lessons.phases import Phase
 from totemviz.activities.lessons.task_solver import wait_for_task_job
 from totemviz.jobs import run_job
-from totemviz.sim.interventions import CutLinks, RestoreLinks
+from totemviz.session.speeds import SPEEDS
+from totemviz.sim.interventions import CutLinks, CutPower, RestoreLinks
 from totemviz.units import SECOND
 from totemviz.views.names import Page
 
@@ -74,12 +75,23 @@ async def test_guests_are_shown_where_they_run(name: str, guests_of_c: list[list
 async def test_quorate_members_show_the_same_value(name: str) -> None:
     async with drive(open_lesson(name), SMALL) as user:
         async for _ in stop_at_last_screens(user):
+            if (name, user.workspace.lesson.index) == ("backup-traffic", 0):
+                continue  # The next test shows that node C still lacks the change.
             boxes = zip(user.workspace.state.nodes.values(), read_boxes(user, "pmxcfs"), strict=True)
             values = {
                 tuple(re.findall(r"cores: \d", box)) for node, box in boxes if node.corosync_alive and node.quorate
             }
             (value,) = values
             assert len(value) == 1, user.text
+
+
+async def test_backup_delays_a_write_while_the_ring_still_passes_through_node_c() -> None:
+    async with drive(open_lesson("backup-traffic"), SMALL) as user:
+        await anext(stop_at_last_screens(user))
+        assert [len(node.members) for node in user.workspace.state.nodes.values()] == [3, 3, 3]
+        assert user.workspace.lesson.named_events["saved"].body.took_ns > 2 * SECOND
+        assert re.search("token lost +✕ +C pve3", read_picture(user)), user.text
+        assert [re.findall(r"cores: (\d)", box) for box in read_boxes(user, "pmxcfs")] == [["4"], ["4"], ["2"]]
 
 
 async def test_stall_without_a_write_shows_no_values_and_no_wire_to_a_hidden_box(tmp_path: Path) -> None:
@@ -170,7 +182,7 @@ async def test_isolating_a_second_node_in_the_quorum_lesson_gets_a_correction() 
 
 
 @pytest.mark.slow
-async def test_hint_suggests_an_undo_if_an_extra_write_has_made_the_task_impossible() -> None:
+async def test_hint_offers_an_undo_if_an_extra_write_has_made_the_task_impossible() -> None:
     async with drive(open_lesson("what-ok-means"), SMALL) as user:
         run = user.workspace.lesson
         while (run.index, run.phase) != (1, Phase.TASK):
@@ -180,7 +192,41 @@ async def test_hint_suggests_an_undo_if_an_extra_write_has_made_the_task_impossi
             pass
         await user.press("h")
         assert run.is_at_task(1)
-        assert "undo that action." in " ".join(user.text.split())
+        assert run.is_undo_offered
+        assert "u undo" in user.lines[-1]
+
+
+async def test_extra_fault_pauses_playback_and_one_key_restarts_the_step() -> None:
+    async with drive(open_lesson("catching-up"), SMALL) as user:
+        run = user.workspace.lesson
+        await finish_phase(user)
+        await user.press("x")
+        user.simulator.interventions.apply([CutPower(node=3)])
+        user.simulator.interventions.apply([CutPower(node=2)])
+        user.workspace.playback.speed = SPEEDS[-1]
+        await user.press("space")
+        await user.wait_until(lambda: not user.workspace.playback.is_moving)
+        await user.settle()
+        assert run.session.cursor_time_ns < 25 * SECOND
+        assert user.simulator.lessons.text.body[0].command_id == "undo"
+        assert "u undo" in user.lines[-1]
+        await user.press("u")
+        assert user.workspace.session is run.session
+        assert all(node.corosync_alive for node in user.workspace.state.nodes.values())
+        assert "undo" not in user.lines[-1]
+        await finish_phase(user)
+        assert (run.index, run.phase) == (0, Phase.EXPLAIN)
+
+
+async def test_arrow_key_offers_the_undo_where_the_steps_end() -> None:
+    async with drive(open_lesson("failover"), SMALL) as user:
+        run = user.workspace.lesson
+        await finish_phase(user)
+        for nodeid in 3, 2, 1:
+            user.simulator.interventions.apply([CutPower(node=nodeid)])
+        for _ in range(MAX_PRESSES):
+            await step_without_waiting(user, "right")
+        assert run.is_undo_offered, user.text
 
 
 async def test_lesson_that_is_resumed_after_a_rewind_does_not_repeat_the_previous_fault() -> None:

@@ -150,6 +150,7 @@ async def test_lesson_shows_its_evidence_needs_no_hints_and_fits_its_time(name: 
             is_at_task = run.phase is Phase.TASK and not run.needs_new_session
             assert_picture_holds_still(user, places)
             assert_page_is_readable(user)
+            assert not (run.dead_end_watch and run.dead_end_watch.extra_actions)
             if checked != run.progress_key:
                 await assert_labels_are_visible(user, places)
             checked = run.progress_key

@@ -23,13 +23,13 @@ def list_hints(step: LessonStep, applied: Iterable[Intervention]) -> tuple[str, 
         step: The step that supplies the hints.
         applied: The interventions since the task began. Interventions that the lesson applied are ignored.
     """
-    performed = {_get_type_and_node(intervention) for intervention in applied if not intervention.scripted}
+    performed = {get_type_and_node(intervention) for intervention in applied if not intervention.scripted}
     needed = [action for action in step.solution if isinstance(action, Intervention)]
-    done_placeholders = {_get_placeholder(action) for action in needed if _get_type_and_node(action) in performed}
+    done_placeholders = {_get_placeholder(action) for action in needed if get_type_and_node(action) in performed}
     return (*(_remove_sentences(hint, done_placeholders) for hint in step.hints), LAST_HINT)
 
 
-def _get_type_and_node(intervention: Intervention) -> tuple[type, int]:
+def get_type_and_node(intervention: Intervention) -> tuple[type, int]:
     """Return the type and node (0 if none) that must match for an intervention to count as performed."""
     return type(intervention), getattr(intervention, "node", 0)
 

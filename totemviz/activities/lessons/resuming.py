@@ -3,16 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from contextlib import suppress
 from difflib import SequenceMatcher, get_close_matches
 
 import msgspec
 
-from totemviz.activities.lessons.phases import Phase
 from totemviz.activities.lessons.quiz import QuizAnswer
 from totemviz.activities.lessons.runner import LessonRun, LessonRunSnapshot
 from totemviz.activities.lessons.schema import Lesson
-from totemviz.activities.lessons.task_solver import complete_phase, solve_task_job
+from totemviz.activities.lessons.task_solver import solve_steps_job
 from totemviz.events.events import Event
 from totemviz.jobs import Job
 from totemviz.protocols.corosync.conf import ConfError
@@ -130,17 +128,9 @@ def match_steps(old_titles: Sequence[str], new_titles: Sequence[str], *, is_revi
 def _play_until(lesson: Lesson, index: int) -> Job[LessonRun]:
     """Return a job that solves the steps before `index`, or opens the first step whose solution doesn't work."""
     run = LessonRun.open(lesson)
-    while run.index < index:
-        yield run.index / index
-        before = run.progress_key
-        with suppress(ValueError):
-            if run.phase is Phase.TASK and not run.needs_new_session:  # A task can take seconds to simulate.
-                yield from (run.index / index for _ in solve_task_job(run))
-            else:
-                complete_phase(run)
-        if run.progress_key == before:  # Start again, because the failed solution has changed the cluster.
-            return (yield from _play_until(lesson, run.index))
-    return run
+    if (yield from solve_steps_job(run, index)):
+        return run
+    return (yield from _play_until(lesson, run.index))  # Start again, because the failed solution changed the cluster.
 
 
 def _has_valid_predictions(lesson: Lesson, record: ProgressRecord) -> bool:

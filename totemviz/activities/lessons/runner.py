@@ -14,6 +14,7 @@ import msgspec
 
 from totemviz.activities.lessons import sessions
 from totemviz.activities.lessons.answer_input import OrderPicker
+from totemviz.activities.lessons.dead_ends import DeadEndWatch
 from totemviz.activities.lessons.free_play_bookmark import LESSON_BRANCH_NAME, Bookmark
 from totemviz.activities.lessons.lesson_state import LessonState
 from totemviz.activities.lessons.phases import Phase
@@ -72,6 +73,8 @@ class LessonRun(LessonState):
         pages: The earlier pages, which the learner can reread. While a page is shown, `index` and `session` refer to
             that page, and the lesson is paused as it is for an explanation.
         retry_feedback: The feedback on a wrong answer to the question after the task, or "" if there is none.
+        measure_solution_ns: Returns the virtual time that the solution of the step at an index takes. Dead ends are
+            detected only after `model_run.watch_for_dead_ends` has set this.
     """
 
     def __init__(self, lesson: Lesson, session: Session, progress: LessonRunSnapshot | None = None) -> None:
@@ -79,10 +82,12 @@ class LessonRun(LessonState):
         self.guide = TaskGuide(self)
         self.pages = PageHistory(self)
         self.retry_feedback = ""
+        self.measure_solution_ns: Callable[[int], int] | None = None
         self._order_picker = OrderPicker()
         self._prediction_asked_at: Moment | None = None
         self._newly_completed: list[LessonStep] = []
         self._bookmark: Bookmark | None = None
+        self._watches: dict[tuple[TaskTracker, int], DeadEndWatch] = {}  # At most one, by task and number of actions.
         self._connect(session)
         if progress is not None:
             self._load_progress(progress)
@@ -155,6 +160,8 @@ class LessonRun(LessonState):
         prediction is pending, the cursor can only move to the past.
         """
         self._check_task()
+        if watch := self.dead_end_watch:
+            watch.update()
         if self._newly_completed and self.has_performed_task:
             self._pause_on_cascade_step()
         if self.is_paused:
@@ -242,6 +249,36 @@ class LessonRun(LessonState):
             self.session.seek(self._prediction_asked_at.event_id, self._prediction_asked_at.time_ns)
         self.seek_forward_to(self.pause_event_id)
 
+    # Dead ends
+
+    @property
+    def dead_end_watch(self) -> DeadEndWatch | None:
+        """The watch for the learner's actions so far, or None unless the lesson is at a task in a simulation."""
+        session = self.session
+        measure_ns = self.measure_solution_ns
+        if measure_ns is None or self.tracker is None or self.in_free_play or not isinstance(session, Simulation):
+            return None
+        key = self.tracker, len(session.world.applied)
+        if key not in self._watches:
+            self._watches = {key: DeadEndWatch(self, self.guide, partial(measure_ns, self.index))}
+        return self._watches[key]
+
+    @property
+    def is_undo_offered(self) -> bool:
+        """Whether an extra action seems to prevent the task from completing."""
+        watch = self.dead_end_watch
+        return watch is not None and watch.is_undo_offered
+
+    def continue_from(self, other: LessonRun) -> None:
+        """Take over the session and the position of another run of the lesson, which must not be used afterward."""
+        self._connect(other.session)
+        self.index = other.index
+        self.start_event_id = other.start_event_id
+        self.completed_at = other.completed_at
+        self.named_events = other.named_events
+        self.guide.hints_shown = 0
+        self._enter_phase()
+
     # Switching sessions
 
     def switch_session(self) -> None:
@@ -306,9 +343,12 @@ class LessonRun(LessonState):
         tracker = self.tracker
         event = self.session.cursor.event
         is_irrelevant = tracker is not None and event is not None and not tracker.is_relevant(event, self.session)
+        if not is_irrelevant:
+            self._check_task()
+        if (watch := self.dead_end_watch) and watch.should_pause():
+            return True
         if is_irrelevant:
             return False
-        self._check_task()
         if self.guide.is_awaiting_intervention:
             return True
         if self.is_paused and self.is_at_pause_point:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
+from contextlib import suppress
 
 from totemviz.activities.lessons.learner_actions import (
     TIMED_COMMANDS,
@@ -32,7 +33,8 @@ def solve_task_job(run: LessonRun) -> Job[None]:
     """Return a job that performs the current task's solution and waits for the task to complete.
 
     The job does nothing if the lesson is finished or isn't in the task phase. It gives up without an error after
-    waiting for `TASK_TIMEOUT_NS` of virtual time. It raises `ValueError` if an action of the solution isn't possible.
+    waiting for `TASK_TIMEOUT_NS` of virtual time, or when the lesson offers an undo. It raises `ValueError` if an
+    action of the solution isn't possible.
 
     Yields:
         The progress, from 0 to 1. The work happens only while the job is iterated.
@@ -52,7 +54,26 @@ def solve_task_job(run: LessonRun) -> Job[None]:
         was_performed = is_timed and action != run.guide.awaited_intervention
         if run.index == index and not was_performed:
             yield from perform_actions_job(run, [action])
-    yield from wait_for_task_job(run, index)
+    yield from wait_for_task_job(run, index, should_stop=lambda: run.is_undo_offered)
+
+
+def solve_steps_job(run: LessonRun, index: int) -> Job[bool]:
+    """Return a job that solves the steps before `index`. It returns False if it stops at a solution that doesn't work.
+
+    Yields:
+        The progress, from 0 to 1. The work happens only while the job is iterated.
+    """
+    while run.index < index:
+        yield run.index / index
+        before = run.progress_key
+        with suppress(ValueError):
+            if run.phase is Phase.TASK and not run.needs_new_session:  # A task can take seconds to simulate.
+                yield from (run.index / index for _ in solve_task_job(run))
+            else:
+                complete_phase(run)
+        if run.progress_key == before:
+            return False
+    return True
 
 
 def wait_for_task_job(

@@ -11,6 +11,7 @@ from functools import cached_property, partial
 from totemviz.activities.catalog import load_all_lessons
 from totemviz.activities.lessons.challenges import is_challenge
 from totemviz.activities.lessons.learner_actions import WhatIfAction, get_command_id
+from totemviz.activities.lessons.model_run import watch_for_dead_ends
 from totemviz.activities.lessons.outage_variants import STARTUP_NS, LessonVariant
 from totemviz.activities.lessons.phases import Phase
 from totemviz.activities.lessons.rereading import LessonPage
@@ -82,6 +83,7 @@ class LessonController:
     def _open(self, run: LessonRun) -> None:
         if self.workspace.lesson is None and isinstance(self.workspace.session, Simulation):
             self._own_simulation = self.workspace.session
+        watch_for_dead_ends(run)
         self.workspace.open(run.session, run, boot=False)
         self.workspace.show_progress_warning()
         if self.workspace.progress.resume_notice and not is_challenge(run.lesson):
@@ -195,6 +197,8 @@ class LessonController:
             return ["lesson.next", "lesson.free"]
         if self.can_advance:
             return ["lesson.next", "step.back"]
+        if run.is_undo_offered:
+            return ["undo", "play", "step.next"]
         mentioned = find_mentioned_commands(" ".join(self._list_instructions()))
         if run.is_paused:
             return [*mentioned, "step.back"]
@@ -214,7 +218,10 @@ class LessonController:
     @property
     def can_skip(self) -> bool:
         """Whether playback is running and will complete the task without the user's help."""
-        return self.workspace.playback.motion is Motion.PLAYING and self.run.guide.needs_only_time
+        return self.workspace.playback.motion is Motion.PLAYING and self._needs_only_time()
+
+    def _needs_only_time(self) -> bool:
+        return self.run.guide.needs_only_time and not self.run.is_undo_offered
 
     @property
     def allows_what_if(self) -> bool:
@@ -312,7 +319,7 @@ class LessonController:
         workspace = self.workspace
         run = self.run
         workspace.playback.pause()
-        job = wait_for_task_job(run, run.index, should_stop=lambda: not run.guide.needs_only_time)
+        job = wait_for_task_job(run, run.index, should_stop=lambda: not self._needs_only_time())
         workspace.run_job(job, lambda _: self._show_jump(), "Skipping ahead", on_cancel=self._show_jump)
 
     def _show_jump(self) -> None:
@@ -383,7 +390,7 @@ class LessonController:
         """Suggest an undo if the solution didn't complete the task of the step at `index`."""
         undo = self.workspace.keymap.describe("undo")
         notice = f"An earlier action might prevent this task from completing. Press {undo} to undo that action."
-        self.workspace.show_notice(notice if self.run.is_at_task(index) else "")
+        self.workspace.show_notice(notice if self.run.is_at_task(index) and not self.run.is_undo_offered else "")
 
     def toggle_free_play(self) -> None:
         """Leave the lesson to experiment with its cluster (free play), or return to the lesson where it was left.

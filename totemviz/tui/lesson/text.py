@@ -11,6 +11,7 @@ from collections.abc import Iterator
 from typing import Literal, NamedTuple
 
 from totemviz.activities.lessons.challenges import is_challenge
+from totemviz.activities.lessons.dead_ends import UNDO_OFFER
 from totemviz.activities.lessons.phases import Phase
 from totemviz.activities.lessons.quiz import CHOICE_KEYS, Question
 from totemviz.activities.lessons.runner import LessonRun
@@ -78,6 +79,7 @@ class TextInputs(NamedTuple):
     progress: object
     hints_shown: int
     near_miss_text: str
+    is_undo_offered: bool
     retry_feedback: str
     checklist: object
     partial_order: tuple[int, ...]
@@ -91,6 +93,7 @@ class TextInputs(NamedTuple):
             progress=run.progress_key,
             hints_shown=run.guide.hints_shown,
             near_miss_text=run.guide.near_miss_text,
+            is_undo_offered=run.is_undo_offered,
             retry_feedback=run.retry_feedback,
             checklist=run.guide.checklist,
             partial_order=run.partial_order,
@@ -158,6 +161,8 @@ def _iter_body(run: LessonRun) -> Iterator[Paragraph]:
     elif run.phase is Phase.EXPLAIN:
         # A question after the task always ends with a correct answer.
         yield _mark_feedback(run.explanation, is_wrong=run.prediction_result is False and step.saw is None)
+    elif run.is_undo_offered:
+        yield Paragraph(UNDO_OFFER, GLYPH_WRONG, "wrong", command_id="undo")
     elif mistake := run.retry_feedback or run.guide.near_miss_text:
         yield Paragraph(mistake, GLYPH_WRONG, "wrong")
         yield from _iter_hints(run)

@@ -36,6 +36,12 @@ class BranchController:
         """Undo the user's last fault or write by switching to a variant of the run without it, and show a notice."""
         workspace = self.workspace
         workspace.playback.pause()
+        if workspace.lesson is not None and workspace.lesson.is_undo_offered:
+            from totemviz.activities.lessons.model_run import restart_task_job  # noqa: PLC0415 - only for lessons
+
+            notice = "Your extra actions have been undone, and the step has restarted."
+            workspace.run_job(restart_task_job(workspace.lesson), lambda _: workspace.show_notice(notice))
+            return
         if workspace.lesson is not None:
             workspace.lesson.guide.seek_for_intervention()
         workspace.run_job(

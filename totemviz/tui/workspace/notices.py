@@ -40,12 +40,21 @@ def describe_pause(workspace: WorkspaceApi) -> str:
         return ""
     if lesson is not None and lesson.guide.has_failed:
         return "The task can't be completed from here. Follow the advice marked ✗."
+    if lesson is not None and lesson.is_undo_offered:
+        return _describe_dead_end(workspace)
     paused = f"Paused: {reason.text.removesuffix('.')}."
     return _offer_comparison(workspace, f"{paused} ") or paused
 
 
+def _describe_dead_end(workspace: WorkspaceApi) -> str:
+    undo, play = map(workspace.keymap.describe, ("undo", "play"))
+    return f"Paused. Press {undo} to undo your extra action, or {play} to keep waiting."
+
+
 def describe_idle(workspace: WorkspaceApi) -> str:
     """Return the notice that no further step is expected until the user acts."""
+    if workspace.lesson is not None and workspace.lesson.is_undo_offered:
+        return _describe_dead_end(workspace)
     if workspace.guiding_lesson is not None:
         return f"The steps end here. {_LESSON_ADVICE}"
     fault, play = map(workspace.keymap.describe, ("fault", "play"))
