@@ -24,12 +24,13 @@ def _contains(whole: Any, part: Any) -> bool:
     """Return whether `whole` contains `part`. If `part` is a dict, `whole` must contain all of its items."""
     if isinstance(part, dict):
         return isinstance(whole, dict) and part.items() <= whole.items()
-    return part in whole
+    return whole is not None and part in whole
 
 
 COMPARISONS: dict[str, Callable[[Any, Any], bool]] = {
-    "at_least": operator.ge,
-    "at_most": operator.le,
+    # A field can be None, such as the result of a write whose host has lost power.
+    "at_least": lambda value, limit: value is not None and value >= limit,
+    "at_most": lambda value, limit: value is not None and value <= limit,
     "contains": _contains,
     "not": operator.ne,
     "is": operator.eq,

@@ -98,6 +98,13 @@ def test_event_pattern_matching() -> None:
         assert limits.matches(ev.Event(1, 0, 3, 0, ev.ProcessResumed((), blocked_ns, 0))) is expected
 
 
+@pytest.mark.parametrize("comparison", ["at_least", "at_most"])
+def test_write_without_a_result_is_within_no_limit(comparison: str) -> None:
+    matcher = EventMatcher(EventPattern("write_finished", where={"result": {comparison: 0}}))
+    assert matcher.matches(ev.Event(1, 0, 3, 0, ev.WriteFinished(1, 0, 0)))
+    assert not matcher.matches(ev.Event(1, 0, 3, 0, ev.WriteFinished(1, None, 0)))
+
+
 def test_order_matters_only_with_after() -> None:
     timeline = make_timeline((1, 1, 0, killed("a")), (2, 1, 0, started("a")), (3, 1, 0, killed("a")))
     for after, seen in (("", 2), ("up", 3)):
