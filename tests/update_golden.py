@@ -15,6 +15,7 @@ UPDATE = ["-m", "pytest", "-m", "golden", "--snapshot-update"]
 GENERATORS = {
     "stories": ([*UPDATE, "-n", "auto", "tests/stories"], None),
     "dials": (["-m", "tests.activities.dials.dial_results"], None),
+    "survival": (["-m", "tests.activities.stall.survival_results"], "totemviz/activities/stall/pictures/survival.toml"),
     "screens": ([*UPDATE, "tests/tui", "tests/views"], None),
     "golden": ([*UPDATE, "--ignore", "tests/stories", "--ignore", "tests/tui", "--ignore", "tests/views"], None),
     "pictures": (["-m", "tests.manual.pictures"], None),

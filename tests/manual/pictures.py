@@ -208,6 +208,20 @@ async def show_stall(recorder: KeyRecorder) -> None:
             recorder.capture(VERDICT_S if run.has_ended else MAX_FRAME_S)
 
 
+async def show_ending_on_zfs(recorder: KeyRecorder) -> None:
+    """Show only the ending of a stall on ZFS, which has the survival chart."""
+    recorder.app.call_later(recorder.app.activities.open_stall)
+    await recorder.refresh()
+    screen = recorder.app.screen
+    screen.action_switch_filesystem()
+    screen.run.toggle_disk()
+    while not screen.run.has_ended:
+        screen.run.tick()
+    screen.redraw()
+    await wait_until_settled(recorder.app)
+    recorder.capture(VERDICT_S)
+
+
 async def show_build(recorder: KeyRecorder) -> None:
     """Step through the test that catches code that trusts a single reading of the aru."""
     exercise = EXERCISES[DISCARD].solution
@@ -281,6 +295,7 @@ README_PICTURES = {
 PICTURES = {
     **README_PICTURES,
     "timeline": Picture("A hung disk in the Timeline view", start_ha_cluster, show_hung_disk_timeline, (120, 32)),
+    "stall-zfs": Picture("How long a node survives on ext4 and on ZFS", lambda: None, show_ending_on_zfs, (100, 36)),
     "what-if-switch": Picture(
         "The switch is down for 30 seconds",
         simulate_what_if(fault=("fail_switch duration=30s",)),

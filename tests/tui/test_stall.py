@@ -225,6 +225,21 @@ async def test_stall_on_zfs(size: tuple[int, int], snapshot: SnapshotAssertion) 
 
 
 @pytest.mark.slow
+@pytest.mark.parametrize("size", [(45, 30), (80, 24)], ids="{0[0]}x{0[1]}".format)
+async def test_rescue_on_zfs(size: tuple[int, int], snapshot: SnapshotAssertion) -> None:
+    async with drive(open_stall(), size) as user:
+        await user.press("z", "x")
+        run = user.app.screen.run
+        await skip_until(user, lambda: run.clusters[1].chain.watchdog)
+        await user.press("x")
+        await skip_until(user, lambda: run.has_ended)
+        assert matches(user, snapshot, "ending"), user.text
+        await user.press("x")
+        assert run.is_stalled
+        assert "writes on C" in user.text
+
+
+@pytest.mark.slow
 async def test_ending_does_not_offer_a_key_that_the_user_has_reassigned() -> None:
     async with drive(open_stall(Settings(keys={"step.next": "right,l"})), (120, 40)) as user:
         await user.press("x")

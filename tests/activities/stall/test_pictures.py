@@ -25,6 +25,7 @@ from totemviz.sim.scenario import build_cluster_conf
 from totemviz.units import MS, SECOND
 
 SIZE = (80, 23)
+ENDING_SIZE = (80, 39)
 BRIEF_NS = 50 * MS
 LIMITS = {"C is removed": State.REMOVED, "watchdog expires": State.WATCHDOG_EXPIRED, "C is reset": State.FENCED}
 DOMINOES = {
@@ -45,7 +46,7 @@ def read_lines(run: StallRun, width: int, height: int) -> list[str]:
 
 def read_figures(run: StallRun) -> list[list[str]]:
     """Return the lines of each cluster's figure."""
-    lines = read_lines(run, *SIZE)
+    lines = read_lines(run, *(ENDING_SIZE if run.should_compare() else SIZE))
     starts = [next(y for y, line in enumerate(lines) if format_title(each) in line) for each in run.clusters]
     return [lines[start : start + starts[1] - starts[0]] for start in starts]
 
@@ -71,9 +72,11 @@ def is_in(cluster: StallCluster, state: State) -> bool:
 
 def check_boxes(cluster: StallCluster, lines: list[str]) -> None:
     middle = next(line for line in lines if "node C" in line and "║" in line)
-    words = re.findall(r"\b(ok|off|blocked|stalled)\b", middle)
+    words = re.findall(r"\b(ok|off|offline|blocked|stalled)\b", middle)
     problems = {State.COROSYNC_BLOCKED: "blocked", State.PMXCFS_BLOCKED: "blocked", State.DISK_HUNG: "stalled"}
     expected = [word if is_in(cluster, state) else "ok" for state, word in problems.items()]
+    if expected[1] == "ok" and is_in(cluster, State.PMXCFS_DISCONNECTED):
+        expected[1] = "offline"
     assert words == (["off"] * 3 if is_in(cluster, State.FENCED) else expected)
     if "stuck" in middle:
         assert is_in(cluster, State.TOKEN_STUCK)
@@ -95,6 +98,7 @@ def check_sentence(cluster: StallCluster, sentence: str) -> None:
         "was removed": not is_member,
         "C is a member": is_member,
         "still a member": is_member and is_in(cluster, State.PMXCFS_BLOCKED),
+        "has to reconnect": is_in(cluster, State.PMXCFS_DISCONNECTED),
         "counts down": is_in(cluster, State.WATCHDOG_OVERDUE),
         "expired": is_in(cluster, State.WATCHDOG_EXPIRED),
         "C was reset": is_in(cluster, State.FENCED),
@@ -133,6 +137,10 @@ def check_verdict(run: StallRun) -> None:
         "blocks the node's writes": real.list_writes(VICTIM)[-1].finished_ns < 0,
         "stays a member": not list_spans(real, State.REMOVED) and not list_spans(real, State.FENCED),
         "saved the lower node": not list_spans(real, State.FENCED) and is_in(article, State.FENCED),
+        "saved both nodes": not any(list_spans(each, State.WATCHDOG_EXPIRED) for each in run.clusters),
+        "before either node was removed": not any(list_spans(each, State.REMOVED) for each in run.clusters),
+        "had to rejoin": bool(list_spans(article, State.REMOVED)) and not is_in(article, State.REMOVED),
+        "never left": not list_spans(real, State.REMOVED),
         "had already expired": has_expired_before_release(article),
         "sooner": has_expired_before_release(article) and not list_spans(real, State.WATCHDOG_EXPIRED),
         "before it could rejoin": bool(list_spans(article, State.REMOVED)) and not has_expired_before_release(article),
@@ -156,16 +164,29 @@ def check_writes(cluster: StallCluster, lines: list[str]) -> None:
             assert marks.endswith("✓" if write.succeeded else "✕")
 
 
-def check_ending(cluster: StallCluster, lines: list[str]) -> None:
+def read_blocks(lines: list[str]) -> dict[str, str]:
+    """Return the caption of each block of an ending, by the block's name."""
     top = next(y for y, line in enumerate(lines) if "▄" in line)
     blocks = [slice(*match.span()) for match in re.finditer("▄+", lines[top])]
-    names = [" ".join(f"{lines[top + 1][block]} {lines[top + 2][block]}".split()) for block in blocks]
-    firsts = [spans[0] for state in DOMINOES.values() if (spans := list_spans(cluster, state))]
-    firsts.sort(key=lambda span: span.id)
-    assert [DOMINOES[name] for name in names] == [span.state for span in firsts]
-    for block, span in zip(blocks[1:], firsts[1:], strict=True):
-        shown_s = float(lines[top + 4][block].strip(" +s"))
-        assert shown_s == pytest.approx((span.start_ns - firsts[0].start_ns) / SECOND, abs=0.51)
+    return {" ".join(f"{lines[top + 1][x]} {lines[top + 2][x]}".split()): lines[top + 4][x] for x in blocks}
+
+
+def check_ending(cluster: StallCluster, lines: list[str]) -> None:
+    firsts = {name: spans[0] for name, state in DOMINOES.items() if (spans := list_spans(cluster, state))}
+    times_ns = {name: span.start_ns for name, span in firsts.items()}
+    if cluster.filesystem is FileSystem.ZFS and "pmxcfs blocked" in firsts:
+        times_ns["log is full"] = list_spans(cluster, State.FSYNC_STALLED)[0].start_ns
+    if not is_in(cluster, State.DISK_HUNG) and not is_in(cluster, State.FENCED):
+        times_ns["disk released"] = list_spans(cluster, State.DISK_HUNG)[-1].end_ns
+        problems = State.DISK_HUNG, State.REMOVED, State.WATCHDOG_OVERDUE, State.PMXCFS_DISCONNECTED
+        times_ns["node C healthy"] = max(span.end_ns for state in problems for span in list_spans(cluster, state))
+    captions = read_blocks(lines)
+    assert captions.keys() == times_ns.keys()
+    assert [name for name in captions if name in firsts] == sorted(firsts, key=lambda name: firsts[name].id)
+    shown_s = {name: float(caption.strip(" +s")) for name, caption in list(captions.items())[1:]}
+    assert list(shown_s.values()) == sorted(shown_s.values())
+    for name, time_s in shown_s.items():
+        assert time_s == pytest.approx((times_ns[name] - times_ns["disk stalled"]) / SECOND, abs=0.51), name
 
 
 class BarChecker:
@@ -208,9 +229,9 @@ class BarChecker:
                 assert all(span.start_ns < stalled_ns for span in list_spans(cluster, State.REMOVED))
 
     def _check_log(self, cluster: StallCluster, text: str) -> None:
-        """Check that a stall on ZFS always has a bar, and that its page count matches config.db-wal."""
-        if cluster.filesystem is not FileSystem.ZFS or not is_in(cluster, State.DISK_HUNG):
-            assert "checkpoint in" not in text
+        """Check that the log has a bar from the first stall on ZFS until a reset, and that it matches config.db-wal."""
+        if cluster.filesystem is not FileSystem.ZFS or not cluster.list_stalls() or is_in(cluster, State.FENCED):
+            assert "write-ahead log" not in text
         elif match := re.search(r"checkpoint in (\d+) page", text):
             assert not is_in(cluster, State.PMXCFS_BLOCKED)
             assert int(match[1]) <= 60, "the log is nearly full from the first frame on"
@@ -221,7 +242,9 @@ class BarChecker:
         elif "log is full" in text:
             assert cluster.simulation.cursor.state.nodes[VICTIM].is_in_fsync
         else:
-            assert "┃" in text or is_in(cluster, State.FENCED)
+            assert "emptied" in text
+            assert not is_in(cluster, State.DISK_HUNG)
+            assert cluster.simulation.cursor.state.nodes[VICTIM].wal_pages < 1000
 
 
 def check_picture(run: StallRun, bars: BarChecker) -> None:
@@ -253,6 +276,7 @@ TICKS = st.one_of(st.integers(0, 3), st.integers(0, 160), st.integers(0, 1200))
 @example(filesystem=FileSystem.EXT4, has_ha=False, waits=[7, 100, 30])  # A release between the two timeouts.
 @example(filesystem=FileSystem.ZFS, has_ha=True, waits=[30, 60, 20])  # The first stall ends before the checkpoint.
 @example(filesystem=FileSystem.ZFS, has_ha=True, waits=[30, 1300, 400])  # The upper watchdog has already expired.
+@example(filesystem=FileSystem.ZFS, has_ha=True, waits=[30, 500, 300])  # The next stall follows a rescue's ending.
 @example(filesystem=FileSystem.ZFS, has_ha=False, waits=[0, 320])  # The next stall begins during the checkpoint.
 def test_picture_agrees_with_the_spans_after_any_series_of_stalls(
     filesystem: FileSystem, has_ha: bool, waits: list[int]
@@ -297,6 +321,7 @@ def test_every_state_is_whole_from_a_phone_to_a_large_terminal(filesystem: FileS
             assert run.has_ended or text.count("╝") == len(run.clusters)
             if run.has_ended:
                 assert choose_note(run) in text
+                assert ("8 min" in text) == (size[1] >= 23), size
                 assert text.count("expires") == text.count("timeout") == len(run.clusters), size
                 assert text.count("removed") >= len(run.clusters), size
 
@@ -337,8 +362,57 @@ def test_scenario_for_stepping_repeats_a_live_run_on_zfs(has_ha: bool, presses_s
     assert [span.start_ns for span in replayed] == pytest.approx([span.start_ns for span in live], abs=BRIEF_NS)
 
 
+def run_for(run: StallRun, duration_s: float) -> None:
+    end_ns = run.now_ns + duration_s * SECOND
+    while run.now_ns < end_ns and not run.has_ended:
+        run.tick()
+
+
+def read_log_bar(run: StallRun) -> str:
+    return next(line for line in read_figures(run)[-1] if "write-ahead log" in line)
+
+
+@pytest.mark.slow
+def test_checkpoint_after_a_release_drains_the_log_and_the_rescue_gets_an_ending() -> None:
+    run = StallRun(filesystem=FileSystem.ZFS)
+    run.toggle_disk()
+    run_for(run, 11)
+    full_cells = read_log_bar(run).count("■")
+    run.toggle_disk()
+    trails = []
+    for _ in range(3):
+        run_for(run, 0.8)
+        assert read_log_bar(run).count("■") < full_cells / 10
+        trails.append(read_log_bar(run).count("□"))
+    assert full_cells > trails[0] > trails[1] > trails[2] == 0
+
+    article, real = run.clusters
+    assert article.list_writes(VICTIM)[-2].failed
+    assert re.search(r"ok .* offline .* ok", "\n".join(read_figures(run)[0]))
+    run_for(run, 15)
+    assert run.has_ended
+    assert not run.should_compare()
+    names = ["disk stalled", "log is full", "pmxcfs blocked", "disk released", "node C healthy"]
+    assert list(read_blocks(read_figures(run)[1])) == names
+    assert "emptied" in read_log_bar(run)
+    assert real.list_writes(VICTIM)[-2].succeeded
+    run.toggle_disk()
+    assert not run.has_ended
+
+
+def test_release_before_the_checkpoint_leaves_the_log_as_full_as_it_was() -> None:
+    run = StallRun(filesystem=FileSystem.ZFS)
+    run.toggle_disk()
+    run_for(run, 1)
+    run.toggle_disk()
+    run_for(run, 4)
+    assert run.has_ended
+    assert re.search(r"log +9[4-9]% ■+┄*┃ checkpoint in", read_log_bar(run))
+
+
 def test_tiny_picture_can_be_drawn_with_the_token_anywhere() -> None:
     run = StallRun()
+    run.should_compare = lambda: True
     for width, height, tenths in product(range(1, 30), (1, 4, 40), range(10)):
         run.token_laps = tenths / 10
         canvas = draw_stall(run, width, height, statuses=[[]], note="")

@@ -75,6 +75,7 @@ class LiveSetup(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_de
         ha: Whether the clusters have HA-managed guests.
         filesystem: The file system of the cluster with the measured model.
         continues: Whether the step begins where the previous step ended.
+        survival: Whether the chart that compares the file systems appears when the task is done.
     """
 
     show: Literal["article", "measured", "both", "disks"]
@@ -82,6 +83,7 @@ class LiveSetup(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_de
     ha: bool = False
     filesystem: FileSystem = FileSystem.EXT4
     continues: bool = False
+    survival: bool = False
 
     @property
     def subtask(self) -> str:
@@ -213,6 +215,8 @@ def validate_live_setup(setup: LiveSetup, previous: LiveSetup | None) -> None:
         raise LessonFieldError(("until",), 'The goal "close-call" needs a watchdog. Add ha = true.')
     if setup.filesystem is not FileSystem.EXT4 and setup.show not in ("measured", "both"):
         raise LessonFieldError(("filesystem",), 'A file system needs show = "measured" or "both".')
+    if setup.survival and not (setup.ha and HostModel.MEASURED in setup.models):
+        raise LessonFieldError(("survival",), 'The survival chart needs ha = true, and show = "measured" or "both".')
     has_same_clusters = previous is not None and previous.clusters == setup.clusters
     if setup.continues and not has_same_clusters:
         raise LessonFieldError(("continues",), "The previous step must have a live table with the same clusters.")
@@ -230,6 +234,8 @@ class StallTask:
     def _adopt(self, run: StallRun) -> None:
         self.run = run
         self._start_ns = run.now_ns
+        run.ends_at_rescue = False  # The task decides when the clock stops.
+        run.should_compare = lambda: self._setup.survival and self.is_done
 
     @property
     def is_done(self) -> bool:

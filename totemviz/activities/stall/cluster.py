@@ -6,7 +6,7 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from totemviz.activities.stall.disk_chain import MIN_WAIT_NS, Countdown, list_fallen_dominoes, read_disk_chain
+from totemviz.activities.stall.disk_chain import MIN_WAIT_NS, Countdown, Stage, list_fallen_dominoes, read_disk_chain
 from totemviz.events.events import FileSystem
 from totemviz.events.status import State
 from totemviz.model.spans.spans import Span
@@ -56,6 +56,8 @@ class StallCluster:
         chain: The current state of node C and the ring, which shows how far the stall's effects have spread.
         laps: The number of laps that the token has completed.
         rescue: The last countdown since the latest stall, if it stopped in time. Otherwise, None.
+        recovered_ns: When the cluster became healthy after the latest stall, or None if it isn't healthy.
+        checkpoint_ns: When a checkpoint last emptied node C's write-ahead log since the latest stall began, or None.
     """
 
     def __init__(self, model: HostModel, filesystem: FileSystem, *, has_ha: bool) -> None:
@@ -66,6 +68,8 @@ class StallCluster:
         self.simulation = Simulation(scenario, build_cluster_conf(scenario))
         self.laps = 0.0
         self.rescue: Rescue | None = None
+        self.recovered_ns: int | None = None
+        self.checkpoint_ns: int | None = None
         self._token_seq = 0
         self._next_turn_ns = FIRST_WRITE_NS
         self._write_until(START_NS)
@@ -102,18 +106,24 @@ class StallCluster:
             self.simulation.intervene(RepairDisk(node=VICTIM))
         self.run_until(self.now_ns)
         if is_stalled:
-            self.rescue = None
+            self.rescue = self.checkpoint_ns = None
 
     def run_until(self, time_ns: int) -> None:
         """Simulate until `time_ns`, and update the attributes."""
         self._write_until(time_ns)
-        previous_countdown = self.chain.countdown
+        previous = self.chain
         self.chain = read_disk_chain(self.simulation.cursor.state, VICTIM, WITNESS, time_ns)
         is_safe = self.chain.is_circulating and self.chain.countdown is None
         if self.chain.is_removed or self.chain.is_doomed:
             self.rescue = None
-        elif previous_countdown is not None and is_safe:
-            self.rescue = Rescue(previous_countdown, time_ns)
+        elif previous.countdown is not None and is_safe:
+            self.rescue = Rescue(previous.countdown, time_ns)
+        if self.chain.stage is not Stage.HEALTHY:
+            self.recovered_ns = None
+        elif previous.stage is not Stage.HEALTHY:
+            self.recovered_ns = time_ns
+        if self.chain.wal_pages < previous.wal_pages:
+            self.checkpoint_ns = time_ns
 
     def _write_until(self, time_ns: int) -> None:
         while self._next_turn_ns <= time_ns:

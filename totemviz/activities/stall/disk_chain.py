@@ -75,12 +75,14 @@ class DiskChain(NamedTuple):
     """The state of one node and of the ring at one moment.
 
     Attributes:
+        is_pmxcfs_disconnected: Whether pmxcfs refuses writes because it has lost its connection to corosync.
         waits_for_pmxcfs: Whether corosync is blocked by pmxcfs. Corosync can also block on its own disk write.
         is_in_fsync: Whether pmxcfs is waiting for fsync to return.
         queued: The number of changes that corosync has delivered to the blocked pmxcfs.
         is_token_stuck: Whether the node's corosync holds the token that the other nodes need and can't pass it on.
         is_circulating: Whether the other nodes receive the token. A brief hold on an idle ring doesn't count as a stop.
-        wal_pages: The number of pages in the write-ahead log if the stall's effect depends on it, and otherwise None.
+        wal_pages: The number of pages in the write-ahead log.
+        awaits_checkpoint: Whether pmxcfs keeps working on the stalled disk until that log is full.
         removal: The countdown to the node's removal, or None.
         watchdog: The countdown to the watchdog's expiry or, after the expiry, to the reset. None if neither is running.
     """
@@ -88,6 +90,7 @@ class DiskChain(NamedTuple):
     stage: Stage
     is_disk_stalled: bool
     is_pmxcfs_blocked: bool
+    is_pmxcfs_disconnected: bool
     is_corosync_blocked: bool
     waits_for_pmxcfs: bool
     is_in_fsync: bool
@@ -96,7 +99,8 @@ class DiskChain(NamedTuple):
     is_circulating: bool
     is_removed: bool
     is_fenced: bool
-    wal_pages: int | None
+    wal_pages: int
+    awaits_checkpoint: bool
     removal: Countdown | None
     watchdog: Countdown | None
 
@@ -123,6 +127,7 @@ def read_disk_chain(state: ClusterState, nodeid: int, witness_id: int, now_ns: i
 
     disk = find(Part.DISK, State.DISK_HUNG)
     pmxcfs = find(Part.PMXCFS, State.PMXCFS_BLOCKED, after_ns=MIN_WAIT_NS)
+    disconnected = find(Part.REPLICATION, State.PMXCFS_DISCONNECTED)
     corosync = find(Part.COROSYNC, State.COROSYNC_BLOCKED, after_ns=MIN_WAIT_NS)
     removed = find(Part.MEMBERSHIP, State.REMOVED)
     fenced = find(Part.HOST, State.FENCED)
@@ -146,13 +151,14 @@ def read_disk_chain(state: ClusterState, nodeid: int, witness_id: int, now_ns: i
         Stage.EXPIRED: expired,
         Stage.OVERDUE: overdue,
         Stage.BLOCKED: pmxcfs,
-        Stage.DISCONNECTED: find(Part.REPLICATION, State.PMXCFS_DISCONNECTED),
+        Stage.DISCONNECTED: disconnected,
         Stage.STALLED: disk,
     }
     return DiskChain(
         stage=next((stage for stage, evidence in evidence_by_stage.items() if evidence), Stage.HEALTHY),
         is_disk_stalled=disk is not None,
         is_pmxcfs_blocked=pmxcfs is not None,
+        is_pmxcfs_disconnected=disconnected is not None,
         is_corosync_blocked=corosync is not None,
         waits_for_pmxcfs=corosync is not None and bool(corosync.status.peers),
         is_in_fsync=state.nodes[nodeid].is_in_fsync,
@@ -161,7 +167,8 @@ def read_disk_chain(state: ClusterState, nodeid: int, witness_id: int, now_ns: i
         is_circulating=not is_ring_stopped,
         is_removed=removed is not None,
         is_fenced=fenced is not None,
-        wal_pages=state.nodes[nodeid].wal_pages if depends_on_checkpoint(state, nodeid) else None,
+        wal_pages=state.nodes[nodeid].wal_pages,
+        awaits_checkpoint=depends_on_checkpoint(state, nodeid) and pmxcfs is None,
         removal=_read_removal(state, witness) if is_ring_stopped and not removed else None,
         watchdog=_read_watchdog(overdue or expired),
     )

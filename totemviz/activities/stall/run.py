@@ -30,6 +30,8 @@ LAST_CHANCE_NS = 6 * SECOND
 """How long the clock runs in real time before a watchdog expires."""
 LONGEST_STALL_NS = 90 * SECOND
 """Without HA, the run ends when a stall has lasted this long. With HA, the watchdog would have expired by then."""
+RECOVERY_WATCH_NS = 3 * SECOND
+"""How long the user watches the recovered clusters before the ending of a rescue appears."""
 IDLE_PAUSE_S = 120.0
 """The clock pauses after this long without a key press or a state change, because memory use keeps growing."""
 MAX_FRAME_S = 0.25
@@ -57,10 +59,12 @@ class StallRun:
 
     Attributes:
         filesystem: The file system in the measured model. The article model always has ext4.
+        ends_at_rescue: Whether the run ends once all clusters have recovered. Another stall continues it.
         stalled_ns: When the disk last stalled, or None.
         released_ns: When the disk was released from that stall, or None.
         token_laps: The number of laps that the animated token has completed. It moves slowly enough to follow.
         should_stop: An extra condition that stops the clock, such as the goal of a lesson's task.
+        should_compare: Whether to show the survival chart. By default, it follows a reset of the last cluster's node.
     """
 
     def __init__(
@@ -71,6 +75,7 @@ class StallRun:
         has_ha: bool = True,
     ) -> None:
         self.has_ha = has_ha
+        self.ends_at_rescue = True
         self.filesystem = filesystem
         filesystems = {HostModel.ARTICLE: FileSystem.EXT4, HostModel.MEASURED: filesystem}
         self.clusters = [StallCluster(model, filesystems[model], has_ha=has_ha) for model in models]
@@ -80,6 +85,7 @@ class StallRun:
         self.token_laps = 0.2
         self.is_paused = False
         self.should_stop: Callable[[], bool] = lambda: False
+        self.should_compare: Callable[[], bool] = lambda: self.has_ended and self.clusters[-1].chain.is_fenced
         self._unchanged_s = 0.0
         """The wall-clock time since the last key press or state change."""
         self._due_ns = 0
@@ -112,8 +118,13 @@ class StallRun:
     @property
     def awaits_checkpoint(self) -> bool:
         """Whether a pmxcfs keeps working on the stalled disk until its write-ahead log is full."""
-        chains = [cluster.chain for cluster in self.clusters]
-        return any(chain.wal_pages is not None and not chain.is_pmxcfs_blocked for chain in chains)
+        return any(cluster.chain.awaits_checkpoint for cluster in self.clusters)
+
+    @property
+    def is_rescued(self) -> bool:
+        """Whether all clusters have recovered from a stall, and have been healthy for `RECOVERY_WATCH_NS`."""
+        latest_ns = self.now_ns - RECOVERY_WATCH_NS
+        return all(cluster.recovered_ns is not None and cluster.recovered_ns <= latest_ns for cluster in self.clusters)
 
     @property
     def is_decided(self) -> bool:
@@ -124,6 +135,8 @@ class StallRun:
     @property
     def has_ended(self) -> bool:
         """Whether nothing more will happen to node C, unless the user releases or stalls the disk."""
+        if self.is_rescued:
+            return self.ends_at_rescue
         if not self.has_ha:
             return self.is_stalled and self.now_ns >= self._longest_stall_end_ns
         stages = {cluster.chain.stage for cluster in self.clusters}

@@ -57,6 +57,8 @@ _REJOIN_VERDICT = (
     "You saved the lower node. The upper node had been removed, "
     "and its watchdog expired before it could rejoin and renew its lock."
 )
+_RESCUE_VERDICT = "You saved both nodes. The stall ended before either node was removed or reset."
+_REMOVAL_VERDICT = "You saved both nodes. The upper node was removed and had to rejoin, but the lower node never left."
 _RESET_VERDICT = "The articles are right that a stalled disk can take the node down."
 _WATCHDOG_VERDICT = f"{_RESET_VERDICT} However, the cause is usually the watchdog, not the token."
 _ZFS_VERDICT = (
@@ -97,6 +99,8 @@ def describe_cluster(run: StallRun, cluster: StallCluster) -> str:
         return "pmxcfs keeps working until its log is full."
     if stage is Stage.STALLED and cluster.model is HostModel.MEASURED:
         return "Nothing is blocked yet, because writes go to RAM."
+    if stage is Stage.OVERDUE and cluster.chain.is_pmxcfs_disconnected:
+        return _SENTENCE_BY_STAGE[Stage.DISCONNECTED]
     if stage is Stage.OVERDUE and not cluster.chain.is_pmxcfs_blocked:
         return "The watchdog counts down until C renews its lock."
     return _SENTENCE_BY_STAGE[stage]
@@ -155,6 +159,8 @@ def _has_expired_during_stall(cluster: StallCluster) -> bool:
 def _give_verdict(run: StallRun) -> str:
     article = run.get_cluster(HostModel.ARTICLE)
     measured = run.get_cluster(HostModel.MEASURED)
+    if run.is_rescued:
+        return _REMOVAL_VERDICT if State.REMOVED in article.list_dominoes() else _RESCUE_VERDICT
     if not run.has_ha:
         return _NO_HA_VERDICT
     if not measured.chain.is_fenced:

@@ -70,8 +70,9 @@ class StallScreen(LessonHostScreen[Destination]):
         "Each diagram is a live simulation of three nodes, with node C in detail. The token is shown in slow motion, "
         "but the lap count is exact. The clients on A and C write to /etc/pve once per second. ✓ marks a successful "
         "write, a red line marks a wait, and ✕ marks an error. A red arrow points from a blocked part to what it is "
-        "waiting for. The bar shows the time left until C is removed or reset. On ZFS, it first shows the "
-        "write-ahead log, which is nearly full when each stall starts. An empty log lasts for several minutes. "
+        "waiting for. The bar shows the time left until C is removed or reset. On ZFS, another bar shows the "
+        "write-ahead log, which is nearly full when each stall starts. After a reset, a chart compares runs that were "
+        "simulated in advance, with as few writes as in our tests. In a busy cluster, the log fills sooner. "
         "On ext4, corosync does wait for the disk if the membership changes during the stall."
     )
 
@@ -232,7 +233,10 @@ class FreeStallScreen(StallScreen):
 
     def _list_final_prompts(self) -> list[str]:
         """Return the variants of a prompt that suggests another experiment and the lessons."""
-        if not self.run.has_ha:
+        if self.run.is_rescued:
+            command_id = "fault"
+            experiment = "stall the disk again"
+        elif not self.run.has_ha:
             command_id = "fault"
             experiment = "release the disk"
         elif self.run.filesystem is FileSystem.EXT4:

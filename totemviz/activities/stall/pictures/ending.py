@@ -1,22 +1,24 @@
 """The summary that appears for a cluster after the user has stalled node C's disk.
 
-The dominoes are drawn as blocks above a time axis.
+The dominoes are drawn as blocks with their times. After a rescue, green blocks follow them, and the bars remain.
 """
 
 from __future__ import annotations
 
 from math import ceil
+from typing import NamedTuple
 
 from totemviz.activities.dials.dominoes import Domino
 from totemviz.activities.dials.text import name_domino
 from totemviz.activities.stall.cluster import StallCluster
+from totemviz.activities.stall.pictures.bar import draw_bars
+from totemviz.events.events import FileSystem
 from totemviz.events.status import State
 from totemviz.model.spans.spans import Span
 from totemviz.units import SECOND
 from totemviz.views.drawing.canvas import Canvas, Hotspot
 from totemviz.views.drawing.geometry import Region
 from totemviz.views.drawing.palette import Tone
-from totemviz.views.drawing.wires import IDLE_COLOR
 from totemviz.views.timeline.domino_row import FALLEN_SHARE, TALL_HEIGHT, draw_fallen_domino
 from totemviz.views.timeline.run_canvas import choose_tone, tint
 
@@ -26,55 +28,73 @@ _MIN_WIDTH = len("corosync")
 _MAX_WIDTH = 12
 _WIDE_GAP = 3
 _NARROW_GAP = 1
-_ONE_ROW_WIDTH = _MAX_DOMINOES * (_MIN_WIDTH + _NARROW_GAP) - _NARROW_GAP
-_MILESTONES = {State.REMOVED: "removed", State.FENCED: "reset"}
+ONE_ROW_WIDTH = _MAX_DOMINOES * (_MIN_WIDTH + _NARROW_GAP) - _NARROW_GAP
 _SPECIAL_NAMES = {State.DISK_HUNG: ["disk", "stalled"], State.FENCED: ["node C", "reset"]}
 """Labels for the dominoes that keep the names shown during the run instead of using the Timeline view's names."""
 
 
+class _Block(NamedTuple):
+    time_ns: int
+    lines: list[str]
+    tone: Tone
+    meaning: str
+
+
 def draw_ending(canvas: Canvas, area: Region, cluster: StallCluster) -> None:
-    """Draw the dominoes as blocks, or as a list if `area` is too small. If there is room, also draw the time axis."""
-    spans = list(cluster.list_dominoes().values())
-    row_count = 1 if area.width >= _ONE_ROW_WIDTH else 2
+    """Draw the dominoes as blocks, or as a list if `area` is too small. After a rescue, add the bars if they fit."""
+    blocks = _list_blocks(cluster)
+    row_count = 1 if area.width >= ONE_ROW_WIDTH else 2
     if area.height >= row_count * _SHORT_HEIGHT:
-        y = _draw_blocks(canvas, area, cluster, spans, row_count)
+        y = _draw_blocks(canvas, area, cluster, blocks, row_count)
     else:
-        y = _draw_list(canvas, area, spans)
-    if y + 2 < area.bottom:  # There is room for a blank row on each side of the axis.
-        y += 1
-    if y < area.bottom:
-        _draw_axis(canvas, Region(area.x, y, area.width, 1), cluster, spans)
+        y = _draw_list(canvas, area, blocks)
+    if cluster.recovered_ns is not None and y < area.bottom:
+        draw_bars(canvas, area.shrink(top=y - area.y), cluster, is_faded=False)
 
 
-def _draw_blocks(canvas: Canvas, area: Region, cluster: StallCluster, spans: list[Span], row_count: int) -> int:
+def _list_blocks(cluster: StallCluster) -> list[_Block]:
+    """Return the fallen dominoes, followed by the release and the recovery if the cluster has recovered."""
+    blocks = []
+    for span in cluster.list_dominoes().values():
+        if span.state is State.PMXCFS_BLOCKED and cluster.filesystem is FileSystem.ZFS:
+            blocks.append(_Block(span.start_ns, ["log is", "full"], Tone.DATA, "A checkpoint begins and calls fsync."))
+        blocks.append(_Block(span.start_ns, _list_name_lines(span), choose_tone(span), span.row.meaning))
+    released_ns = cluster.list_stalls()[-1].end_ns
+    if released_ns is not None and cluster.recovered_ns is not None:
+        blocks.append(_Block(released_ns, ["disk", "released"], Tone.SUCCESS, "The disk responds again."))
+        blocks.append(_Block(cluster.recovered_ns, ["node C", "healthy"], Tone.SUCCESS, "The node works again."))
+    return sorted(blocks, key=lambda block: block.time_ns)
+
+
+def _draw_blocks(canvas: Canvas, area: Region, cluster: StallCluster, blocks: list[_Block], row_count: int) -> int:
     """Draw each domino with its time, and return the next free row."""
     per_row = ceil(_MAX_DOMINOES / row_count)
     available_pitch = (area.width + _NARROW_GAP) // per_row
     pitch = min(_MAX_WIDTH + _WIDE_GAP, max(_MIN_WIDTH + _NARROW_GAP, available_pitch))
     gap = _WIDE_GAP if pitch > _MAX_WIDTH + _NARROW_GAP else _NARROW_GAP
     height = TALL_HEIGHT if area.height > row_count * TALL_HEIGHT else _SHORT_HEIGHT
-    for index, span in enumerate(spans):
+    for index, (time_ns, lines, tone, meaning) in enumerate(blocks):
         row, column = divmod(index, per_row)
         block = Region(area.x + column * pitch, area.y + row * height, pitch - gap, height - 1)
         if column > 0:
             gap_middle = block.x - 1 - gap // 2
             canvas.put(gap_middle, block.y + (block.height - 1) // 2, "▸", Tone.HEAD)
-        draw_fallen_domino(canvas, block, _list_name_lines(span), tint(choose_tone(span), FALLEN_SHARE))
-        canvas.hotspots.append(Hotspot(block, tooltip=f"{' '.join(_list_name_lines(span))}\n{span.row.meaning}"))
-        caption = _format_offset(span.start_ns - spans[0].start_ns) if index > 0 else _caption_stalls(cluster)
+        draw_fallen_domino(canvas, block, lines, tint(tone, FALLEN_SHARE))
+        canvas.hotspots.append(Hotspot(block, tooltip=f"{' '.join(lines)}\n{meaning}"))
+        caption = _format_offset(time_ns - blocks[0].time_ns) if index > 0 else _caption_stalls(cluster)
         canvas.put(block.x, block.bottom, caption.center(block.width), Tone.DIM)
-    return area.y + row_count * height
+    return area.y + ceil(len(blocks) / per_row) * height
 
 
-def _draw_list(canvas: Canvas, area: Region, spans: list[Span]) -> int:
+def _draw_list(canvas: Canvas, area: Region, blocks: list[_Block]) -> int:
     """Draw the names of the dominoes as wrapped text, and return the next free row."""
     x, y = area.offset
-    for span in spans:
-        text = f"▸ {' '.join(_list_name_lines(span))} "
+    for block in blocks:
+        text = f"▸ {' '.join(block.lines)} "
         if x + len(text) > area.right + 1:
             x = area.x
             y += 1
-        x = canvas.put(x, y, text, choose_tone(span), bold=True)
+        x = canvas.put(x, y, text, block.tone, bold=True)
     return y + 1
 
 
@@ -90,28 +110,3 @@ def _caption_stalls(cluster: StallCluster) -> str:
     """Return the caption for the first domino: "0 s" for a single stall, or the number of stalls otherwise."""
     count = len(cluster.list_stalls())
     return "0 s" if count == 1 else f"{count} times"
-
-
-def _draw_axis(canvas: Canvas, row: Region, cluster: StallCluster, spans: list[Span]) -> None:
-    """Draw a time axis from the first stall to now. Stalls are thick lines, and the removal and reset are labeled."""
-    start_ns = spans[0].start_ns
-    length = row.width - len(" removed at 00 s")
-
-    def locate(time_ns: int) -> int:
-        return row.x + (length - 1) * (time_ns - start_ns) // max(1, cluster.now_ns - start_ns)
-
-    canvas.put(row.x, row.y, "┄" * length, IDLE_COLOR)
-    for stall in cluster.list_stalls():
-        x = locate(stall.start_ns)
-        canvas.put(x, row.y, "━" * (locate(stall.end_ns or cluster.now_ns) - x + 1), Tone.PROBLEM)
-    if not cluster.chain.is_fenced:
-        canvas.put(row.x + length, row.y, f" {(cluster.now_ns - start_ns) // SECOND} s", Tone.DIM)
-    milestones = [span for span in spans if span.state in _MILESTONES]
-    columns = [locate(span.start_ns) for span in milestones]
-    for span, x in zip(milestones, columns, strict=True):
-        label = f"{_MILESTONES[span.state]} at {(span.start_ns - start_ns) / SECOND:.0f} s"
-        would_cover_next = any(x < other_x <= x + len(f"┃ {label}") for other_x in columns)
-        if would_cover_next:
-            canvas.put_right(x + 1, row.y, f" {label} ┃", Tone.HEAD, bold=True)
-        else:
-            canvas.put(x, row.y, f"┃ {label} ", Tone.HEAD, bold=True)

@@ -93,7 +93,8 @@ class Figure:
         if status.queued and not status.is_corosync_blocked:
             self._draw_queue()
         self._draw_box(COROSYNC, self._corosync, "blocked" if status.is_corosync_blocked else "")
-        self._draw_box(PMXCFS, self._pmxcfs, "blocked" if status.is_pmxcfs_blocked else "")
+        connection_problem = "offline" if status.is_pmxcfs_disconnected else ""
+        self._draw_box(PMXCFS, self._pmxcfs, "blocked" if status.is_pmxcfs_blocked else connection_problem)
         self._draw_box(DISK, self._disk, "stalled" if status.is_disk_stalled else "")
         self._canvas.hotspots.append(Hotspot(self._disk.pad(columns=1, rows=1), command="fault"))
 

@@ -10,8 +10,9 @@ from math import ceil
 from typing import NamedTuple
 
 from totemviz.activities.stall.cluster import StallCluster
-from totemviz.activities.stall.pictures.bar import draw_countdown
-from totemviz.activities.stall.pictures.ending import draw_ending
+from totemviz.activities.stall.pictures import survival
+from totemviz.activities.stall.pictures.bar import draw_bars
+from totemviz.activities.stall.pictures.ending import ONE_ROW_WIDTH, draw_ending
 from totemviz.activities.stall.pictures.figure import Figure
 from totemviz.activities.stall.run import FAST_SPEED, StallRun
 from totemviz.activities.stall.text import MAX_NOTE_LENGTH, describe_cluster, describe_setup, format_title
@@ -29,6 +30,8 @@ _MIN_WIDTH_WITH_MARGINS = 56
 _MIN_WIDTH_FOR_ONE_LINE = 76
 """The minimum width at which a cluster's description appears beside its title."""
 _NARROW_ENDING_HEIGHT = 17
+_BLOCKS_HEIGHT = 6
+"""The height of a cluster's ending that has only a heading and one row of short blocks."""
 _GAP = 2
 """The minimum number of columns between two pieces of text in a row."""
 _ANNOUNCEMENT_S = 4
@@ -36,34 +39,33 @@ _ANNOUNCEMENT_S = 4
 
 
 class _Spacing(NamedTuple):
-    """The heights in rows of the gap below the title, the ring, the gap above the bar, and the gap below the bar."""
+    """The heights in rows of the gap below the title, the ring, and the bars with their gaps."""
 
     top: int
     ring: int
-    middle: int
-    bottom: int
+    bars: int
 
     @property
     def height(self) -> int:
-        """The height of a cluster in rows, including its title and bar."""
-        return sum(self) + 2
+        """The height of a cluster in rows, including its title."""
+        return sum(self) + 1
 
 
 # The spacings, from loosest to tightest. On a narrow screen, the heading needs more rows.
-_TIGHTEST_SPACING = _Spacing(top=1, ring=5, middle=0, bottom=0)
+_TIGHTEST_SPACING = _Spacing(top=1, ring=5, bars=1)
 _SPACINGS = (
-    _Spacing(top=2, ring=7, middle=1, bottom=3),
-    _Spacing(top=2, ring=7, middle=1, bottom=2),
-    _Spacing(top=2, ring=7, middle=1, bottom=1),
-    _Spacing(top=2, ring=5, middle=1, bottom=1),
-    _Spacing(top=1, ring=5, middle=1, bottom=1),
-    _Spacing(top=1, ring=5, middle=0, bottom=1),
+    _Spacing(top=2, ring=7, bars=5),
+    _Spacing(top=2, ring=7, bars=4),
+    _Spacing(top=2, ring=7, bars=3),
+    _Spacing(top=2, ring=5, bars=3),
+    _Spacing(top=1, ring=5, bars=3),
+    _Spacing(top=1, ring=5, bars=2),
 )
 _NARROW_SPACINGS = (
-    _Spacing(top=3, ring=5, middle=1, bottom=1),
-    _Spacing(top=2, ring=5, middle=1, bottom=1),
-    _Spacing(top=2, ring=5, middle=0, bottom=1),
-    _Spacing(top=2, ring=5, middle=0, bottom=0),
+    _Spacing(top=3, ring=5, bars=3),
+    _Spacing(top=2, ring=5, bars=3),
+    _Spacing(top=2, ring=5, bars=2),
+    _Spacing(top=2, ring=5, bars=1),
 )
 
 
@@ -78,10 +80,11 @@ class _Heights(NamedTuple):
 def draw_stall(
     run: StallRun, width: int, height: int, *, statuses: Sequence[Line], note: str = "", flat: bool = False
 ) -> Canvas:
-    """Draw a run in `width` × `height` cells, with `note` below the clusters.
+    """Draw a run in `width` × `height` cells, with `note` at the bottom.
 
     The first entry in `statuses` that fits is drawn beside the clock. If the note doesn't fit, it is omitted, unless
-    the run has ended. If only one cluster fits, the last cluster is drawn. For `flat`, see `Canvas`.
+    the run has ended. If only one cluster fits, the last cluster is drawn. If the run asks for the survival chart, it
+    follows the clusters if it fits. For `flat`, see `Canvas`.
     """
     canvas = Canvas(width, height, flat=flat)
     has_room_for_all = len(run.clusters) * _TIGHTEST_SPACING.height < height
@@ -93,9 +96,13 @@ def draw_stall(
     # Reserve the same number of rows for every note, so that the clusters stay in place.
     note_rows = ceil(MAX_NOTE_LENGTH / text_width) if note else 0
     status_y = height - 1
-    heights = _divide_rows(status_y, len(clusters), note_rows, is_narrow=is_narrow, has_ended=run.has_ended)
+    has_one_block_row = run.has_ended and text_width >= ONE_ROW_WIDTH
+    min_rows = note_rows + len(clusters) * (_BLOCKS_HEIGHT if has_one_block_row else _TIGHTEST_SPACING.height)
+    chart_rows = _choose_chart_height(status_y - min_rows) if run.should_compare() else 0
+    rows = status_y - chart_rows
+    heights = _divide_rows(rows, len(clusters), note_rows, is_narrow=is_narrow, has_ended=run.has_ended)
 
-    spare_rows = max(0, status_y - heights.note - len(clusters) * heights.cluster)
+    spare_rows = max(0, rows - heights.note - len(clusters) * heights.cluster)
     area = Region((width - content_width) // 2, spare_rows // 2, content_width, heights.cluster)
     heading_height = 1 + heights.spacing.top
     for cluster in clusters:
@@ -104,11 +111,23 @@ def draw_stall(
         _draw_heading(canvas, inner._replace(height=heading_height), run, cluster)
         _draw_cluster(canvas, inner.shrink(top=heading_height), run, cluster, heights.spacing)
         area = area.translate((0, heights.cluster))
+    if chart_rows:
+        canvas.fill(area._replace(height=1), Tone.BLOCK)
+        chart = area.shrink(left=margin, right=margin)._replace(height=chart_rows)
+        survival.draw_survival(canvas, chart, run.filesystem)
+        area = area.translate((0, chart_rows))
     if heights.note:
         for y, line in enumerate(wrap_text(note, text_width, heights.note), area.y):
             canvas.put(area.x + margin, y, line, Tone.HEAD if run.has_ended else Tone.DIM, bold=run.has_ended)
     _draw_status(canvas, Region(0, status_y, width, 1), area.x + margin, run, statuses)
     return canvas
+
+
+def _choose_chart_height(free_rows: int) -> int:
+    """Return the height of the survival chart, or 0 if it doesn't fit. The tall chart leaves rows for the clusters."""
+    if free_rows >= survival.TALL_HEIGHT + _BLOCKS_HEIGHT:
+        return survival.TALL_HEIGHT
+    return survival.SHORT_HEIGHT if free_rows >= survival.SHORT_HEIGHT else 0
 
 
 def _divide_rows(rows: int, cluster_count: int, note_rows: int, *, is_narrow: bool, has_ended: bool) -> _Heights:
@@ -156,8 +175,7 @@ def _draw_cluster(canvas: Canvas, area: Region, run: StallRun, cluster: StallClu
         return
     is_faded = cluster.chain.is_removed and len(run.clusters) > 1
     Figure(canvas, area._replace(height=spacing.ring), cluster, run.token_laps, is_faded=is_faded).draw()
-    bar = Region(area.x, area.y + spacing.ring + spacing.middle, area.width, 1)
-    draw_countdown(canvas, bar, cluster, is_faded=is_faded)
+    draw_bars(canvas, area.shrink(top=spacing.ring), cluster, is_faded=is_faded)
 
 
 def _draw_status(canvas: Canvas, row: Region, inset: int, run: StallRun, statuses: Sequence[Line]) -> None:
@@ -176,7 +194,7 @@ def _draw_status(canvas: Canvas, row: Region, inset: int, run: StallRun, statuse
         canvas.put(clock_x, row.y, clock, Tone.DIM)
     status = next((line for line in statuses if inset + measure_line(line) < clock_x), shortest_status)
     canvas.put_line(inset, row.y, status, end=padded_clock_x if clock else row.right)
-    if run.is_stalled and not run.has_ended:
+    if run.is_stalled:
         assert run.stalled_ns is not None
         duration = f"stalled for {format_wait(run.now_ns - run.stalled_ns)}"
         free = range(inset + measure_line(status) + _GAP, padded_clock_x - _GAP)

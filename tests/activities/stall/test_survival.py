@@ -1,0 +1,73 @@
+"""The survival chart shows what the simulator computes, and that agrees with the runs on real nodes."""
+
+from __future__ import annotations
+
+import re
+import tomllib
+from statistics import linear_regression
+
+import pytest
+
+from tests.activities.stall.survival_results import format_results
+from tests.paths import TESTS
+from totemviz.activities.event_patterns import LessonFieldError
+from totemviz.activities.lessons.live_tasks import Goal, LiveSetup, StallTask, validate_live_setup
+from totemviz.activities.stall.pictures.picture import draw_stall
+from totemviz.activities.stall.pictures.survival import RESULTS_PATH, RUNS, SHORT_HEIGHT, draw_survival
+from totemviz.events.events import FileSystem
+from totemviz.jobs import run_job
+from totemviz.views.drawing.canvas import Canvas
+from totemviz.views.drawing.geometry import Region
+
+
+@pytest.mark.slow
+def test_stored_results_are_current() -> None:
+    assert RESULTS_PATH.read_text(encoding="utf-8") == format_results(), "run `poe update survival`"
+
+
+def test_results_agree_with_the_real_runs() -> None:
+    real_runs = tomllib.loads((TESTS / "claims" / "zfs-runs.toml").read_text(encoding="utf-8")).values()
+    resets = [run for run in real_runs if "reset_s" in run]
+    fit = linear_regression([run["wal_pages"] for run in resets], [run["blocked_s"] for run in resets])
+    ext4, *zfs = RUNS
+    assert 1 <= ext4.blocked_s <= 6
+    assert 61 <= ext4.reset_s <= 74
+    for run in zfs:
+        assert run.blocked_s == pytest.approx(fit.intercept + fit.slope * 10 * run.wal_percent, abs=10)
+        assert 60 <= run.reset_s - run.blocked_s <= 75
+        assert run.reset_s <= 8 * 60
+
+
+@pytest.mark.parametrize("width", [40, 43, 66, 76, 104])
+@pytest.mark.parametrize(("watched", "marked_row"), [(FileSystem.EXT4, 0), (FileSystem.ZFS, 1)])
+def test_all_runs_are_drawn_to_the_scale_of_the_axis(width: int, watched: FileSystem, marked_row: int) -> None:
+    canvas = Canvas(width, SHORT_HEIGHT)
+    draw_survival(canvas, Region(0, 0, width, SHORT_HEIGHT), watched)
+    *rows, axis = (canvas.get_text(y) for y in range(2, SHORT_HEIGHT - 1))
+    origin = axis.index("0")
+    columns_per_s = (axis.index("8 min") - origin) / (8 * 60)
+    for run, row in zip(RUNS, rows, strict=True):
+        assert row.startswith(run.filesystem.label)
+        assert row.index("━") - origin == pytest.approx(run.blocked_s * columns_per_s, abs=1)
+        assert row.index("✕") - origin == pytest.approx(run.reset_s * columns_per_s, abs=1)
+        assert float(re.search(r"([\d.]+) min", row)[1]) * 60 == pytest.approx(run.reset_s, abs=15)
+    assert [index for index, row in enumerate(rows) if "◂" in row] == [marked_row]
+
+
+def test_lesson_step_shows_the_chart_only_when_its_task_is_done() -> None:
+    def read_picture(task: StallTask) -> str:
+        canvas = draw_stall(task.run, 80, 17, statuses=[[]])
+        return "\n".join(map(canvas.get_text, range(canvas.height)))
+
+    task = StallTask(LiveSetup("measured", Goal.BLOCKED, ha=True, filesystem=FileSystem.ZFS, survival=True))
+    assert "ext4" not in read_picture(task)
+    run_job(task.solve_job())
+    assert all(label in read_picture(task) for label in ("ext4", "8 min", "log is full", "fsync"))
+    next_task = StallTask(LiveSetup("measured", Goal.CLOSE_CALL, ha=True, filesystem=FileSystem.ZFS), task)
+    assert "ext4" not in read_picture(next_task)
+
+
+@pytest.mark.parametrize(("show", "has_ha"), [("measured", False), ("article", True)])
+def test_chart_needs_the_clusters_that_it_describes(show: str, has_ha: bool) -> None:
+    with pytest.raises(LessonFieldError, match="survival chart"):
+        validate_live_setup(LiveSetup(show, Goal.ENDED, ha=has_ha, survival=True), None)
