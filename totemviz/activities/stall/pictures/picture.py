@@ -62,6 +62,7 @@ _SPACINGS = (
     _Spacing(top=1, ring=5, bars=2),
 )
 _NARROW_SPACINGS = (
+    _Spacing(top=3, ring=5, bars=5),
     _Spacing(top=3, ring=5, bars=3),
     _Spacing(top=2, ring=5, bars=3),
     _Spacing(top=2, ring=5, bars=2),

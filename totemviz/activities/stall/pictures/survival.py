@@ -41,6 +41,7 @@ _MINUTE_S = 60
 _LONGEST_S = max(run.reset_s for run in RUNS)
 _MIN_WIDE_WIDTH = 66
 _LEVELS = "▁▂▃▄▅▆▇"
+_OWN_RUN_LABELS = ("  ◂ like your stall", " ◂ like yours", " ◂ yours")
 
 
 def draw_survival(canvas: Canvas, area: Region, watched: FileSystem) -> None:
@@ -68,7 +69,7 @@ def draw_survival(canvas: Canvas, area: Region, watched: FileSystem) -> None:
         minutes = round(2 * run.reset_s / _MINUTE_S) / 2  # The phase of HA's timers makes more precision meaningless.
         x = canvas.put(x, y, f"{reset_label} {minutes:g} min", Tone.HEAD, bold=True)
         if run.filesystem is watched and (watched is FileSystem.EXT4 or run.wal_percent == WAL_START_PERCENT):
-            canvas.put(x, y, choose_label(["  ◂ like your stall", " ◂ like yours", " ◂ yours"], area.right - x), Tone.DIM)
+            canvas.put(x, y, choose_label(_OWN_RUN_LABELS, area.right - x), Tone.DIM)
         y += pitch
     _draw_axis(canvas, Region(plot.x, y, plot.width, 1), columns_per_s * _MINUTE_S)
     canvas.put_right(plot.x - 1, y, "disk stalls", Tone.DIM)
