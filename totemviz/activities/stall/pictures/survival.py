@@ -51,7 +51,7 @@ def draw_survival(canvas: Canvas, area: Region, watched: FileSystem) -> None:
     setups = ["  in a quiet cluster with HA (measured model)", "  in a quiet cluster"]
     canvas.put(x, area.y, choose_label(setups, area.right - x), Tone.DIM)
     log_name = "write-ahead log" if is_wide else "log"
-    legend = [(f"▁▃▅▇ {log_name} fills, C works  ", Tone.DATA), ("━━ pmxcfs blocked", Tone.PROBLEM)]
+    legend = [(f"▁▃▅▇ {log_name} fills  ", Tone.DATA), ("━━ pmxcfs blocked", Tone.PROBLEM)]
     canvas.put_line(area.right - measure_line(legend), area.y + 1, legend)
 
     names = [_name_run(run, is_wide=is_wide) for run in RUNS]
