@@ -3,7 +3,7 @@
 const CONTROLS = `
     <button type="button" name="back">Back</button>
     <button type="button" name="next">Next</button>
-    <input type="range" min="1" value="1" aria-label="Step">
+    <input type="range" min="1" value="1" autocomplete="off" aria-label="Step">
     <button type="button" name="play">Play</button>
     <a>Open this step in the simulator</a>`;
 
@@ -19,7 +19,8 @@ class FigurePlayer {
     index = 0;
     timer = null; // This is set while the figure is playing.
 
-    constructor(figure) {
+    constructor(figure, number) {
+        this.historyKey = `figure-${number}`; // The Back button returns to the step that the reader has left.
         this.figure = figure;
         this.steps = [...figure.querySelectorAll("li")];
         this.picture = figure.querySelector(".figure-picture").attachShadow({ mode: "open" });
@@ -40,7 +41,7 @@ class FigurePlayer {
         this.isNarrow = matchMedia(this.source.media);
         this.isNarrow.addEventListener("change", () => this.load());
 
-        this.show(0);
+        this.show(history.state?.[this.historyKey] ?? 0);
         figure.querySelector(".figure-captions").append(this.caption);
         figure.append(this.controls);
         figure.classList.add("interactive");
@@ -90,6 +91,7 @@ class FigurePlayer {
         this.timer = null;
         this.play.textContent = "Play";
         this.show(index);
+        history.replaceState({ ...history.state, [this.historyKey]: this.index }, "");
     }
 
     playFrom(index) {
@@ -112,4 +114,4 @@ class FigurePlayer {
     }
 }
 
-for (const figure of document.querySelectorAll(".figure")) new FigurePlayer(figure);
+document.querySelectorAll(".figure").forEach((figure, number) => new FigurePlayer(figure, number));

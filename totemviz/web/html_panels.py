@@ -38,6 +38,7 @@ from totemviz.tui.widgets.choice_field import ChoiceField
 from totemviz.tui.widgets.context_menu import ContextMenu
 from totemviz.tui.widgets.dialogs import Dialog, KeyButton
 from totemviz.tui.widgets.footer import KeyFooter
+from totemviz.web.address import find_address
 
 if TYPE_CHECKING:
     from totemviz.tui.app import TotemvizApp
@@ -47,6 +48,8 @@ if TYPE_CHECKING:
 COMMANDS_SHOWN_ELSEWHERE = ("step.back", "step.next", "play", "write", "fault", "back", "lesson.next", "page.down")
 """The commands that need no button below the lesson, because the toolbar or the lesson text has one."""
 
+FINISHED_HTML = '<p class="finished">✓ You have already finished this lesson.</p>'
+
 
 def render_page_state(app: TotemvizApp) -> dict[str, Any]:
     """Return the content that the web page shows around the terminal, or {} until the app is ready for input.
@@ -54,6 +57,7 @@ def render_page_state(app: TotemvizApp) -> dict[str, Any]:
     Returns:
         A dict in which each key is the name of a handler in `site/app.js`. An empty value hides that part of the page.
 
+        - `address`: The result of `find_address`.
         - `colorScheme`: "dark" or "light".
         - `headline`: The narration as text, or "" during playback.
         - `lessonInfo`: A dict with the `name` and the `summary` of the lesson.
@@ -64,8 +68,24 @@ def render_page_state(app: TotemvizApp) -> dict[str, Any]:
     """
     if not (app.screen_stack and app.input_queue.is_open):
         return {}
+    state = _render_screen(app)
+    if state["lesson"] and state["lessonInfo"] and _is_repeating(app, state["lessonInfo"]["name"]):
+        state["lesson"] = FINISHED_HTML + state["lesson"]
+    return state
+
+
+def _is_repeating(app: TotemvizApp, name: str) -> bool:
+    """Return whether the user is at the first step of a lesson that they have already finished."""
+    run = app.workspace.guiding_lesson
+    return (
+        run is not None and run.lesson.name == name and run.index == 0 and name in app.workspace.progress.finished_names
+    )
+
+
+def _render_screen(app: TotemvizApp) -> dict[str, Any]:
     screen = app.screen
     state: dict[str, Any] = {
+        "address": find_address(app),
         "colorScheme": "dark" if app.current_theme.dark else "light",
         "dialog": _render_dialog(screen),
         "controls": [],

@@ -35,6 +35,9 @@ CHART_FRAGMENT = "#outage="
 MAX_SHARED_CHART_BYTES = 100_000
 """Maximum decompressed size of the chart in a link."""
 
+_TABLE_ATTRIBUTES = ' class="table" tabindex="0"'
+"""A table scrolls instead of wrapping, and the keyboard can scroll it."""
+
 
 def analyze_files(names: list[str], prefers_light: bool = False) -> str:
     """Analyze the inputs in `names`, as `totemviz explain` does, and return the result as a JSON object.
@@ -117,7 +120,7 @@ def _render_report(report: Report, *, short: bool = False) -> Iterator[str]:
             is_plain_bullet = not item.prefix.strip("-")
             timestamp = "" if is_plain_bullet else f"<time>{escape(item.prefix)}</time> "
             yield f"<li>{timestamp}{_render_inline(item.text)}{_render_preformatted(item.lines)}</li>"
-        yield f"</ul>{_render_preformatted(section.table)}"
+        yield f"</ul>{_render_preformatted(section.table, _TABLE_ATTRIBUTES)}"
 
 
 def _render_inline(text: str) -> str:
@@ -125,6 +128,6 @@ def _render_inline(text: str) -> str:
     return re.sub("`([^`]+)`", r"<code>\1</code>", escape(text)).replace("\n", "<br>")
 
 
-def _render_preformatted(lines: Sequence[str]) -> str:
+def _render_preformatted(lines: Sequence[str], attributes: str = "") -> str:
     text = "\n".join(lines)
-    return f"<pre>{escape(text)}</pre>" if text else ""
+    return f"<pre{attributes}>{escape(text)}</pre>" if text else ""

@@ -130,6 +130,12 @@ class BrowserDriver(Driver):
         """Open the browser's file picker. The page handles the selected files like dropped files."""
         self._send_to_page({"chooseFiles": True})
 
+    def remember_theme(self) -> None:
+        """Use the app's theme for later commands and visits. The page stores it, and adopts its light or dark mode."""
+        os.environ["TOTEMVIZ_THEME"] = self.app.theme
+        scheme = "dark" if self.app.current_theme.dark else "light"
+        self._send_to_page({"theme": {"name": self.app.theme, "scheme": scheme}})
+
     def open_url(self, url: str, new_tab: bool = True) -> None:
         """Go to a page of the website. It opens in the same tab, because browsers block a new tab without a click."""
         self._send_to_page({"openPage": url})
@@ -148,10 +154,14 @@ class BrowserDriver(Driver):
         if is_idle and not is_idle_poll_due:
             return
         with suppress(NoMatches):  # A dialog or panel is still being composed.
-            state = render_page_state(cast("TotemvizApp", self.app))
+            app = cast("TotemvizApp", self.app)
+            state = render_page_state(app)
             if changes := {key: value for key, value in state.items() if self._sent_state.get(key) != value}:
                 self._sent_state = state
                 self._send_to_page(changes)
+                # A tab closes without warning, so don't wait for the autosave timer.
+                if app.workspace.autosaver is not None and not app.workspace.playback.is_moving:
+                    app.workspace.autosaver.save()
 
     def _set_field(self, field_id: str, text: str) -> None:
         fields: list[Input | ChoiceField] = [*self.app.screen.query(Input), *self.app.screen.query(ChoiceField)]

@@ -123,11 +123,13 @@ class Dial:
     Attributes:
         cluster: A scenario with the user's own cluster and its corosync.conf, or None to use the dial's cluster.
         allows_ha: False to turn HA off even if the scenario uses it.
+        name: The name of the dial's file, without its extension.
     """
 
     file: DialFile
     cluster: Scenario | None = None
     allows_ha: bool = True
+    name: str = ""
 
     @cached_property
     def chains(self) -> dict[HostModel, tuple[State, ...]]:
@@ -231,7 +233,7 @@ def find_dial(name: str, cluster: Scenario | None = None, *, allows_ha: bool = T
         raise DialError(f"There is no dial {name!r}; {advice}, or the path of a .toml file.")
     text = read_small_text(path)
     file = parse_bounded_toml(text, path, DialFile, DialError, lambda _: _GUIDE_HINT)
-    dial = Dial(file, cluster, allows_ha)
+    dial = Dial(file, cluster, allows_ha, path.stem)
     if first_error := next(_iter_errors(dial), None):
         key_path, message = first_error
         raise DialError(f"{path}:{find_line_number(text, key_path)}: {message}")

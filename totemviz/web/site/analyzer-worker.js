@@ -1,4 +1,5 @@
 // Runs the log analyzer (log_analyzer.py). It has its own worker and bundle, so it starts faster than the simulator.
+import { DownloadError } from "./download.js";
 import { inputNames, startPython, writeInputs } from "./python.js";
 
 const pythonReady = startPython("analyzer", { TOTEMVIZ_PAGE: new URL("../", import.meta.url).href });
@@ -16,6 +17,7 @@ onmessage = async ({ data: { inputs, prefersLight, sharedChart } }) => {
             : python.pyimport("totemviz.web.log_analyzer").render_shared_timeline_picture(sharedChart);
         postMessage(JSON.parse(json));
     } catch (error) {
+        if (error instanceof DownloadError) return postMessage({ downloadError: error.message });
         const lastLine = String(error.message ?? error).trim().split("\n").at(-1);
         postMessage({ error: `The analysis failed: ${lastLine}` });
     }

@@ -1,5 +1,7 @@
 // The log analyzer's user interface, which shows the reports from analyzer-worker.js.
 import { copyToClipboard } from "./clipboard.js";
+import { DownloadError, getFileUrl } from "./download.js";
+import { clearStatus, createButton, showAwaitedDownload } from "./status.js";
 
 const ACTIONS_HTML = `
     <p><button id="copy">Copy report and link</button>
@@ -12,21 +14,32 @@ const pendingReplies = []; // The worker replies in the order of the requests.
 let isWorkerReady = false;
 let latestRequest;
 
-const stylesheet = new URL("analyzer.css", import.meta.url).href;
+const stylesheet = getFileUrl("analyzer.css");
 document.head.append(Object.assign(document.createElement("link"), { rel: "stylesheet", href: stylesheet }));
 
-// A worker inherits the page's content security policy only if it is started from a blob.
-const bootstrap = `import ${JSON.stringify(new URL("analyzer-worker.js", import.meta.url).href)};`;
-const worker = new Worker(URL.createObjectURL(new Blob([bootstrap], { type: "text/javascript" })), { type: "module" });
-worker.onmessage = ({ data }) => {
+let worker = startWorker(); // This is undefined after a failed download, so that the next request starts another one.
+
+function startWorker() {
+    // A worker inherits the page's content security policy only if it is started from a blob.
+    const bootstrap = `import ${JSON.stringify(getFileUrl("analyzer-worker.js"))};`;
+    const url = URL.createObjectURL(new Blob([bootstrap], { type: "text/javascript" }));
+    const onerror = () => stopWorker(new DownloadError("the log analyzer's scripts").message);
+    return Object.assign(new Worker(url, { type: "module" }), { onmessage: handleMessage, onerror });
+}
+
+function stopWorker(error) {
+    worker?.terminate();
+    worker = undefined;
+    for (const resolve of pendingReplies.splice(0)) resolve({ error, canRetry: true });
+}
+
+function handleMessage({ data }) {
     if (data.progress) return document.documentElement.style.setProperty("--loaded", data.progress);
+    if (data.downloadError) return stopWorker(data.downloadError);
+    if ("awaitedDownload" in data) return data.awaitedDownload ? showAwaitedDownload(data.awaitedDownload) : clearStatus();
     isWorkerReady = true;
     pendingReplies.shift()(data);
-};
-worker.onerror = () => {
-    const error = "The log analyzer couldn't be downloaded. Reload the page to try again.";
-    for (const resolve of pendingReplies.splice(0)) resolve({ error });
-};
+}
 
 /** Send a request to the worker and show the result. Return the result, or {} if a newer request has replaced it. */
 async function showResult(request, { shouldScroll = true } = {}) {
@@ -40,11 +53,15 @@ async function showResult(request, { shouldScroll = true } = {}) {
     latestRequest = request;
     const result = await new Promise(resolve => {
         pendingReplies.push(resolve);
-        worker.postMessage(request);
+        (worker ??= startWorker()).postMessage(request);
     });
     if (request !== latestRequest) return {};
     section.className = "";
     section.textContent = result.error ?? "";
+    if (result.canRetry) {
+        await new Promise(resolve => section.append(" ", createButton("Try again", resolve)));
+        return showResult(request);
+    }
     if (result.html) {
         const chart = result.chart && `<figure tabindex="0">${result.chart}</figure>`; // The keyboard can scroll it.
         const extras = chart + (result.post ? ACTIONS_HTML : "");

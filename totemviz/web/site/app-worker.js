@@ -1,5 +1,6 @@
 // Runs the totemviz command line in a worker, so that the page stays responsive during a simulation.
 import { cbc } from "./aes.js";
+import { DownloadError } from "./download.js";
 import { fetchBundle, inputNames, loadBundleSync, startPython, unpackBundle, writeInputs } from "./python.js";
 import { persistDirectory } from "./storage.js";
 
@@ -21,13 +22,8 @@ function installCipher() {
 
 /** Fetch an example recording, whose captures are encrypted. Return false if the server can't be reached. */
 function downloadRecording(name) {
-    try {
-        loadBundleSync(`recording-${name}`);
-    } catch {
-        return false;
-    }
     installCipher();
-    return true;
+    return loadBundleSync(`recording-${name}`, { shouldRetry: false });
 }
 
 async function prepareFileSystem(fileSystem) {
@@ -39,14 +35,14 @@ async function prepareFileSystem(fileSystem) {
     if (saveChanges) setInterval(saveChanges, 100);
 }
 
-async function initialize({ siteUrl, prefersLight, prefersReducedMotion, hasTouchScreen }) {
+async function initialize({ siteUrl, theme, prefersReducedMotion, hasTouchScreen }) {
     const env = {
         TEXTUAL_DRIVER: "totemviz.web.textual_driver:BrowserDriver",
         TOTEMVIZ_STATE_DIR: STATE_DIRECTORY,
         TOTEMVIZ_CACHE_DIR: "/tmp/cache",
         TOTEMVIZ_CONFIG: `${STATE_DIRECTORY}/config.toml`,
         TOTEMVIZ_PAGE: siteUrl,
-        TOTEMVIZ_THEME: prefersLight ? "totemviz-light" : "",
+        TOTEMVIZ_THEME: theme,
         TOTEMVIZ_ANIMATIONS: prefersReducedMotion ? "false" : "",
         COLORTERM: "truecolor",
         TERM: "xterm-256color",
@@ -71,7 +67,9 @@ async function initialize({ siteUrl, prefersLight, prefersReducedMotion, hasTouc
 }
 
 async function prefetchRemainingModules() {
-    unpackBundle(await fetchBundle("later"));
+    const bundle = await fetchBundle("later").catch(() => {});
+    if (!bundle) return; // The first import that needs the bundle tries again.
+    unpackBundle(bundle);
     python.pyimport("importlib").invalidate_caches();
 }
 
@@ -95,8 +93,8 @@ async function run(request) {
     }
     postMessage({ started: true });
     const cli = python.pyimport("totemviz.cli");
-    await cli.run_in_browser(python.toPy(command), python.toPy(inputs.map(({ name }) => name)));
-    if (request === latestRequest) postMessage({ exited: true });
+    const error = await cli.run_in_browser(python.toPy(command), python.toPy(inputs.map(({ name }) => name)));
+    if (request === latestRequest) postMessage({ exited: error });
 }
 
 /** Run a task after the previous one. An earlier application might still be starting, so keep asking it to exit. */
@@ -105,7 +103,7 @@ function enqueue(task) {
     queue = queue
         .then(() => clearInterval(exitTimer))
         .then(task)
-        .catch(error => postMessage({ error: String(error.message ?? error) }));
+        .catch(error => postMessage(error instanceof DownloadError ? { failed: error.message } : { crashed: String(error) }));
 }
 
 onmessage = ({ data }) => {

@@ -1,37 +1,22 @@
 // The script of every page. It loads the simulator and the log analyzer only when they are needed.
+import { download, DownloadError } from "./download.js";
 import { makeInput, makeTextInput, readItem } from "./inputs.js";
+import { parseLink } from "./links.js";
+import { clearStatus, createButton, showError, showFatalError, showLoading, showSimulatorLoading } from "./status.js";
 
 const { body } = document;
 let app; // A promise for the simulator, which is set when it starts to load.
+let analyzer; // The log analyzer's module, once it has loaded.
 // Only the log analyzer's page has a list of inputs and a text area.
 const chosen = document.getElementById("chosen");
 const textArea = document.getElementById("pasted");
 let chosenInputs = [];
 
-function showStatus(text) {
-    Object.assign(document.getElementById("status"), { textContent: text, className: text && "loading" });
-}
+/** Import a module. The browser doesn't say which of its files has failed, so `title` names them all. */
+const importScripts = (path, title) => import(path).catch(() => Promise.reject(new DownloadError(title)));
 
-function showError(text) {
-    Object.assign(document.getElementById("status"), { textContent: text, className: "" });
-}
-
-function showLoadingStatus() {
-    showStatus(`Loading the simulator. The first visit downloads about ${body.dataset.simulatorMb} MB.`);
-}
-
-/**
- * Return the command-line arguments for a URL fragment, or undefined if it doesn't open the simulator.
- * For example, `#lesson=domino` is equivalent to `totemviz lesson domino`.
- */
-function parseCommand(hash) {
-    const [, name, argument] = hash.match(/^#(lesson|dial|stall|recording|run|play|resume)\b=?(.*)/) ?? [];
-    const commands = { play: [], resume: ["--resume"], recording: ["replay", `--example=${argument}`] };
-    return name && (commands[name] ?? [name, argument].filter(Boolean));
-}
-
-function loadApp(hash) {
-    app ??= import("./app.js").then(({ start }) => start(hash, parseCommand(hash)));
+function loadApp(link) {
+    app ??= importScripts("./app.js", "the simulator's scripts").then(({ start }) => start(link));
     return app;
 }
 
@@ -43,32 +28,41 @@ async function fetchPreview(hash) {
     const [, name] = hash.match(/^#lesson=([\w-]+)$/) ?? [];
     try {
         if (!name || localStorage.getItem(`totemviz-opened-${name}`)) return undefined;
-        return await (await fetch(new URL(`preview-${name}.json`, import.meta.url))).json();
+        return await download(`preview-${name}.json`, response => response.json());
     } catch {
         return undefined; // The lesson works without it.
     }
 }
 
-const loadAnalyzer = () => import("./analyzer.js");
+async function loadAnalyzer() {
+    if (!analyzer) {
+        showLoading(`Loading the log analyzer. The first visit downloads about ${body.dataset.analyzerMb} MB.`);
+        analyzer = await importScripts("./analyzer.js", "the log analyzer's scripts");
+        clearStatus();
+    }
+    return analyzer;
+}
 
 /** Show the simulator or the static page, depending on the URL. */
 async function route() {
-    const { hash } = location;
-    const command = parseCommand(hash);
-    if (command) {
-        showLoadingStatus();
-        const [simulator, preview] = await Promise.all([loadApp(hash), fetchPreview(hash)]);
-        if (hash === location.hash) simulator.show(hash, { command }, preview);
-    } else if (app) {
-        showStatus("");
-        (await app).hide();
-    }
+    const link = parseLink(location.hash, history.state?.savedRun);
+    if (link) return showSimulator(link);
+    clearStatus();
+    (await app?.catch(() => {}))?.hide();
 }
 
-async function openInSimulator(inputs) {
-    if (!parseCommand(location.hash)) history.pushState(null, "", "#play");
-    showLoadingStatus();
-    (await loadApp("#play")).show(location.hash, { inputs });
+async function showSimulator(link) {
+    showSimulatorLoading();
+    const preview = fetchPreview(link.hash);
+    const simulator = await loadApp(link);
+    if (link.hash !== location.hash) return;
+    simulator.show(link);
+    simulator.showPreview(link.hash, await preview);
+}
+
+function openInSimulator(inputs) {
+    history.pushState(null, "", "#file");
+    showSimulator({ hash: "#file", inputs });
 }
 
 /** List the chosen files and folders, each with a button that removes it. */
@@ -89,14 +83,14 @@ function setChosenInputs(inputs) {
 
 /** Analyze the chosen inputs together with the pasted text. Captures and saved runs open in the simulator. */
 async function analyzeInputs(options) {
-    const analyzer = await loadAnalyzer();
+    await loadAnalyzer();
     const pasted = textArea?.value.trim() ? [makeTextInput(textArea.value, chosenInputs)] : [];
     analyzer.analyze([...chosenInputs, ...pasted], openInSimulator, options);
 }
 
 /** Add the files or file system entries that the user has selected or dropped. */
 async function openFiles(items) {
-    if (parseCommand(location.hash)) {
+    if (parseLink(location.hash)) {
         // The report is part of the static page. The browser's Back button returns to the simulator.
         history.pushState(null, "", location.pathname);
         await route();
@@ -108,17 +102,23 @@ async function openFiles(items) {
         if (content) setChosenInputs([...chosenInputs, makeInput(item.name, content, chosenInputs)]);
         else unreadable.push(item.name);
     }
+    await analyzeInputs();
     showError(unreadable.length ? `Can't read ${unreadable.join(", ")}. Check the permissions, and try again.` : "");
-    analyzeInputs();
 }
 
 async function analyzeExample() {
-    const response = await fetch(new URL("example.log", import.meta.url)).catch(() => null);
-    if (!response?.ok) return showStatus("The example couldn't be downloaded. Reload the page to try again.");
+    let log;
+    showLoading("Downloading example.log…");
+    try {
+        log = await download("example.log", response => response.blob());
+    } catch (error) {
+        return showError(error.message, createButton("Try again", analyzeExample));
+    }
+    clearStatus();
     // The example is from another cluster, so it is never combined with the user's inputs.
     setChosenInputs([]);
     if (textArea) textArea.value = "";
-    const content = await readItem(new File([await response.blob()], "example.log"));
+    const content = await readItem(new File([log], "example.log"));
     (await loadAnalyzer()).analyze([makeInput("example.log", content, [])], openInSimulator);
 }
 
@@ -178,8 +178,9 @@ const recording = document.getElementById("recording");
 if (recording) handlePauseButton(document.getElementById("pause"), recording);
 
 if (typeof WebAssembly !== "object" || typeof DecompressionStream !== "function") {
-    showStatus("This site needs a recent browser with WebAssembly enabled. Update your browser, or try a different one.");
+    showError("This site needs a recent browser with WebAssembly enabled. Update your browser, or try a different one.");
 } else {
+    addEventListener("unhandledrejection", ({ reason }) => reason instanceof DownloadError && showFatalError(reason.message));
     addEventListener("popstate", route); // This also fires for links within the page.
     handleFileInput();
     if (textArea) handlePastedText();
@@ -188,7 +189,7 @@ if (typeof WebAssembly !== "object" || typeof DecompressionStream !== "function"
     // Preload the simulator while the pointer rests on the start button.
     const startButton = document.getElementById("start");
     startButton?.addEventListener("pointerenter", () => {
-        setTimeout(() => startButton.matches(":hover") && loadApp(startButton.hash), 200);
+        setTimeout(() => startButton.matches(":hover") && loadApp(parseLink(startButton.hash)), 200);
     });
 
     route();

@@ -1,18 +1,19 @@
 // Starts Pyodide in a worker, and loads Python modules from the bundles that bundler.py describes.
 import "./pyodide.asm.js"; // Pyodide would request this file much later.
+import { download, DownloadError, getFileUrl } from "./download.js";
 import { loadPyodide } from "./pyodide.js";
 
 const GZIP_WBITS = 31; // This value makes zlib expect a gzip header.
-const bundleUrl = name => new URL(`${name}.bundle`, import.meta.url);
+const RETRY_DELAY_MS = 2000;
 let FS, python;
 
 /** The names of the user's files and folders in the working directory. */
 export const inputNames = [];
 
 /** Download and decompress a bundle. `onProgress` receives the downloaded fraction. */
-export async function fetchBundle(name, onProgress = () => {}) {
-    const response = await fetch(bundleUrl(name));
-    if (!response.ok) throw new Error(`${response.url}: ${response.status}`);
+export const fetchBundle = (name, onProgress = () => {}) => download(`${name}.bundle`, response => readBundle(response, onProgress));
+
+function readBundle(response, onProgress) {
     const totalBytes = Number(response.headers.get("content-length")) || Infinity; // Not every server sends the length.
     let receivedBytes = 0;
     const counter = new TransformStream({
@@ -38,14 +39,56 @@ export function unpackBundle(buffer) {
     return Object.keys(sizes).length;
 }
 
-/** Load a bundle synchronously, while Python waits. This uses zlib, because the gzip module might be in the bundle. */
-export function loadBundleSync(name) {
-    const request = new XMLHttpRequest();
-    request.open("GET", bundleUrl(name), false);
-    request.responseType = "arraybuffer";
-    request.send();
-    const bytes = python.pyimport("zlib").decompress(python.toPy(request.response), GZIP_WBITS).toJs();
-    unpackBundle(bytes.buffer.slice(bytes.byteOffset, bytes.byteOffset + bytes.byteLength));
+/** Download and decompress a file synchronously, or return undefined if that fails. */
+function fetchSync(name) {
+    try {
+        const request = new XMLHttpRequest();
+        request.open("GET", getFileUrl(name), false);
+        request.responseType = "arraybuffer";
+        request.send();
+        if (request.status !== 200) return undefined;
+        // The gzip module might be in the missing bundle.
+        const bytes = python.pyimport("zlib").decompress(python.toPy(request.response), GZIP_WBITS).toJs();
+        return bytes.buffer.slice(bytes.byteOffset, bytes.byteOffset + bytes.byteLength);
+    } catch {
+        return undefined;
+    }
+}
+
+/** Block the worker. Unlike a SharedArrayBuffer, this memory is available without special HTTP headers. */
+function sleep(durationMs) {
+    const { buffer } = new WebAssembly.Memory({ initial: 1, maximum: 1, shared: true });
+    Atomics.wait(new Int32Array(buffer), 0, 0, durationMs);
+}
+
+/**
+ * Load a bundle while Python waits, tell the page about it, and return whether that worked.
+ * By default, this keeps trying, because a failed import would end the application in the middle of an action.
+ */
+export function loadBundleSync(bundleName, { shouldRetry = true } = {}) {
+    const name = `${bundleName}.bundle`;
+    postMessage({ awaitedDownload: { name } });
+    let bundle = fetchSync(name);
+    if (!bundle && shouldRetry) postMessage({ awaitedDownload: { name, error: new DownloadError(name).message } });
+    while (!bundle && shouldRetry) {
+        sleep(RETRY_DELAY_MS);
+        bundle = fetchSync(name);
+    }
+    postMessage({ awaitedDownload: null });
+    if (bundle) unpackBundle(bundle);
+    return Boolean(bundle);
+}
+
+/** Return a promise that is rejected if Pyodide can't load its WebAssembly. Pyodide only logs that, and never starts. */
+function watchWebAssembly() {
+    const { instantiateStreaming, CompileError } = WebAssembly;
+    return new Promise((_, reject) => {
+        WebAssembly.instantiateStreaming = (...args) => {
+            const instance = instantiateStreaming(...args);
+            instance.catch(error => reject(error instanceof CompileError ? error : new DownloadError("pyodide.asm.wasm")));
+            return instance;
+        };
+    });
 }
 
 function removeRecursively(path) {
@@ -79,8 +122,11 @@ export async function startPython(bundleName, env = {}, prepareFileSystem = () =
     };
     // The download is the first half of the progress bar, and importing the modules is the second half.
     const bundle = fetchBundle(bundleName, fraction => reportProgress(fraction / 2));
-    python = await loadPyodide({
-        stdLibURL: new URL("empty.zip", import.meta.url).href,
+    const lockFile = download("pyodide-lock.json", response => response.text());
+    const webAssemblyFailure = watchWebAssembly();
+    const pyodide = loadPyodide({
+        lockFileContents: lockFile,
+        stdLibURL: getFileUrl("empty.zip"),
         env: { PYTHONPATH: "/lib/python3.14:/app", ...env },
         async fsInit(fileSystem) {
             FS = fileSystem;
@@ -88,6 +134,7 @@ export async function startPython(bundleName, env = {}, prepareFileSystem = () =
             fileCount = unpackBundle(await bundle);
         },
     });
+    [python] = await Promise.race([Promise.all([pyodide, bundle, lockFile]), webAssemblyFailure]);
     const onImport = moduleCount => reportProgress(0.5 + moduleCount / fileCount / 2);
     python.pyimport("totemviz.web.bundler").install_bundle_finder(loadBundleSync, onImport);
     return python;
