@@ -232,3 +232,14 @@ def test_the_position_is_saved_without_an_exit(start):
     os.utime(path, (0, 0))
     save_periodically(autosaver)
     assert path.stat().st_mtime == 0, "a resting cursor causes no more writes"
+
+
+def test_untouched_new_session_does_not_move_an_identical_autosave_to_the_top():
+    unchanged = Autosaver(start_simulation())
+    unchanged.keeps_unchanged = True
+    unchanged.save(at_exit=True)
+    os.utime(unchanged.path, (0, 0))
+    autosaver = Autosaver(session := start_simulation())
+    session.advance(SECOND)
+    autosaver.save(at_exit=True)
+    assert [path.stat().st_mtime for path in list_autosave_paths()] == [0]

@@ -5,8 +5,9 @@
 
 from __future__ import annotations
 
+import re
 import time
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from itertools import chain, cycle, permutations
 from pathlib import Path
@@ -27,6 +28,7 @@ from totemviz.web.pages import Addresses
 
 TIMEOUT_S = 90
 LESSON_TIMEOUT_S = 300
+MAX_STEPS = 25
 SWIPE_SPEED_PX_PER_S = 2000
 ADDRESSES = Addresses("https://example.org/sub/", "https://github.com/example/totemviz")
 
@@ -90,6 +92,13 @@ BROWSER_KEY_NAMES = {
 """The browser's name for each Textual key name that differs."""
 
 
+def wait_until(condition: Callable[[], bool], failure: str) -> None:
+    deadline_s = time.monotonic() + TIMEOUT_S
+    while not condition():
+        assert time.monotonic() < deadline_s, failure
+        time.sleep(0.1)
+
+
 class BrowserUser:
     """A simulated user of a Playwright page."""
 
@@ -125,6 +134,18 @@ class BrowserUser:
     def press(self, *keys: str) -> None:
         for key in keys:
             self.page.keyboard.press(key)
+
+    def step_until(self, pattern: str) -> str:
+        """Step through a simulation until the headline matches a regular expression, and return that headline."""
+        for _ in range(MAX_STEPS):
+            headline = self.page.inner_text("#headline")
+            if re.search(pattern, headline):
+                return headline
+            self.press("ArrowRight") if self.uses_keyboard else self.page.tap("#toolbar [data-key=right]")
+            wait_until(
+                lambda old=headline: self.page.inner_text("#headline") not in (old, ""), f"no step after {headline}"
+            )
+        pytest.fail(f"no headline matched {pattern}:\n{self.visible_text}")
 
     def tap_terminal_text(self, text: str) -> None:
         """Tap the middle of a text in the terminal."""

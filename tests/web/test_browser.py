@@ -10,7 +10,6 @@ import hashlib
 import re
 import shutil
 import time
-from collections.abc import Callable
 from pathlib import Path
 
 import pytest
@@ -18,7 +17,7 @@ import pytest
 from tests.commands import run_totemviz
 from tests.paths import TESTS
 from tests.recording.capture_files import write_encrypted_capture
-from tests.web.browser import BROWSER_TEST, READ_TERMINAL_JS, TIMEOUT_S, BrowserUser, open_site, serve
+from tests.web.browser import BROWSER_TEST, READ_TERMINAL_JS, BrowserUser, open_site, serve, wait_until
 from totemviz.activities.catalog import find_lesson, find_level
 from totemviz.examples.recordings import find_recording
 from totemviz.model.narration.glossary import GLOSSARY
@@ -29,7 +28,6 @@ pytestmark = BROWSER_TEST
 EXAMPLE_LOGS = TESTS / "recording" / "logs" / "data"
 SWITCH_OUTAGE_LOG = TESTS / "explain/cases/log-switch-outage-two-fenced.txt"
 MIN_TAP_SIZE_PX = 44
-MAX_STEPS = 25
 FREE_PLAY_SELECTOR = ".running:not(:has(#lesson > *)) #toolbar"
 RING_PART = re.compile(r"[\u2801-\u28ff]|pve\d|───")
 """Matches the Braille dots of the loop, the name of a node, or its timeout bar."""
@@ -296,7 +294,7 @@ def check_first_lesson_on_a_phone(user: BrowserUser, sent_bytes: list[int]) -> N
     page = user.page
     page.goto(".")
     downloads = {url.rpartition("/")[2] for url in user.requested_urls}
-    scripts = {"page.js", "inputs.js", "color-scheme.js"}
+    scripts = {"page.js", "download.js", "inputs.js", "links.js", "status.js", "color-scheme.js"}
     assert downloads == {"", "shared.css", "page.css", *scripts, "logo.svg", "overview-narrow.svg"}
     sent_bytes.clear()
     page.tap("text=Start the first lesson")
@@ -346,29 +344,20 @@ def check_experiments_on_a_phone(user: BrowserUser) -> None:
         page.tap(f"#dialog >> text={entry}")
         page.wait_for_selector("#dialog", state="hidden")
 
-    def step_until(pattern: str) -> None:
-        for _ in range(MAX_STEPS):
-            headline = page.inner_text("#headline")
-            if re.search(pattern, headline):
-                return
-            page.tap("#toolbar [data-key=right]")
-            wait_until(lambda old=headline: page.inner_text("#headline") not in (old, ""), f"no step after {headline}")
-        pytest.fail(f"no headline matched {pattern}:\n{user.visible_text}")
-
     user.wait_for_text("receives the token")
     choose("pve1", "Send a message")
     choose("pve3", "Send a message")
     wait_until(lambda: user.visible_text.count("■ 1") == 2, "two nodes should have a message in their queues")
-    step_until("multicasts")
+    user.step_until("multicasts")
     choose("hello", "Drop it")
-    step_until("is missing message")
-    step_until("resends message")
+    user.step_until("is missing message")
+    user.step_until("resends message")
     choose("◆", "Drop it")
     user.wait_for_text("✕ token lost", "✕ lost")
-    step_until("receives the token")
+    user.step_until("receives the token")
     choose("pve3", "Cut the power")
     user.wait_for_text("powered off")
-    step_until("token was lost")
+    user.step_until("token was lost")
 
 
 def check_form_on_a_phone(user: BrowserUser) -> None:
@@ -536,13 +525,6 @@ def check_log_analyzer(user: BrowserUser, directory: Path) -> None:
     page.wait_for_selector("#report figure >> text=alpha")
     page.fill("#pasted", "Mar 10 03:12:04 pve2 watchdog-mux[7]: client watchdog expired - disable watchdog updates")
     page.wait_for_selector("#report h2 >> text=pve2")
-
-
-def wait_until(condition: Callable[[], bool], failure: str) -> None:
-    deadline_s = time.monotonic() + TIMEOUT_S
-    while not condition():
-        assert time.monotonic() < deadline_s, failure
-        time.sleep(0.1)
 
 
 def check_updates_and_offline_use(user: BrowserUser, site: Path) -> None:

@@ -110,3 +110,15 @@ def test_figure_keeps_its_image_and_captions_without_its_script(site: Path) -> N
         image = figure.locator("img:visible")
         assert image.evaluate("image => image.naturalWidth") > 0
         assert image.evaluate("image => image.currentSrc").endswith("-narrow.svg")
+
+
+def test_back_button_returns_to_the_step_of_a_figure(site: Path) -> None:
+    with open_site(site) as user:
+        user.page.context.route("**/*.wasm", lambda route: route.abort())  # The simulator isn't needed.
+        user.page.goto(PAGE)
+        figure = user.page.locator(".figure").first
+        figure.get_by_role("slider").fill("3")
+        figure.get_by_role("link").tap()
+        user.page.wait_for_url("**/*#run=*")
+        user.page.go_back()
+        expect_step(figure, 3, "an admin on B", [8192, 4096, 2048, 4096, 4096, 8192, 2048, 8192])

@@ -1,0 +1,160 @@
+"""Each file that the website downloads fails, is delayed, and then arrives."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+
+from tests.web.browser import BROWSER_TEST, BrowserUser, open_site
+from tests.web.network import Network, control_network
+
+pytestmark = BROWSER_TEST
+
+RETRY = "text=Try again"
+FONTS = ("regular.woff2", "bold.woff2")
+OPTIONAL_FILES = {*FONTS, "empty.zip", "analyzer.css", "preview-token.json", "later.bundle", "service-worker.js"}
+"""The files without which the first screen or the report still appears."""
+
+
+@pytest.fixture
+def network() -> Iterator[Network]:
+    with control_network() as network:
+        yield network
+
+
+@pytest.fixture
+def user(site: Path, network: Network) -> Iterator[BrowserUser]:
+    with open_site(site, (1000, 700), uses_keyboard=True) as user:
+        user.page.emulate_media(reduced_motion="reduce")  # Animated pictures would keep the browser busy.
+        yield user
+        network.restore()
+
+
+def visit(user: BrowserUser, url: str) -> None:
+    """Load a page from the start, even if only its fragment is new."""
+    user.page.goto("about:blank")
+    user.page.goto(url, wait_until="commit")
+
+
+def check_error(user: BrowserUser, name: str) -> None:
+    """The message must name the file. Browsers don't say which module of an import has failed."""
+    user.wait_for_text("Can't download")
+    assert ("scripts" if name.endswith(".js") else name) in user.visible_text
+    assert "Traceback" not in user.visible_text
+
+
+def test_simulator_starts_after_any_failed_download(user: BrowserUser, network: Network) -> None:
+    page = user.page
+    page.goto(".", wait_until="networkidle")
+    page_files = {*network.requested}
+    page.click("[href='#lesson=token']")
+    page.wait_for_selector(".running")
+    needed = network.requested - page_files - OPTIONAL_FILES
+    assert {"app.js", "app.css", "app-worker.js", "pyodide.asm.wasm", "start.bundle"} <= needed
+    for name in sorted(needed):
+        network.fail(name)
+        visit(user, "#stall")
+        check_error(user, name)
+        network.delay(name)
+        page.click(RETRY)
+        network.wait_until_held()
+        page.wait_for_selector("#status.loading")
+        network.restore()
+        page.wait_for_selector(".running #status:empty", state="attached")
+
+
+def test_lesson_starts_without_its_optional_files(user: BrowserUser, network: Network) -> None:
+    for name in (*FONTS, "empty.zip", "preview-token.json", "color-scheme.js", "shared.css", "page.css"):
+        network.fail(name)
+        visit(user, "#lesson=token")
+        user.page.wait_for_selector(".running #lesson h2")
+    network.delay("preview-four-stages.json")
+    visit(user, "#lesson=four-stages")
+    network.wait_until_held()
+    user.page.wait_for_selector(".running #lesson h2")
+
+
+def test_page_says_that_its_scripts_are_missing(user: BrowserUser, network: Network) -> None:
+    page = user.page
+    for name in ("page.js", "status.js"):
+        for break_file in network.fail, network.delay:
+            break_file(name)
+            visit(user, ".")
+            page.wait_for_selector("#status >> text=scripts")
+        network.restore()
+        page.wait_for_selector("#status:empty", state="attached")
+
+
+def test_sandbox_waits_for_the_later_bundle_only_when_it_needs_it(user: BrowserUser, network: Network) -> None:
+    page = user.page
+    network.fail("later.bundle")
+    page.goto("#run")
+    user.wait_for_text("receives the token")
+    user.press("m", "m", "m")
+    user.step_until("multicasts")
+    user.step_until("delivers")
+    user.press("ArrowLeft", "ArrowUp", "ArrowDown")
+    page.wait_for_selector("#resume")  # The autosave doesn't need the bundle either, and neither does its reload.
+    page.reload()
+    page.wait_for_selector(".running")
+    user.step_until("receives the token")
+
+    user.press("x")
+    check_error(user, "later.bundle")
+    user.check_accessibility()
+    user.press("Escape")  # This key is dropped, so it doesn't close the menu later.
+    network.restore()
+    page.wait_for_selector("#dialog [data-option]", state="attached")
+    assert not page.inner_text("#status")
+    user.press("Escape")
+    page.wait_for_selector("#dialog [data-option]", state="detached")
+    assert not page.locator("#menu").count(), "a second Escape would have opened the start screen"
+
+    network.delay("later.bundle")
+    page.reload()
+    page.wait_for_selector(".running")
+    user.press("x")
+    page.wait_for_selector("#status.loading >> text=later.bundle")
+    network.restore()
+    page.wait_for_selector("#dialog [data-option]", state="attached")
+
+
+def test_recording_can_be_chosen_again(user: BrowserUser, network: Network) -> None:
+    page = user.page
+    network.fail("recording-one-write.bundle")
+    page.goto("#recording=one-write")
+    user.wait_for_text("Can't download the recording")
+    network.delay("recording-one-write.bundle")
+    page.locator("#dialog [data-option]", has_text="each save a file").dispatch_event("click")
+    page.wait_for_selector("#status.loading >> text=recording-one-write.bundle")
+    network.restore()
+    page.wait_for_url("**/#recording=one-write")
+
+
+def test_analyzer_reports_after_any_failed_download(user: BrowserUser, network: Network) -> None:
+    page = user.page
+    page.goto("analyze.html", wait_until="networkidle")
+    page_files = {*network.requested}
+    page.click("#example")
+    page.wait_for_selector("#report h2")
+    needed = network.requested - page_files - OPTIONAL_FILES
+    assert {"example.log", "analyzer.js", "analyzer-worker.js", "pyodide.asm.wasm", "analyzer.bundle"} <= needed
+    for name in sorted(needed):
+        network.fail(name)
+        page.reload()
+        page.click("#example")
+        check_error(user, name)
+        network.delay(name)
+        if name in ("analyzer.js", "clipboard.js"):  # Only a reload makes the page request a module again.
+            with page.expect_navigation():
+                page.click(RETRY)
+            page.click("#example")
+        else:
+            page.click(RETRY)
+        network.wait_until_held()
+        page.wait_for_selector(".loading")
+        network.restore()
+        page.wait_for_selector("#report h2")
+        assert not page.inner_text("#status")
