@@ -135,12 +135,12 @@ class BrowserUser:
         for key in keys:
             self.page.keyboard.press(key)
 
-    def step_until(self, pattern: str) -> str:
-        """Step through a simulation until the headline matches a regular expression, and return that headline."""
+    def step_until(self, pattern: str) -> None:
+        """Step through a simulation until the headline matches a regular expression."""
         for _ in range(MAX_STEPS):
             headline = self.page.inner_text("#headline")
             if re.search(pattern, headline):
-                return headline
+                return
             self.press("ArrowRight") if self.uses_keyboard else self.page.tap("#toolbar [data-key=right]")
             wait_until(
                 lambda old=headline: self.page.inner_text("#headline") not in (old, ""), f"no step after {headline}"

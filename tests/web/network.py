@@ -14,17 +14,18 @@ from totemviz.web.build import SERVICE_WORKER
 
 
 class Network:
-    """Has at most one faulty file at a time. Files are identified by the last part of their path."""
+    """Each fault replaces the previous one. Files are identified by the last part of their path."""
 
     def __init__(self) -> None:
         self.requested: set[str] = set()
-        self._failing = self._delayed = ""
+        self._failing: tuple[str, ...] = ()
+        self._delayed = ""
         self._is_held = Event()
         self._is_released = Event()
 
-    def fail(self, name: str) -> None:
+    def fail(self, *names: str) -> None:
         self.restore()
-        self._failing = name
+        self._failing = names
 
     def delay(self, name: str) -> None:
         """Hold the requests for a file until the next change."""
@@ -36,7 +37,8 @@ class Network:
         assert self._is_held.wait(TIMEOUT_S), f"{self._delayed} wasn't requested"
 
     def restore(self) -> None:
-        self._failing = self._delayed = ""
+        self._failing = ()
+        self._delayed = ""
         self._is_released.set()
 
     def admit(self, name: str) -> bool:
@@ -45,7 +47,7 @@ class Network:
         if name == self._delayed:
             self._is_held.set()
             self._is_released.wait()
-        return name not in (self._failing, SERVICE_WORKER)  # The service worker's cache would hide the faults.
+        return name not in (*self._failing, SERVICE_WORKER)  # The service worker's cache would hide the faults.
 
 
 @contextmanager

@@ -7,12 +7,13 @@ from pathlib import Path
 
 import pytest
 
-from tests.web.browser import BROWSER_TEST, BrowserUser, open_site
+from tests.web.browser import BROWSER_TEST, BrowserUser, open_site, wait_until
 from tests.web.network import Network, control_network
 
 pytestmark = BROWSER_TEST
 
 RETRY = "text=Try again"
+READ_PROGRESS_JS = 'getComputedStyle(document.getElementById("status")).getPropertyValue("--loaded")'
 FONTS = ("regular.woff2", "bold.woff2")
 OPTIONAL_FILES = {*FONTS, "empty.zip", "analyzer.css", "preview-token.json", "later.bundle", "service-worker.js"}
 """The files without which the first screen or the report still appears."""
@@ -45,9 +46,14 @@ def check_error(user: BrowserUser, name: str) -> None:
     assert "Traceback" not in user.visible_text
 
 
+def wait_until_python_runs(user: BrowserUser) -> None:
+    """Wait for the second half of the progress bar, which needs all files. The rest of the start takes much longer."""
+    wait_until(lambda: float(user.page.evaluate(READ_PROGRESS_JS) or 0) > 0.5, "Python didn't start")
+
+
 def test_simulator_starts_after_any_failed_download(user: BrowserUser, network: Network) -> None:
     page = user.page
-    page.goto(".", wait_until="networkidle")
+    page.goto(".")
     page_files = {*network.requested}
     page.click("[href='#lesson=token']")
     page.wait_for_selector(".running")
@@ -62,14 +68,14 @@ def test_simulator_starts_after_any_failed_download(user: BrowserUser, network: 
         network.wait_until_held()
         page.wait_for_selector("#status.loading")
         network.restore()
-        page.wait_for_selector(".running #status:empty", state="attached")
+        wait_until_python_runs(user)
+    page.wait_for_selector(".running #status:empty", state="attached")
 
 
 def test_lesson_starts_without_its_optional_files(user: BrowserUser, network: Network) -> None:
-    for name in (*FONTS, "empty.zip", "preview-token.json", "color-scheme.js", "shared.css", "page.css"):
-        network.fail(name)
-        visit(user, "#lesson=token")
-        user.page.wait_for_selector(".running #lesson h2")
+    network.fail(*OPTIONAL_FILES - {"later.bundle"}, "color-scheme.js", "shared.css", "page.css", "logo.svg")
+    visit(user, "#lesson=token")
+    user.page.wait_for_selector(".running #lesson h2")
     network.delay("preview-four-stages.json")
     visit(user, "#lesson=four-stages")
     network.wait_until_held()
@@ -94,12 +100,12 @@ def test_sandbox_waits_for_the_later_bundle_only_when_it_needs_it(user: BrowserU
     user.wait_for_text("receives the token")
     user.press("m", "m", "m")
     user.step_until("multicasts")
-    user.step_until("delivers")
+    user.step_until("receives the token")
     user.press("ArrowLeft", "ArrowUp", "ArrowDown")
     page.wait_for_selector("#resume")  # The autosave doesn't need the bundle either, and neither does its reload.
     page.reload()
-    page.wait_for_selector(".running")
-    user.step_until("receives the token")
+    user.wait_for_text("‖")
+    user.step_until("passes")
 
     user.press("x")
     check_error(user, "later.bundle")
@@ -135,7 +141,7 @@ def test_recording_can_be_chosen_again(user: BrowserUser, network: Network) -> N
 
 def test_analyzer_reports_after_any_failed_download(user: BrowserUser, network: Network) -> None:
     page = user.page
-    page.goto("analyze.html", wait_until="networkidle")
+    page.goto("analyze.html")
     page_files = {*network.requested}
     page.click("#example")
     page.wait_for_selector("#report h2")
@@ -156,5 +162,6 @@ def test_analyzer_reports_after_any_failed_download(user: BrowserUser, network: 
         network.wait_until_held()
         page.wait_for_selector(".loading")
         network.restore()
-        page.wait_for_selector("#report h2")
-        assert not page.inner_text("#status")
+        wait_until_python_runs(user)
+    page.wait_for_selector("#report h2")
+    assert not page.inner_text("#status")

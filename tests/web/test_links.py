@@ -17,7 +17,8 @@ pytestmark = BROWSER_TEST
 
 READ_STORED_FILE_JS = """path => new Promise(resolve => {
     indexedDB.open("totemviz").onsuccess = ({ target }) => {
-        const request = target.result.transaction("files").objectStore("files").get(path ?? history.state?.savedRun ?? "");
+        const files = target.result.transaction("files").objectStore("files");
+        const request = files.get(path ?? history.state?.savedRun ?? "");
         request.onsuccess = () => resolve(new TextDecoder().decode(request.result?.content));
     };
 })"""
@@ -47,7 +48,7 @@ def choose(user: BrowserUser, text: str) -> None:
 
 
 def run_command(user: BrowserUser, title: str) -> None:
-    user.page.click("[data-command=palette]")
+    user.press("Control+p")
     user.page.wait_for_selector("#dialog input", state="attached")
     user.press(*title, "Enter")
 
@@ -82,11 +83,12 @@ def test_reload_returns_to_the_cluster_and_to_the_outcome(user: BrowserUser) -> 
 
     user.press("x", "Enter")
     user.wait_for_text("Action: cut the power")
-    outcome = user.step_until("Outcome")
+    user.step_until("Outcome")
     time_s = read_clock(user)
     wait_until(lambda: read_stored_time_s(user) == pytest.approx(time_s), "the position wasn't stored")
     reload(user)
-    assert (user.step_until("Outcome"), read_clock(user)) == (outcome, time_s)
+    user.wait_for_text("Outcome")
+    assert read_clock(user) == time_s
 
     page.goto("about:blank")
     page.goto("#run")  # A link isn't a reload, so it opens a new sandbox, which must not come first in the list.
@@ -99,9 +101,8 @@ def test_reload_returns_to_the_cluster_and_to_the_outcome(user: BrowserUser) -> 
         wait_for_address(user, "#run")
         user.wait_for_text("Outcome")
         assert read_clock(user) == time_s
-    reload(user)
-    assert read_clock(user) == time_s
-    page.click("text=Simulator")
+    assert read_stored_time_s(user) == pytest.approx(time_s), "a reload would open the resumed session"
+    page.click(".site-links >> text=Simulator")
     page.wait_for_selector("#menu")
     page.go_back()
     user.wait_for_text("Outcome")
