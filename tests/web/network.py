@@ -19,7 +19,7 @@ class Network:
     def __init__(self) -> None:
         self.requested: set[str] = set()
         self._failing: tuple[str, ...] = ()
-        self._delayed = ""
+        self._delayed: str | None = None
         self._is_held = Event()
         self._is_released = Event()
 
@@ -38,7 +38,7 @@ class Network:
 
     def restore(self) -> None:
         self._failing = ()
-        self._delayed = ""
+        self._delayed = None
         self._is_released.set()
 
     def admit(self, name: str) -> bool:

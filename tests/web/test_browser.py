@@ -21,6 +21,7 @@ from tests.web.browser import BROWSER_TEST, READ_TERMINAL_JS, BrowserUser, open_
 from totemviz.activities.catalog import find_lesson, find_level
 from totemviz.examples.recordings import find_recording
 from totemviz.model.narration.glossary import GLOSSARY
+from totemviz.sim.scenario import generate_proxmox_conf
 from totemviz.web.build import RELEASE_GLOB
 
 pytestmark = BROWSER_TEST
@@ -154,6 +155,10 @@ def test_pasted_log_is_analyzed_and_opens_in_the_simulator(site: Path, sent_byte
         assert page.get_by_label("Remove pve2.log").bounding_box()["y"] >= 0, "the list stays in view"
         page.get_by_label("Remove pve2.log").tap()
         page.wait_for_selector("#report:empty", state="attached")
+        page.fill("#pasted", generate_proxmox_conf(3))
+        page.wait_for_selector("#report .table")
+        assert page.evaluate("[...document.querySelectorAll('.table')].some(t => t.scrollWidth > t.clientWidth)")
+        assert page.evaluate("document.documentElement.scrollWidth <= innerWidth"), "only the tables scroll"
 
 
 def test_lesson_can_be_read_before_python_has_loaded(site: Path) -> None:
@@ -378,6 +383,7 @@ def check_cluster_dialog_on_a_phone(user: BrowserUser) -> None:
     page.get_by_label("Nodes (up to").fill("0")
     page.tap("#dialog >> text=start")
     page.wait_for_selector("#dialog >> text=from 1 to 16")
+    assert "totemviz run" not in page.inner_text("#dialog"), "a visitor has no shell"
     user.check_accessibility()
     page.get_by_label("Nodes (up to").fill("2")
     page.get_by_label("QDevice").select_option("On")

@@ -119,6 +119,7 @@ def test_address_names_the_screen_and_back_returns_to_it(user: BrowserUser) -> N
     wait_for_address(user, "#run")
     page.go_back()
     page.click("[href='#stall']")
+    page.wait_for_selector(".running")
     user.wait_for_text("writes on C")
     wait_for_address(user, "#stall")
 
