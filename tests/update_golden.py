@@ -16,6 +16,7 @@ GENERATORS = {
     "stories": ([*UPDATE, "-n", "auto", "tests/stories"], None),
     "dials": (["-m", "tests.activities.dials.dial_results"], None),
     "survival": (["-m", "tests.activities.stall.survival_results"], "totemviz/activities/stall/pictures/survival.toml"),
+    "talk": (["-m", "tests.examples.talk_script"], None),
     "screens": ([*UPDATE, "tests/tui", "tests/views"], None),
     "golden": ([*UPDATE, "--ignore", "tests/stories", "--ignore", "tests/tui", "--ignore", "tests/views"], None),
     "pictures": (["-m", "tests.manual.pictures"], None),

@@ -1,4 +1,5 @@
 // Lets the reader step through the figures that totemviz/web/figures.py writes.
+import { FRAME_STYLE, showFrame } from "./frames.js"; // The build copies it from totemviz/views/svg.
 
 const CONTROLS = `
     <button type="button" name="back">Back</button>
@@ -6,14 +7,6 @@ const CONTROLS = `
     <input type="range" min="1" value="1" autocomplete="off" aria-label="Step">
     <button type="button" name="play">Play</button>
     <a>Open this step in the simulator</a>`;
-
-// The image's own animation is replaced by a short fade, which shows what a step has changed.
-const PICTURE_STYLE = new CSSStyleSheet();
-PICTURE_STYLE.replaceSync(`
-    svg { display: block; width: 100%; height: auto; overflow: visible; }
-    svg g[class] { animation: none; visibility: visible; }
-    svg g.absent { opacity: 0; visibility: hidden; }
-    @media (prefers-reduced-motion: no-preference) { g { transition: opacity 0.3s, visibility 0.3s; } }`);
 
 class FigurePlayer {
     index = 0;
@@ -24,7 +17,7 @@ class FigurePlayer {
         this.figure = figure;
         this.steps = [...figure.querySelectorAll("li")];
         this.picture = figure.querySelector(".figure-picture").attachShadow({ mode: "open" });
-        this.picture.adoptedStyleSheets = [PICTURE_STYLE];
+        this.picture.adoptedStyleSheets = [FRAME_STYLE];
         this.picture.innerHTML = "<slot></slot>"; // The image keeps the space free until the picture has loaded.
         this.caption = Object.assign(document.createElement("p"), { ariaLive: "polite" });
         this.controls = Object.assign(document.createElement("div"), { className: "figure-controls" });
@@ -59,7 +52,7 @@ class FigurePlayer {
         const svg = response?.ok && new DOMParser().parseFromString(await response.text(), "image/svg+xml");
         if (svg) {
             this.picture.replaceChildren(svg.documentElement);
-            this.showFrame();
+            showFrame(this.picture, this.index);
         } else if (!this.picture.querySelector("svg")) {
             this.figure.classList.remove("interactive");
         }
@@ -75,15 +68,7 @@ class FigurePlayer {
         // Unlike `disabled`, this doesn't take the keyboard focus away.
         this.back.ariaDisabled = this.index === 0;
         this.next.ariaDisabled = this.isAtEnd;
-        this.showFrame();
-    }
-
-    /** Show the shapes of the current step. The class `f2-5` marks those of the frames 2, 3, and 4. */
-    showFrame() {
-        for (const group of this.picture.querySelectorAll("g[class]")) {
-            const [start, stop] = group.classList[0].slice(1).split("-").map(Number);
-            group.classList.toggle("absent", this.index < start || this.index >= stop);
-        }
+        showFrame(this.picture, this.index);
     }
 
     pauseAt(index) {

@@ -71,7 +71,7 @@ def test_capture_opens_at_a_write_that_follows_many_routine_messages(monkeypatch
 def test_healthy_capture_opens_on_the_ring_before_its_first_message(node: int) -> None:
     directory = SHIPPED / "one-write"
     session = open_paths([directory / f"pve{node}.pcap.gz", directory / "authkey"])
-    assert session.panel == Picture.RING
+    assert session.picture == Picture.RING
     assert all(each.members == (1, 2, 3) for each in session.cursor.state.nodes.values())
     assert session.timeline[find_next_message(session)].time_ns - session.cursor_time_ns < 5 * MS
     assert session.cursor.state.deliveries.latest_sent is None

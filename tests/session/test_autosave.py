@@ -12,7 +12,8 @@ from tests.sim.runs import format_letters
 from tests.tui.harness import drive
 from totemviz.api.scenario_builder import ClusterOptions, build_scenario
 from totemviz.fileio.storage_paths import get_autosave_dir, list_autosave_paths, write_private_file
-from totemviz.session.autosave import MAX_AUTOSAVES, PAGE_SIZE, Autosaver, list_autosaves
+from totemviz.jobs import run_job
+from totemviz.session.autosave import MAX_AUTOSAVES, PAGE_SIZE, Autosaver, list_autosaves, prepare_autosave
 from totemviz.session.serialize import restore_session
 from totemviz.session.simulation import Simulation
 from totemviz.sim.interventions import WriteFile
@@ -220,7 +221,9 @@ def test_the_position_is_saved_without_an_exit(start):
     save_periodically(autosaver)
     (path,) = list_autosave_paths()
     if start == "resumed":
-        autosaver = Autosaver(session := restore_session(*load_scenario(path)))
+        session, job = prepare_autosave(path)
+        run_job(job)
+        autosaver = Autosaver(session)
     before_ns = session.cursor_time_ns
 
     session.advance(SECOND)

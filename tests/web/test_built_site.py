@@ -28,7 +28,7 @@ def pages(site: Path) -> dict[str, str]:
     return {
         ROOT if path == site / "index.html" else url: path.read_text(encoding="utf-8")
         for path, url in urls.items()
-        if not path.parent.match(RELEASE_GLOB)
+        if not path.parent.match(RELEASE_GLOB) and path != site / "talk.html"  # test_slides.py checks the slides.
     }
 
 

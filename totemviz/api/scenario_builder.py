@@ -27,6 +27,7 @@ from totemviz.sim.conf_edits import copy_with_links, copy_with_qdevice, copy_wit
 from totemviz.sim.fault_syntax import build_intervention, find_nodeid, split_fault
 from totemviz.sim.host.threads import HostModel
 from totemviz.sim.interventions.disks import FillWal
+from totemviz.sim.saved_talk import SavedTalk
 from totemviz.sim.scenario import (
     DEFAULT_STOP_AFTER,
     READY_TIME,
@@ -81,7 +82,13 @@ class ClusterOptions(NamedTuple):
 
 
 def build_scenario(options: ClusterOptions) -> tuple[Scenario, CorosyncConf]:
-    """Return the scenario that the options describe, and its corosync.conf.
+    """Return the scenario that the options describe, and its corosync.conf. For the errors, see `open_scenario`."""
+    opened = open_scenario(options)
+    return opened.scenario, opened.conf
+
+
+def open_scenario(options: ClusterOptions) -> ScenarioInput:
+    """Return the scenario that the options describe. It has a `path` only if no option changes that file's run.
 
     Raises:
         UserError: An option is invalid or conflicts with another option, a file has invalid content, or a fault
@@ -93,7 +100,16 @@ def build_scenario(options: ClusterOptions) -> tuple[Scenario, CorosyncConf]:
     # Check the faults after applying the options, because an option such as `ha` can make a fault applicable.
     _refuse_inapplicable_faults(scenario, conf, options)
     base.refuse_inapplicable_interventions(scenario, conf)
-    return scenario, conf
+    unchanged = ClusterOptions(options.scenario, prefix=options.prefix)
+    if options == unchanged:
+        return base
+    if not base.scenario.saved_session.talk.chapters:
+        return ScenarioInput(scenario, conf)
+    given = next(name for name, value in options._asdict().items() if value != getattr(unchanged, name))
+    option = options.prefix + given.replace("_", "-")
+    warning = f"The chapters are left out, because {option} changes the run. The saved talk is unchanged."
+    scenario = replace(scenario, session=replace(scenario.saved_session, talk=SavedTalk()))
+    return ScenarioInput(scenario, conf, warning=warning)
 
 
 def _apply_options(scenario: Scenario, conf: CorosyncConf, options: ClusterOptions) -> tuple[Scenario, CorosyncConf]:

@@ -134,7 +134,7 @@ def _print_transcript(timeline: Timeline, event_ids: range, request: ExportOptio
 
 def print_share_string(cluster_options: ClusterOptions) -> None:
     """Print the share string of a scenario, with a warning if it contains private data."""
-    from totemviz.api.scenario_builder import build_scenario
+    from totemviz.api.scenario_builder import open_scenario
     from totemviz.session.serialize import (
         MAX_ARGUMENT_CHARS,
         describe_private_data,
@@ -143,7 +143,10 @@ def print_share_string(cluster_options: ClusterOptions) -> None:
     )
     from totemviz.sim.scenario import embed_conf
 
-    standalone = embed_conf(*build_scenario(cluster_options))
+    opened = open_scenario(cluster_options)
+    if opened.warning:
+        warn(f"Warning: {opened.warning}")
+    standalone = embed_conf(opened.scenario, opened.conf)
     if private_data := describe_private_data(standalone):
         warn(f"Warning: This string contains {private_data}. Share it only with people you trust.")
     text = encode_share_string(standalone)

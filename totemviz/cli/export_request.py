@@ -15,7 +15,7 @@ from totemviz.fileio.atomic import check_directory_writable, check_output_path
 if TYPE_CHECKING:
     from totemviz.units import Duration
 
-_OUTPUTS = ("transcript", "narrate", "timeline", "animation", "pcap", "out", "logs", "databases", "share")
+_OUTPUTS = ("transcript", "narrate", "timeline", "animation", "slides", "pcap", "out", "logs", "databases", "share")
 
 
 class ExportOptions(NamedTuple):
@@ -25,6 +25,7 @@ class ExportOptions(NamedTuple):
     narrate: bool
     kinds: tuple[str, ...]
     nodeids: tuple[int, ...]
+    slides: str | None
     pcap: str | None
     out: str | None
     logs: str | None
@@ -40,12 +41,21 @@ class ExportOptions(NamedTuple):
         return self.transcript or self.narrate
 
 
+def is_only_output(name: str) -> bool:
+    """Return whether the user has selected no output other than this one."""
+    return not options.list_given_options([other for other in _OUTPUTS if other != name])
+
+
 def check_outputs(request: ExportOptions) -> None:
     """Raise `UserError` if there is no output, or if the transcript's filters are invalid."""
     from totemviz.api.arguments import check_event_kind
 
     if not options.list_given_options(_OUTPUTS):
         raise UserError("No output was selected. Add an option such as --narrate, --timeline FILE, or --pcap FILE.")
+    if request.slides is not None:
+        options.reject_options(
+            ["until", "duration_ns"], "doesn't apply to slides, which end with the talk or the outcome."
+        )
     if not request.has_transcript:
         options.reject_options(["kinds", "nodeids"], "applies only to a transcript. Add --transcript or --narrate.")
     for kind in request.kinds:
@@ -56,7 +66,7 @@ def check_output_paths(request: ExportOptions, images: SvgOptions, inputs: list[
     """Raise `UserError` or `OSError` if an output file can't be written, so that the export fails early."""
     database_names = [name for _, name in request.databases]
     seen: set[Path] = set()
-    for name in (request.out, request.pcap, *images.paths, *database_names):
+    for name in (request.out, request.slides, request.pcap, *images.paths, *database_names):
         if name is None:
             continue
         _protect_inputs(name, inputs)

@@ -2,24 +2,41 @@
 
 from __future__ import annotations
 
+import re
+import sys
 from pathlib import Path
 from typing import NamedTuple
 
 from totemviz.fileio.input_streams import InputSource
 from totemviz.fileio.strict_toml import find_line_number
 from totemviz.protocols.corosync.conf import CorosyncConf
+from totemviz.session.document import Document
 from totemviz.session.serialize import is_share_string, load_scenario_from_share_string
 from totemviz.sim.scenario import Scenario, ScenarioError, iter_inapplicable_interventions
 from totemviz.sim.scenario_files import load_scenario_text, read_scenario_text
 
 
 class ScenarioInput(NamedTuple):
-    """A valid scenario and its configuration, with the `path` and `text` of its TOML file if it has one."""
+    """A valid scenario and its configuration, with the `path` and `text` of its TOML file if it has one.
+
+    `warning` says what the options have discarded, or is "".
+    """
 
     scenario: Scenario
     conf: CorosyncConf
     path: Path | None = None
     text: str = ""
+    warning: str = ""
+
+    @property
+    def document(self) -> Document | None:
+        """The file that saving can overwrite, or None if that would lose something, such as the user's comments."""
+        is_copy = sys.platform == "emscripten"  # A browser only gets a copy of the user's file.
+        if self.path is None or is_copy or not self.path.is_file():
+            return None
+        has_comments = re.search(r'(?m)^(?:[^"#\n]|"(?:[^"\\\n]|\\.)*+")*+#', self.text) is not None
+        is_saved_session = self.scenario.is_saved_run and bool(self.scenario.saved_session.branches)
+        return Document.from_text(self.path, self.text) if is_saved_session and not has_comments else None
 
     def refuse_inapplicable_interventions(self, scenario: Scenario, conf: CorosyncConf) -> None:
         """Raise `ScenarioError` if an intervention doesn't apply to the cluster, which options might have changed.

@@ -1,8 +1,8 @@
 """Saving and restoring sessions, as TOML files or as share strings.
 
-Both formats hold the scenario, and the interventions and cursor position of each branch. Timelines aren't stored,
-because replaying the scenario reproduces them. A share string is the compressed TOML with a checksum, encoded as
-URL-safe base64.
+Both formats hold the scenario, the talk, and the interventions and cursor position of each branch. Timelines aren't
+stored, because replaying the scenario reproduces them. A share string is the compressed TOML with a checksum, encoded
+as URL-safe base64.
 
 Event IDs are only valid for the version of the simulator that saved them. If a replay doesn't reproduce them, the
 interventions and cursors are placed by their times instead, and the session gets a warning.
@@ -20,9 +20,12 @@ import msgspec
 from totemviz.jobs import Job, run_job
 from totemviz.model.debugger.breakpoints import PauseReason
 from totemviz.model.debugger.conditions import ConditionError
+from totemviz.model.steps.layers import Picture
 from totemviz.protocols.corosync.conf import CorosyncConf
 from totemviz.session.branches import MAIN_BRANCH_NAME, Branch
+from totemviz.session.document import Document
 from totemviz.session.simulation import Simulation
+from totemviz.session.talk_storage import restore_talk, serialize_talk
 from totemviz.session.world_jobs import run_world_job
 from totemviz.sim.scenario import SavedBranch, SavedSession, Scenario, ScenarioError, embed_conf, resolve_scenario
 from totemviz.sim.scenario_files import dump_scenario, parse_scenario
@@ -68,21 +71,24 @@ def serialize_session(session: Simulation) -> Scenario:
         current=session.branch_tree.current.name,
         branches=tuple(branches),
         breakpoints=tuple(session.breakpoints),
-        panel=session.panel,
+        panel=str(session.panel or session.picture or ""),
+        talk=serialize_talk(session.talk),
     )
     scenario = embed_conf(session.branch_tree.branches[0].to_scenario(), session.conf)
     return msgspec.structs.replace(scenario, session=saved_session)
 
 
-def restore_session(scenario: Scenario, conf: CorosyncConf, source: str = "session") -> Simulation:
+def restore_session(
+    scenario: Scenario, conf: CorosyncConf, source: str = "session", document: Document | None = None
+) -> Simulation:
     """Create a simulation from a scenario, and replay its saved session if it has one.
 
-    Without a saved session, the simulation runs until the cluster is up. `source` names the input in error messages.
+    Without a saved session, the simulation runs until the cluster is up. For the arguments, see `prepare_session`.
 
     Raises:
         ScenarioError: The saved session is inconsistent.
     """
-    session, job = prepare_session(scenario, conf, source)
+    session, job = prepare_session(scenario, conf, source, document)
     if job is None:
         session.warm_up()
     else:
@@ -90,13 +96,16 @@ def restore_session(scenario: Scenario, conf: CorosyncConf, source: str = "sessi
     return session
 
 
-def prepare_session(scenario: Scenario, conf: CorosyncConf, source: str) -> tuple[Simulation, Job[None] | None]:
+def prepare_session(
+    scenario: Scenario, conf: CorosyncConf, source: str, document: Document | None = None
+) -> tuple[Simulation, Job[None] | None]:
     """Return a simulation that hasn't started, and the job that restores the session that is saved in the scenario.
 
     Args:
         scenario: The scenario to simulate, which might include a saved session.
         conf: The corosync.conf of the scenario.
         source: The name of the input, such as a file name, for error messages.
+        document: The file that the scenario came from, if saving can overwrite it.
 
     Returns:
         The simulation and the job. The job is None if the scenario has no saved branches.
@@ -107,15 +116,17 @@ def prepare_session(scenario: Scenario, conf: CorosyncConf, source: str) -> tupl
     session = Simulation(msgspec.structs.replace(scenario, session=None), conf)
     saved_session = scenario.saved_session
     if saved_session.branches:
-        return session, restore_session_job(session, saved_session, source)
+        return session, restore_session_job(session, saved_session, source, document)
     if saved_session.breakpoints:
         session.cursor.move_to(0)  # The first event defines the node names that breakpoints refer to.
         _restore_breakpoints(session, saved_session, source)
     return session, None
 
 
-def restore_session_job(session: Simulation, saved_session: SavedSession, source: str) -> Job[None]:
-    """Return a job that rebuilds the branches, cursor positions, and breakpoints of a saved session.
+def restore_session_job(
+    session: Simulation, saved_session: SavedSession, source: str, document: Document | None = None
+) -> Job[None]:
+    """Return a job that rebuilds the branches, cursor positions, breakpoints, and talk of a saved session.
 
     If the job is canceled or exceeds the event limit, the session keeps what was restored so far.
 
@@ -123,6 +134,7 @@ def restore_session_job(session: Simulation, saved_session: SavedSession, source
         session: A new simulation of the same scenario, which the job modifies.
         saved_session: The state to restore.
         source: The name of the input, such as a file name, for error messages.
+        document: The session's file. Only a complete session gets it, because saving a part would lose the rest.
 
     Yields:
         The progress, from 0 to 1. The work happens only while the job is iterated.
@@ -148,9 +160,13 @@ def restore_session_job(session: Simulation, saved_session: SavedSession, source
             f"{source}: There is no branch “{saved_session.current}”. Set session.current to a saved branch."
         )
     session.switch_branch(branches_by_name[saved_session.current])
-    session.panel = saved_session.panel
+    if saved_session.panel in Picture:
+        session.picture = Picture(saved_session.panel)
+    else:
+        session.panel = saved_session.panel
+    session.talk = session.saved_talk = restore_talk(saved_session.talk, branches_by_name)
     _restore_breakpoints(session, saved_session, source)
-    session.is_restored = True
+    session.document = document
 
 
 def _count_own_events(branch: Branch) -> int:
@@ -236,6 +252,15 @@ def _make_branch_scenario(base_scenario: Scenario, saved: SavedBranch) -> Scenar
     return msgspec.structs.replace(base_scenario, interventions=saved.interventions, host_model=model)
 
 
+def with_document(scenario: Scenario, document: Document | None) -> Scenario:
+    """Return a copy of a saved run that names its file, as an autosave does, or that reveals no path."""
+    if scenario.session is None:
+        return scenario
+    path, digest = document or ("", "")
+    saved_session = msgspec.structs.replace(scenario.session, file=path, file_digest=digest)
+    return msgspec.structs.replace(scenario, session=saved_session)
+
+
 def describe_private_data(scenario: Scenario) -> str:
     """Describe the user's own files that are embedded in a scenario, or return "" if there are none.
 
@@ -253,7 +278,7 @@ def encode_share_string(scenario: Scenario) -> str:
 
     `load_scenario_from_share_string` reverses this. For the errors, see `dump_scenario`.
     """
-    text = dump_scenario(scenario, is_shared=True).encode()
+    text = dump_scenario(with_document(scenario, None), is_shared=True).encode()
     payload = _compute_checksum(text) + zlib.compress(text, zlib.Z_BEST_COMPRESSION)
     return SHARE_STRING_PREFIX + base64.urlsafe_b64encode(payload).decode().rstrip("=")
 

@@ -61,6 +61,11 @@ LIMITS_BY_TYPE: tuple[tuple[type, Bounds], ...] = (
 MAX_INTERVENTIONS = 20_000
 """Maximum total number of interventions in the saved branches of a scenario."""
 
+MAX_CHAPTERS = 50
+MAX_CHAPTER_STEPS = 200
+MAX_TITLE_CHARS = 120
+MAX_NOTE_CHARS = 200
+
 MAX_WRITTEN_BYTES = 64 * MIB
 """The maximum total size of the writes on one branch."""
 WRITE_OVERHEAD_BYTES = 4096

@@ -66,7 +66,11 @@ def _upgrade_from_2(document: Table) -> None:
                     insort(ends_ns, at_ns + duration_ns + 1)
 
 
-_STEPS = (_upgrade_from_1, _upgrade_from_2)
+def _upgrade_from_3(document: Table) -> None:
+    """Format 3 had no talk, and needs no change."""
+
+
+_STEPS = (_upgrade_from_1, _upgrade_from_2, _upgrade_from_3)
 
 FORMAT_VERSION = len(_STEPS) + 1
 """The value of `format` in the scenarios that totemviz writes."""

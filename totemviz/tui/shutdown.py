@@ -83,7 +83,7 @@ class ShutdownGuard:
             return
         playback = self._workspace.playback
         if not playback.is_booting:
-            autosaver.save(ignores_position=playback.is_moving)
+            autosaver.save(ignores_position=playback.is_moving or self._workspace.slide is not None)
         is_warning_due = time.monotonic() - self._last_warning_s > WARNING_INTERVAL_S
         if autosaver.error and is_warning_due:
             self._last_warning_s = time.monotonic()

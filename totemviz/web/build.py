@@ -13,7 +13,11 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 
 from totemviz.errors import UserError
+from totemviz.examples.demos import find_talk_path
 from totemviz.fileio.lessons_directory import find_lessons_dir
+from totemviz.session.serialize import restore_session
+from totemviz.sim.scenario_files import load_scenario
+from totemviz.tui.headless.recorder import record_slides
 from totemviz.version import COMMIT_FILE, DIGEST_FILE, get_code_digest, read_commit
 from totemviz.web.bundler import RECORDING_PREFIX
 from totemviz.web.dependencies import fetch_dependencies, run_build_tool
@@ -69,6 +73,8 @@ def build_site(directory: Path, addresses: Addresses, log: Callable[[str], None]
         bundles = pool.submit(_build_bundles, dependencies)
         manual_pages = build_manual(directory / "manual", addresses)
         asyncio.run(write_link_preview(directory / "link-preview.png", dependencies))
+        talk = restore_session(*load_scenario(find_talk_path()))
+        slides = asyncio.run(record_slides(talk, addresses.site_url or "index.html"))
         assets = {path.name: path.read_bytes() for path in (WEB_PACKAGE / "site").iterdir()}
         assets |= read_page_assets()
         assets |= asyncio.run(record_lesson_previews())
@@ -84,6 +90,7 @@ def build_site(directory: Path, addresses: Addresses, log: Callable[[str], None]
         "analyzer": _measure_download_mb(assets, [name for name in assets if name.startswith(ANALYZER_PREFIXES)]),
     }
     pages = render_pages(addresses, release, download_mb, manual_pages)
+    pages["talk.html"] = slides.html
     pages[SERVICE_WORKER] = _fill_in_service_worker(service_worker, release, precached)
     _write_release(directory, release, assets, pages)
 

@@ -19,6 +19,7 @@ import tomlkit
 
 from totemviz.errors import UserError
 from totemviz.fileio.lessons_directory import find_lessons_dir
+from totemviz.views.svg.renderer import FRAME_SCRIPT
 from totemviz.web import paper_differences
 from totemviz.web.dependencies import run_build_tool
 from totemviz.web.figures import add_figure_players
@@ -83,6 +84,7 @@ def _configure_theme(project: Path, config_file: Path, addresses: Addresses) -> 
     shutil.copy(TEMPLATES / "shared.html", project / "theme")
     for name in ("logo.svg", "color-scheme.js"):
         shutil.copy(TEMPLATES.with_name("site") / name, project / "docs")
+    shutil.copy(FRAME_SCRIPT, project / "docs")
     (project / "docs/shared.css").write_text(render_shared_css(), encoding="utf-8")
 
 

@@ -125,7 +125,7 @@ class Story:
             focus: The parts to outline. They must be in the picture.
         """
         self.check(caption, (claim, *claims))
-        self.session.panel = Picture.RING.value if self._layers <= ROUND_RING_LAYERS else ""
+        self.session.picture = Picture.RING if self._layers <= ROUND_RING_LAYERS else None
         scene = build_scene(RenderContext(self.session, self.session.cursor_time_ns), self._layers)
         drawings = {width: draw_moment(scene, width, focus) for width in (WIDE, NARROW)}
         event = self.session.timeline[self.session.cursor.position]

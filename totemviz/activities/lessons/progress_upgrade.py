@@ -12,7 +12,7 @@ import msgspec
 
 from totemviz.events.event_upgrade import upgrade_event
 
-PROGRESS_FORMAT = 2
+PROGRESS_FORMAT = 3
 
 _FORMAT_1_KEYS = {
     "done": "completed_steps",

@@ -32,7 +32,8 @@ def describe_cascade_step(step: Step, state: ClusterState, phraser: Phraser) -> 
     """Return the main clause of a cascade step, followed by further sentences."""
     if step.kind is StepKind.ACTION:
         commands = (describe_action(action, phraser.name_nodes) for action in _merge_actions(step.spans))
-        return [f"action: {join_with_and(commands)}", *_explain_action(step, state, phraser)]
+        prefix = "" if step.is_slide else "action: "
+        return [prefix + join_with_and(commands), *_explain_action(step, state, phraser)]
     # An instantaneous state has already ended, but the headline uses the present tense.
     spans = [replace(span, end_ns=None) if span.row.is_moment else span for span in step.spans]
     row = spans[0].row

@@ -64,7 +64,7 @@ def describe_outcome(state: ClusterState, step: Step, lead: Sequence[str] = ()) 
         clauses = _Outcome(state, experiment, periods, phraser).list_clauses(has_second_run=bool(lead))
         sentences = [phraser.to_sentence(clause) for clause in clauses if clause]
     first, *rest = [*lead, *sentences]
-    return [f"Outcome: {first}", *rest]
+    return [first if step.is_slide else f"Outcome: {first}", *rest]
 
 
 def _describe_recording(state: ClusterState, step: Step, periods: list[Span], phraser: Phraser) -> list[str]:

@@ -4,11 +4,13 @@ from __future__ import annotations
 
 import os
 import shlex
+from collections.abc import Callable
 from functools import partial
 from itertools import chain, count
 from pathlib import Path
 
 from totemviz.fileio.atomic import write_atomic
+from totemviz.session.document import Document
 from totemviz.session.serialize import (
     MAX_ARGUMENT_CHARS,
     SHARE_URL_FRAGMENT,
@@ -20,7 +22,7 @@ from totemviz.session.serialize import (
 from totemviz.session.simulation import Simulation
 from totemviz.sim.scenario import Scenario, ScenarioError
 from totemviz.sim.scenario_files import dump_scenario
-from totemviz.tui.widgets.dialogs import PromptDialog, PromptField, TextDialog
+from totemviz.tui.widgets.dialogs import MenuDialog, MenuItem, PromptDialog, PromptField, TextDialog
 from totemviz.tui.workspace.state import Workspace
 
 # A longer share string doesn't fit a small terminal, so only a preview of it is shown.
@@ -35,13 +37,52 @@ class SaveAndShareController:
 
     def __init__(self, workspace: Workspace) -> None:
         self.workspace = workspace
-        self._last_saved_session: Simulation | None = None
-        self._last_saved_path = ""
+
+    def save(self, on_saved: Callable[[], object] = lambda: None) -> None:
+        """Save the simulation to its file, and call `on_saved`. If it has no file that can be written, ask for one."""
+        workspace = self.workspace
+        session = workspace.session
+        if not isinstance(session, Simulation):
+            workspace.show_notice("A recording can't be changed, so there is nothing to save.")
+            return
+
+        def finish(name: str) -> None:
+            self._report_saved(name)
+            on_saved()
+
+        workspace.playback.pause()
+        write = partial(self._save, serialize_session(session))
+        label = "File name"
+        if session.document is not None:
+            try:
+                name = write(self._own_file_name)
+            except ValueError as error:
+                label = str(error)
+            else:
+                finish(name)
+                return
+        field = PromptField(label, self._suggest_new_name())
+        workspace.show_dialog(PromptDialog("Save this run", [field], write, "save"), finish)
+
+    def confirm_quit(self, quit_app: Callable[[], object]) -> None:
+        """Ask whether to save the talk, and then call `quit_app`, unless the user cancels."""
+        items: list[MenuItem[Callable[[], object]]] = [
+            MenuItem(partial(self.save, quit_app), "Save and quit", self._own_file_name or "You choose a file name."),
+            MenuItem(quit_app, "Quit without saving", "Only “Resume a session” will have your changes."),
+        ]
+        menu = MenuDialog("Your talk has unsaved changes", items, {"enter": "choose"})
+        self.workspace.show_dialog(menu, lambda choice: choice.value())
 
     @property
-    def _saved_path(self) -> str:
-        """The file that this session was last saved to, which can be overwritten, or ""."""
-        return self._last_saved_path if self._last_saved_session is self.workspace.session else ""
+    def _own_file_name(self) -> str:
+        """The path of the simulation's file, or only its name if it is in the current directory, or ""."""
+        if (document := self.workspace.simulation.document) is None:
+            return ""
+        directory, name = os.path.split(document.path)
+        return name if directory == os.path.abspath(os.curdir) else document.path
+
+    def _suggest_new_name(self) -> str:
+        return find_unused_filename("talk" if self.workspace.simulation.talk.chapters else "session", ".toml")
 
     def share(self) -> None:
         """Copy the simulation to the clipboard as a share string or a link, and offer to save it to a file.
@@ -70,7 +111,7 @@ class SaveAndShareController:
         except ScenarioError as error:
             self.workspace.show_dialog(TextDialog("Save or share this run", [str(error)]))
             return
-        field = PromptField(label, self._saved_path or find_unused_filename("session", ".toml"))
+        field = PromptField(label, self._own_file_name or self._suggest_new_name())
         prompt = PromptDialog("Save or share this run", [field], partial(self._save, scenario), "save")
         self.workspace.show_dialog(prompt, self._report_saved)
 
@@ -85,7 +126,8 @@ class SaveAndShareController:
         instructions = explain_opening(text)
         if web_url:
             text = f"{web_url}{SHARE_URL_FRAGMENT}{text}"
-            instructions = "This link opens the run as you see it now:"
+            has_talk = bool(scenario.saved_session.talk.chapters)
+            instructions = f"This link opens {'the talk' if has_talk else 'the run as you see it now'}:"
         self.workspace.screen.app.copy_to_clipboard(text)
         if len(text) <= MAX_SHOWN_CHARS:
             return (
@@ -103,20 +145,23 @@ class SaveAndShareController:
         """Save the scenario and return `name`. Only this session's own file can be overwritten.
 
         Raises:
-            ValueError: The file exists or can't be written, or the run exceeds a limit.
+            ValueError: The file exists, has changed, or can't be written, or the run exceeds a limit.
         """
-        is_own_file = bool(name) and name == self._saved_path
-        if not is_own_file:
+        session = self.workspace.simulation
+        path = Path(os.path.expanduser(name))
+        if session.document is None or session.document.path != os.path.abspath(path):
             validate_new_filename(name)
+        elif not session.document.is_safe_to_overwrite:
+            raise ValueError(f"{name} has been changed elsewhere, so it wasn't overwritten. Enter another name.")
         text = dump_scenario(scenario)
         try:
             is_private = bool(describe_private_data(scenario))
-            write_atomic(Path(name).expanduser(), text, private=is_private)
+            write_atomic(path, text, private=is_private)
         except (OSError, RuntimeError, ValueError) as error:
             reason = getattr(error, "strerror", None) or error
             raise ValueError(f"Can't write {name}: {reason}. Enter another name.") from None
-        self._last_saved_session = self.workspace.simulation
-        self._last_saved_path = name
+        session.document = Document.from_text(path, text)
+        session.saved_talk = session.talk
         return name
 
     def _report_saved(self, name: str) -> None:

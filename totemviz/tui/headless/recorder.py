@@ -9,17 +9,22 @@ Example:
 from __future__ import annotations
 
 import os
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager
 from tempfile import TemporaryDirectory
 from unittest.mock import patch
 
+from totemviz.events.timeline import Timeline
 from totemviz.jobs import run_job
+from totemviz.session.pictures import choose_opening_picture
 from totemviz.session.session import Session
+from totemviz.session.talk import Look
 from totemviz.tui.app import TotemvizApp
 from totemviz.tui.files.frame_capture import FINAL_DURATION_S, capture_keyframes_job, capture_screen, choose_keyframes
 from totemviz.tui.headless.idle_wait import wait_until_settled
 from totemviz.tui.settings import Settings
+from totemviz.tui.talk.slides import Slides, render_slides_job
+from totemviz.views.names import PAGES_BY_NAME, Page
 from totemviz.views.svg.renderer import Frame, render_svg
 
 
@@ -83,3 +88,12 @@ async def record_app(
         async with app.run_test(size=size):
             await wait_until_settled(app)
             yield ScreenRecorder(app)
+
+
+async def record_slides(
+    session: Session, page_url: str = "", on_progress: Callable[[float], object] = lambda _: None
+) -> Slides:
+    """Return the slides of a session that isn't open in an app. For `page_url`, see `render_slides_job`."""
+    look = Look(PAGES_BY_NAME.get(session.panel, Page.CLUSTER), choose_opening_picture(session))
+    async with record_app(Session(Timeline())):
+        return run_job(render_slides_job(session, look, page_url), on_progress)

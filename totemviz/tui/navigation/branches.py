@@ -49,6 +49,20 @@ class BranchController:
             lambda undone: workspace.show_notice(f"Undone: {undone}."),
         )
 
+    def start_over(self, on_done: Callable[[], None]) -> None:
+        """Switch to a clean cluster on a new branch, call `on_done`, and show a notice."""
+        workspace = self.workspace
+        workspace.playback.pause()
+        left_branch = workspace.session.branch
+
+        def on_started(_: None) -> None:
+            on_done()
+            has_switched = workspace.session.branch is not left_branch
+            advice = f" To go back, press {workspace.keymap.describe('redo')}." if has_switched else ""
+            workspace.show_notice(f"This is a clean cluster.{advice}")
+
+        workspace.run_job(workspace.simulation.start_over_job(), on_started, "Starting the cluster")
+
     def redo(self) -> None:
         """Return to the state before the last undo, or show a notice if there is nothing to redo."""
         self.workspace.playback.pause()
@@ -128,6 +142,8 @@ class BranchController:
         if choice.key == "enter":
             session.switch_branch(branch)
             self.workspace.show_notice(f"You are on the branch “{branch.name}”.")
+        elif choice.key == DELETE_KEY and session.talk.uses(branch):
+            self.workspace.show_notice(f"“{branch.name}” has chapters of your talk. Delete those first.")
         elif choice.key == DELETE_KEY:
             try:
                 session.branch_tree.remove(branch)

@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 import asyncio
+from functools import partial
 
 from msgspec.structs import replace
 
+from totemviz.model.narration.formatting import format_host
 from totemviz.model.outcomes.second_run import FULL_LOG, describe_missing_run
 from totemviz.model.steps.step import Moment
 from totemviz.session.branches import Branch
@@ -39,7 +41,7 @@ class SecondRunController:
     def _find_place(self) -> tuple[Branch, Moment] | None:
         """Return the branch and the moment of the outcome on the screen, or None if there is none to test."""
         workspace = self.workspace
-        step = workspace.playback.step
+        step = workspace.shown_step
         if not isinstance(workspace.session, Simulation) or workspace.guiding_lesson or workspace.headline:
             return None
         return None if step is None or step.experiment is None else (workspace.session.branch, step.moment)
@@ -72,7 +74,7 @@ class SecondRunController:
         if place is None:
             return
         if place != self._place:
-            step = self.workspace.playback.step
+            step = self.workspace.shown_step
             assert step is not None and step.experiment is not None
             plan = plan_second_run(self.workspace.simulation, step.experiment.start_ns)
             self._place = place
@@ -111,8 +113,7 @@ class SecondRunController:
             return [f"This isn't final, because a second run is testing the disk fault with {FULL_LOG} ({percent}%)."]
         if self._result is None:
             return describe_missing_run("failed") if self._has_failed else []
-        labels = {node.info.name: node.info.label for node in self.workspace.state.nodes.values()}
-        return self._result.describe(lambda name: labels.get(name, name))
+        return self._result.describe(partial(format_host, self.workspace.state))
 
     def open(self) -> None:
         """Switch to the offered second run, at the start of its disk fault."""

@@ -31,7 +31,7 @@ The ring draws the nodes around a circle. The rack, which draws their parts as b
 """
 
 
-def _create_view(page: Page) -> Widget:
+def create_view(page: Page) -> Widget:
     """Create the widget of a page. The imports are local, because the first frame needs only the Cluster view."""
     if page is Page.CLUSTER:
         return ClusterView()
@@ -74,7 +74,7 @@ class ViewSwitcher(ContentSwitcher):
     page = var(Page.CLUSTER, init=False)
 
     def __init__(self) -> None:
-        view = _create_view(Page.CLUSTER)
+        view = create_view(Page.CLUSTER)
         view.id = _get_view_id(Page.CLUSTER)
         super().__init__(view, initial=view.id)
         self.source: SourcePanel | None = None  # The panel beside the Cluster view, once it has been shown.
@@ -92,7 +92,7 @@ class ViewSwitcher(ContentSwitcher):
     def watch_page(self, page: Page) -> None:
         view_id = _get_view_id(page)
         if not self.query_children(f"#{view_id}"):
-            view = _create_view(page)
+            view = create_view(page)
             view.id = view_id
             self.mount(view)  # `add_content` would add the view later, but the screen draws it right away.
         self.current = view_id

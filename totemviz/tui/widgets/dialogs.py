@@ -239,6 +239,7 @@ class MenuDialog[T](Dialog[MenuChoice[T] | None]):
     AUTO_FOCUS = "OptionList"
     MIN_WIDTH = 56
     MAX_WIDTH = 104
+    ESCAPE_CAPTION = "cancel"
     CHROME_WIDTH = 10
     """The columns that the border, the padding, and the scrollbar need."""
 
@@ -251,7 +252,7 @@ class MenuDialog[T](Dialog[MenuChoice[T] | None]):
         *,
         is_stacked: bool = False,
     ) -> None:
-        super().__init__(heading, {**keys, "escape": "cancel"})
+        super().__init__(heading, {**keys, "escape": self.ESCAPE_CAPTION})
         self._items = items
         self._keys = keys
         self._initial = initial

@@ -25,7 +25,13 @@ TOP_PRIORITY = 3
 _MIN_WIDTH_FOR_WIDE_GAPS = 110
 _PINNED_KEYS = {"palette": 100, "help": 0, "quit": 70}
 """The commands at the right end of the footer, each with the minimum width at which it appears."""
-_PAIRS = (("step.back", "step.next"), ("up", "down"), ("slower", "faster"), ("page.up", "page.down"))
+_PAIRS = (
+    ("step.back", "step.next"),
+    ("up", "down"),
+    ("slower", "faster"),
+    ("page.up", "page.down"),
+    ("chapter.back", "chapter.next"),
+)
 """The commands that share one caption."""
 
 

@@ -5,7 +5,7 @@ because a shape is written only once for all consecutive frames that show it. CS
 off. Viewers that don't animate, or whose user prefers reduced motion, show one still frame.
 
 A group of shapes that isn't in all frames has a class such as `f2-5`, which stands for `range(2, 5)` of the frames. The
-manual's figure player relies on this to show one frame at a time.
+script `FRAME_SCRIPT` relies on this to show one frame at a time.
 """
 
 from __future__ import annotations
@@ -16,6 +16,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from enum import IntEnum
 from html import escape
 from itertools import accumulate, groupby
+from pathlib import Path
 from typing import NamedTuple
 
 from rich.cells import cell_len
@@ -35,6 +36,8 @@ from totemviz.views.svg.glyph_paths import (
     build_glyph_paths,
     build_rectangle_path,
 )
+
+FRAME_SCRIPT = Path(__file__).with_name("frames.js")
 
 FONT_FAMILY = "DejaVu Sans Mono,Menlo,Consolas,Liberation Mono,monospace"
 FONT_SIZE_PX = 15

@@ -1,0 +1,285 @@
+"""Tests for keeping chapters, and for saving them."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from pathlib import Path
+
+import pytest
+from msgspec import structs
+
+from tests.commands import run_totemviz
+from tests.examples.talk_script import Lecturer
+from totemviz.api.scenario_builder import ClusterOptions, open_scenario
+from totemviz.errors import UserError
+from totemviz.examples.demos import find_talk_path
+from totemviz.jobs import run_job
+from totemviz.model.steps.layers import Picture
+from totemviz.model.steps.sizes import StepSize
+from totemviz.model.steps.step import StepKind
+from totemviz.session.autosave import Autosaver, list_autosaves, prepare_autosave
+from totemviz.session.chapter_drafts import summarize_run_job
+from totemviz.session.chapter_viewer import create_viewer, show_step
+from totemviz.session.document import Document
+from totemviz.session.scenario_input import open_scenario_file
+from totemviz.session.serialize import (
+    encode_share_string,
+    load_scenario_from_share_string,
+    restore_session,
+    serialize_session,
+)
+from totemviz.session.talk import Look
+from totemviz.session.talk_storage import remove_detours, restore_talk, serialize_talk
+from totemviz.sim.interventions import SendMessage
+from totemviz.sim.interventions.disks import StallDisk
+from totemviz.sim.interventions.hosts import CutPower
+from totemviz.sim.saved_talk import LOOK_NAMES
+from totemviz.sim.scenario import generate_proxmox_conf
+from totemviz.sim.scenario_files import load_scenario
+from totemviz.sim.scenario_limits import MAX_CHAPTER_STEPS
+from totemviz.units import SECOND, Duration
+from totemviz.views.names import Page
+
+TALK_TEXT = find_talk_path().read_text(encoding="utf-8")
+
+
+def list_moments(chapter):
+    return [step.moment for step in chapter.steps]
+
+
+def read_headlines(session, chapter):
+    viewer = create_viewer(session, chapter)
+    return [show_step(viewer, chapter, index).headline for index in range(len(chapter.steps))]
+
+
+def play(lecturer, count):
+    """Step forward, and return the moment of each step."""
+    return [lecturer.stepper.forward() and lecturer.session.moment for _ in range(count)]
+
+
+def test_a_chapter_has_the_steps_that_the_user_saw_since_the_first_action():
+    lecturer = Lecturer()
+    play(lecturer, 2)
+    lecturer.act(SendMessage(node=1))
+    seen = [lecturer.session.moment, *play(lecturer, 5)]
+    lecturer.stepper.back()
+    whole, moment = lecturer.list_drafts()
+    assert list_moments(whole.chapter) == seen[:-1]
+    assert list_moments(moment.chapter) == [seen[-2]]
+    assert lecturer.session.moment == seen[-2]
+
+
+def test_the_next_chapter_begins_after_the_previous_one_and_names_the_inherited_fault():
+    lecturer = Lecturer()
+    lecturer.look = Look(picture=Picture.RACK)
+    lecturer.act(StallDisk(node=3, duration=Duration(90 * SECOND)))
+    first_part = [lecturer.session.moment, *play(lecturer, 1)]
+    assert lecturer.list_drafts()[0].inherited_faults == ""
+    lecturer.keep("The stall", "", {})
+    lecturer.act(CutPower(node=1))
+    second_part = [lecturer.session.moment, *play(lecturer, 1)]
+    new, whole, _ = lecturer.list_drafts()
+    assert list_moments(new.chapter)[-2:] == second_part
+    assert list_moments(whole.chapter) == first_part + list_moments(new.chapter)
+    assert "disk" in new.inherited_faults
+    assert "C" in new.inherited_faults
+    assert "power" not in new.inherited_faults
+    assert whole.inherited_faults == ""
+
+
+def test_a_chapter_that_is_too_long_is_not_offered():
+    lecturer = Lecturer()
+    lecturer.look = Look(step_size=StepSize.EVENT)
+    lecturer.act(CutPower(node=3))
+    play(lecturer, MAX_CHAPTER_STEPS - 1)
+    assert [len(draft.chapter.steps) for draft in lecturer.list_drafts()] == [MAX_CHAPTER_STEPS, 1]
+    play(lecturer, 1)
+    assert [len(draft.chapter.steps) for draft in lecturer.list_drafts()] == [1]
+
+
+def test_an_action_in_the_same_instant_does_not_change_a_chapter():
+    lecturer = Lecturer()
+    lecturer.act(CutPower(node=3))
+    lecturer.keep("C only", "", {})
+    (chapter,) = lecturer.session.talk.chapters
+    before = read_headlines(lecturer.session, chapter)
+    lecturer.act(CutPower(node=2))
+    assert read_headlines(lecturer.session, chapter) == before
+    assert not create_viewer(lecturer.session, chapter).cursor.state.nodes[2].is_powered_off
+
+
+def test_a_slide_has_no_prefix_and_counts_the_wait_from_the_previous_slide():
+    lecturer = Lecturer()
+    lecturer.look = Look(picture=Picture.RACK)
+    lecturer.act(CutPower(node=3))
+    action = lecturer.stepper.headline[0]
+    lecturer.step_to("out of the membership")
+    chapter = lecturer.list_drafts()[0].chapter
+    assert action.lower() == f"action: {read_headlines(lecturer.session, chapter)[0][0]}".lower()
+
+    last = len(chapter.steps) - 1
+    times_ns = [step.moment.time_ns for step in chapter.steps]
+    viewer = create_viewer(lecturer.session, chapter)
+    assert show_step(viewer, chapter, last).step.waited_ns == times_ns[-1] - times_ns[-2]
+    shortened = chapter.with_step(last - 1, chapter.steps[-2]._replace(is_hidden=True))
+    assert show_step(viewer, shortened, last).step.waited_ns == times_ns[-1] - times_ns[-3]
+
+
+def test_starting_over_gives_the_cluster_of_a_new_sandbox_and_can_be_canceled():
+    lecturer = Lecturer()
+    session = lecturer.session
+    start = session.moment
+    lecturer.act(CutPower(node=3))
+    left = session.branch, session.moment
+    job = session.start_over_job()
+    next(job)
+    job.close()
+    assert (session.branches, session.moment) == ([left[0]], left[1])
+    run_job(session.start_over_job())
+    assert (session.moment, session.world.applied) == (start, [])
+    session.redo()
+    assert (session.branch, session.moment) == left
+
+
+@pytest.mark.parametrize("faults", [(), ("drop_token at=6s",), ("drop_token at=6s", "drop_message at=9s target=1")])
+def test_a_run_without_chapters_is_summarized_to_its_last_outcome(faults):
+    opened = open_scenario(ClusterOptions(fault=faults))
+    session = restore_session(opened.scenario, opened.conf)
+    before = session.moment
+    chapter = run_job(summarize_run_job(session, Look()))
+    assert session.moment == before
+    viewer = create_viewer(session, chapter)
+    kinds = [show_step(viewer, chapter, index).step.kind for index in range(len(chapter.steps))]
+    assert kinds.count(StepKind.ACTION) == len(faults)
+    assert kinds[-1] is (StepKind.OUTCOME if faults else StepKind.VISIT)
+    assert 2 < len(kinds) < 60
+
+
+# Saving
+
+
+def test_the_format_knows_every_look():
+    assert {"view": tuple(Page), "picture": tuple(Picture), "step_size": tuple(StepSize)} == LOOK_NAMES
+
+
+def test_the_share_string_and_the_autosave_have_the_talk_but_only_the_autosave_has_the_path(tmp_path):
+    lecturer = Lecturer()
+    session = lecturer.session
+    autosaver = Autosaver(session)
+    lecturer.keep("No action", "A note", {})
+    session.document = Document(str(tmp_path / "secret.toml"), "1234")
+    autosaver.save(at_exit=True)
+    assert "1 chapter" in list_autosaves()[0].title
+
+    resumed, job = prepare_autosave(autosaver.path)
+    run_job(job)
+    assert serialize_talk(resumed.talk) == serialize_talk(session.talk)
+    assert (resumed.document, resumed.has_unsaved_talk) == (session.document, True)
+
+    autosaved, conf = load_scenario(autosaver.path)
+    assert restore_session(autosaved, conf).document is None, "a file can't name another file to overwrite"
+    shared, _ = load_scenario_from_share_string(encode_share_string(autosaved))
+    assert (shared.session.talk, shared.session.file) == (serialize_talk(session.talk), "")
+
+
+def test_steps_survive_a_simulator_that_has_other_event_ids():
+    lecturer = Lecturer()
+    lecturer.act(SendMessage(node=1))
+    play(lecturer, 4)
+    lecturer.keep("A message", "", {})
+    session = lecturer.session
+    (chapter,) = session.talk.chapters
+    added_count = 7
+
+    class LongerTimeline:
+        def position_at(self, time_ns):
+            return session.timeline.position_at(time_ns) + added_count
+
+    class LongerBranch:
+        timeline = LongerTimeline()
+
+    (restored,) = restore_talk(serialize_talk(session.talk), {"main": LongerBranch()}).chapters
+    assert list_moments(restored) == [(time_ns, event_id + added_count) for time_ns, event_id in list_moments(chapter)]
+
+
+def test_a_handout_has_only_the_branches_of_its_chapters():
+    lecturer = Lecturer()
+    session = lecturer.session
+    lecturer.act(SendMessage(node=1))
+    run_job(session.start_over_job())
+    lecturer.act(SendMessage(node=2))
+    run_job(session.start_over_job())
+    lecturer.act(SendMessage(node=3))
+    lecturer.keep("The third try", "", {})
+    kept = session.branch
+    run_job(session.undo_job())
+    scenario = serialize_session(session)
+    handout = restore_session(structs.replace(scenario, session=remove_detours(scenario.session)), session.conf)
+    assert [branch.name for branch in handout.branches] == ["main", kept.name]
+    assert read_headlines(handout, *handout.talk.chapters) == read_headlines(session, *session.talk.chapters)
+
+
+@pytest.mark.parametrize(
+    ("old", "new", "fact"),
+    [
+        ('branch = "main"', 'branch = "gone"', "branch of chapter 1"),
+        ('view = "timeline"', 'view = "cards"', "chapter 5 has an unknown view"),
+        ('time = "4598725us"', 'time = "4598999us"', "out of order"),
+        ('time = "4598725us"', 'time = "soon"', "soon"),
+        ('title = "A lost packet"', f'title = "{"x" * 121}"', "120"),
+    ],
+)
+def test_a_damaged_talk_gets_one_line(tmp_path: Path, old, new, fact):
+    before, found, after = TALK_TEXT.partition("[session.talk]")
+    assert old in after
+    (path := tmp_path / "talk.toml").write_text(before + found + after.replace(old, new, 1), encoding="utf-8")
+    with pytest.raises(UserError, match=fact) as caught:
+        load_scenario(path)
+    assert "\n" not in str(caught.value)
+
+
+@pytest.mark.parametrize(
+    ("text", "is_document"),
+    [
+        (TALK_TEXT, True),
+        (TALK_TEXT.replace("A lost packet", 'Packet \\"#1\\" #2'), True),
+        (f"# My notes\n{TALK_TEXT}", False),
+        (TALK_TEXT.replace("[ha]", "[ha]  # three guests"), False),
+        ("seed = 3\n", False),
+    ],
+    ids=["saved", "hash in a title", "comment", "trailing comment", "handwritten"],
+)
+def test_only_a_saved_run_without_comments_can_be_overwritten(tmp_path: Path, text, is_document):
+    (path := tmp_path / "talk.toml").write_text(text, encoding="utf-8")
+    document = open_scenario_file(path).document
+    assert (document is not None) == is_document
+    if document is not None:
+        assert document.is_safe_to_overwrite
+        path.write_text(text + "\n", encoding="utf-8")
+        assert not document.is_safe_to_overwrite
+
+
+@pytest.mark.parametrize("option", [{"seed": 2}, {"host_model": "article"}, {"conf": "corosync.conf"}])
+def test_an_option_that_discards_the_chapters_says_so(tmp_path: Path, monkeypatch, option):
+    monkeypatch.chdir(tmp_path)
+    Path("corosync.conf").write_text(generate_proxmox_conf(3, {"token": 5000}), encoding="utf-8")
+    opened = open_scenario(ClusterOptions(str(find_talk_path()), prefix="--", **option))
+    (name,) = option
+    assert f"--{name.replace('_', '-')} " in opened.warning
+    assert (opened.scenario.saved_session.talk.chapters, opened.document) == ((), None)
+    assert not open_scenario(ClusterOptions(str(find_talk_path()))).warning
+
+
+def test_sharing_with_an_option_warns_about_the_chapters():
+    result = run_totemviz("export", find_talk_path(), "--seed", "2", "--share")
+    assert "chapters" in result.stderr
+
+
+def test_hiding_the_first_step_moves_the_note_of_the_chapter():
+    lecturer = Lecturer()
+    lecturer.act(SendMessage(node=1))
+    play(lecturer, 1)
+    chapter = replace(lecturer.list_drafts()[0].chapter, note="Watch A.")
+    first, second = chapter.steps
+    chapter = replace(chapter, steps=(first._replace(is_hidden=True), second._replace(note="Now.")))
+    assert [chapter.get_note(0), chapter.get_note(1)] == ["", "Watch A. Now."]

@@ -1,0 +1,305 @@
+"""Keeping, presenting, editing, and saving a talk with the keyboard."""
+
+from __future__ import annotations
+
+import asyncio
+import shutil
+from pathlib import Path
+from tempfile import TemporaryDirectory
+
+import pytest
+from hypothesis import example, given, settings
+from hypothesis import strategies as st
+
+from tests.tui.harness import User, drive, open_sandbox
+from tests.tui.slide_reader import read_headlines, read_picture
+from totemviz.activities.catalog import find_lesson
+from totemviz.examples.demos import find_talk_path, list_demo_paths
+from totemviz.model.steps.layers import Picture
+from totemviz.session.scenario_input import open_scenario_file
+from totemviz.session.serialize import restore_session
+from totemviz.sim.scenario_files import load_scenario
+from totemviz.tui.app import TotemvizApp
+from totemviz.tui.talk import slides
+from totemviz.tui.talk.dialogs import ChapterList, KeepDialog
+from totemviz.tui.widgets.dialogs import PromptDialog
+from totemviz.views.drawing.palette import create_palette
+from totemviz.views.drawing.theme import DARK
+from totemviz.views.svg.renderer import Frame, render_svg
+
+pytestmark = pytest.mark.slow
+
+SIZE = (100, 30)
+
+
+def open_file(path: Path | str) -> TotemvizApp:
+    opened = open_scenario_file(Path(path))
+    return TotemvizApp(restore_session(opened.scenario, opened.conf, str(path), opened.document))
+
+
+def open_copy_of_talk() -> TotemvizApp:
+    return open_file(shutil.copy(find_talk_path(), "talk.toml"))
+
+
+def get_place(user: User) -> tuple[int, int] | None:
+    """Return the indexes of the chapter and the step on the screen, or None on a detour."""
+    place = user.simulator.presenter.shown_place
+    return place and (user.workspace.simulation.talk.find_index(place.chapter), place.step_index)
+
+
+def list_titles(user: User) -> list[str]:
+    return [chapter.title for chapter in user.workspace.simulation.talk.chapters]
+
+
+async def step(user: User) -> None:
+    """Go to the next step, and skip any wait."""
+    user.send_keys("right")
+    await user.wait_for_input()
+    if user.workspace.playback.is_moving:
+        user.workspace.playback.step_forward(is_key_held=True)
+    await user.wait_until(lambda: not user.workspace.playback.is_moving)
+    await user.settle()
+
+
+async def watch_chapter(user: User, index: int) -> tuple[list[str], str]:
+    """Present a chapter, and return its headlines, and its pictures as the SVG image that the slides must have."""
+    chapter = user.workspace.simulation.talk.chapters[index]
+    is_plain = chapter.look.view == "cluster" and not chapter.look.has_inspector
+    columns, rows = (slides._CLUSTER_SIZES if is_plain else slides._DETAILED_SIZES)["wide"]
+    user.simulator.presenter.show(chapter)
+    await user.settle()
+    headlines, frames = [], []
+    for step_index in chapter.slide_indexes:
+        assert get_place(user) == (index, step_index)
+        await user.wait_until(lambda: not user.simulator.second_run.is_pending)
+        await user.settle()
+        user.simulator.narration.why_key = user.simulator.narration.notice = ""  # Slides have no keys.
+        headlines.append(user.simulator.narration.text)
+        view = user.simulator.views.visible_content
+        with user.app._context():
+            canvas = view.draw(view.render_context, columns, rows)
+        frames.append(Frame([canvas.render_row(y, create_palette(DARK)) for y in range(rows)]))
+        await user.press("pagedown")
+    return headlines, render_svg(frames, chapter.title)
+
+
+MOVES = {
+    "send": ["m"],
+    "write": ["w"],
+    "drop": ["d", "enter"],
+    "cut power": ["x", "enter"],
+    "isolate": ["x", "down", "enter"],
+    "step": ["right"],
+    "three steps": ["right"] * 3,
+    "back": ["left"],
+    "undo": ["u"],
+    "start over": ["0"],
+    "picture": ["v"],
+    "inspector": ["i"],
+    "timeline": ["2"],
+    "sequence": ["3"],
+    "cluster": ["1"],
+    "slide": ["pagedown"],
+    "chapter": [">"],
+    "keep": ["*", "enter"],
+}
+PARTS = st.lists(st.sampled_from([*MOVES, "send", "three steps", "three steps"]), min_size=2, max_size=6)
+
+
+async def play_and_reopen(parts: list[list[str]], path: Path) -> None:
+    async with drive(open_sandbox(), SIZE) as user:
+        kept = []
+        for move in (move for part in parts for move in (*part, "keep")):
+            for key in MOVES[move]:
+                await (step(user) if key == "right" else user.press(key))
+            while user.app.screen is not user.simulator:
+                await user.press("escape")
+            session = user.workspace.simulation
+            if len(session.talk.chapters) > len(kept):
+                branch, moment, look = session.branch, session.moment, user.simulator.look
+                kept.append(await watch_chapter(user, len(kept)))
+                user.simulator.presenter.leave()
+                session.switch_branch(branch)
+                session.seek_exactly(moment)
+                user.simulator.apply_look(look)
+        assert [await watch_chapter(user, index) for index in range(len(kept))] == kept
+        await user.press("ctrl+s")
+        user.app.screen.submit(str(path))
+        await user.settle()
+
+    async with drive(open_file(path), SIZE) as user:
+        assert get_place(user) == (0, 0)
+        assert [await watch_chapter(user, index) for index in range(len(kept))] == kept
+        await user.command("export.slides")
+        user.app.screen.submit(str(path.with_suffix(".html")))
+        await user.settle()
+    html = path.with_suffix(".html").read_text(encoding="utf-8")
+    assert read_headlines(html) == [headline for headlines, _ in kept for headline in headlines]
+    assert [read_picture(html, number) for number, _ in enumerate(kept, start=1)] == [svg for _, svg in kept]
+
+
+@given(st.lists(PARTS, min_size=2, max_size=3))
+@example([["send", "step"], ["send", "drop", "undo", "three steps"], ["slide", "cut power", "three steps", "timeline"]])
+@settings(max_examples=10)
+def test_a_chapter_is_the_same_when_kept_after_later_actions_after_reopening_and_on_the_slides(parts):
+    with TemporaryDirectory() as directory:
+        asyncio.run(play_and_reopen(parts, Path(directory) / "talk.toml"))
+
+
+async def test_a_remote_shows_every_slide_in_both_directions():
+    async with drive(open_copy_of_talk(), (80, 24)) as user:
+        chapters = user.workspace.simulation.talk.chapters
+        places = [(number, index) for number, chapter in enumerate(chapters) for index in chapter.slide_indexes]
+        for key, expected in (("pagedown", places), ("pageup", places[::-1])):
+            for number, index in expected:
+                assert get_place(user) == (number, index)
+                assert f"Chapter {number + 1}/{len(chapters)}" in user.lines[0]
+                assert chapters[number].get_note(index) in user.lines[-2]
+                await user.press(key)
+            assert get_place(user) == expected[-1]
+        await user.press(">", ">", "pagedown", "<")
+        assert get_place(user) == (2, 0)
+        await user.press("<")
+        assert get_place(user) == (1, 0)
+
+
+@pytest.mark.parametrize("detour", [("m", "right"), ("x", "enter"), ("v",), ("4",), ("i",), ("home",), ("u",), ("c",)])
+async def test_one_key_returns_from_a_detour(detour):
+    async with drive(open_copy_of_talk(), SIZE) as user:
+        await user.press(">", "pagedown", "pagedown")
+        before = user.lines
+        await user.press(*detour)
+        assert get_place(user) is None
+        assert "Detour" in user.lines[0]
+        await user.press("pagedown")
+        assert user.lines == before
+        assert not user.workspace.has_unsaved_talk
+
+
+async def test_the_arrow_key_stops_once_at_the_end_of_a_chapter():
+    async with drive(open_copy_of_talk(), SIZE) as user:
+        await user.press(">", "pageup")
+        end = get_place(user)
+        await user.press("right")
+        assert get_place(user) == end
+        await user.press("right")
+        assert get_place(user) is None
+
+
+async def test_a_step_can_be_hidden_shown_again_and_given_a_note():
+    async with drive(open_copy_of_talk(), SIZE) as user:
+        await user.press("pagedown", "o", "pageup", "pagedown")
+        assert get_place(user) == (0, 2)
+        await user.press("left", "o", "pageup", "pagedown")
+        assert get_place(user) == (0, 1)
+        assert not user.workspace.has_unsaved_talk
+        await user.press("*")
+        await user.submit("[b]x")
+        assert "[b]x" in user.lines[-2]
+        await user.press(">", ">", ">", ">", "o")
+        assert user.workspace.simulation.talk.chapters[-1].slide_indexes == [0]
+
+
+async def test_the_list_opens_on_the_current_chapter_and_every_edit_is_saved():
+    async with drive(open_copy_of_talk(), (80, 24)) as user:
+        first, second, third, fourth, fifth = list_titles(user)
+        await user.press(">", ">", "t", "d", "d")
+        assert list_titles(user) == [first, second, fifth]
+        await user.press("escape", "t", "u", "u")
+        assert list_titles(user) == [first, second, third, fourth, fifth]
+        await user.press("-", "-", "-", "+", "e")
+        await user.submit("New")
+        await user.press("home", "d", "enter")
+        await user.submit("Mine")
+        assert isinstance(user.app.screen, ChapterList)
+        await user.press("escape")
+        assert get_place(user) == (1, 0)
+        await user.press("ctrl+s")
+        assert user.app.screen is user.simulator
+    talk = load_scenario(Path("talk.toml"))[0].session.talk
+    assert [talk.title, *(chapter.title for chapter in talk.chapters)] == ["Mine", first, "New", second, fourth, fifth]
+
+
+@pytest.mark.parametrize(("keys", "is_saved"), [(("enter",), True), (("down", "enter"), False)])
+async def test_quitting_asks_about_unsaved_chapters(keys, is_saved):
+    async with drive(open_copy_of_talk(), SIZE) as user:
+        await user.press("o", "q", "escape")
+        assert user.app.return_code is None
+        await user.press("q", *keys)
+        assert user.app.return_code == 0
+    assert load_scenario(Path("talk.toml"))[0].session.talk.chapters[0].steps[0].hidden == is_saved
+
+
+async def test_saving_keeps_a_file_that_has_changed_elsewhere():
+    async with drive(open_copy_of_talk(), SIZE) as user:
+        Path("talk.toml").write_text("seed = 5\n")
+        await user.press("o", "ctrl+s")
+        assert isinstance(user.app.screen, PromptDialog)
+        await user.press("enter")
+        assert not user.workspace.has_unsaved_talk
+    assert Path("talk.toml").read_text() == "seed = 5\n"
+    assert load_scenario(Path("talk-2.toml"))[0].session.talk.chapters
+
+
+async def test_the_branch_of_a_chapter_cannot_be_deleted():
+    async with drive(open_copy_of_talk(), SIZE) as user:
+        branches = user.workspace.simulation.branches
+        await user.command("branches")
+        await user.press("end", "d")
+        assert user.workspace.simulation.branches == branches
+
+
+@pytest.mark.parametrize(("keys", "picture"), [(("w", "v"), Picture.RING), (("m", "v"), Picture.RACK)])
+async def test_a_run_without_chapters_reopens_in_its_picture(keys, picture):
+    async with drive(open_sandbox(), SIZE) as user:
+        await user.press(*keys, "ctrl+s", "enter")
+        moment = user.workspace.session.moment
+    async with drive(open_file("session.toml"), SIZE) as user:
+        assert (user.workspace.picture, user.workspace.session.moment) == (picture, moment)
+
+
+async def test_starting_over_returns_to_the_ring_and_the_dialog_fits_a_small_screen():
+    async with drive(open_sandbox(), (80, 24)) as user:
+        await user.press("x", "down", "down", "enter", "*", "enter", "x", "up", "enter")
+        await user.submit("cut the power")
+        await step(user)
+        await user.press("*")
+        assert isinstance(user.app.screen, KeepDialog)
+        for text in ("Keep chapter 2", "inherits", "Steps to keep", "esc cancel"):
+            assert text in user.text
+        await user.press("escape", "2", "0")
+        assert user.simulator.look == ("cluster", "ring", "step", False, 0)
+        assert not user.workspace.simulation.world.applied
+
+
+async def test_the_end_of_a_demo_keeps_its_outcome_after_reopening():
+    app = TotemvizApp(on_start=lambda app: app.session_opener.open_demo(*load_scenario(list_demo_paths()[-1])))
+    async with drive(app, SIZE) as user:
+        await user.wait_until(lambda: not user.workspace.playback.is_booting)
+        while not user.workspace.stepper.is_at_outcome:
+            await step(user)
+        outcome = user.workspace.stepper.headline
+        await user.press("*", "enter", "ctrl+s", "enter")
+        kept = await watch_chapter(user, 0)
+    assert " ".join(outcome).removeprefix("Outcome: ") in kept[0][-1]
+    async with drive(open_file("talk.toml"), SIZE) as user:
+        assert await watch_chapter(user, 0) == kept
+
+
+@pytest.mark.parametrize("word", ["talk", "slides", "bookmark"])
+async def test_the_palette_finds_talks_on_the_start_screen(word):
+    async with drive(TotemvizApp(start_screen=True), SIZE) as user:
+        found = {entry.title for entry in user.app._iter_palette_entries() if entry.rank(word)}
+        command_ids = ("chapter.keep", "talk", "chapter.hide", "export.slides", "talk.example")
+        assert {user.workspace.keymap[command_id].title for command_id in command_ids} <= found
+        await user.command("chapter.keep" if word == "bookmark" else "talk.example")
+        assert user.workspace.session.can_intervene
+        assert user.simulator.has_talk == (word != "bookmark")
+
+
+async def test_a_lesson_has_no_chapters():
+    app = TotemvizApp(on_start=lambda app: app.simulator.lessons.start(find_lesson("token")))
+    async with drive(app, SIZE) as user:
+        await user.press("*", "0", "t")
+        assert user.app.screen is user.simulator
+        assert len(user.workspace.session.branches) == 1

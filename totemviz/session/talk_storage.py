@@ -1,0 +1,79 @@
+"""Converts a talk to and from the form in which it is saved.
+
+Every step is saved, so that a later version that stops at other steps still shows the same talk. A step is saved as a
+time and a place among the events of that time. Unlike an event ID, that stays valid if the simulator adds events
+elsewhere.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+
+from msgspec.structs import replace
+
+from totemviz.model.steps.layers import Picture
+from totemviz.model.steps.sizes import StepSize
+from totemviz.model.steps.step import Moment
+from totemviz.session.branches import MAIN_BRANCH_NAME, Branch
+from totemviz.session.talk import Chapter, KeptStep, Look, Talk
+from totemviz.sim.saved_talk import SavedChapter, SavedStep, SavedTalk
+from totemviz.sim.scenario import SavedSession
+from totemviz.units import Duration
+
+
+def serialize_talk(talk: Talk) -> SavedTalk:
+    """Return a talk in the form in which it is saved. `restore_talk` reverses this."""
+    return SavedTalk(title=talk.title, author=talk.author, chapters=tuple(map(_serialize_chapter, talk.chapters)))
+
+
+def _serialize_chapter(chapter: Chapter) -> SavedChapter:
+    assert chapter.branch is not None
+    look = chapter.look
+    return SavedChapter(
+        title=chapter.title,
+        note=chapter.note,
+        branch=chapter.branch.name,
+        view=look.view,
+        picture=look.picture.value,
+        step_size=look.step_size.value,
+        inspector=look.has_inspector,
+        node=look.node,
+        ends_demo=chapter.ends_demo,
+        steps=tuple(_serialize_step(step, chapter.branch) for step in chapter.steps),
+    )
+
+
+def _serialize_step(step: KeptStep, branch: Branch) -> SavedStep:
+    time_ns, event_id = step.moment
+    events = event_id - branch.timeline.position_at(time_ns - 1)
+    return SavedStep(time=Duration(time_ns), events=events, hidden=step.is_hidden, note=step.note)
+
+
+def restore_talk(saved: SavedTalk, branches_by_name: Mapping[str, Branch]) -> Talk:
+    """Return the talk of a valid saved session whose branches have been replayed."""
+    chapters = (_restore_chapter(chapter, branches_by_name[chapter.branch]) for chapter in saved.chapters)
+    return Talk(saved.title, saved.author, tuple(chapters))
+
+
+def _restore_chapter(saved: SavedChapter, branch: Branch) -> Chapter:
+    look = Look(saved.view, Picture(saved.picture), StepSize(saved.step_size), saved.inspector, saved.node)
+    steps = tuple(_restore_step(step, branch) for step in saved.steps)
+    return Chapter(saved.title, branch, look, steps, saved.note, saved.ends_demo)
+
+
+def _restore_step(saved: SavedStep, branch: Branch) -> KeptStep:
+    time_ns = int(saved.time)
+    timeline = branch.timeline
+    event_id = min(timeline.position_at(time_ns - 1) + saved.events, timeline.position_at(time_ns))
+    return KeptStep(Moment(time_ns, event_id), saved.hidden, saved.note)
+
+
+def remove_detours(saved: SavedSession) -> SavedSession:
+    """Return a saved session with only the branches that its chapters need, or else that its current branch needs."""
+    shown_names = [chapter.branch for chapter in saved.talk.chapters] or [saved.current]
+    needed_names = {MAIN_BRANCH_NAME, *shown_names}
+    for branch in reversed(saved.branches):  # A branch is saved after its parent.
+        if branch.name in needed_names:
+            needed_names.add(branch.parent)
+    branches = tuple(branch for branch in saved.branches if branch.name in needed_names)
+    return replace(saved, current=shown_names[0], branches=branches)

@@ -1,0 +1,208 @@
+"""The controller that moves through a talk.
+
+The *place* is the step of the talk that was shown last. If the screen shows anything else, the user is on a *detour*.
+"""
+
+from __future__ import annotations
+
+from typing import NamedTuple, Protocol
+from weakref import WeakKeyDictionary
+
+from totemviz.session.chapter_viewer import create_viewer, go_to_step, show_step
+from totemviz.session.session import Session
+from totemviz.session.simulation import Simulation
+from totemviz.session.stepper import Stepper
+from totemviz.session.talk import Chapter, Identity, Look
+from totemviz.tui.widgets.footer import HIGH_PRIORITY, RAISED_PRIORITY, TOP_PRIORITY, KeyHint
+from totemviz.tui.workspace.state import Workspace
+
+
+class Stage(Protocol):
+    """The part of the simulator's screen that a talk controls. `WorkspaceScreen` documents the members."""
+
+    workspace: Workspace
+
+    @property
+    def look(self) -> Look: ...
+
+    @property
+    def has_overlay(self) -> bool: ...
+
+    def apply_look(self, look: Look) -> None: ...
+
+
+class Place(NamedTuple):
+    """A chapter, and the index of one of its steps."""
+
+    chapter: Chapter
+    step_index: int
+
+    @property
+    def is_hidden(self) -> bool:
+        return self.chapter.steps[self.step_index].is_hidden
+
+
+class Presenter:
+    """Moves through the talk of the open simulation. Except for `leave`, the methods require at least one chapter."""
+
+    def __init__(self, stage: Stage) -> None:
+        self._stage = stage
+        self._workspace = stage.workspace
+        self._place: Place | None = None
+        self._shown_look: Look | None = None
+        """The look that the screen had after the last move, or None during a move."""
+        self._viewers: WeakKeyDictionary[Identity, Session] = WeakKeyDictionary()
+        """The viewer of each chapter that has been shown. It is freed together with the chapter."""
+        self._has_announced_end = False
+
+    @property
+    def _session(self) -> Simulation:
+        return self._workspace.simulation
+
+    @property
+    def place(self) -> Place | None:
+        """The step that was shown last, or None if the user isn't presenting or has deleted its chapter."""
+        talk = self._session.talk
+        index = None if self._place is None else talk.find_index(self._place.chapter)
+        if self._place is None or index is None:
+            return None
+        return self._place._replace(chapter=talk.chapters[index])
+
+    @property
+    def shown_place(self) -> Place | None:
+        """The step of the talk that is on the screen, or None on a detour or outside the talk."""
+        if (place := self.place) is None:
+            return None
+        chapter, index = place
+        is_at_step = self._session.branch is chapter.branch and self._session.moment == chapter.steps[index].moment
+        has_look = self._shown_look in (None, self._stage.look) and not self._stage.has_overlay
+        return place if is_at_step and has_look and not self._workspace.playback.is_moving else None
+
+    @property
+    def takes_page_keys(self) -> bool:
+        """Whether the page keys move through the talk. Before it begins, they scroll in a view that no chapter uses."""
+        views = {"cluster", *(chapter.look.view for chapter in self._session.talk.chapters)}
+        return self.place is not None or self._stage.look.view in views
+
+    def get_slide(self) -> Stepper | None:
+        """Return a stepper whose session and step the screen must draw, or None if the screen isn't at a kept step."""
+        if (place := self.shown_place) is None:
+            return None
+        chapter, index = place
+        if chapter.identity not in self._viewers:
+            self._viewers[chapter.identity] = create_viewer(self._session, chapter)
+        return show_step(self._viewers[chapter.identity], chapter, index)
+
+    # Moving
+
+    def show(self, chapter: Chapter, index: int | None = None) -> None:
+        """Go to a step of a chapter, which by default is its first slide, and restore the chapter's look."""
+        workspace = self._workspace
+        place = Place(chapter, chapter.slide_indexes[0] if index is None else index)
+        if self.shown_place != Place(chapter, place.step_index - 1):
+            workspace.playback.seek_count += 1  # Only the move to the next step is animated.
+        workspace.playback.pause()
+        workspace.conclusion = workspace.notice = ""
+        workspace.picked_event_id = -1
+        go_to_step(self._session, *place)
+        self._place = place
+        self._has_announced_end = False
+        self._shown_look = None
+        self._stage.apply_look(chapter.look)
+        self._shown_look = self._stage.look
+        workspace.refresh()
+
+    def leave(self) -> None:
+        """Stop presenting, so that the talk begins at its first slide again."""
+        self._place = None
+
+    def turn_page(self, direction: int) -> None:
+        """Show the next (1) or previous (-1) slide. This also begins the talk, and ends a detour."""
+        if (place := self.place) is None:
+            self.show(self._session.talk.chapters[0])
+            return
+        if self.shown_place is None:
+            self.show(*place)
+            return
+        chapter, index = place
+        ahead = [other for other in chapter.slide_indexes[::direction] if (other - index) * direction > 0]
+        if ahead:
+            self.show(chapter, ahead[0])
+        elif neighbor := self._find_neighbor(chapter, direction):
+            self.show(neighbor, neighbor.slide_indexes[0 if direction > 0 else -1])
+        else:
+            self._workspace.show_notice(f"This is the {'end' if direction > 0 else 'start'} of the talk.")
+
+    def go_to_chapter(self, direction: int) -> None:
+        """Go to the next (1) or previous (-1) chapter. From inside a chapter, going back first restarts it."""
+        if (place := self.place) is None:
+            self.show(self._session.talk.chapters[0])
+            return
+        chapter, index = place
+        is_inside = self.shown_place is None or index > chapter.slide_indexes[0]
+        if target := chapter if direction < 0 and is_inside else self._find_neighbor(chapter, direction):
+            self.show(target)
+        else:
+            self._workspace.show_notice(f"This is the {'last' if direction > 0 else 'first'} chapter.")
+
+    def _find_neighbor(self, chapter: Chapter, direction: int) -> Chapter | None:
+        chapters = self._session.talk.chapters
+        index = self._get_number(chapter) - 1 + direction
+        return chapters[index] if 0 <= index < len(chapters) else None
+
+    def step(self, direction: int) -> bool:
+        """Handle an arrow key, which also stops at hidden steps. Return False if the key begins a detour instead.
+
+        At the end of a chapter, the first press only warns, because the next step might give away the story.
+        """
+        if (place := self.shown_place) is None:
+            return False
+        chapter, index = place
+        if 0 <= index + direction < len(chapter.steps):
+            self.show(chapter, index + direction)
+            return True
+        if direction < 0 or self._has_announced_end:
+            return False
+        self._has_announced_end = True
+        page, step = map(self._workspace.keymap.describe, ("page.down", "step.next"))
+        self._workspace.show_notice(f"The chapter ends here. Press {page} to go on, or {step} again for a detour.")
+        return True
+
+    # The header and the footer
+
+    def _get_number(self, chapter: Chapter) -> int:
+        index = self._session.talk.find_index(chapter)
+        assert index is not None
+        return index + 1
+
+    def describe_place(self) -> tuple[str, ...]:
+        """Return a long and a short wording of the user's place in the talk, or () outside the talk."""
+        if (place := self.place) is None:
+            return ()
+        chapter, index = place
+        number = self._get_number(chapter)
+        if self.shown_place is None:
+            return f"Detour from chapter {number}", "Detour"
+        slides = chapter.slide_indexes
+        counter = "hidden" if place.is_hidden else f"{slides.index(index) + 1}/{len(slides)}"
+        step = "hidden step" if place.is_hidden else f"step {counter}"
+        chapter_count = len(self._session.talk.chapters)
+        return f"Chapter {number}/{chapter_count}, {step}: {chapter.title}", f"Ch. {number}, {counter}: {chapter.title}"
+
+    def extend_hints(self, usual_hints: tuple[KeyHint, ...]) -> tuple[KeyHint, ...]:
+        """Return the keys for the footer, given those that it would have without a talk."""
+        save = (KeyHint("save", priority=RAISED_PRIORITY),) if self._session.has_unsaved_talk else ()
+        if place := self.shown_place:
+            return (
+                KeyHint("page.down", "slide", TOP_PRIORITY),
+                KeyHint("chapter.next", priority=RAISED_PRIORITY),
+                KeyHint("chapter.hide", "show" if place.is_hidden else "hide", HIGH_PRIORITY),
+                KeyHint("chapter.keep", "note"),
+                KeyHint("talk", priority=RAISED_PRIORITY),
+                *save,
+            )
+        hints = (KeyHint("chapter.keep", priority=HIGH_PRIORITY), *usual_hints, KeyHint("talk"), *save)
+        if not self.takes_page_keys:
+            return hints
+        page = KeyHint("page.down", "return" if self.place else "present", TOP_PRIORITY, is_paired=False)
+        return page, *(hint for hint in hints if hint.command_id != "page.down")
