@@ -63,7 +63,8 @@ def test_resuming_preserves_the_original_autosave():
     session.intervene(WriteFile(node=2))
     autosaver.save(at_exit=True)
     before = list_autosave_paths()[0]
-    resumed = restore_session(*load_scenario(before))
+    resumed, job = prepare_autosave(before)
+    run_job(job)
     autosaver = Autosaver(resumed)
     resumed.advance(SECOND)
     autosaver.save(at_exit=True)

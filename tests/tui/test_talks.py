@@ -297,6 +297,18 @@ async def test_the_palette_finds_talks_on_the_start_screen(word):
         assert user.simulator.has_talk == (word != "bookmark")
 
 
+async def test_resuming_continues_the_talk_at_the_same_slide_and_still_knows_its_file():
+    async with drive(open_copy_of_talk(), SIZE) as user:
+        await user.press(">", ">", "o", "pagedown")
+        place = get_place(user)
+        await user.command("sandbox")
+        await user.command("resume")
+        await user.press("enter")
+        assert (get_place(user), user.workspace.has_unsaved_talk) == (place, True)
+        await user.press("ctrl+s")
+    assert load_scenario(Path("talk.toml"))[0].session.talk.chapters[2].steps[0].hidden
+
+
 async def test_a_lesson_has_no_chapters():
     app = TotemvizApp(on_start=lambda app: app.simulator.lessons.start(find_lesson("token")))
     async with drive(app, SIZE) as user:

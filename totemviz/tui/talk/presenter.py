@@ -112,6 +112,19 @@ class Presenter:
         self._shown_look = self._stage.look
         workspace.refresh()
 
+    def open(self) -> None:
+        """Begin at the first slide. A resumed session stays where it was, and continues the talk if it was at a step."""
+        session = self._session
+        if session.resumed_from is None:
+            self.show(session.talk.chapters[0])
+            return
+        for chapter in session.talk.chapters:
+            moments = [step.moment for step in chapter.steps]
+            has_view = chapter.look.view == (session.panel or "cluster")
+            if chapter.branch is session.branch and has_view and session.moment in moments:
+                self.show(chapter, moments.index(session.moment))
+                return
+
     def leave(self) -> None:
         """Stop presenting, so that the talk begins at its first slide again."""
         self._place = None
