@@ -113,7 +113,7 @@ class Presenter:
         workspace.refresh()
 
     def open(self) -> None:
-        """Begin at the first slide. A resumed session stays where it was, and continues the talk if it was at a step."""
+        """Begin at the first slide. A resumed session stays where it was, which can be a step of the talk."""
         session = self._session
         if session.resumed_from is None:
             self.show(session.talk.chapters[0])
