@@ -94,14 +94,18 @@ def test_reload_returns_to_the_cluster_and_to_the_outcome(user: BrowserUser) -> 
     page.goto("#run")  # A link isn't a reload, so it opens a new sandbox, which must not come first in the list.
     user.wait_for_text("receives the token")
     assert "pve5" not in user.visible_text
-    for _ in range(2):
-        page.click("text=Resume a session")
-        user.wait_for_text("enter resume")
-        user.press("Enter")
-        wait_for_address(user, "#run")
-        user.wait_for_text("Outcome")
-        assert read_clock(user) == time_s
-    assert read_stored_time_s(user) == pytest.approx(time_s), "a reload would open the resumed session"
+    page.click("text=Resume a session")
+    user.wait_for_text("enter resume")
+    user.press("Escape")
+    page.click("#menu >> text=Step through the token")
+    wait_for_address(user, "#run")
+    page.click("text=Resume a session")  # The link also works a second time.
+    user.wait_for_text("enter resume")
+    user.press("Enter")
+    user.wait_for_text("Outcome")
+    assert read_clock(user) == time_s
+    wait_until(lambda: read_stored_file(user), "the history doesn't refer to the resumed session")
+    assert read_stored_time_s(user) == pytest.approx(time_s)
     page.click(".site-links >> text=Simulator")
     page.wait_for_selector("#menu")
     page.go_back()
