@@ -32,7 +32,7 @@ class BranchExcerpt(Session):
         event_count = next((event.id for event in rest if isinstance(event.body, Intervened)), instant_end)
         super().__init__(branch.timeline.fork(event_count))
         self._end_ns = end.time_ns
-        self.cursor = branch.cursor.fork(self.timeline, start.event_id)
+        self.cursor = branch.cursor.fork(self.timeline, end.event_id)  # This inherits the checkpoints up to the end.
         self.seek_exactly(start)
 
     @property
