@@ -51,6 +51,18 @@ def test_anywhere_as_from_the_beginning(timeline: Timeline, monkeypatch: pytest.
         assert state(cursor.state) == state(folded(timeline, position))
 
 
+def test_a_step_back_into_the_previous_segment_replays_few_events(timeline, monkeypatch):
+    monkeypatch.setattr(cursor_module, "COARSE_CHECKPOINT_INTERVAL", 400)
+    monkeypatch.setattr(cursor_module, "FINE_CHECKPOINT_INTERVAL", 50)
+    cursor = Cursor(timeline)
+    cursor.move_to(810)
+    applied = []
+    apply = ClusterState.apply
+    monkeypatch.setattr(ClusterState, "apply", lambda state, event: applied.append(event) or apply(state, event))
+    cursor.move_to(790)
+    assert 0 < len(applied) < 100
+
+
 def test_a_fork_sees_the_same_and_disturbs_nothing(timeline: Timeline, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(cursor_module, "COARSE_CHECKPOINT_INTERVAL", 400)
     cursor = Cursor(timeline)
