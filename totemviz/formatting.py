@@ -124,10 +124,14 @@ def format_count(count: int, noun: str) -> str:
     return f"{count} {noun}" if count == 1 else f"{count} {noun}s"
 
 
+def protect_spaces(phrase: re.Pattern[str], text: str) -> str:
+    """Return the text with no-break spaces inside each match of `phrase`."""
+    return phrase.sub(lambda match: match[0].replace(" ", _NO_BREAK_SPACE), text)
+
+
 def wrap_around(phrase: re.Pattern[str], text: str, wrapper: TextWrapper) -> list[str]:
     """Wrap text into lines without breaking at a space inside a match of `phrase`."""
-    protected = phrase.sub(lambda match: match[0].replace(" ", _NO_BREAK_SPACE), text)
-    lines = wrapper.wrap(protected)
+    lines = wrapper.wrap(protect_spaces(phrase, text))
     return [line.replace(_NO_BREAK_SPACE, " ") for line in lines]
 
 

@@ -60,8 +60,8 @@ def test_the_slides_of_the_bundled_talk(tmp_path: Path):
     ("arguments", "first", "last"),
     [
         (("--nodes", "5", "--fault", "power_loss node=3"), "Cut the power to C", "VM 130 now runs"),
-        (("--example", "corosync-paused"), "pve3", "pve3"),
-        (("--example", "one-write"), "pve", "6 messages"),
+        (("--example", "corosync-paused"), "pve3 is paused", "out of the membership for 6.93 s"),
+        (("--example", "one-write"), "pve1 receives the token", "6 messages"),
     ],
 )
 def test_a_run_without_chapters_and_a_recording_get_slides_up_to_the_outcome(tmp_path: Path, arguments, first, last):
@@ -71,6 +71,15 @@ def test_a_run_without_chapters_and_a_recording_get_slides_up_to_the_outcome(tmp
     assert last in headlines[-1]
     assert len(set(headlines)) > 4
     assert ("totemviz replay --example" in html) == ("--example" in arguments)
+
+
+def test_the_slides_of_saved_events_begin_at_the_first_action(tmp_path: Path):
+    run_totemviz("export", "--fault", "power_loss node=3", "--for", "30s", "--out", "events.jsonl", cwd=tmp_path)
+    html, message = export(tmp_path, "events.jsonl")
+    headlines = read_headlines(html)
+    assert headlines[0].startswith("Cut the power to C")
+    assert any("out of the membership" in headline for headline in headlines)
+    assert "stop after" not in message
 
 
 def test_the_outcome_of_a_disk_fault_includes_the_second_run(tmp_path: Path):
@@ -118,7 +127,7 @@ def test_the_slides_of_an_own_capture_have_no_path_and_no_key(tmp_path: Path):
 
 def test_a_discarding_option_is_reported(tmp_path: Path):
     _, message = export(tmp_path, find_talk_path(), "--seed", "2")
-    assert "--seed" in message
+    assert "chapters" in message
 
 
 @pytest.mark.parametrize("arguments", [("--for", "5s"), ("--from", "5s"), ("--share",)])

@@ -6,7 +6,6 @@ from dataclasses import replace
 from pathlib import Path
 
 import pytest
-from msgspec import structs
 
 from tests.commands import run_totemviz
 from tests.examples.talk_script import Lecturer
@@ -30,6 +29,7 @@ from totemviz.session.serialize import (
 )
 from totemviz.session.talk import Look
 from totemviz.session.talk_storage import remove_detours, restore_talk, serialize_talk
+from totemviz.sim.host.threads import HostModel
 from totemviz.sim.interventions import SendMessage
 from totemviz.sim.interventions.disks import StallDisk
 from totemviz.sim.interventions.hosts import CutPower
@@ -141,6 +141,17 @@ def test_starting_over_gives_the_cluster_of_a_new_sandbox_and_can_be_canceled():
     assert (session.branch, session.moment) == left
 
 
+def test_a_clean_cluster_keeps_the_host_model_and_a_demo_keeps_its_end():
+    opened = open_scenario(ClusterOptions(fault=("drop_token at=6s",)))
+    session = restore_session(opened.scenario, opened.conf)
+    session.demo_end_ns = 9 * SECOND
+    run_job(session.switch_host_model_job(HostModel.ARTICLE))
+    run_job(session.start_over_job())
+    assert (session.scenario.host_model, session.demo_end_ns, session.script_end_ns) == (HostModel.ARTICLE, -1, -1)
+    session.redo()
+    assert (session.demo_end_ns, session.script_end_ns) == (9 * SECOND, 6 * SECOND)
+
+
 @pytest.mark.parametrize("faults", [(), ("drop_token at=6s",), ("drop_token at=6s", "drop_message at=9s target=1")])
 def test_a_run_without_chapters_is_summarized_to_its_last_outcome(faults):
     opened = open_scenario(ClusterOptions(fault=faults))
@@ -176,10 +187,22 @@ def test_the_share_string_and_the_autosave_have_the_talk_but_only_the_autosave_h
     assert serialize_talk(resumed.talk) == serialize_talk(session.talk)
     assert (resumed.document, resumed.has_unsaved_talk) == (session.document, True)
 
+    assert open_scenario_file(autosaver.path).document is None, "saving must not end up among the autosaves"
     autosaved, conf = load_scenario(autosaver.path)
     assert restore_session(autosaved, conf).document is None, "a file can't name another file to overwrite"
     shared, _ = load_scenario_from_share_string(encode_share_string(autosaved))
-    assert (shared.session.talk, shared.session.file) == (serialize_talk(session.talk), "")
+    assert (shared.session.talk, shared.session.origin.path) == (serialize_talk(session.talk), "")
+
+
+def test_a_resumed_talk_is_unsaved_only_if_it_was_before():
+    session = restore_session(*load_scenario(find_talk_path()))
+    autosaver = Autosaver(session)
+    autosaver.save(at_exit=True)
+    resumed, job = prepare_autosave(autosaver.path)
+    next(job)
+    assert "chapters" in resumed.warning, "the user might cancel now"
+    run_job(job)
+    assert (resumed.has_unsaved_talk, resumed.warning) == (False, "")
 
 
 def test_steps_survive_a_simulator_that_has_other_event_ids():
@@ -214,8 +237,9 @@ def test_a_handout_has_only_the_branches_of_its_chapters():
     kept = session.branch
     run_job(session.undo_job())
     scenario = serialize_session(session)
-    handout = restore_session(structs.replace(scenario, session=remove_detours(scenario.session)), session.conf)
+    handout = restore_session(remove_detours(scenario), session.conf)
     assert [branch.name for branch in handout.branches] == ["main", kept.name]
+    assert [action.node for branch in handout.branches for action in branch.to_scenario().interventions] == [3]
     assert read_headlines(handout, *handout.talk.chapters) == read_headlines(session, *session.talk.chapters)
 
 
@@ -264,8 +288,7 @@ def test_an_option_that_discards_the_chapters_says_so(tmp_path: Path, monkeypatc
     monkeypatch.chdir(tmp_path)
     Path("corosync.conf").write_text(generate_proxmox_conf(3, {"token": 5000}), encoding="utf-8")
     opened = open_scenario(ClusterOptions(str(find_talk_path()), prefix="--", **option))
-    (name,) = option
-    assert f"--{name.replace('_', '-')} " in opened.warning
+    assert "chapters" in opened.warning
     assert (opened.scenario.saved_session.talk.chapters, opened.document) == ((), None)
     assert not open_scenario(ClusterOptions(str(find_talk_path()))).warning
 

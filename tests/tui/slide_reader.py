@@ -9,7 +9,7 @@ from html import unescape
 
 def read_headlines(html: str) -> list[str]:
     paragraphs = re.findall(r'<p class="headline">(.*?)</p>', html)
-    return [unescape(re.sub("</?b>", "", paragraph)).strip() for paragraph in paragraphs]
+    return [" ".join(unescape(re.sub("</?b>", "", paragraph)).split()) for paragraph in paragraphs]
 
 
 def read_picture(html: str, chapter_number: int, variant: str = "dark wide") -> str:

@@ -44,7 +44,7 @@ def open_copy_of_talk() -> TotemvizApp:
 def get_place(user: User) -> tuple[int, int] | None:
     """Return the indexes of the chapter and the step on the screen, or None on a detour."""
     place = user.simulator.presenter.shown_place
-    return place and (user.workspace.simulation.talk.find_index(place.chapter), place.step_index)
+    return place and (user.workspace.simulation.talk.get_number(place.chapter) - 1, place.step_index)
 
 
 def list_titles(user: User) -> list[str]:
@@ -61,11 +61,20 @@ async def step(user: User) -> None:
     await user.settle()
 
 
-async def watch_chapter(user: User, index: int) -> tuple[list[str], str]:
+def capture_view(user: User) -> Frame:
+    """Return the picture on the screen, at the size of a slide."""
+    look = user.simulator.look
+    is_plain = look.view == "cluster" and not look.has_inspector
+    columns, rows = (slides._CLUSTER_SIZES if is_plain else slides._DETAILED_SIZES)["wide"]
+    view = user.simulator.views.visible_content
+    with user.app._context():
+        canvas = view.draw(view.render_context, columns, rows)
+    return Frame([canvas.render_row(y, create_palette(DARK)) for y in range(rows)])
+
+
+async def watch_chapter(user: User, index: int, last_picture: Frame | None = None) -> tuple[list[str], str]:
     """Present a chapter, and return its headlines, and its pictures as the SVG image that the slides must have."""
     chapter = user.workspace.simulation.talk.chapters[index]
-    is_plain = chapter.look.view == "cluster" and not chapter.look.has_inspector
-    columns, rows = (slides._CLUSTER_SIZES if is_plain else slides._DETAILED_SIZES)["wide"]
     user.simulator.presenter.show(chapter)
     await user.settle()
     headlines, frames = [], []
@@ -75,11 +84,9 @@ async def watch_chapter(user: User, index: int) -> tuple[list[str], str]:
         await user.settle()
         user.simulator.narration.why_key = user.simulator.narration.notice = ""  # Slides have no keys.
         headlines.append(user.simulator.narration.text)
-        view = user.simulator.views.visible_content
-        with user.app._context():
-            canvas = view.draw(view.render_context, columns, rows)
-        frames.append(Frame([canvas.render_row(y, create_palette(DARK)) for y in range(rows)]))
+        frames.append(capture_view(user))
         await user.press("pagedown")
+    assert last_picture in (None, frames[-1])
     return headlines, render_svg(frames, chapter.title)
 
 
@@ -96,6 +103,7 @@ MOVES = {
     "start over": ["0"],
     "picture": ["v"],
     "inspector": ["i"],
+    "node": ["n"],
     "timeline": ["2"],
     "sequence": ["3"],
     "cluster": ["1"],
@@ -110,6 +118,9 @@ async def play_and_reopen(parts: list[list[str]], path: Path) -> None:
     async with drive(open_sandbox(), SIZE) as user:
         kept = []
         for move in (move for part in parts for move in (*part, "keep")):
+            # The other views can show the future, and an untouched sandbox has a tip that a talk leaves out.
+            is_comparable = user.simulator.page == "cluster" and not user.simulator.render_context.invitation
+            picture = capture_view(user) if move == "keep" and is_comparable else None
             for key in MOVES[move]:
                 await (step(user) if key == "right" else user.press(key))
             while user.app.screen is not user.simulator:
@@ -117,7 +128,7 @@ async def play_and_reopen(parts: list[list[str]], path: Path) -> None:
             session = user.workspace.simulation
             if len(session.talk.chapters) > len(kept):
                 branch, moment, look = session.branch, session.moment, user.simulator.look
-                kept.append(await watch_chapter(user, len(kept)))
+                kept.append(await watch_chapter(user, len(kept), picture))
                 user.simulator.presenter.leave()
                 session.switch_branch(branch)
                 session.seek_exactly(moment)
@@ -140,6 +151,7 @@ async def play_and_reopen(parts: list[list[str]], path: Path) -> None:
 
 @given(st.lists(PARTS, min_size=2, max_size=3))
 @example([["send", "step"], ["send", "drop", "undo", "three steps"], ["slide", "cut power", "three steps", "timeline"]])
+@example([["isolate", *["three steps"] * 3, "inspector", "node", "node", "node"], ["step", "sequence"]])
 @settings(max_examples=10)
 def test_a_chapter_is_the_same_when_kept_after_later_actions_after_reopening_and_on_the_slides(parts):
     with TemporaryDirectory() as directory:
@@ -157,13 +169,17 @@ async def test_a_remote_shows_every_slide_in_both_directions():
                 assert chapters[number].get_note(index) in user.lines[-2]
                 await user.press(key)
             assert get_place(user) == expected[-1]
+        assert user.workspace.simulation.talk.title in user.text
+        assert "Chapter 1" not in user.text
+        await user.press("pageup", "pagedown")
+        assert (user.app.screen, get_place(user)) == (user.simulator, (0, 0))
         await user.press(">", ">", "pagedown", "<")
         assert get_place(user) == (2, 0)
         await user.press("<")
         assert get_place(user) == (1, 0)
 
 
-@pytest.mark.parametrize("detour", [("m", "right"), ("x", "enter"), ("v",), ("4",), ("i",), ("home",), ("u",), ("c",)])
+@pytest.mark.parametrize("detour", [("m", "right"), ("x", "enter"), ("v",), ("4",), ("i",), ("home",), ("n",), ("c",)])
 async def test_one_key_returns_from_a_detour(detour):
     async with drive(open_copy_of_talk(), SIZE) as user:
         await user.press(">", "pagedown", "pagedown")
@@ -198,6 +214,32 @@ async def test_a_step_can_be_hidden_shown_again_and_given_a_note():
         assert "[b]x" in user.lines[-2]
         await user.press(">", ">", ">", ">", "o")
         assert user.workspace.simulation.talk.chapters[-1].slide_indexes == [0]
+
+
+async def test_undo_on_a_slide_reverses_hiding_and_leaves_the_run_alone():
+    async with drive(open_copy_of_talk(), SIZE) as user:
+        branches = user.workspace.simulation.branches
+        await user.press("pagedown", "o", "pagedown", "o", ">", "u", "u", "u")
+        assert (get_place(user), user.workspace.has_unsaved_talk) == ((0, 1), False)
+        assert user.workspace.simulation.branches == branches
+
+
+async def test_keeping_the_same_step_again_edits_its_note():
+    async with drive(open_sandbox(), SIZE) as user:
+        await user.press("m", "right", "*", "enter", "*")
+        await user.submit("Why?")
+        (chapter,) = user.workspace.simulation.talk.chapters
+        assert [step.note for step in chapter.steps] == ["", "Why?"]
+
+
+async def test_the_start_screen_and_the_help_lead_to_talks():
+    async with drive(TotemvizApp(start_screen=True), (80, 24)) as user:
+        await user.command("menu.experiments")
+        await user.click_text("Prepare a talk")
+        assert user.workspace.session.can_intervene
+        await user.press("enter", "?")
+        await user.type("talk")
+        assert "Keep a chapter" in user.text
 
 
 async def test_the_list_opens_on_the_current_chapter_and_every_edit_is_saved():
@@ -249,7 +291,9 @@ async def test_the_branch_of_a_chapter_cannot_be_deleted():
         assert user.workspace.simulation.branches == branches
 
 
-@pytest.mark.parametrize(("keys", "picture"), [(("w", "v"), Picture.RING), (("m", "v"), Picture.RACK)])
+@pytest.mark.parametrize(
+    ("keys", "picture"), [(("w", "v"), Picture.RING), (("w", "v", "3"), Picture.RING), (("m", "v"), Picture.RACK)]
+)
 async def test_a_run_without_chapters_reopens_in_its_picture(keys, picture):
     async with drive(open_sandbox(), SIZE) as user:
         await user.press(*keys, "ctrl+s", "enter")
@@ -302,11 +346,29 @@ async def test_resuming_continues_the_talk_at_the_same_slide_and_still_knows_its
         await user.press(">", ">", "o", "pagedown")
         place = get_place(user)
         await user.command("sandbox")
+        assert "--resume" in user.workspace.exit_message
         await user.command("resume")
         await user.press("enter")
         assert (get_place(user), user.workspace.has_unsaved_talk) == (place, True)
         await user.press("ctrl+s")
     assert load_scenario(Path("talk.toml"))[0].session.talk.chapters[2].steps[0].hidden
+
+
+async def test_a_chapter_from_the_other_side_of_a_comparison_can_be_saved():
+    async with drive(open_sandbox(), SIZE) as user:
+        await user.press("m", "x", "enter")
+        for _ in range(3):
+            await step(user)
+        own_branch = user.workspace.session.branch
+        await user.press("3", "c")
+        for _ in range(20):
+            await user.press("enter")
+            if user.workspace.session.branch is not own_branch:
+                break
+            await user.press("escape", "right")
+        await user.press("*", "enter", "escape", "ctrl+s", "enter")
+        assert user.workspace.simulation.talk.chapters[0].branch is not own_branch
+    assert load_scenario(Path("talk.toml"))[0].session.talk.chapters
 
 
 async def test_a_lesson_has_no_chapters():

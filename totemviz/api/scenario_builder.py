@@ -100,14 +100,11 @@ def open_scenario(options: ClusterOptions) -> ScenarioInput:
     # Check the faults after applying the options, because an option such as `ha` can make a fault applicable.
     _refuse_inapplicable_faults(scenario, conf, options)
     base.refuse_inapplicable_interventions(scenario, conf)
-    unchanged = ClusterOptions(options.scenario, prefix=options.prefix)
-    if options == unchanged:
+    if options == ClusterOptions(options.scenario, prefix=options.prefix):
         return base
     if not base.scenario.saved_session.talk.chapters:
         return ScenarioInput(scenario, conf)
-    given = next(name for name, value in options._asdict().items() if value != getattr(unchanged, name))
-    option = options.prefix + given.replace("_", "-")
-    warning = f"The chapters are left out, because {option} changes the run. The saved talk is unchanged."
+    warning = "The chapters are left out, because the options change the run. The saved talk is unchanged."
     scenario = replace(scenario, session=replace(scenario.saved_session, talk=SavedTalk()))
     return ScenarioInput(scenario, conf, warning=warning)
 

@@ -6,6 +6,7 @@ from dataclasses import replace
 from itertools import islice
 from typing import NamedTuple
 
+from totemviz.events.events import Intervened
 from totemviz.jobs import Job
 from totemviz.model.narration.cause_text import describe_faults
 from totemviz.model.narration.clauses import Phraser
@@ -146,7 +147,12 @@ def _play_recording_job(session: Session, look: Look) -> Job[list[Moment]]:
     viewer = session.create_viewer()
     viewer.demo_end_ns = session.demo_end_ns
     viewer.seek(max(0, session.timeline.position_at(session.opening_ns - 1)), 0)
-    stepper = Stepper(viewer, look.layers)
+    is_saved_simulation = not viewer.cursor.state.is_recorded
+    if is_saved_simulation and (
+        action_id := viewer.cursor.find_event(lambda event: isinstance(event.body, Intervened))
+    ):
+        viewer.cursor.move_to(action_id - 1)
+    stepper = Stepper(viewer, look.layers, skips_idle_ring=is_saved_simulation)
     moments: list[Moment] = []
     result = MoveResult.STEP
     while result is not MoveResult.END and len(moments) <= MAX_CHAPTER_STEPS:

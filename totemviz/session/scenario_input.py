@@ -8,6 +8,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from totemviz.fileio.input_streams import InputSource
+from totemviz.fileio.storage_paths import get_autosave_dir
 from totemviz.fileio.strict_toml import find_line_number
 from totemviz.protocols.corosync.conf import CorosyncConf
 from totemviz.session.document import Document
@@ -29,10 +30,14 @@ class ScenarioInput(NamedTuple):
     warning: str = ""
 
     @property
+    def is_autosave(self) -> bool:
+        return self.path is not None and self.path.absolute().parent == get_autosave_dir().absolute()
+
+    @property
     def document(self) -> Document | None:
         """The file that saving can overwrite, or None if that would lose something, such as the user's comments."""
         is_copy = sys.platform == "emscripten"  # A browser only gets a copy of the user's file.
-        if self.path is None or is_copy or not self.path.is_file():
+        if self.path is None or is_copy or self.is_autosave or not self.path.is_file():
             return None
         has_comments = re.search(r'(?m)^(?:[^"#\n]|"(?:[^"\\\n]|\\.)*+")*+#', self.text) is not None
         is_saved_session = self.scenario.is_saved_run and bool(self.scenario.saved_session.branches)

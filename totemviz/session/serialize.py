@@ -27,7 +27,15 @@ from totemviz.session.document import Document
 from totemviz.session.simulation import Simulation
 from totemviz.session.talk_storage import restore_talk, serialize_talk
 from totemviz.session.world_jobs import run_world_job
-from totemviz.sim.scenario import SavedBranch, SavedSession, Scenario, ScenarioError, embed_conf, resolve_scenario
+from totemviz.sim.scenario import (
+    SavedBranch,
+    SavedOrigin,
+    SavedSession,
+    Scenario,
+    ScenarioError,
+    embed_conf,
+    resolve_scenario,
+)
 from totemviz.sim.scenario_files import dump_scenario, parse_scenario
 from totemviz.sim.scenario_limits import MAX_EVENTS, MAX_SCENARIO_BYTES
 from totemviz.units import Duration
@@ -72,6 +80,7 @@ def serialize_session(session: Simulation) -> Scenario:
         branches=tuple(branches),
         breakpoints=tuple(session.breakpoints),
         panel=str(session.panel or session.picture or ""),
+        picture=str(session.picture) if session.panel and session.picture else "",
         talk=serialize_talk(session.talk),
     )
     scenario = embed_conf(session.branch_tree.branches[0].to_scenario(), session.conf)
@@ -142,6 +151,8 @@ def restore_session_job(
     Raises:
         ScenarioError: The saved session is inconsistent.
     """
+    if saved_session.talk.chapters:
+        session.opening_warning = "The chapters are missing, because the saved run wasn't restored completely."
     base_scenario = session.scenario
     branches_by_name = {MAIN_BRANCH_NAME: session.branch_tree.current}
     for number, saved in enumerate(saved_session.branches):
@@ -160,11 +171,11 @@ def restore_session_job(
             f"{source}: There is no branch “{saved_session.current}”. Set session.current to a saved branch."
         )
     session.switch_branch(branches_by_name[saved_session.current])
-    if saved_session.panel in Picture:
-        session.picture = Picture(saved_session.panel)
-    else:
-        session.panel = saved_session.panel
+    session.panel = "" if saved_session.panel in Picture else saved_session.panel
+    session.picture = next((each for each in Picture if each in (saved_session.panel, saved_session.picture)), None)
     session.talk = session.saved_talk = restore_talk(saved_session.talk, branches_by_name)
+    if saved_session.talk.chapters:
+        session.opening_warning = ""
     _restore_breakpoints(session, saved_session, source)
     session.document = document
 
@@ -252,13 +263,11 @@ def _make_branch_scenario(base_scenario: Scenario, saved: SavedBranch) -> Scenar
     return msgspec.structs.replace(base_scenario, interventions=saved.interventions, host_model=model)
 
 
-def with_document(scenario: Scenario, document: Document | None) -> Scenario:
-    """Return a copy of a saved run that names its file, as an autosave does, or that reveals no path."""
+def with_origin(scenario: Scenario, origin: SavedOrigin) -> Scenario:
+    """Return a copy of a saved run with another origin. A scenario without a session is returned unchanged."""
     if scenario.session is None:
         return scenario
-    path, digest = document or ("", "")
-    saved_session = msgspec.structs.replace(scenario.session, file=path, file_digest=digest)
-    return msgspec.structs.replace(scenario, session=saved_session)
+    return msgspec.structs.replace(scenario, session=msgspec.structs.replace(scenario.session, origin=origin))
 
 
 def describe_private_data(scenario: Scenario) -> str:
@@ -278,7 +287,8 @@ def encode_share_string(scenario: Scenario) -> str:
 
     `load_scenario_from_share_string` reverses this. For the errors, see `dump_scenario`.
     """
-    text = dump_scenario(with_document(scenario, None), is_shared=True).encode()
+    anonymous = with_origin(scenario, SavedOrigin())  # An autosave has a path from the user's computer.
+    text = dump_scenario(anonymous, is_shared=True).encode()
     payload = _compute_checksum(text) + zlib.compress(text, zlib.Z_BEST_COMPRESSION)
     return SHARE_STRING_PREFIX + base64.urlsafe_b64encode(payload).decode().rstrip("=")
 

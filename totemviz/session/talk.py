@@ -31,7 +31,7 @@ class Look(NamedTuple):
         picture: The picture of the Cluster view.
         step_size: How far apart the steps are.
         has_inspector: Whether the Cluster view has the inspector.
-        node: The ID of the node whose log, files, or details are shown, or 0.
+        node: The ID of the selected node, whose point of view some pictures take, or 0.
     """
 
     view: str = "cluster"
@@ -110,10 +110,13 @@ class Talk:
         """Return whether a chapter is on this branch."""
         return any(chapter.branch is branch for chapter in self.chapters)
 
-    def find_index(self, chapter: Chapter) -> int | None:
-        """Return the index of a chapter or of its edited copy, or None if it has been deleted."""
-        identities = [each.identity for each in self.chapters]
-        return identities.index(chapter.identity) if chapter.identity in identities else None
+    def find(self, identity: object) -> Chapter | None:
+        """Return the current version of a chapter, or None if it has been deleted."""
+        return next((chapter for chapter in self.chapters if chapter.identity is identity), None)
+
+    def get_number(self, chapter: Chapter) -> int:
+        """Return the position of a chapter or of its edited copy, counting from 1. It must be in the talk."""
+        return 1 + [each.identity for each in self.chapters].index(chapter.identity)
 
     def with_chapters(self, chapters: Iterable[Chapter]) -> Talk:
         return replace(self, chapters=tuple(chapters))

@@ -182,6 +182,8 @@ class HelpDialog(Dialog[None]):
         found = []
         for heading, entries in sections:
             matches = [entry for entry in entries if self._search in " ".join(entry).lower()]
+            if not matches and self._search in heading.lower():
+                matches = list(entries)
             if matches:
                 found.append(HelpSection(heading, sorted(matches, key=self._rank_entry)))
         return found

@@ -99,7 +99,10 @@ def _describe_new_membership(state: ClusterState, nodeid: int) -> list[str]:
     if state.latest_membership is not None and state.latest_membership.is_preexisting:
         return [f"{format_node(state, nodeid)} is in {_name_membership(state, members)}{without}."]
     if state.is_phase_complete(nodeid):
-        return [f"{format_nodes(state, sorted(members))} are now in a new membership{without}."]
+        return [
+            f"{format_nodes(state, sorted(members))} are now in a new membership{without}.",
+            "Each membership starts the message numbers over.",
+        ]
     return [f"{format_node(state, nodeid)} is now in {_name_membership(state, members)}{without}."]
 
 

@@ -113,7 +113,8 @@ class PacketComparisonController:
         session = self._session
         self.workspace.playback.pause()
         session.switch_branch(self._branch)
-        if self._is_other_temporary and self._other_branch in session.branches:
+        is_discarded = self._is_other_temporary and not session.talk.uses(self._other_branch)
+        if is_discarded and self._other_branch in session.branches:
             session.branch_tree.remove(self._other_branch)
         session.seek(self._moment.event_id, self._moment.time_ns)
         self._inspected = None

@@ -1,4 +1,4 @@
-"""The dialogs that keep a chapter and list the chapters."""
+"""The dialogs that keep a chapter, list the chapters, and show the title slide."""
 
 from __future__ import annotations
 
@@ -17,11 +17,11 @@ from totemviz.sanitize import escape_controls
 from totemviz.session.chapter_drafts import Draft
 from totemviz.session.chapter_viewer import create_viewer, show_step
 from totemviz.session.simulation import Simulation
-from totemviz.session.talk import Chapter
+from totemviz.session.talk import Chapter, Talk
 from totemviz.sim.scenario_limits import MAX_CHAPTER_STEPS, MAX_NOTE_CHARS, MAX_TITLE_CHARS
 from totemviz.tui.commands.table import Keymap
 from totemviz.tui.widgets.choice_field import ChoiceField
-from totemviz.tui.widgets.dialogs import MenuDialog, MenuItem, PromptDialog, PromptField
+from totemviz.tui.widgets.dialogs import MenuDialog, MenuItem, PromptDialog, PromptField, TextDialog
 from totemviz.views.drawing.text import truncate
 from totemviz.views.names import DETAILS_PAGES
 
@@ -128,7 +128,7 @@ class KeepDialog(PromptDialog[Chapter]):
             lines.append(Content(f"To keep more, act first, and then go through up to {MAX_CHAPTER_STEPS} steps."))
         if inherited_faults and len(chapter.steps) > 1:
             restart = self._keymap.describe("restart")
-            warning = f"It inherits a fault: {inherited_faults}. For a clean cluster, cancel and press {restart}."
+            warning = f"This chapter inherits a fault ({inherited_faults}). To start clean, cancel and press {restart}."
             lines.append(Content.styled(escape_controls(warning), "$warning"))
         if self._remark:
             lines.append(Content(self._remark))
@@ -150,3 +150,14 @@ class ChapterList(MenuDialog[object]):
     def __init__(self, items: Sequence[MenuItem[object]], initial: object, *, can_undo: bool) -> None:
         keys = {"enter": "go", "e": "edit", "minus": "up", "plus": "down", "d": "delete"}
         super().__init__("Talk", items, keys | ({"u": "undo"} if can_undo else {}), initial)
+
+
+class TitleSlide(TextDialog):
+    """The title, the author, and the chapters of a talk, on an otherwise empty screen. A remote's keys close it."""
+
+    BINDINGS: ClassVar[list[BindingType]] = [Binding("pagedown,right", "cancel", show=False, priority=True)]
+
+    def __init__(self, talk: Talk) -> None:
+        contents = [f"{number}. {chapter.title}" for number, chapter in enumerate(talk.chapters, start=1)]
+        lines = [talk.author, "", *contents] if talk.author else contents
+        super().__init__(escape_controls(talk.display_title), map(escape_controls, lines), "begin")

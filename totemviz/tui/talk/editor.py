@@ -29,6 +29,8 @@ class TalkEditor:
         self._workspace = stage.workspace
         self._deleted: list[tuple[int, Chapter]] = []
         """The deleted chapters with the indexes that they had, oldest first."""
+        self._toggled: list[Place] = []
+        """The steps that the user has hidden or shown again, oldest first."""
 
     @property
     def _session(self) -> Simulation:
@@ -40,12 +42,14 @@ class TalkEditor:
         """Offer to keep the steps that led to the cursor. If the step is part of the talk, edit its notes instead."""
         workspace = self._workspace
         workspace.playback.pause()
-        if place := self._presenter.shown_place:
+        look = self._stage.look
+        same_steps = (place for place in self._presenter.list_places_at_cursor() if place.chapter.look == look)
+        if place := self._presenter.shown_place or next(same_steps, None):
             self._edit_notes(place)
         elif len(self._session.talk.chapters) >= MAX_CHAPTERS:
             workspace.show_notice(f"A talk can have at most {MAX_CHAPTERS} chapters. Delete one first.")
         else:
-            job = self._prepare_dialog_job(self._stage.look)
+            job = self._prepare_dialog_job(look)
             workspace.run_job(job, lambda dialog: workspace.show_dialog(dialog, self._add), "Counting the steps")
 
     def _prepare_dialog_job(self, look: Look) -> Job[KeepDialog]:
@@ -73,10 +77,27 @@ class TalkEditor:
     def toggle_step(self) -> None:
         """Hide the step on the screen from the talk, or show it again."""
         workspace = self._workspace
-        page, back, forward = map(workspace.keymap.describe, ("page.down", "step.back", "step.next"))
         if (place := self._presenter.shown_place) is None:
-            workspace.show_notice(f"This step isn't part of the talk. Press {page} to go to one.")
-            return
+            page = workspace.keymap.describe("page.down")
+            workspace.show_notice(f"You can hide a step while you present. Press {page} to go to the talk.")
+        else:
+            self._toggled.append(place)
+            self._toggle(place)
+
+    def undo_toggle(self) -> None:
+        """Go to the step that was last hidden or shown again, and reverse that."""
+        while self._toggled:
+            earlier_version, index = self._toggled.pop()
+            if chapter := self._session.talk.find(earlier_version.identity):
+                self._presenter.show(chapter, index)
+                self._toggle(Place(chapter, index))
+                return
+        key = self._workspace.keymap.describe("talk")
+        self._workspace.show_notice(f"There is nothing to undo. To edit the chapters, press {key}.")
+
+    def _toggle(self, place: Place) -> None:
+        workspace = self._workspace
+        back, forward = map(workspace.keymap.describe, ("step.back", "step.next"))
         chapter, index = place
         if chapter.slide_indexes == [index]:
             workspace.show_notice("This is the chapter's only slide. To remove it, delete the chapter.")
@@ -95,7 +116,8 @@ class TalkEditor:
                 return replace(chapter, note=check_note(note))
             return chapter.with_step(index, step._replace(note=check_note(note)))
 
-        field = PromptField("The note appears with this slide", chapter.note if has_chapter_note else step.note)
+        label = f"This step is in chapter {self._session.talk.get_number(chapter)}. Its note appears below the picture."
+        field = PromptField(label, chapter.note if has_chapter_note else step.note)
         self._workspace.show_dialog(PromptDialog("Edit the note", [field], parse), self._replace)
 
     def _replace(self, chapter: Chapter) -> None:
@@ -132,7 +154,7 @@ class TalkEditor:
 
     def _handle_choice(self, choice: MenuChoice[object]) -> None:
         talk = self._session.talk
-        chapter = next((each for each in talk.chapters if each.identity is choice.value), None)
+        chapter = talk.find(choice.value)
         if choice.key == "u":
             self._restore_chapter()
         elif chapter is None and choice.key in ("enter", "e"):
@@ -146,17 +168,12 @@ class TalkEditor:
         elif choice.key == "d":
             self._delete_chapter(chapter)
         else:
-            index = max(0, self._get_index(chapter) + _MOVES[choice.key])
+            index = max(0, talk.get_number(chapter) - 1 + _MOVES[choice.key])
             self._session.talk = talk.without(chapter).with_inserted(index, chapter)
             self.show_list(chapter)
 
-    def _get_index(self, chapter: Chapter) -> int:
-        index = self._session.talk.find_index(chapter)
-        assert index is not None
-        return index
-
     def _delete_chapter(self, chapter: Chapter) -> None:
-        index = self._get_index(chapter)
+        index = self._session.talk.get_number(chapter) - 1
         self._deleted.append((index, chapter))
         talk = self._session.talk = self._session.talk.without(chapter)
         self.show_list(next(reversed(talk.chapters[: index + 1]), None))
@@ -182,7 +199,7 @@ class TalkEditor:
             return True
 
         fields = [PromptField("Title", chapter.title), PromptField("Note for the first slide (optional)", chapter.note)]
-        self._prompt(PromptDialog(f"Edit chapter {self._get_index(chapter) + 1}", fields, apply), chapter)
+        self._prompt(PromptDialog(f"Edit chapter {self._session.talk.get_number(chapter)}", fields, apply), chapter)
 
     def _prompt(self, dialog: PromptDialog[bool], row: Chapter | str) -> None:
         """Open a dialog, and return to a row of the list even if the user cancels it."""

@@ -13,6 +13,7 @@ from totemviz.session.session import Session
 from totemviz.session.simulation import Simulation
 from totemviz.session.stepper import Stepper
 from totemviz.session.talk import Chapter, Identity, Look
+from totemviz.tui.talk.dialogs import TitleSlide
 from totemviz.tui.widgets.footer import HIGH_PRIORITY, RAISED_PRIORITY, TOP_PRIORITY, KeyHint
 from totemviz.tui.workspace.state import Workspace
 
@@ -62,11 +63,10 @@ class Presenter:
     @property
     def place(self) -> Place | None:
         """The step that was shown last, or None if the user isn't presenting or has deleted its chapter."""
-        talk = self._session.talk
-        index = None if self._place is None else talk.find_index(self._place.chapter)
-        if self._place is None or index is None:
+        if self._place is None:
             return None
-        return self._place._replace(chapter=talk.chapters[index])
+        chapter = self._session.talk.find(self._place.chapter.identity)
+        return None if chapter is None else Place(chapter, self._place.step_index)
 
     @property
     def shown_place(self) -> Place | None:
@@ -117,13 +117,22 @@ class Presenter:
         session = self._session
         if session.resumed_from is None:
             self.show(session.talk.chapters[0])
-            return
-        for chapter in session.talk.chapters:
-            moments = [step.moment for step in chapter.steps]
-            has_view = chapter.look.view == (session.panel or "cluster")
-            if chapter.branch is session.branch and has_view and session.moment in moments:
-                self.show(chapter, moments.index(session.moment))
-                return
+            forward, back = map(self._workspace.keymap.describe, ("page.down", "page.up"))
+            self._workspace.show_notice(f"Press {forward} to present, or {back} for the title slide.", is_optional=True)
+        elif places := self.list_places_at_cursor():
+            in_view = (place for place in places if place.chapter.look.view == self._stage.look.view)
+            self.show(*next(in_view, places[0]))
+
+    def list_places_at_cursor(self) -> list[Place]:
+        """Return the kept steps that the cursor is at, whether or not the user is presenting."""
+        session = self._session
+        chapters = [chapter for chapter in session.talk.chapters if chapter.branch is session.branch]
+        return [
+            Place(chapter, index)
+            for chapter in chapters
+            for index, step in enumerate(chapter.steps)
+            if step.moment == session.moment
+        ]
 
     def leave(self) -> None:
         """Stop presenting, so that the talk begins at its first slide again."""
@@ -143,8 +152,10 @@ class Presenter:
             self.show(chapter, ahead[0])
         elif neighbor := self._find_neighbor(chapter, direction):
             self.show(neighbor, neighbor.slide_indexes[0 if direction > 0 else -1])
+        elif direction < 0:
+            self._workspace.show_dialog(TitleSlide(self._session.talk))
         else:
-            self._workspace.show_notice(f"This is the {'end' if direction > 0 else 'start'} of the talk.")
+            self._workspace.show_notice("This is the end of the talk.")
 
     def go_to_chapter(self, direction: int) -> None:
         """Go to the next (1) or previous (-1) chapter. From inside a chapter, going back first restarts it."""
@@ -160,7 +171,7 @@ class Presenter:
 
     def _find_neighbor(self, chapter: Chapter, direction: int) -> Chapter | None:
         chapters = self._session.talk.chapters
-        index = self._get_number(chapter) - 1 + direction
+        index = self._session.talk.get_number(chapter) - 1 + direction
         return chapters[index] if 0 <= index < len(chapters) else None
 
     def step(self, direction: int) -> bool:
@@ -178,22 +189,17 @@ class Presenter:
             return False
         self._has_announced_end = True
         page, step = map(self._workspace.keymap.describe, ("page.down", "step.next"))
-        self._workspace.show_notice(f"The chapter ends here. Press {page} to go on, or {step} again for a detour.")
+        self._workspace.show_notice(f"The chapter ends here. Press {page} to continue, or {step} again for a detour.")
         return True
 
     # The header and the footer
-
-    def _get_number(self, chapter: Chapter) -> int:
-        index = self._session.talk.find_index(chapter)
-        assert index is not None
-        return index + 1
 
     def describe_place(self) -> tuple[str, ...]:
         """Return a long and a short wording of the user's place in the talk, or () outside the talk."""
         if (place := self.place) is None:
             return ()
         chapter, index = place
-        number = self._get_number(chapter)
+        number = self._session.talk.get_number(chapter)
         if self.shown_place is None:
             return f"Detour from chapter {number}", "Detour"
         slides = chapter.slide_indexes

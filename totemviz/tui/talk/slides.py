@@ -14,9 +14,9 @@ from pathlib import Path
 from typing import NamedTuple
 
 from jinja2 import Environment, FileSystemLoader, StrictUndefined
-from msgspec import structs
 
 from totemviz.events.incremental_index import MAX_EVENTS_PER_SYNC
+from totemviz.formatting import protect_spaces
 from totemviz.jobs import Job, scale_progress
 from totemviz.model.narration.formatting import format_clock, format_host
 from totemviz.model.narration.glossary import GLOSSARY
@@ -36,6 +36,7 @@ from totemviz.sim.scenario_files import dump_scenario
 from totemviz.sim.scenario_limits import MAX_CHAPTER_STEPS
 from totemviz.tui.pages.view_switcher import create_view
 from totemviz.tui.widgets.canvas_widget import CanvasWidget
+from totemviz.tui.widgets.narration_bar import NUMBER_WITH_UNIT
 from totemviz.views.cluster.layout import measure_ideal_height
 from totemviz.views.cluster.scene_builder import build_scene
 from totemviz.views.cluster.scene_renderer import draw_scene
@@ -134,9 +135,9 @@ def _describe_reopening(session: Session, page_url: str) -> dict[str, str]:
     scenario = serialize_session(session)
     if describe_private_data(scenario):
         return {}
-    scenario = structs.replace(scenario, session=remove_detours(scenario.saved_session))
+    scenario = remove_detours(scenario)
     return {
-        "command": "totemviz run talk.toml",
+        "command": "totemviz talk.toml",
         "file_url": "data:application/toml;base64," + base64.b64encode(dump_scenario(scenario).encode()).decode(),
         "web_url": page_url and page_url + SHARE_URL_FRAGMENT + encode_share_string(scenario),
     }
@@ -163,7 +164,8 @@ def _render_chapter_job(session: Session, chapter: Chapter) -> Job[_Section]:
         lead = yield from _describe_second_run_job(session, chapter, index, stepper.step)
         state = viewer.cursor.state
         clock = format_clock(state, viewer.cursor_time_ns) if state.has_times else ""
-        captions.append(_Caption(clock, stepper.describe(lead), chapter.get_note(index)))
+        sentences = [protect_spaces(NUMBER_WITH_UNIT, sentence) for sentence in stepper.describe(lead)]
+        captions.append(_Caption(clock, sentences, chapter.get_note(index)))
         yield number / len(chapter.slide_indexes) / 2
 
     pictures = {}
@@ -182,7 +184,9 @@ def _prepare_picture(viewer: Session, step: Step | None, look: Look) -> Callable
     context = RenderContext(viewer, viewer.cursor_time_ns, node, latest_step=step, shows_inspector=look.has_inspector)
     if look.view == Page.CLUSTER:
         scene = build_scene(context, PICTURE_LAYERS[look.picture])
-        return lambda columns, rows: draw_scene(scene, columns, max(rows, measure_ideal_height(scene, columns)))
+        return lambda columns, rows: draw_scene(
+            scene, columns, max(rows, measure_ideal_height(scene, columns)), selected=node
+        )
 
     def draw(columns: int, rows: int) -> Canvas:
         view = create_view(Page(look.view))
