@@ -67,7 +67,10 @@ def test_pages_invent_no_address() -> None:
 def test_front_page_links_to_the_simulator_the_analyzer_and_every_lesson(pages: dict[str, str]) -> None:
     links = {link.removeprefix("./") for link in re.findall('<a [^>]*href="(.*?)"', pages["index.html"])}
     assert {"#play", "analyze.html"} <= links
-    assert {link for link in links if link.endswith(".html") and not link.startswith("manual/")} <= {*pages}
+    assert {link for link in links if link.endswith(".html") and not link.startswith("manual/")} <= {
+        *pages,
+        "talk.html",
+    }
     names = (link.removeprefix("#lesson=") for link in links if link.startswith("#lesson="))
     lessons = {(find_level(name) or find_lesson(name)).name for name in names}
     assert lessons == {*load_all_lessons(), *PUZZLE_TRACK.lessons, "challenge-1"}
