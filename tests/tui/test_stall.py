@@ -131,7 +131,7 @@ async def test_clock_announces_that_it_speeds_up_and_slows_down_for_the_last_cha
         await clock.play(user, lambda: run.speed == FAST_SPEED)
         assert clock.now_s - changed_s >= READING_TIME_S - 0.2
         await clock.play(user, lambda: run.speed == 1)
-        assert re.search(r"watchdog expires in (5\.9|6\.0) s", user.text)
+        assert re.search(r"watchdog .* expires in (5\.9|6\.0) s", user.text)
 
         await clock.play(user, lambda: not run.can_toggle)
         assert not re.search("x release|Press x", user.text)

@@ -12,7 +12,7 @@ from totemviz.sim.interventions.files import WriteFile
 from totemviz.sim.scenario import HaSpec, Scenario, build_cluster_conf
 from totemviz.units import SECOND, Duration
 
-CASES = (FileSystem.EXT4, 0), (FileSystem.ZFS, WAL_START_PERCENT), (FileSystem.ZFS, 50), (FileSystem.ZFS, 0)
+CASES = (FileSystem.EXT4, 0), (FileSystem.ZFS, WAL_START_PERCENT), (FileSystem.ZFS, 0)
 """The file system of each run, and how full its write-ahead log is, in percent."""
 STALL_NS = 20 * SECOND
 LIMIT_NS = 600 * SECOND

@@ -27,7 +27,7 @@ from totemviz.units import MS, SECOND
 SIZE = (80, 23)
 ENDING_SIZE = (80, 39)
 BRIEF_NS = 50 * MS
-LIMITS = {"C is removed": State.REMOVED, "watchdog expires": State.WATCHDOG_EXPIRED, "C is reset": State.FENCED}
+LIMITS = {"C is removed": State.REMOVED, "expires": State.WATCHDOG_EXPIRED, "C is reset": State.FENCED}
 DOMINOES = {
     "disk stalled": State.DISK_HUNG,
     "pmxcfs blocked": State.PMXCFS_BLOCKED,
@@ -70,6 +70,10 @@ def is_in(cluster: StallCluster, state: State) -> bool:
     return any(span.end_ns is None for span in list_spans(cluster, state))
 
 
+def count_log_pages(cluster: StallCluster) -> int:
+    return cluster.simulation.cursor.state.nodes[VICTIM].wal_pages
+
+
 def check_boxes(cluster: StallCluster, lines: list[str]) -> None:
     middle = next(line for line in lines if "node C" in line and "║" in line)
     words = re.findall(r"\b(ok|off|offline|blocked|stalled)\b", middle)
@@ -105,7 +109,7 @@ def check_sentence(cluster: StallCluster, sentence: str) -> None:
         "has reset": is_in(cluster, State.FENCED),
         "wasn't reset": not is_in(cluster, State.FENCED),
         "behaves as": not list_spans(cluster, State.DISK_HUNG),
-        "will start with a nearly full log": cluster.filesystem is FileSystem.ZFS,
+        "fsync completed": cluster.filesystem is FileSystem.ZFS and count_log_pages(cluster) < 200,
         "keeps working": is_in(cluster, State.DISK_HUNG) and not is_in(cluster, State.PMXCFS_BLOCKED),
         "agreeing": cluster.simulation.cursor.state.nodes[WITNESS].state != "OPERATIONAL",
         "Nothing is waiting": not is_in(cluster, State.PMXCFS_BLOCKED) and not is_in(cluster, State.COROSYNC_BLOCKED),
@@ -131,21 +135,18 @@ def check_verdict(run: StallRun) -> None:
     article, real = run.clusters
     claims = {
         "take the node down": is_in(real, State.FENCED),
-        "not the token": all(
-            span.start_ns > real.now_ns - 10 * SECOND for span in list_spans(real, State.TOKEN_TIMEOUT)
-        ),
+        "blame the token": is_in(real, State.FENCED)
+        and all(span.start_ns > real.now_ns - 10 * SECOND for span in list_spans(real, State.TOKEN_TIMEOUT)),
         "blocks the node's writes": real.list_writes(VICTIM)[-1].finished_ns < 0,
         "stays a member": not list_spans(real, State.REMOVED) and not list_spans(real, State.FENCED),
-        "saved the lower node": not list_spans(real, State.FENCED) and is_in(article, State.FENCED),
-        "saved both nodes": not any(list_spans(each, State.WATCHDOG_EXPIRED) for each in run.clusters),
-        "before either node was removed": not any(list_spans(each, State.REMOVED) for each in run.clusters),
+        "only in the lower cluster": not list_spans(real, State.FENCED) and is_in(article, State.FENCED),
+        "in both clusters": not any(list_spans(each, State.WATCHDOG_EXPIRED) for each in run.clusters),
+        "before C was removed": not any(list_spans(each, State.REMOVED) for each in run.clusters),
         "had to rejoin": bool(list_spans(article, State.REMOVED)) and not is_in(article, State.REMOVED),
         "never left": not list_spans(real, State.REMOVED),
         "had already expired": has_expired_before_release(article),
         "sooner": has_expired_before_release(article) and not list_spans(real, State.WATCHDOG_EXPIRED),
         "before it could rejoin": bool(list_spans(article, State.REMOVED)) and not has_expired_before_release(article),
-        "On ZFS": real.filesystem is FileSystem.ZFS,
-        "an fsync stalls": bool(list_spans(real, State.FSYNC_STALLED)),
     }
     found = {claim: is_true for claim, is_true in claims.items() if claim in choose_note(run)}
     assert found, "add a check for this verdict"
@@ -175,7 +176,7 @@ def check_ending(cluster: StallCluster, lines: list[str]) -> None:
     firsts = {name: spans[0] for name, state in DOMINOES.items() if (spans := list_spans(cluster, state))}
     times_ns = {name: span.start_ns for name, span in firsts.items()}
     if cluster.filesystem is FileSystem.ZFS and "pmxcfs blocked" in firsts:
-        times_ns["log is full"] = list_spans(cluster, State.FSYNC_STALLED)[0].start_ns
+        times_ns["full log → fsync"] = list_spans(cluster, State.FSYNC_STALLED)[0].start_ns
     if not is_in(cluster, State.DISK_HUNG) and not is_in(cluster, State.FENCED):
         times_ns["disk released"] = list_spans(cluster, State.DISK_HUNG)[-1].end_ns
         problems = State.DISK_HUNG, State.REMOVED, State.WATCHDOG_OVERDUE, State.PMXCFS_DISCONNECTED
@@ -213,6 +214,8 @@ class BarChecker:
             due_ns = now_ns + float(match[2]) * SECOND
             self._announced[cluster] = state, now_ns, due_ns
             assert not is_in(cluster, state)
+            assert bool(re.search("^ *watchdog ", text, re.MULTILINE)) == (state is not State.REMOVED)
+            assert state is not State.FENCED or re.search("watchdog █+┃", text), "the bar stays full after the expiry"
             if state is not State.REMOVED:
                 before = State.WATCHDOG_EXPIRED if state is State.FENCED else State.WATCHDOG_OVERDUE
                 assert -1 <= list_spans(cluster, before)[-1].status.deadline_ns - due_ns < SECOND
@@ -221,6 +224,8 @@ class BarChecker:
             assert not is_in(cluster, State.WATCHDOG_EXPIRED)
             assert is_in(cluster, State.REMOVED) or not is_in(cluster, State.TOKEN_STUCK)
         self._check_log(cluster, text)
+        if spare := re.search(r"watchdog (┄*)(█*)┃ ([\d.]+) s to spare", text):
+            assert len(spare[2]) / len(spare[1] + spare[2]) == pytest.approx(float(spare[3]) / 60, abs=0.05)
         if "to spare" in text:
             stalled_ns = list_spans(cluster, State.DISK_HUNG)[-1].start_ns
             assert not is_in(cluster, State.REMOVED)
@@ -229,22 +234,30 @@ class BarChecker:
                 assert all(span.start_ns < stalled_ns for span in list_spans(cluster, State.REMOVED))
 
     def _check_log(self, cluster: StallCluster, text: str) -> None:
-        """Check that the log has a bar from the first stall on ZFS until a reset, and that it matches config.db-wal."""
+        """Check that a stall on ZFS has exactly one bar until a reset, and that the log's bar matches config.db-wal."""
+        match = re.search(r"pmxcfs's log +(\d+)% (\S+)┃ (.*)", text)
         if cluster.filesystem is not FileSystem.ZFS or not cluster.list_stalls() or is_in(cluster, State.FENCED):
-            assert "write-ahead log" not in text
-        elif match := re.search(r"checkpoint in (\d+) page", text):
-            assert not is_in(cluster, State.PMXCFS_BLOCKED)
-            assert int(match[1]) <= 60, "the log is nearly full from the first frame on"
-            assert f" {(1000 - int(match[1])) // 10}% " in text
-            if len(list_spans(cluster, State.DISK_HUNG)) == 1:  # After a checkpoint, the file keeps its size.
-                wal = cluster.simulation.world.hosts[VICTIM].disk.read_file("config.db-wal")
-                assert int(match[1]) == 1000 - len(wal) // (24 + 4096)
-        elif "log is full" in text:
+            assert not match
+            return
+        assert bool(match) != bool(re.search(r" in [\d.]+ s|to spare", text))
+        if not match:
+            return
+        percent = int(match[1])
+        assert match[2].count("█") == pytest.approx(len(match[2]) * percent / 100, abs=1)
+        if "replay" in match[3]:
+            assert not is_in(cluster, State.DISK_HUNG)
+            assert count_log_pages(cluster) < 200
+        elif "log is full" in match[3]:
+            assert percent == 100
             assert cluster.simulation.cursor.state.nodes[VICTIM].is_in_fsync
         else:
-            assert "emptied" in text
-            assert not is_in(cluster, State.DISK_HUNG)
-            assert cluster.simulation.cursor.state.nodes[VICTIM].wal_pages < 1000
+            assert not is_in(cluster, State.PMXCFS_BLOCKED)
+            assert percent == count_log_pages(cluster) // 10
+            if is_in(cluster, State.DISK_HUNG):
+                assert percent >= 85, "the log is nearly full from the first frame on"
+            if len(cluster.list_stalls()) == 1 and percent >= 85:  # After a checkpoint, the file keeps its size.
+                wal = cluster.simulation.world.hosts[VICTIM].disk.read_file("config.db-wal")
+                assert percent == len(wal) // (24 + 4096) // 10
 
 
 def check_picture(run: StallRun, bars: BarChecker) -> None:
@@ -276,8 +289,8 @@ TICKS = st.one_of(st.integers(0, 3), st.integers(0, 160), st.integers(0, 1200))
 @example(filesystem=FileSystem.EXT4, has_ha=False, waits=[7, 100, 30])  # A release between the two timeouts.
 @example(filesystem=FileSystem.ZFS, has_ha=True, waits=[30, 60, 20])  # The first stall ends before the checkpoint.
 @example(filesystem=FileSystem.ZFS, has_ha=True, waits=[30, 1300, 400])  # The upper watchdog has already expired.
-@example(filesystem=FileSystem.ZFS, has_ha=True, waits=[30, 500, 300])  # The next stall follows a rescue's ending.
-@example(filesystem=FileSystem.ZFS, has_ha=False, waits=[0, 320])  # The next stall begins during the checkpoint.
+@example(filesystem=FileSystem.ZFS, has_ha=True, waits=[30, 700, 300])  # The next stall follows a rescue's ending.
+@example(filesystem=FileSystem.ZFS, has_ha=False, waits=[0, 620])  # The next stall begins during the checkpoint.
 def test_picture_agrees_with_the_spans_after_any_series_of_stalls(
     filesystem: FileSystem, has_ha: bool, waits: list[int]
 ) -> None:
@@ -294,7 +307,7 @@ def test_picture_agrees_with_the_spans_after_any_series_of_stalls(
             check_picture(run, bars)
     if run.can_toggle and not run.is_stalled:
         run.toggle_disk()
-    limit_ns = run.now_ns + 100 * SECOND
+    limit_ns = run.now_ns + 115 * SECOND
     while not run.has_ended:
         assert run.now_ns < limit_ns
         run.tick()
@@ -321,7 +334,7 @@ def test_every_state_is_whole_from_a_phone_to_a_large_terminal(filesystem: FileS
             assert run.has_ended or text.count("╝") == len(run.clusters)
             if run.has_ended:
                 assert choose_note(run) in text
-                assert ("8 min" in text) == (size[1] >= 23), size
+                assert ("7.8 min" in text) == (size[1] >= 23), size
                 assert text.count("expires") == text.count("timeout") == len(run.clusters), size
                 assert text.count("removed") >= len(run.clusters), size
 
@@ -344,7 +357,7 @@ def test_ending_on_zfs_takes_less_than_a_minute_and_little_of_it_follows_the_exp
 @pytest.mark.slow
 @pytest.mark.parametrize(
     ("has_ha", "presses_s"),
-    [(True, [8.2]), (True, [8.2, 74]), (False, [2]), (True, [1, 20, 20.3, 88]), (False, [1, 4, 30])],
+    [(True, [8.2]), (True, [8.2, 84]), (False, [2]), (True, [1, 30, 30.3, 98]), (False, [1, 4, 30])],
 )
 def test_scenario_for_stepping_repeats_a_live_run_on_zfs(has_ha: bool, presses_s: list[float]) -> None:
     cluster = StallCluster(HostModel.MEASURED, FileSystem.ZFS, has_ha=has_ha)
@@ -369,22 +382,21 @@ def run_for(run: StallRun, duration_s: float) -> None:
 
 
 def read_log_bar(run: StallRun) -> str:
-    return next(line for line in read_figures(run)[-1] if "write-ahead log" in line)
+    return next(line for line in read_figures(run)[-1] if "pmxcfs's log " in line and "┃" in line)
 
 
 @pytest.mark.slow
 def test_checkpoint_after_a_release_drains_the_log_and_the_rescue_gets_an_ending() -> None:
     run = StallRun(filesystem=FileSystem.ZFS)
     run.toggle_disk()
-    run_for(run, 11)
-    full_cells = read_log_bar(run).count("■")
+    run_for(run, 26)
+    cells = [read_log_bar(run).count("█")]
     run.toggle_disk()
-    trails = []
     for _ in range(3):
         run_for(run, 0.8)
-        assert read_log_bar(run).count("■") < full_cells / 10
-        trails.append(read_log_bar(run).count("□"))
-    assert full_cells > trails[0] > trails[1] > trails[2] == 0
+        cells.append(read_log_bar(run).count("█"))
+    assert cells[0] > cells[1] > cells[2] > cells[3]
+    assert cells[3] < cells[0] / 10
 
     article, real = run.clusters
     assert article.list_writes(VICTIM)[-2].failed
@@ -392,9 +404,8 @@ def test_checkpoint_after_a_release_drains_the_log_and_the_rescue_gets_an_ending
     run_for(run, 15)
     assert run.has_ended
     assert not run.should_compare()
-    names = ["disk stalled", "log is full", "pmxcfs blocked", "disk released", "node C healthy"]
+    names = ["disk stalled", "full log → fsync", "pmxcfs blocked", "disk released", "node C healthy"]
     assert list(read_blocks(read_figures(run)[1])) == names
-    assert "emptied" in read_log_bar(run)
     assert real.list_writes(VICTIM)[-2].succeeded
     run.toggle_disk()
     assert not run.has_ended
@@ -407,7 +418,19 @@ def test_release_before_the_checkpoint_leaves_the_log_as_full_as_it_was() -> Non
     run.toggle_disk()
     run_for(run, 4)
     assert run.has_ended
-    assert re.search(r"log +9[4-9]% ■+┄*┃ checkpoint in", read_log_bar(run))
+    assert re.search(r"log +8[5-9]% █+.?┄+┃", read_log_bar(run))
+
+
+def test_clock_speeds_up_while_the_log_fills() -> None:
+    run = StallRun([HostModel.MEASURED], FileSystem.ZFS)
+    run.toggle_disk()
+    played_s = 0.0
+    while run.awaits_checkpoint:
+        run.play(0.2)
+        played_s += 0.2
+    assert played_s < 10
+    assert run.now_ns - run.stalled_ns > 20 * SECOND
+    assert run.speed == 1
 
 
 def test_tiny_picture_can_be_drawn_with_the_token_anywhere() -> None:

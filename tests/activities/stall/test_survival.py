@@ -13,9 +13,13 @@ from tests.paths import TESTS
 from totemviz.activities.event_patterns import LessonFieldError
 from totemviz.activities.lessons.live_tasks import Goal, LiveSetup, StallTask, validate_live_setup
 from totemviz.activities.stall.pictures.picture import draw_stall
-from totemviz.activities.stall.pictures.survival import RESULTS_PATH, RUNS, SHORT_HEIGHT, draw_survival
+from totemviz.activities.stall.pictures.survival import MAX_HEIGHT, MIN_HEIGHT, RESULTS_PATH, RUNS, draw_survival
+from totemviz.activities.stall.run import StallRun
 from totemviz.events.events import FileSystem
+from totemviz.events.status import State
 from totemviz.jobs import run_job
+from totemviz.sim.host.threads import HostModel
+from totemviz.units import SECOND
 from totemviz.views.drawing.canvas import Canvas
 from totemviz.views.drawing.geometry import Region
 
@@ -38,20 +42,44 @@ def test_results_agree_with_the_real_runs() -> None:
         assert run.reset_s <= 8 * 60
 
 
-@pytest.mark.parametrize("width", [40, 43, 66, 76, 104])
-@pytest.mark.parametrize(("watched", "marked_row"), [(FileSystem.EXT4, 0), (FileSystem.ZFS, 1)])
-def test_all_runs_are_drawn_to_the_scale_of_the_axis(width: int, watched: FileSystem, marked_row: int) -> None:
-    canvas = Canvas(width, SHORT_HEIGHT)
-    draw_survival(canvas, Region(0, 0, width, SHORT_HEIGHT), watched)
-    *rows, axis = (canvas.get_text(y) for y in range(2, SHORT_HEIGHT - 1))
+def read_chart(run: StallRun, width: int, height: int) -> list[str]:
+    canvas = Canvas(width, height)
+    draw_survival(canvas, Region(0, 0, width, height), run.clusters[-1])
+    return [canvas.get_text(y) for y in range(height)]
+
+
+@pytest.mark.parametrize("width", [43, 66, 76, 104])
+@pytest.mark.parametrize("height", [MIN_HEIGHT, MAX_HEIGHT])
+def test_all_runs_are_drawn_to_the_scale_of_the_axis(width: int, height: int) -> None:
+    lines = read_chart(StallRun([HostModel.MEASURED]), width, height)
+    axis = next(line for line in lines if " 8 min" in line)
     origin = axis.index("0")
     columns_per_s = (axis.index("8 min") - origin) / (8 * 60)
-    for run, row in zip(RUNS, rows, strict=True):
+    for run, row in zip(RUNS, [line for line in lines if "✕" in line], strict=True):
         assert row.startswith(run.filesystem.label)
         assert row.index("━") - origin == pytest.approx(run.blocked_s * columns_per_s, abs=1)
         assert row.index("✕") - origin == pytest.approx(run.reset_s * columns_per_s, abs=1)
-        assert float(re.search(r"([\d.]+) min", row)[1]) * 60 == pytest.approx(run.reset_s, abs=15)
-    assert [index for index, row in enumerate(rows) if "◂" in row] == [marked_row]
+        number, unit = row.split()[-2:]
+        assert float(number) * {"s": 1, "min": 60}[unit] == pytest.approx(run.reset_s, abs=3)
+        caption = lines[lines.index(row) + 1]
+        assert "pmxcfs" in caption
+        assert ("fsync" if run.filesystem is FileSystem.ZFS else "write") in caption
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("filesystem", "marked_row"), [(FileSystem.EXT4, 0), (FileSystem.ZFS, 1)])
+@pytest.mark.parametrize("press_count", [1, 3])
+def test_single_stall_appears_with_its_own_time(filesystem: FileSystem, marked_row: int, press_count: int) -> None:
+    run = StallRun([HostModel.MEASURED], filesystem)
+    for _ in range(press_count):
+        run.toggle_disk()
+        run.tick()
+    while not run.has_ended:
+        run.tick()
+    rows = [line for line in read_chart(run, 76, MIN_HEIGHT) if "✕" in line]
+    marked = {index: int(match[1]) for index, row in enumerate(rows) if (match := re.search(r"(\d+) s +◂", row))}
+    reset_s = (run.clusters[0].list_dominoes()[State.FENCED].start_ns - run.stalled_ns) / SECOND
+    assert marked == ({marked_row: round(reset_s)} if press_count == 1 else {})
 
 
 def test_lesson_step_shows_the_chart_only_when_its_task_is_done() -> None:

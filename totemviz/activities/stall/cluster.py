@@ -29,8 +29,10 @@ START_NS = 8 * SECOND
 """The simulated time at which the learner first sees the cluster."""
 TURN_NS = SECOND // 2
 """The two clients take turns, so each one writes once per second unless its previous write is still pending."""
-WAL_START_PERCENT = 94
-"""How full the write-ahead log is when a stall on ZFS begins. The learner watches the rest fill in 10 to 15 s."""
+WAL_START_PERCENT = 85
+"""How full the write-ahead log is when a stall on ZFS begins. The rest fills in about 25 s."""
+RECENT_CHECKPOINT_NS = 3 * SECOND
+"""How long the picture features a checkpoint."""
 FILL_NS = MS
 """The time that pmxcfs needs to fill the log."""
 
@@ -79,6 +81,12 @@ class StallCluster:
     def now_ns(self) -> int:
         """The simulated time."""
         return self.simulation.world.now_ns
+
+    @property
+    def has_recent_checkpoint(self) -> bool:
+        """Whether a checkpoint has just emptied node C's write-ahead log on ZFS. On ext4, the log doesn't matter."""
+        is_recent = self.checkpoint_ns is not None and self.now_ns - self.checkpoint_ns < RECENT_CHECKPOINT_NS
+        return is_recent and self.filesystem is FileSystem.ZFS
 
     def list_writes(self, nodeid: int) -> list[WriteProgress]:
         """Return the writes of the client on a node, oldest first."""

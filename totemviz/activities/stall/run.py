@@ -22,9 +22,9 @@ TICK_NS = 50 * MS
 """The clusters advance in steps of this length at any speed, so slow and fast computers produce the same states."""
 
 FAST_SPEED = 10
-ENDING_SPEED = 3
+ENDING_SPEED = 4
 """The speed after a watchdog expires. It is slow enough to show the order of the events."""
-READING_TIME_S = 6.0
+READING_TIME_S = 5.0
 """How long the clock runs in real time after a key press or a state change."""
 LAST_CHANCE_NS = 6 * SECOND
 """How long the clock runs in real time before a watchdog expires."""
@@ -173,11 +173,11 @@ class StallRun:
         change is near.
         """
         chains = [cluster.chain for cluster in self.clusters]
-        is_waiting = self.is_stalled and any(chain.stage in _WAITING_STAGES for chain in chains)
+        is_waiting = self.awaits_checkpoint or any(chain.stage in _WAITING_STAGES for chain in chains)
         is_any_token_stopped = not all(chain.is_circulating for chain in chains)
         is_countdown_near = self.has_ha and any(chain.stage is Stage.BLOCKED for chain in chains)
-        is_change_near = is_any_token_stopped or is_countdown_near or self.awaits_checkpoint
-        if not is_waiting or is_change_near or self.is_decided or self.has_ended:
+        is_change_near = is_any_token_stopped or is_countdown_near
+        if not self.is_stalled or not is_waiting or is_change_near or self.is_decided or self.has_ended:
             return None
         slowdown_times_ns = [watchdog.end_ns - LAST_CHANCE_NS for watchdog in self._list_stoppable_watchdogs()]
         left_ns = min(slowdown_times_ns, default=self._longest_stall_end_ns) - self.now_ns

@@ -7,12 +7,11 @@ state and history.
 
 from __future__ import annotations
 
-from totemviz.activities.stall.cluster import StallCluster
+from totemviz.activities.stall.cluster import WAL_START_PERCENT, StallCluster
 from totemviz.activities.stall.disk_chain import Stage
 from totemviz.activities.stall.run import StallRun
 from totemviz.events.events import FileSystem
 from totemviz.events.status import State
-from totemviz.formatting import join_with_and
 from totemviz.sim.host.threads import HostModel
 
 _SENTENCE_BY_STAGE = {
@@ -41,8 +40,8 @@ _RESET_NOTE = (
     "An expired watchdog resets (reboots) the node after a short delay, so HA can safely restart its VMs elsewhere."
 )
 _LOG_NOTE = (
-    "pmxcfs calls fsync when its write-ahead log is full (a checkpoint). "
-    "That can take minutes, so each stall here starts with a nearly full log."
+    "On ZFS, pmxcfs's write-ahead log fills in RAM. A full log forces an fsync, which waits for the disk. "
+    f"Each stall here starts at {WAL_START_PERCENT}% to save time."
 )
 _NO_HA_NOTE = "Without high availability (HA), a node has no lock to renew, so a blocked pmxcfs doesn't cause a reset."
 
@@ -51,22 +50,21 @@ _NO_HA_VERDICT = (
     "Without HA, however, a real node stays a member and isn't reset."
 )
 _EXPIRED_VERDICT = (
-    "You saved the lower node. The upper node stopped renewing its lock sooner, so its watchdog had already expired."
+    "You saved C only in the lower cluster. "
+    "The upper C stopped renewing its lock sooner, so its watchdog had already expired."
 )
 _REJOIN_VERDICT = (
-    "You saved the lower node. The upper node had been removed, "
-    "and its watchdog expired before it could rejoin and renew its lock."
+    "You saved C only in the lower cluster. "
+    "The upper C had been removed, and its watchdog expired before it could rejoin and renew its lock."
 )
-_RESCUE_VERDICT = "You saved both nodes. The stall ended before either node was removed or reset."
-_REMOVAL_VERDICT = "You saved both nodes. The upper node was removed and had to rejoin, but the lower node never left."
+_RESCUE_VERDICT = "You saved C in both clusters. The stall ended before C was removed or reset."
+_REMOVAL_VERDICT = (
+    "You saved C in both clusters. In the upper one, C was removed and had to rejoin. In the lower one, C never left."
+)
 _RESET_VERDICT = "The articles are right that a stalled disk can take the node down."
-_WATCHDOG_VERDICT = f"{_RESET_VERDICT} However, the cause is usually the watchdog, not the token."
-_ZFS_VERDICT = (
-    "On ZFS, the articles' first two steps are right: an fsync stalls, and pmxcfs blocks. "
-    "However, the watchdog, not the token, takes the node down."
-)
+_WATCHDOG_VERDICT = "The articles blame the token, but the real cause is usually the watchdog."
 
-MAX_NOTE_LENGTH = max(map(len, (_COMPONENTS_NOTE, _HA_NOTE, _LOG_NOTE, _NO_HA_VERDICT, _ZFS_VERDICT)))
+MAX_NOTE_LENGTH = max(map(len, (_COMPONENTS_NOTE, _HA_NOTE, _LOG_NOTE)))
 
 
 def format_title(cluster: StallCluster) -> str:
@@ -77,12 +75,8 @@ def format_title(cluster: StallCluster) -> str:
 
 
 def describe_setup(run: StallRun, cluster: StallCluster) -> str:
-    """Return the caption that names a cluster's host model and the conditions of the stall."""
-    conditions = ["HA"] if run.has_ha else []
-    if cluster.filesystem is FileSystem.ZFS:
-        conditions.append("a nearly full log")
-    model = f"{cluster.model.value} model"
-    return f"{model} with {join_with_and(conditions)}" if conditions else model
+    """Return the caption that names a cluster's host model, and HA if it is on."""
+    return f"{cluster.model.value} model{' with HA' if run.has_ha else ''}"
 
 
 def describe_cluster(run: StallRun, cluster: StallCluster) -> str:
@@ -95,6 +89,8 @@ def describe_cluster(run: StallRun, cluster: StallCluster) -> str:
         return _describe_reset_order(cluster)
     if run.has_ended:
         return _describe_survivor(cluster)
+    if stage is Stage.HEALTHY and cluster.has_recent_checkpoint:
+        return "The fsync completed, so pmxcfs empties its log."
     if stage is Stage.STALLED and cluster.filesystem is FileSystem.ZFS:
         return "pmxcfs keeps working until its log is full."
     if stage is Stage.STALLED and cluster.model is HostModel.MEASURED:
@@ -109,8 +105,6 @@ def describe_cluster(run: StallRun, cluster: StallCluster) -> str:
 def _introduce(cluster: StallCluster) -> str:
     if cluster.model is HostModel.ARTICLE:
         return "This cluster behaves as popular articles claim."
-    if cluster.filesystem is FileSystem.ZFS:
-        return "The stall will start with a nearly full log."
     return "This cluster behaves as real nodes did in tests."
 
 
@@ -140,12 +134,12 @@ def choose_note(run: StallRun) -> str:
         return _give_verdict(run)
     if any(cluster.chain.is_doomed for cluster in run.clusters):
         return _RESET_NOTE
-    if run.awaits_checkpoint:
+    measured = run.clusters[-1]
+    has_watchdog_bar = run.has_ha and bool(measured.chain.watchdog or measured.rescue)
+    if run.filesystem is FileSystem.ZFS and not has_watchdog_bar:
         return _LOG_NOTE
-    if any(cluster.chain.watchdog for cluster in run.clusters):
+    if has_watchdog_bar or any(cluster.chain.watchdog for cluster in run.clusters):
         return _HA_NOTE
-    if run.filesystem is FileSystem.ZFS:
-        return _LOG_NOTE
     if not run.has_ha:
         return _NO_HA_NOTE
     return _COMPONENTS_NOTE
@@ -165,9 +159,7 @@ def _give_verdict(run: StallRun) -> str:
         return _NO_HA_VERDICT
     if not measured.chain.is_fenced:
         return _EXPIRED_VERDICT if _has_expired_during_stall(article) else _REJOIN_VERDICT
-    if _has_timed_out_before_reset(measured):
-        return _RESET_VERDICT
-    return _ZFS_VERDICT if run.filesystem is FileSystem.ZFS else _WATCHDOG_VERDICT
+    return _RESET_VERDICT if _has_timed_out_before_reset(measured) else _WATCHDOG_VERDICT
 
 
 def describe_run(run: StallRun) -> str:

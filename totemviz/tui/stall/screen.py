@@ -70,10 +70,10 @@ class StallScreen(LessonHostScreen[Destination]):
         "Each diagram is a live simulation of three nodes, with node C in detail. The token is shown in slow motion, "
         "but the lap count is exact. The clients on A and C write to /etc/pve once per second. ✓ marks a successful "
         "write, a red line marks a wait, and ✕ marks an error. A red arrow points from a blocked part to what it is "
-        "waiting for. The bar shows the time left until C is removed or reset. On ZFS, another bar shows the "
-        "write-ahead log, which is nearly full when each stall starts. After a reset, a chart compares runs that were "
-        "simulated in advance, with as few writes as in our tests. In a busy cluster, the log fills sooner. "
-        "On ext4, corosync does wait for the disk if the membership changes during the stall."
+        "waiting for. The bar shows the time left until C is removed or reset. On ZFS, it first shows pmxcfs's "
+        "write-ahead log, which is nearly full when each stall starts. After a reset, a chart compares your stall with "
+        "runs that were simulated in advance, with as few writes as in our tests. In a busy cluster, the log fills "
+        "sooner. On ext4, corosync does wait for the disk if the membership changes during the stall."
     )
 
     view: StallView

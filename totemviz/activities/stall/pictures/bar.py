@@ -1,4 +1,4 @@
-"""The bars that count down to the next consequence of stalling node C's disk.
+"""The bar that counts down to the next consequence of stalling node C's disk.
 
 The labels are drawn beside the filled cells, so the fill never cuts through a word.
 """
@@ -11,7 +11,7 @@ from totemviz.activities.stall.cluster import StallCluster
 from totemviz.activities.stall.disk_chain import Countdown
 from totemviz.events.events import FileSystem
 from totemviz.events.status import State
-from totemviz.formatting import format_count, format_wait
+from totemviz.formatting import format_wait
 from totemviz.protocols.pmxcfs.effects import CHECKPOINT_PAGES
 from totemviz.units import SECOND
 from totemviz.views.drawing.canvas import Canvas, Hotspot
@@ -19,37 +19,41 @@ from totemviz.views.drawing.geometry import Region
 from totemviz.views.drawing.palette import Paint, Tone
 from totemviz.views.drawing.wires import IDLE_COLOR
 
-_LIMIT_LABELS = {State.REMOVED: "C is removed", State.WATCHDOG_EXPIRED: "watchdog expires", State.FENCED: "C is reset"}
+_LIMIT_LABELS = {State.REMOVED: "C is removed", State.WATCHDOG_EXPIRED: "expires", State.FENCED: "C is reset"}
 _TIME_WIDTH = len("┃  in 0.0 s")
 _MIN_WIDTH_WITH_LONG_LABEL = 56
 _MIN_WIDTH_WITH_LIMIT = 72
 _DRAIN_NS = 2 * SECOND
-"""A checkpoint empties the log in one step. The bar shows the new level immediately, behind a receding trail."""
+"""A checkpoint empties the log in one step, so the bar replays it in slow motion."""
 _PARTIAL_BLOCKS = ("", *"▏▎▍▌▋▊▉")
 """The characters for the end of a bar, indexed by the number of eighths of a cell that they fill."""
 
 
 class _Colors(NamedTuple):
-    before_timeout: Paint
-    after_timeout: Paint
+    """The colors of the elapsed time before and after a token timeout. None fills the remaining time instead."""
+
+    before_timeout: Paint | None
+    after_timeout: Paint | None
     label: Tone
 
 
 _RUNNING_COLORS = _Colors(Tone.TOKEN, Tone.PROBLEM, Tone.HEAD)
 _FADED_COLORS = _Colors(IDLE_COLOR, IDLE_COLOR, Tone.FAINT)
-_STOPPED_COLORS = _Colors(Tone.SUCCESS, Tone.SUCCESS, Tone.SUCCESS)
+_STOPPED_COLORS = _Colors(None, None, Tone.SUCCESS)
 
 
-def draw_bars(canvas: Canvas, area: Region, cluster: StallCluster, *, is_faded: bool) -> None:
-    """Draw the write-ahead log after a stall on ZFS, and the countdown. If only one row is free, the countdown wins."""
-    has_log = cluster.filesystem is FileSystem.ZFS and bool(cluster.list_stalls())
-    has_countdown = cluster.chain.countdown is not None or cluster.rescue is not None
-    spare_rows = area.height - (2 if has_log else 1)
-    row = Region(area.x, area.y + (1 if spare_rows >= 2 else 0), area.width, 1)
-    if has_log and not cluster.chain.is_fenced and (spare_rows >= 0 or not has_countdown):
-        _draw_log(canvas, row, cluster)
-        row = row.translate((0, 2 if spare_rows >= 3 else 1))
-    _draw_countdown(canvas, row, cluster, is_faded=is_faded)
+def draw_bar(canvas: Canvas, area: Region, cluster: StallCluster, *, is_faded: bool, is_final: bool) -> None:
+    """Draw the countdown, or else the write-ahead log after a stall on ZFS.
+
+    A stopped countdown waits for the log to drain, unless the picture `is_final` because the clock has stopped.
+    """
+    row = Region(area.x, area.y + (1 if area.height > 2 else 0), area.width, 1)
+    has_log = cluster.filesystem is FileSystem.ZFS and bool(cluster.list_stalls()) and not cluster.chain.is_fenced
+    is_draining = cluster.has_recent_checkpoint and not is_final
+    if has_log and cluster.chain.countdown is None and (cluster.rescue is None or is_draining):
+        _draw_log(canvas, row, cluster, is_draining=is_draining)
+    else:
+        _draw_countdown(canvas, row, cluster, is_faded=is_faded)
 
 
 def _draw_countdown(canvas: Canvas, row: Region, cluster: StallCluster, *, is_faded: bool) -> None:
@@ -62,44 +66,40 @@ def _draw_countdown(canvas: Canvas, row: Region, cluster: StallCluster, *, is_fa
         countdown = stopped.countdown
         reached_ns = stopped.time_ns
         label = f"{format_wait(stopped.margin_ns)} to spare"
-        if countdown.limit is State.WATCHDOG_EXPIRED:
-            label = f"watchdog: {label}"
-        elif countdown.limit is State.REMOVED and row.width >= _MIN_WIDTH_WITH_LIMIT:
+        if countdown.limit is State.REMOVED and row.width >= _MIN_WIDTH_WITH_LIMIT:
             label = f"consensus timeout at {format_wait(countdown.end_ns - countdown.start_ns)}: {label}"
         colors = _STOPPED_COLORS
     else:
         return
-    label_width = max(len(_LIMIT_LABELS[countdown.limit]) + _TIME_WIDTH, len(f"┃ {label}"))
-    bar = row._replace(width=row.width - label_width)
+    limit = State.REMOVED
+    if countdown.limit is not State.REMOVED:  # The watchdog's bar keeps its size, and stays full after the expiry.
+        limit = State.FENCED
+        row = row.shrink(left=canvas.put(row.x, row.y, "watchdog ", colors.label) - row.x)
+        reached_ns = countdown.end_ns if countdown.limit is State.FENCED else reached_ns
+    bar = row.shrink(right=max(len(_LIMIT_LABELS[limit]) + _TIME_WIDTH, len(f"┃ {label}")))
     timeout_label = "┃ token timeout " if row.width >= _MIN_WIDTH_WITH_LONG_LABEL else "┃ timeout "
-    _draw_bar(canvas, bar, countdown, reached_ns, timeout_label, colors)
+    _fill_bar(canvas, bar, countdown, reached_ns, timeout_label, colors)
     canvas.put(bar.right, row.y, f"┃ {label}", colors.label, bold=not is_faded)
 
 
-def _draw_log(canvas: Canvas, row: Region, cluster: StallCluster) -> None:
-    """Draw how full the write-ahead log is, and the pages until the checkpoint or the time since the checkpoint."""
-    is_wide = row.width >= _MIN_WIDTH_WITH_LONG_LABEL
+def _draw_log(canvas: Canvas, row: Region, cluster: StallCluster, *, is_draining: bool) -> None:
+    """Draw how full the write-ahead log is, and what happens when it is full."""
     pages = min(cluster.chain.wal_pages, CHECKPOINT_PAGES)
-    pages_left = CHECKPOINT_PAGES - pages
-    name = "write-ahead log" if is_wide else "log"
-    x = canvas.put(row.x, row.y, f"{name} {100 * pages // CHECKPOINT_PAGES:>3}% ", Tone.TEXT)
-    label_width = len(_LIMIT_LABELS[State.WATCHDOG_EXPIRED]) + _TIME_WIDTH if is_wide else len("┃ log is full")
-    bar = Region.from_corners(x, row.y, row.right - label_width, row.bottom)
-    canvas.put(bar.x, row.y, "┄" * bar.width, IDLE_COLOR)
-    if cluster.checkpoint_ns is not None:
-        elapsed_ns = cluster.now_ns - cluster.checkpoint_ns
-        canvas.put(bar.x, row.y, "□" * round(bar.width * max(0, 1 - elapsed_ns / _DRAIN_NS)), Tone.DATA)
-        label = f"emptied {format_wait(elapsed_ns)} ago" if is_wide else "emptied"
-    elif pages_left:
-        label = f"checkpoint in {format_count(pages_left, 'page')}" if is_wide else "checkpoint"
-    else:
-        label = "log is full"
-    canvas.put(bar.x, row.y, "■" * (bar.width * pages // CHECKPOINT_PAGES), Tone.DATA if pages_left else Tone.PROBLEM)
-    canvas.put(bar.right, row.y, f"┃ {label}", Tone.HEAD, bold=True)
+    is_full = pages == CHECKPOINT_PAGES
+    labels = ("log is full: fsync", "log is full") if is_full else ("100% forces fsync", "then fsync")
+    if is_draining and cluster.checkpoint_ns is not None:
+        pages += round((CHECKPOINT_PAGES - pages) * max(0, 1 - (cluster.now_ns - cluster.checkpoint_ns) / _DRAIN_NS))
+        labels = ("emptying (replay)", "emptying")
+    is_wide = row.width >= _MIN_WIDTH_WITH_LONG_LABEL
+    x = canvas.put(row.x, row.y, f"pmxcfs's log {100 * pages // CHECKPOINT_PAGES:>3}% ", Tone.HEAD)
+    label_width = len(_LIMIT_LABELS[State.FENCED]) + _TIME_WIDTH if is_wide else len("┃ log is full")
+    bar = row.shrink(left=x - row.x, right=label_width)
+    _draw_progress(canvas, bar, pages / CHECKPOINT_PAGES, Tone.DATA)
+    canvas.put(bar.right, row.y, f"┃ {labels[0 if is_wide else 1]}", Tone.PROBLEM if is_full else Tone.HEAD, bold=True)
     canvas.hotspots.append(Hotspot(row, "checkpoint"))
 
 
-def _draw_bar(
+def _fill_bar(
     canvas: Canvas, bar: Region, countdown: Countdown, reached_ns: int, timeout_label: str, colors: _Colors
 ) -> None:
     """Fill the bar up to `reached_ns`. If the countdown includes a token timeout, the timeout label splits the bar."""
@@ -115,7 +115,10 @@ def _draw_bar(
     _draw_progress(canvas, second_part, (reached_ns - timeout_ns) / (end_ns - timeout_ns), colors.after_timeout)
 
 
-def _draw_progress(canvas: Canvas, bar: Region, share: float, color: Paint) -> None:
+def _draw_progress(canvas: Canvas, bar: Region, share: float, color: Paint | None) -> None:
     cells, eighths = divmod(round(8 * bar.width * min(1.0, max(0.0, share))), 8)
     canvas.put(bar.x, bar.y, "┄" * bar.width, IDLE_COLOR)
-    canvas.put(bar.x, bar.y, "█" * cells + _PARTIAL_BLOCKS[eighths], color)
+    if color is None:
+        canvas.put(bar.x + cells, bar.y, "█" * (bar.width - cells), Tone.SUCCESS)
+    else:
+        canvas.put(bar.x, bar.y, "█" * cells + _PARTIAL_BLOCKS[eighths], color)

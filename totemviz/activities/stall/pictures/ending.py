@@ -1,6 +1,6 @@
 """The summary that appears for a cluster after the user has stalled node C's disk.
 
-The dominoes are drawn as blocks with their times. After a rescue, green blocks follow them, and the bars remain.
+The dominoes are drawn as blocks with their times. After a rescue, green blocks follow them, and the bar remains.
 """
 
 from __future__ import annotations
@@ -11,7 +11,7 @@ from typing import NamedTuple
 from totemviz.activities.dials.dominoes import Domino
 from totemviz.activities.dials.text import name_domino
 from totemviz.activities.stall.cluster import StallCluster
-from totemviz.activities.stall.pictures.bar import draw_bars
+from totemviz.activities.stall.pictures.bar import draw_bar
 from totemviz.events.events import FileSystem
 from totemviz.events.status import State
 from totemviz.model.spans.spans import Span
@@ -41,7 +41,7 @@ class _Block(NamedTuple):
 
 
 def draw_ending(canvas: Canvas, area: Region, cluster: StallCluster) -> None:
-    """Draw the dominoes as blocks, or as a list if `area` is too small. After a rescue, add the bars if they fit."""
+    """Draw the dominoes as blocks, or as a list if `area` is too small. After a rescue, add the bar if it fits."""
     blocks = _list_blocks(cluster)
     row_count = 1 if area.width >= ONE_ROW_WIDTH else 2
     if area.height >= row_count * _SHORT_HEIGHT:
@@ -49,7 +49,7 @@ def draw_ending(canvas: Canvas, area: Region, cluster: StallCluster) -> None:
     else:
         y = _draw_list(canvas, area, blocks)
     if cluster.recovered_ns is not None and y < area.bottom:
-        draw_bars(canvas, area.shrink(top=y - area.y), cluster, is_faded=False)
+        draw_bar(canvas, area.shrink(top=y - area.y), cluster, is_faded=False, is_final=True)
 
 
 def _list_blocks(cluster: StallCluster) -> list[_Block]:
@@ -57,7 +57,7 @@ def _list_blocks(cluster: StallCluster) -> list[_Block]:
     blocks = []
     for span in cluster.list_dominoes().values():
         if span.state is State.PMXCFS_BLOCKED and cluster.filesystem is FileSystem.ZFS:
-            blocks.append(_Block(span.start_ns, ["log is", "full"], Tone.DATA, "A checkpoint begins and calls fsync."))
+            blocks.append(_Block(span.start_ns, ["full log", "→ fsync"], Tone.DATA, "pmxcfs begins a checkpoint."))
         blocks.append(_Block(span.start_ns, _list_name_lines(span), choose_tone(span), span.row.meaning))
     released_ns = cluster.list_stalls()[-1].end_ns
     if released_ns is not None and cluster.recovered_ns is not None:

@@ -115,8 +115,12 @@ class Figure:
         queued = self._status.queued
         length = self._pmxcfs.x - self._corosync.right
         self._canvas.put_right(self._pmxcfs.x, self._middle_y, "■" * min(queued, length - 1) + "▶", Tone.DATA)
-        caption = choose_label([f"{queued} queued", f"queue {queued}", str(queued)], length)
-        self._canvas.put_centered(self._corosync.right + length // 2, self._middle_y - 1, caption, Tone.DATA)
+        middle = self._corosync.right + length // 2
+        if length >= len("changes"):
+            for y, word in enumerate(("queued", f" {queued} ", "changes"), self._middle_y - 1):
+                self._canvas.put_centered(middle, y, word, Tone.DATA)
+        else:
+            self._canvas.put_centered(middle, self._middle_y - 1, choose_label([str(queued)], length), Tone.DATA)
 
     def _draw_box(self, box: Box, frame: Region, problem: str) -> None:
         canvas = self._canvas

@@ -11,7 +11,7 @@ from typing import NamedTuple
 
 from totemviz.activities.stall.cluster import StallCluster
 from totemviz.activities.stall.pictures import survival
-from totemviz.activities.stall.pictures.bar import draw_bars
+from totemviz.activities.stall.pictures.bar import draw_bar
 from totemviz.activities.stall.pictures.ending import ONE_ROW_WIDTH, draw_ending
 from totemviz.activities.stall.pictures.figure import Figure
 from totemviz.activities.stall.run import FAST_SPEED, StallRun
@@ -30,8 +30,9 @@ _MIN_WIDTH_WITH_MARGINS = 56
 _MIN_WIDTH_FOR_ONE_LINE = 76
 """The minimum width at which a cluster's description appears beside its title."""
 _NARROW_ENDING_HEIGHT = 17
-_BLOCKS_HEIGHT = 6
-"""The height of a cluster's ending that has only a heading and one row of short blocks."""
+_ONE_ROW_HEIGHT = 4
+"""The height of one row of short blocks, with their times and a gap."""
+_TWO_ROWS_HEIGHT = 6
 _GAP = 2
 """The minimum number of columns between two pieces of text in a row."""
 _ANNOUNCEMENT_S = 4
@@ -39,11 +40,11 @@ _ANNOUNCEMENT_S = 4
 
 
 class _Spacing(NamedTuple):
-    """The heights in rows of the gap below the title, the ring, and the bars with their gaps."""
+    """The heights in rows of the gap below the title, the ring, and the bar with its gaps."""
 
     top: int
     ring: int
-    bars: int
+    bar: int
 
     @property
     def height(self) -> int:
@@ -52,21 +53,19 @@ class _Spacing(NamedTuple):
 
 
 # The spacings, from loosest to tightest. On a narrow screen, the heading needs more rows.
-_TIGHTEST_SPACING = _Spacing(top=1, ring=5, bars=1)
+_TIGHTEST_SPACING = _Spacing(top=1, ring=5, bar=1)
 _SPACINGS = (
-    _Spacing(top=2, ring=7, bars=5),
-    _Spacing(top=2, ring=7, bars=4),
-    _Spacing(top=2, ring=7, bars=3),
-    _Spacing(top=2, ring=5, bars=3),
-    _Spacing(top=1, ring=5, bars=3),
-    _Spacing(top=1, ring=5, bars=2),
+    _Spacing(top=2, ring=7, bar=4),
+    _Spacing(top=2, ring=7, bar=3),
+    _Spacing(top=2, ring=5, bar=3),
+    _Spacing(top=1, ring=5, bar=3),
+    _Spacing(top=1, ring=5, bar=2),
 )
 _NARROW_SPACINGS = (
-    _Spacing(top=3, ring=5, bars=5),
-    _Spacing(top=3, ring=5, bars=3),
-    _Spacing(top=2, ring=5, bars=3),
-    _Spacing(top=2, ring=5, bars=2),
-    _Spacing(top=2, ring=5, bars=1),
+    _Spacing(top=3, ring=5, bar=3),
+    _Spacing(top=2, ring=5, bar=3),
+    _Spacing(top=2, ring=5, bar=2),
+    _Spacing(top=2, ring=5, bar=1),
 )
 
 
@@ -94,18 +93,23 @@ def draw_stall(
     is_narrow = content_width < _MIN_WIDTH_WITH_MARGINS
     margin = 1 if is_narrow else 2
     text_width = max(1, content_width - 2 * margin)
-    # Reserve the same number of rows for every note, so that the clusters stay in place.
-    note_rows = ceil(MAX_NOTE_LENGTH / text_width) if note else 0
+    note_rows = ceil(MAX_NOTE_LENGTH / text_width) if note else 0  # The clusters must not move if the note changes.
+    cluster_rows = _TIGHTEST_SPACING.height
+    has_short_heading = text_width >= _MIN_WIDTH_FOR_ONE_LINE
+    if run.has_ended:
+        note_rows = len(wrap_text(note, text_width, height)) if note else 0
+        blocks_height = _ONE_ROW_HEIGHT if text_width >= ONE_ROW_WIDTH else _TWO_ROWS_HEIGHT
+        cluster_rows = blocks_height + (1 if has_short_heading else 2)
     status_y = height - 1
-    has_one_block_row = run.has_ended and text_width >= ONE_ROW_WIDTH
-    min_rows = note_rows + len(clusters) * (_BLOCKS_HEIGHT if has_one_block_row else _TIGHTEST_SPACING.height)
-    chart_rows = _choose_chart_height(status_y - min_rows) if run.should_compare() else 0
+    free_rows = status_y - note_rows - len(clusters) * cluster_rows
+    has_chart = run.should_compare() and free_rows >= survival.MIN_HEIGHT
+    chart_rows = min(free_rows, survival.MAX_HEIGHT) if has_chart else 0
     rows = status_y - chart_rows
     heights = _divide_rows(rows, len(clusters), note_rows, is_narrow=is_narrow, has_ended=run.has_ended)
 
     spare_rows = max(0, rows - heights.note - len(clusters) * heights.cluster)
     area = Region((width - content_width) // 2, spare_rows // 2, content_width, heights.cluster)
-    heading_height = 1 + heights.spacing.top
+    heading_height = 1 if has_short_heading and heights.cluster <= 1 + _ONE_ROW_HEIGHT else 1 + heights.spacing.top
     for cluster in clusters:
         canvas.fill(area._replace(height=1), Tone.BLOCK)
         inner = area.shrink(left=margin, right=margin)
@@ -115,20 +119,13 @@ def draw_stall(
     if chart_rows:
         canvas.fill(area._replace(height=1), Tone.BLOCK)
         chart = area.shrink(left=margin, right=margin)._replace(height=chart_rows)
-        survival.draw_survival(canvas, chart, run.filesystem)
+        survival.draw_survival(canvas, chart, run.clusters[-1])
         area = area.translate((0, chart_rows))
     if heights.note:
         for y, line in enumerate(wrap_text(note, text_width, heights.note), area.y):
             canvas.put(area.x + margin, y, line, Tone.HEAD if run.has_ended else Tone.DIM, bold=run.has_ended)
     _draw_status(canvas, Region(0, status_y, width, 1), area.x + margin, run, statuses)
     return canvas
-
-
-def _choose_chart_height(free_rows: int) -> int:
-    """Return the height of the survival chart, or 0 if it doesn't fit. The tall chart leaves rows for the clusters."""
-    if free_rows >= survival.TALL_HEIGHT + _BLOCKS_HEIGHT:
-        return survival.TALL_HEIGHT
-    return survival.SHORT_HEIGHT if free_rows >= survival.SHORT_HEIGHT else 0
 
 
 def _divide_rows(rows: int, cluster_count: int, note_rows: int, *, is_narrow: bool, has_ended: bool) -> _Heights:
@@ -154,7 +151,7 @@ def _draw_heading(canvas: Canvas, area: Region, run: StallRun, cluster: StallClu
     can_wrap_below_title = area.shrink(top=1).height > 1
     if area.width >= _MIN_WIDTH_FOR_ONE_LINE:
         canvas.put(area.x + title_width + _GAP, area.y, sentence, Tone.HEAD)
-        canvas.put(area.x, area.y + 1, setup, Tone.FAINT)
+        canvas.put(area.x, area.y + 1, setup if area.height > 1 else "", Tone.FAINT)
     elif len(sentence) <= area.width or can_wrap_below_title:
         canvas.put_right(area.right, area.y, choose_label([setup], area.width - len(title) - _GAP), Tone.FAINT)
         _draw_text(canvas, area.shrink(top=1), sentence)
@@ -176,7 +173,7 @@ def _draw_cluster(canvas: Canvas, area: Region, run: StallRun, cluster: StallClu
         return
     is_faded = cluster.chain.is_removed and len(run.clusters) > 1
     Figure(canvas, area._replace(height=spacing.ring), cluster, run.token_laps, is_faded=is_faded).draw()
-    draw_bars(canvas, area.shrink(top=spacing.ring), cluster, is_faded=is_faded)
+    draw_bar(canvas, area.shrink(top=spacing.ring), cluster, is_faded=is_faded, is_final=run.is_stopped)
 
 
 def _draw_status(canvas: Canvas, row: Region, inset: int, run: StallRun, statuses: Sequence[Line]) -> None:

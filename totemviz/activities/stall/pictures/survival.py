@@ -1,7 +1,8 @@
 """The chart that compares how long a node survives a stalled disk on ext4 and on ZFS, on one time axis.
 
 Its runs cover several minutes each, so they are simulated in advance and stored in `survival.toml`. They have HA, and
-their write-ahead log grows as fast as it did on the quiet real nodes that we measured.
+their write-ahead log grows as fast as it did on the quiet real nodes that we measured. The user's own
+stall replaces the run that began in the same way.
 """
 
 from __future__ import annotations
@@ -11,12 +12,14 @@ from pathlib import Path
 
 import msgspec
 
-from totemviz.activities.stall.cluster import WAL_START_PERCENT
+from totemviz.activities.stall.cluster import WAL_START_PERCENT, StallCluster
 from totemviz.events.events import FileSystem
+from totemviz.events.status import State
+from totemviz.units import SECOND
 from totemviz.views.drawing.canvas import Canvas
 from totemviz.views.drawing.geometry import Region
 from totemviz.views.drawing.palette import Tone
-from totemviz.views.drawing.text import choose_label, measure_line
+from totemviz.views.drawing.text import choose_label
 from totemviz.views.drawing.wires import IDLE_COLOR
 
 
@@ -32,54 +35,61 @@ class Survival(msgspec.Struct, frozen=True):
 RESULTS_PATH = Path(__file__).with_suffix(".toml")
 RUNS = msgspec.convert(tomllib.loads(RESULTS_PATH.read_text(encoding="utf-8"))["runs"], list[Survival])
 
-SHORT_HEIGHT = len(RUNS) + 4
-"""The rows for the title, the legend, the runs, the axis, and a gap."""
-TALL_HEIGHT = SHORT_HEIGHT + len(RUNS) + 1
-"""The height with a gap before each run and before the axis."""
+MIN_HEIGHT = 2 * len(RUNS) + 2
+"""The rows for the title, the runs with their captions, and the axis."""
+_SPACED_HEIGHT = MIN_HEIGHT + len(RUNS)
+MAX_HEIGHT = _SPACED_HEIGHT + 1
 
 _MINUTE_S = 60
 _LONGEST_S = max(run.reset_s for run in RUNS)
 _MIN_WIDE_WIDTH = 66
 _LEVELS = "▁▂▃▄▅▆▇"
-_OWN_RUN_LABELS = ("  ◂ like your stall", " ◂ like yours", " ◂ yours")
 
 
-def draw_survival(canvas: Canvas, area: Region, watched: FileSystem) -> None:
-    """Draw the chart from its title down. The run that begins like the user's own stall on `watched` is marked."""
-    is_wide = area.width >= _MIN_WIDE_WIDTH
+def draw_survival(canvas: Canvas, area: Region, watched: StallCluster) -> None:
+    """Draw the chart from its title down. If one stall has reset the node in `watched`, that run is included."""
     x = canvas.put(area.x, area.y, "How long C survives", Tone.HEAD, bold=True)
-    setups = ["  in a quiet cluster with HA (measured model)", "  in a quiet cluster"]
+    setups = [" a stalled disk with HA (measured model)", " a stalled disk"]
     canvas.put(x, area.y, choose_label(setups, area.right - x), Tone.DIM)
-    log_name = "write-ahead log" if is_wide else "log"
-    legend = [(f"▁▃▅▇ {log_name} fills  ", Tone.DATA), ("━━ pmxcfs blocked", Tone.PROBLEM)]
-    canvas.put_line(area.right - measure_line(legend), area.y + 1, legend)
-
-    names = [_name_run(run, is_wide=is_wide) for run in RUNS]
-    reset_label = "✕ reset at" if is_wide else "✕"
-    plot = area.shrink(left=max(map(len, names)) + 2, right=len(f"{reset_label} 0 min"))
+    reset_label = "✕ reset at" if area.width >= _MIN_WIDE_WIDTH else "✕"
+    plot = area.shrink(left=len("ext4  "), right=len(f"{reset_label} 0.0 min"))
     columns_per_s = plot.width / _LONGEST_S
-
-    pitch = 2 if area.height >= TALL_HEIGHT else 1
-    y = area.y + 1 + pitch
-    for run, name in zip(RUNS, names, strict=True):
-        canvas.put(area.x, y, name, Tone.DIM)
+    own_run = _read_own_run(watched)
+    pitch = 3 if area.height >= _SPACED_HEIGHT else 2
+    y = area.y + (2 if area.height >= MAX_HEIGHT else 1)
+    for stored in RUNS:
+        is_own = own_run and (own_run.filesystem, own_run.wal_percent) == (stored.filesystem, stored.wal_percent)
+        run = own_run if own_run and is_own else stored
         canvas.put(area.x, y, run.filesystem.label, Tone.HEAD, bold=True)
         x = canvas.put(plot.x, y, _format_rising_log(run, round(run.blocked_s * columns_per_s)), Tone.DATA)
+        _draw_caption(canvas, Region.from_corners(plot.x, y + 1, area.right, y + 2), run, "busy" if is_own else "quiet")
         x = canvas.put(x, y, "━" * (plot.x + round(run.reset_s * columns_per_s) - x), Tone.PROBLEM)
-        minutes = round(2 * run.reset_s / _MINUTE_S) / 2  # The phase of HA's timers makes more precision meaningless.
-        x = canvas.put(x, y, f"{reset_label} {minutes:g} min", Tone.HEAD, bold=True)
-        if run.filesystem is watched and (watched is FileSystem.EXT4 or run.wal_percent == WAL_START_PERCENT):
-            canvas.put(x, y, choose_label(_OWN_RUN_LABELS, area.right - x), Tone.DIM)
+        time = f"{run.reset_s} s" if run.reset_s < 2 * _MINUTE_S else f"{run.reset_s / _MINUTE_S:.1f} min"
+        x = canvas.put(x, y, f"{reset_label} {time}", Tone.HEAD, bold=True)
+        canvas.put(x, y, "  ◂ your stall" if is_own else "", Tone.TEXT)
         y += pitch
-    _draw_axis(canvas, Region(plot.x, y, plot.width, 1), columns_per_s * _MINUTE_S)
-    canvas.put_right(plot.x - 1, y, "disk stalls", Tone.DIM)
+    _draw_axis(canvas, Region(plot.x, y + 2 - pitch, plot.width, 1), columns_per_s * _MINUTE_S)
 
 
-def _name_run(run: Survival, *, is_wide: bool) -> str:
-    if run.filesystem is FileSystem.EXT4:  # pmxcfs blocks at any level of the log.
-        return run.filesystem.label
-    level = f"{run.wal_percent}%{' full' if is_wide else ''}" if run.wal_percent else "empty"
-    return f"{run.filesystem.label} log {level}"
+def _read_own_run(cluster: StallCluster) -> Survival | None:
+    dominoes = cluster.list_dominoes()
+    if len(cluster.list_stalls()) != 1 or not dominoes.keys() >= {State.PMXCFS_BLOCKED, State.FENCED}:
+        return None
+    start_ns = dominoes[State.DISK_HUNG].start_ns
+    times_s = [round((dominoes[state].start_ns - start_ns) / SECOND) for state in (State.PMXCFS_BLOCKED, State.FENCED)]
+    return Survival(cluster.filesystem, WAL_START_PERCENT if cluster.filesystem is FileSystem.ZFS else 0, *times_s)
+
+
+def _draw_caption(canvas: Canvas, row: Region, run: Survival, load: str) -> None:
+    """Explain a run's colors below it. The `load` of its cluster determines how fast the log fills."""
+    x = row.x
+    causes = ["even a plain write, with no fsync, blocks pmxcfs within seconds", "a plain write blocks pmxcfs"]
+    if run.filesystem is FileSystem.ZFS:
+        level = f"{run.wal_percent}% full" if run.wal_percent else "empty"
+        causes = [" ▸ when full, fsync blocks", " ▸ fsync blocks"]
+        fills = [f"pmxcfs's log starts {level} ({load} cluster)", f"pmxcfs's log: {level}"]
+        x = canvas.put(x, row.y, choose_label(fills, row.width - len(causes[-1])), Tone.DATA)
+    canvas.put(x, row.y, choose_label(causes, row.right - x), Tone.PROBLEM)
 
 
 def _format_rising_log(run: Survival, width: int) -> str:
