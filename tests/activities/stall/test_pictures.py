@@ -244,7 +244,7 @@ class BarChecker:
             return
         percent = int(match[1])
         assert match[2].count("█") == pytest.approx(len(match[2]) * percent / 100, abs=1)
-        if "replay" in match[3]:
+        if "emptying" in match[3]:
             assert not is_in(cluster, State.DISK_HUNG)
             assert count_log_pages(cluster) < 200
         elif "log is full" in match[3]:

@@ -42,14 +42,14 @@ _FADED_COLORS = _Colors(IDLE_COLOR, IDLE_COLOR, Tone.FAINT)
 _STOPPED_COLORS = _Colors(None, None, Tone.SUCCESS)
 
 
-def draw_bar(canvas: Canvas, area: Region, cluster: StallCluster, *, is_faded: bool, is_final: bool) -> None:
+def draw_bar(canvas: Canvas, area: Region, cluster: StallCluster, *, is_faded: bool, is_still: bool) -> None:
     """Draw the countdown, or else the write-ahead log after a stall on ZFS.
 
-    A stopped countdown waits for the log to drain, unless the picture `is_final` because the clock has stopped.
+    A stopped countdown waits for the log to drain, unless the picture `is_still` because the clock isn't running.
     """
     row = Region(area.x, area.y + (1 if area.height > 2 else 0), area.width, 1)
     has_log = cluster.filesystem is FileSystem.ZFS and bool(cluster.list_stalls()) and not cluster.chain.is_fenced
-    is_draining = cluster.has_recent_checkpoint and not is_final
+    is_draining = cluster.has_recent_checkpoint and not is_still
     if has_log and cluster.chain.countdown is None and (cluster.rescue is None or is_draining):
         _draw_log(canvas, row, cluster, is_draining=is_draining)
     else:
@@ -89,7 +89,7 @@ def _draw_log(canvas: Canvas, row: Region, cluster: StallCluster, *, is_draining
     labels = ("log is full: fsync", "log is full") if is_full else ("100% forces fsync", "then fsync")
     if is_draining and cluster.checkpoint_ns is not None:
         pages += round((CHECKPOINT_PAGES - pages) * max(0, 1 - (cluster.now_ns - cluster.checkpoint_ns) / _DRAIN_NS))
-        labels = ("emptying (replay)", "emptying")
+        labels = ("emptying (slowed)", "emptying")
     is_wide = row.width >= _MIN_WIDTH_WITH_LONG_LABEL
     x = canvas.put(row.x, row.y, f"pmxcfs's log {100 * pages // CHECKPOINT_PAGES:>3}% ", Tone.HEAD)
     label_width = len(_LIMIT_LABELS[State.FENCED]) + _TIME_WIDTH if is_wide else len("┃ log is full")

@@ -49,7 +49,7 @@ def draw_ending(canvas: Canvas, area: Region, cluster: StallCluster) -> None:
     else:
         y = _draw_list(canvas, area, blocks)
     if cluster.recovered_ns is not None and y < area.bottom:
-        draw_bar(canvas, area.shrink(top=y - area.y), cluster, is_faded=False, is_final=True)
+        draw_bar(canvas, area.shrink(top=y - area.y), cluster, is_faded=False, is_still=True)
 
 
 def _list_blocks(cluster: StallCluster) -> list[_Block]:

@@ -173,7 +173,8 @@ def _draw_cluster(canvas: Canvas, area: Region, run: StallRun, cluster: StallClu
         return
     is_faded = cluster.chain.is_removed and len(run.clusters) > 1
     Figure(canvas, area._replace(height=spacing.ring), cluster, run.token_laps, is_faded=is_faded).draw()
-    draw_bar(canvas, area.shrink(top=spacing.ring), cluster, is_faded=is_faded, is_final=run.is_stopped)
+    is_still = run.is_stopped or run.is_paused
+    draw_bar(canvas, area.shrink(top=spacing.ring), cluster, is_faded=is_faded, is_still=is_still)
 
 
 def _draw_status(canvas: Canvas, row: Region, inset: int, run: StallRun, statuses: Sequence[Line]) -> None:

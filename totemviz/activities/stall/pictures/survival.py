@@ -38,7 +38,7 @@ RUNS = msgspec.convert(tomllib.loads(RESULTS_PATH.read_text(encoding="utf-8"))["
 MIN_HEIGHT = 2 * len(RUNS) + 2
 """The rows for the title, the runs with their captions, and the axis."""
 _SPACED_HEIGHT = MIN_HEIGHT + len(RUNS)
-MAX_HEIGHT = _SPACED_HEIGHT + 1
+MAX_HEIGHT = _SPACED_HEIGHT + 2
 
 _MINUTE_S = 60
 _LONGEST_S = max(run.reset_s for run in RUNS)
@@ -56,7 +56,7 @@ def draw_survival(canvas: Canvas, area: Region, watched: StallCluster) -> None:
     columns_per_s = plot.width / _LONGEST_S
     own_run = _read_own_run(watched)
     pitch = 3 if area.height >= _SPACED_HEIGHT else 2
-    y = area.y + (2 if area.height >= MAX_HEIGHT else 1)
+    y = area.y + (2 if area.height > _SPACED_HEIGHT else 1)
     for stored in RUNS:
         is_own = own_run and (own_run.filesystem, own_run.wal_percent) == (stored.filesystem, stored.wal_percent)
         run = own_run if own_run and is_own else stored
@@ -68,7 +68,8 @@ def draw_survival(canvas: Canvas, area: Region, watched: StallCluster) -> None:
         x = canvas.put(x, y, f"{reset_label} {time}", Tone.HEAD, bold=True)
         canvas.put(x, y, "  ◂ your stall" if is_own else "", Tone.TEXT)
         y += pitch
-    _draw_axis(canvas, Region(plot.x, y + 2 - pitch, plot.width, 1), columns_per_s * _MINUTE_S)
+    axis_y = y - 1 if _SPACED_HEIGHT <= area.height < MAX_HEIGHT else y
+    _draw_axis(canvas, Region(plot.x, axis_y, plot.width, 1), columns_per_s * _MINUTE_S)
 
 
 def _read_own_run(cluster: StallCluster) -> Survival | None:
