@@ -247,3 +247,19 @@ def test_untouched_new_session_does_not_move_an_identical_autosave_to_the_top():
     session.advance(SECOND)
     autosaver.save(at_exit=True)
     assert [path.stat().st_mtime for path in list_autosave_paths()] == [0]
+
+
+def test_stepping_in_a_resumed_session_keeps_what_another_instance_has_added():
+    autosaver = Autosaver(session := start_simulation())
+    write_file(session, "first.cfg")
+    save_periodically(autosaver)
+    resumed, job = prepare_autosave(autosaver.path)
+    run_job(job)
+    other_autosaver = Autosaver(resumed)
+    resumed.advance(SECOND)
+    save_periodically(other_autosaver)
+    write_file(session, "second.cfg")
+    save_periodically(autosaver)
+    resumed.advance(SECOND)
+    save_periodically(other_autosaver)
+    assert sorted(len(autosave.interventions) for autosave in list_autosaves()) == [1, 2]

@@ -16,7 +16,7 @@ from totemviz.activities.lessons.phases import Phase
 from totemviz.activities.lessons.task_solver import wait_for_task_job
 from totemviz.jobs import run_job
 from totemviz.session.speeds import SPEEDS
-from totemviz.sim.interventions import CutLinks, CutPower, RestoreLinks
+from totemviz.sim.interventions import CutLinks, CutPower, RestoreLinks, SendMessage
 from totemviz.units import SECOND
 from totemviz.views.names import Page
 
@@ -237,3 +237,19 @@ async def test_lesson_that_is_resumed_after_a_rewind_does_not_repeat_the_previou
         assert user.workspace.lesson.index == 1
         await finish_phase(user)
         assert read_running_guests(user) == [["110"], ["120"]]
+
+
+@pytest.mark.slow
+async def test_advice_about_a_likely_mistake_comes_before_the_offer_to_undo() -> None:
+    async with drive(open_lesson("dead-node"), SMALL) as user:
+        run = user.workspace.lesson
+        await finish_phase(user)
+        cut_power, write = run.step.solution
+        for action, wait_s in ((SendMessage(node=1), 0), (cut_power, 9), (write, 1)):
+            run.session.intervene(action)
+            run.update()
+            run.session.advance(wait_s * SECOND)
+        await user.command("faster")
+        assert run.is_undo_offered
+        advice, offer = user.simulator.lessons.text.body
+        assert (advice.text, offer.command_id) == (run.guide.near_miss_text, "undo")

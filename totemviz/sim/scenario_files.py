@@ -119,6 +119,8 @@ def dump_scenario(scenario: Scenario, *, is_shared: bool = False) -> str:
     table: dict[str, Any] = {"format": FORMAT_VERSION, "idle_writes": scenario.idle_writes}
     table |= convert_to_toml_table(scenario)
     database = table.get("start", {}).pop("database_compressed", "")
+    if "session" in table:  # Most runs have neither a talk nor an origin, whose tables would be empty.
+        table["session"] = {key: value for key, value in table["session"].items() if value != {}}
     text = escape_long_keys(tomlkit.dumps(table))
     if is_shared or scenario.session is not None:
         _refuse_unreadable(text)

@@ -9,7 +9,7 @@ import pytest
 from tests.activities.lessons.curious_learner import Learner, inject_random_fault, is_told_to_undo
 from tests.tiers import IS_NIGHTLY, mark_all_but
 from totemviz.activities.catalog import find_lesson
-from totemviz.activities.lessons.live_tasks import StallTask
+from totemviz.activities.lessons.live_tasks import Goal, StallTask
 from totemviz.activities.lessons.model_run import restart_task_job, watch_for_dead_ends
 from totemviz.activities.lessons.phases import Phase
 from totemviz.activities.lessons.runner import LessonRun
@@ -108,8 +108,12 @@ def test_random_toggles_of_the_disk_end_in_success_or_in_advice(name: str, seed:
         for _ in range(rng.randrange(100)):
             stall.tick()
     end_ns = stall.now_ns + 2 * LONGEST_STALL_NS
-    while not task.is_done and not task.feedback and task.is_subtask_done:
+    while not task.is_done and not task.feedback:
         assert stall.now_ns < end_ns
+        is_asked_to_stall = not task.is_subtask_done and not stall.is_stalled
+        is_asked_to_release = not task.is_subtask_done and stall.is_stalled and task._setup.until is Goal.REJOINED
+        if is_asked_to_stall or is_asked_to_release:
+            stall.toggle_disk()
         stall.tick()
 
 
@@ -201,4 +205,21 @@ def test_failed_write_is_not_an_ok() -> None:
     while not any(write.failed for write in run.session.cursor.state.writes.values()):
         wait_for_pause_s(run)
     assert run.is_at_task(1)
+    assert run.is_undo_offered
+
+
+@pytest.mark.parametrize("name", COURSE_ORDER)
+def test_every_check_of_a_write_says_which_result_it_means(name: str) -> None:
+    checks = [check for step in find_lesson(name).steps for check in step.check if check.event == "write_finished"]
+    assert [check for check in checks if "result" not in check.where] == []
+
+
+def test_playback_continues_while_the_solution_is_being_measured() -> None:
+    run = open_task("catching-up", 0)
+    results = [None]
+    watch_for_dead_ends(run, lambda job: lambda: results[-1])
+    act(run, RestoreLinks(), CutPower(node=3))
+    assert run.session.advance(20 * SECOND)
+    results.append(SECOND)
+    assert wait_for_pause_s(run) < 1
     assert run.is_undo_offered

@@ -19,8 +19,10 @@ from totemviz.units import SECOND
 
 UNDO_OFFER = (
     "The task still isn't complete, and your extra action might be the reason. "
-    "Press {key:undo} to undo it and restart this step."
+    "Press {key:undo} to undo all extra actions and restart this step."
 )
+SHORT_UNDO_OFFER = "You can also press {key:undo} to restart this step."
+"""The offer that follows the step's own advice about a likely mistake."""
 
 SOLUTION_FACTOR = 2
 MARGIN_NS = SECOND
@@ -45,14 +47,15 @@ class DeadEndWatch:
     Args:
         run: A lesson whose task is open in a simulation.
         guide: The guide of that lesson.
-        measure_solution_ns: Returns the virtual time that the task's solution takes. It is slow, so it is called late.
+        measure_solution_ns: Returns the virtual time that the task's solution takes, or None until that is known. It is
+            slow, so it is called late.
 
     Attributes:
         extra_actions: The learner's extra actions on the current branch, including those in earlier steps.
         is_undo_offered: Whether the task seems to be impossible.
     """
 
-    def __init__(self, run: LessonState, guide: TaskGuide, measure_solution_ns: Callable[[], int]) -> None:
+    def __init__(self, run: LessonState, guide: TaskGuide, measure_solution_ns: Callable[[], int | None]) -> None:
         assert isinstance(run.session, Simulation)
         assert run.step is not None
         self._run = run
@@ -86,7 +89,9 @@ class DeadEndWatch:
         waited_ns = self._session.cursor_time_ns - self._since_ns
         if not self.extra_actions or waited_ns < self._patience_ns:
             return False
-        self._patience_ns = SOLUTION_FACTOR * self._measure_solution_ns() + self._margin_ns
+        if (solution_ns := self._measure_solution_ns()) is None:
+            return False
+        self._patience_ns = SOLUTION_FACTOR * solution_ns + self._margin_ns
         if waited_ns < self._patience_ns:
             return False
         self._patience_ns = RETRY_FACTOR * waited_ns

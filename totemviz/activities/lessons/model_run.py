@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from contextlib import suppress
-from functools import cache, partial
+from functools import cache
 
 from totemviz.activities.lessons import sessions
 from totemviz.activities.lessons.runner import LessonRun, LessonRunSnapshot
@@ -11,9 +12,19 @@ from totemviz.activities.lessons.task_solver import solve_steps_job, solve_task_
 from totemviz.jobs import Job, run_job
 
 
-def watch_for_dead_ends(run: LessonRun) -> None:
-    """Make a learner's run pause and offer an undo if an extra action seems to prevent a task from completing."""
-    run.measure_solution_ns = cache(partial(_measure_solution_ns, run))
+def _finish_now(job: Job[int]) -> Callable[[], int]:
+    result = run_job(job)
+    return lambda: result
+
+
+def watch_for_dead_ends(run: LessonRun, start: Callable[[Job[int]], Callable[[], int | None]] = _finish_now) -> None:
+    """Make a learner's run pause and offer an undo if an extra action seems to prevent a task from completing.
+
+    Measuring a solution can take seconds. `start` begins that job, and returns a function that returns the job's
+    result, or None until there is one.
+    """
+    start_once = cache(lambda index: start(_measure_solution_job(run, index)))
+    run.measure_solution_ns = lambda index: start_once(index)()
 
 
 def restart_task_job(run: LessonRun) -> Job[None]:
@@ -36,9 +47,10 @@ def _open_model_run_job(run: LessonRun, index: int) -> Job[LessonRun]:
     return model_run
 
 
-def _measure_solution_ns(run: LessonRun, index: int) -> int:
-    model_run = run_job(_open_model_run_job(run, index))
+def _measure_solution_job(run: LessonRun, index: int) -> Job[int]:
+    """Return a job that returns the virtual time that the solution of a step takes, in nanoseconds."""
+    model_run = yield from _open_model_run_job(run, index)
     start_ns = model_run.session.cursor_time_ns
     with suppress(ValueError):  # A lesson that is still being written can have an impossible solution.
-        run_job(solve_task_job(model_run))
+        yield from solve_task_job(model_run)
     return model_run.session.cursor_time_ns - start_ns

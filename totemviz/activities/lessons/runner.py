@@ -73,8 +73,8 @@ class LessonRun(LessonState):
         pages: The earlier pages, which the learner can reread. While a page is shown, `index` and `session` refer to
             that page, and the lesson is paused as it is for an explanation.
         retry_feedback: The feedback on a wrong answer to the question after the task, or "" if there is none.
-        measure_solution_ns: Returns the virtual time that the solution of the step at an index takes. Dead ends are
-            detected only after `model_run.watch_for_dead_ends` has set this.
+        measure_solution_ns: Returns the virtual time that the solution of the step at an index takes, or None until
+            that is known. Dead ends are detected only after `model_run.watch_for_dead_ends` has set this.
     """
 
     def __init__(self, lesson: Lesson, session: Session, progress: LessonRunSnapshot | None = None) -> None:
@@ -82,7 +82,7 @@ class LessonRun(LessonState):
         self.guide = TaskGuide(self)
         self.pages = PageHistory(self)
         self.retry_feedback = ""
-        self.measure_solution_ns: Callable[[int], int] | None = None
+        self.measure_solution_ns: Callable[[int], int | None] | None = None
         self._order_picker = OrderPicker()
         self._prediction_asked_at: Moment | None = None
         self._newly_completed: list[LessonStep] = []

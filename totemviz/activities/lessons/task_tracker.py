@@ -16,7 +16,7 @@ from totemviz.activities.event_patterns import EventMatcher
 from totemviz.activities.lessons.learner_actions import TIMED_COMMANDS
 from totemviz.activities.lessons.placeholders import fill_placeholders
 from totemviz.activities.lessons.schema import NEAR_MISS_EVENT_NAME, AnticipatedMistake, LessonStep, TaskCheck
-from totemviz.events.events import BODY_BY_KIND, Event, NodeInfo, WriteFinished
+from totemviz.events.events import BODY_BY_KIND, Event, NodeInfo
 from totemviz.model.debugger.conditions import Condition, compile_condition
 from totemviz.model.state.cluster import ClusterState
 from totemviz.protocols.totem.states import COMMIT, RECOVERY
@@ -74,10 +74,6 @@ class _CheckState:
         return self.completed_by is not None or self.goal is not None or self.forbidden is not None
 
     def matches(self, event: Event) -> bool:
-        """Return whether the event matches the pattern. A failed write counts only if the pattern has a `result`."""
-        is_failure = isinstance(event.body, WriteFinished) and event.body.failed
-        if is_failure and "result" not in self.check.where:
-            return False
         return self.matcher is not None and self.matcher.matches(event)
 
     def is_in_order(self, event: Event) -> bool:

@@ -83,7 +83,7 @@ class LessonController:
     def _open(self, run: LessonRun) -> None:
         if self.workspace.lesson is None and isinstance(self.workspace.session, Simulation):
             self._own_simulation = self.workspace.session
-        watch_for_dead_ends(run)
+        watch_for_dead_ends(run, self.workspace.start_background_job)
         self.workspace.open(run.session, run, boot=False)
         self.workspace.show_progress_warning()
         if self.workspace.progress.resume_notice and not is_challenge(run.lesson):

@@ -11,7 +11,7 @@ from collections.abc import Iterator
 from typing import Literal, NamedTuple
 
 from totemviz.activities.lessons.challenges import is_challenge
-from totemviz.activities.lessons.dead_ends import UNDO_OFFER
+from totemviz.activities.lessons.dead_ends import SHORT_UNDO_OFFER, UNDO_OFFER
 from totemviz.activities.lessons.phases import Phase
 from totemviz.activities.lessons.quiz import CHOICE_KEYS, Question
 from totemviz.activities.lessons.runner import LessonRun
@@ -161,6 +161,9 @@ def _iter_body(run: LessonRun) -> Iterator[Paragraph]:
     elif run.phase is Phase.EXPLAIN:
         # A question after the task always ends with a correct answer.
         yield _mark_feedback(run.explanation, is_wrong=run.prediction_result is False and step.saw is None)
+    elif run.is_undo_offered and run.guide.near_miss_text:
+        yield Paragraph(run.guide.near_miss_text, GLYPH_WRONG, "wrong")
+        yield Paragraph(SHORT_UNDO_OFFER, command_id="undo")
     elif run.is_undo_offered:
         yield Paragraph(UNDO_OFFER, GLYPH_WRONG, "wrong", command_id="undo")
     elif mistake := run.retry_feedback or run.guide.near_miss_text:

@@ -48,7 +48,7 @@ def describe_pause(workspace: WorkspaceApi) -> str:
 
 def _describe_dead_end(workspace: WorkspaceApi) -> str:
     undo, play = map(workspace.keymap.describe, ("undo", "play"))
-    return f"Paused. Press {undo} to undo your extra action, or {play} to keep waiting."
+    return f"Paused. Press {undo} to restart this step, or {play} to keep waiting."
 
 
 def describe_idle(workspace: WorkspaceApi) -> str:

@@ -2,7 +2,7 @@
 
 export class DownloadError extends Error {
     constructor(what) {
-        super(`Can't download ${what}. Check your network connection.`);
+        super(`Can't download ${what}. Check your network connection, or reload the page.`);
     }
 }
 
