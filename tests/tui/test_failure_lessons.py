@@ -243,7 +243,6 @@ async def test_lesson_that_is_resumed_after_a_rewind_does_not_repeat_the_previou
 async def test_advice_about_a_likely_mistake_comes_before_the_offer_to_undo() -> None:
     async with drive(open_lesson("dead-node"), SMALL) as user:
         run = user.workspace.lesson
-        await finish_phase(user)
         cut_power, write = run.step.solution
         for action, wait_s in ((SendMessage(node=1), 0), (cut_power, 9), (write, 1)):
             run.session.intervene(action)
