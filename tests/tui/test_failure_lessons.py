@@ -251,4 +251,5 @@ async def test_advice_about_a_likely_mistake_comes_before_the_offer_to_undo() ->
         await user.command("faster")
         assert run.is_undo_offered
         advice, offer = user.simulator.lessons.text.body
-        assert (advice.text, offer.command_id) == (run.guide.near_miss_text, "undo")
+        assert advice.text == run.guide.near_miss_text.replace("{key:undo}", "`u`")
+        assert offer.command_id == "undo"
