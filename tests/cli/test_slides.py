@@ -121,7 +121,9 @@ def test_the_slides_of_an_own_capture_have_no_path_and_no_key(tmp_path: Path):
     html, _ = export(tmp_path, *paths)
     assert read_headlines(html)
     key = next(Path(path) for path in paths if Path(path).name == "authkey").read_bytes()[:12]
-    assert [text for text in (str(Path(paths[0]).parent), key.hex(), b64encode(key).decode()) if text in html] == []
+    assert [
+        text for text in (Path(paths[-1]).name, "pve1.pcap", key.hex(), b64encode(key).decode()) if text in html
+    ] == []
     assert "base64," not in html
 
 

@@ -97,6 +97,7 @@ def test_default_parameters_of_every_fault_are_valid() -> None:
         ("any", "migrate_guest target=Z", "There is no node “Z”"),
         ("Partition", "A B C", "Remove at least one node"),
         ("Stall", "", "Example: 90s"),
+        ("Partition", "", "Example: A$"),
         ("Turn off the switch", "", r"^Enter a value\. Example: 120s$"),
     ],
 )

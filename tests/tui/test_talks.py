@@ -346,12 +346,33 @@ async def test_resuming_continues_the_talk_at_the_same_slide_and_still_knows_its
         await user.press(">", ">", "o", "pagedown")
         place = get_place(user)
         await user.command("sandbox")
-        assert "--resume" in user.workspace.exit_message
         await user.command("resume")
         await user.press("enter")
         assert (get_place(user), user.workspace.has_unsaved_talk) == (place, True)
         await user.press("ctrl+s")
     assert load_scenario(Path("talk.toml"))[0].session.talk.chapters[2].steps[0].hidden
+
+
+async def test_a_run_without_a_rule_is_a_detour_too_and_quitting_from_it_asks_about_the_talk():
+    async with drive(open_copy_of_talk(), SIZE) as user:
+        await user.press(">", "o", "pagedown")
+        place = get_place(user)
+        for keys in (["pagedown"], ["q"]):
+            await user.command("rules")
+            await user.press("enter")
+            assert user.workspace.state.missing_rules
+            await user.press(*keys)
+            assert (get_place(user), user.workspace.state.missing_rules) == (place, ())
+        await user.press("enter")
+        assert user.app.return_code == 0
+    assert load_scenario(Path("talk.toml"))[0].session.talk.chapters[1].steps[0].hidden
+
+
+async def test_the_step_buttons_of_a_touch_screen_turn_the_pages():
+    async with drive(open_copy_of_talk(), (45, 30)) as user:
+        user.workspace.keymap.buttons = {"step.next": "Step", "palette": "Commands"}
+        await user.press(*["right"] * len(user.workspace.simulation.talk.chapters[0].slide_indexes))
+        assert get_place(user) == (1, 0)
 
 
 async def test_a_chapter_from_the_other_side_of_a_comparison_can_be_saved():

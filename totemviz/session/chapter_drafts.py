@@ -111,10 +111,12 @@ def summarize_run_job(session: Session, look: Look) -> Job[Chapter]:
             moments = yield from _play_simulation_job(session, look)
     else:
         moments = yield from _play_recording_job(session, look)
-    run = session.cursor.state.run
+    run = session.timeline.start
+    is_named_after_files = session.cursor.state.is_recorded and not session.example_name
+    title = "A recording of a real cluster" if is_named_after_files else run.title or "A simulated run"
     ends_demo = moments[-1].time_ns == session.demo_end_ns
     steps = tuple(map(KeptStep, moments))
-    return Chapter(run.display_title if run else "", session.branch, look, steps, ends_demo=ends_demo)
+    return Chapter(title, session.branch, look, steps, ends_demo=ends_demo)
 
 
 def _play_simulation_job(session: Simulation, look: Look) -> Job[list[Moment]]:

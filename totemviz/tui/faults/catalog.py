@@ -175,7 +175,13 @@ class FaultMenuEntry(NamedTuple):
         except UserError as error:
             is_answer_missing = self.kind is not None and not typed
             problem = "Enter a value." if is_answer_missing else str(error)
-            raise UserError(f"{problem} Example: {self.default}") from None
+            example = self.suggest_parameters([info.label for info in infos])
+            raise UserError(f"{problem} Example: {example}") from None
+
+    def suggest_parameters(self, labels: list[str]) -> str:
+        """Return the default parameters, in which `{half}` stands for the first half of the nodes with these labels."""
+        half_count = max(1, len(labels) // 2)
+        return self.default.format(half=" ".join(labels[:half_count]))
 
     def _read_answer(self, kind: type[Intervention], text: str, nodes: list[NodeInfo]) -> dict[str, object]:
         """Parse the user's answer into a dict of fields. The user can omit the names of the fields in `asks`."""

@@ -198,16 +198,12 @@ class FaultMenu(Dialog[tuple[Intervention, ...] | None]):
         if not fault.prompt:
             self.dismiss(self._build_interventions(fault, ""))
             return
-        field = PromptField(fault.prompt.format(disks=", ".join(DISK_PROFILES)), self._suggest_parameters(fault))
+        field = PromptField(
+            fault.prompt.format(disks=", ".join(DISK_PROFILES)), fault.suggest_parameters(list(self._labels.values()))
+        )
         prompt = PromptDialog(self._format_label(fault), [field], partial(self._build_interventions, fault), "apply")
         self.query_one(".box").visible = False
         self.app.push_screen(prompt, self._finish_prompt)
-
-    def _suggest_parameters(self, fault: FaultMenuEntry) -> str:
-        """Return the fault's default parameters, in which `{half}` stands for the first half of the nodes."""
-        labels = list(self._labels.values())
-        half_count = max(1, len(labels) // 2)
-        return fault.default.format(half=" ".join(labels[:half_count]))
 
     def _finish_prompt(self, interventions: tuple[Intervention, ...] | None) -> None:
         self.dismiss(interventions)

@@ -115,7 +115,9 @@ class Presenter:
     def open(self) -> None:
         """Begin at the first slide. A resumed session stays where it was, which can be a step of the talk."""
         session = self._session
-        if session.resumed_from is None:
+        if place := self.place:  # The user has returned from another session.
+            self.show(*place)
+        elif session.resumed_from is None:
             self.show(session.talk.chapters[0])
             forward, back = map(self._workspace.keymap.describe, ("page.down", "page.up"))
             self._workspace.show_notice(f"Press {forward} to present, or {back} for the title slide.", is_optional=True)
@@ -181,6 +183,9 @@ class Presenter:
         """
         if (place := self.shown_place) is None:
             return False
+        if self._workspace.keymap.is_touch_screen:  # The buttons for stepping are the only remote there.
+            self.turn_page(direction)
+            return True
         chapter, index = place
         if 0 <= index + direction < len(chapter.steps):
             self.show(chapter, index + direction)

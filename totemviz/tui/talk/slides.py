@@ -103,8 +103,7 @@ def render_slides_job(session: Session, look: Look, page_url: str = "") -> Job[S
         if len(chapter.steps) > MAX_CHAPTER_STEPS:
             chapter = replace(chapter, steps=chapter.steps[:MAX_CHAPTER_STEPS], ends_demo=False)
             warnings.append(f"The slides stop after {MAX_CHAPTER_STEPS} steps.")
-        run = session.timeline.start
-        talk = replace(talk, title=talk.title or run.title, chapters=(chapter,))
+        talk = replace(talk, title=talk.title or chapter.title, chapters=(chapter,))
     if not reopening and any(chapter.look.view in DETAILS_PAGES for chapter in talk.chapters):
         warnings.append("The Details view could reveal your own files, so the slides show the Cluster view instead.")
         talk = talk.with_chapters(map(_avoid_details, talk.chapters))
