@@ -25,6 +25,8 @@ from totemviz.tui.widgets.dialogs import MenuDialog, MenuItem, PromptDialog, Pro
 from totemviz.views.drawing.text import truncate
 from totemviz.views.names import DETAILS_PAGES
 
+NOTE_LABEL = "Note that the audience sees on the first slide (optional)"
+
 _HEADLINE_WIDTH = 60
 
 
@@ -87,7 +89,7 @@ class KeepDialog(PromptDialog[Chapter]):
         self._keymap = keymap
         first_headline, _ = self._read_headlines()
         title = truncate(first_headline.removesuffix("."), MAX_TITLE_CHARS)
-        fields = [PromptField("Title", title), PromptField("Note for the first slide (optional)")]
+        fields = [PromptField("Title", title), PromptField(NOTE_LABEL)]
         super().__init__(f"Keep chapter {len(session.talk.chapters) + 1}", fields, self._create_chapter, "keep")
 
     def compose_content(self) -> ComposeResult:

@@ -12,7 +12,15 @@ from totemviz.session.chapter_drafts import Draft, list_drafts_job
 from totemviz.session.simulation import Simulation
 from totemviz.session.talk import Chapter, Look
 from totemviz.sim.scenario_limits import MAX_CHAPTERS
-from totemviz.tui.talk.dialogs import ChapterList, KeepDialog, check_note, check_title, describe_extent, explain_talks
+from totemviz.tui.talk.dialogs import (
+    NOTE_LABEL,
+    ChapterList,
+    KeepDialog,
+    check_note,
+    check_title,
+    describe_extent,
+    explain_talks,
+)
 from totemviz.tui.talk.presenter import Place, Presenter, Stage
 from totemviz.tui.widgets.dialogs import MenuChoice, MenuItem, PromptDialog, PromptField
 
@@ -198,7 +206,7 @@ class TalkEditor:
             self._replace(replace(chapter, title=check_title(title), note=check_note(note)))
             return True
 
-        fields = [PromptField("Title", chapter.title), PromptField("Note for the first slide (optional)", chapter.note)]
+        fields = [PromptField("Title", chapter.title), PromptField(NOTE_LABEL, chapter.note)]
         self._prompt(PromptDialog(f"Edit chapter {self._session.talk.get_number(chapter)}", fields, apply), chapter)
 
     def _prompt(self, dialog: PromptDialog[bool], row: Chapter | str) -> None:

@@ -120,7 +120,9 @@ class Presenter:
         elif session.resumed_from is None:
             self.show(session.talk.chapters[0])
             forward, back = map(self._workspace.keymap.describe, ("page.down", "page.up"))
-            self._workspace.show_notice(f"Press {forward} to present, or {back} for the title slide.", is_optional=True)
+            self._workspace.show_notice(
+                f"Press {forward} for the next slide, or {back} for the title.", is_optional=True
+            )
         elif places := self.list_places_at_cursor():
             in_view = (place for place in places if place.chapter.look.view == self._stage.look.view)
             self.show(*next(in_view, places[0]))
