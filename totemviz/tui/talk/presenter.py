@@ -5,6 +5,7 @@ The *place* is the step of the talk that was shown last. If the screen shows any
 
 from __future__ import annotations
 
+from functools import partial
 from typing import NamedTuple, Protocol
 from weakref import WeakKeyDictionary
 
@@ -14,8 +15,12 @@ from totemviz.session.simulation import Simulation
 from totemviz.session.stepper import Stepper
 from totemviz.session.talk import Chapter, Identity, Look
 from totemviz.tui.talk.dialogs import TitleSlide
+from totemviz.tui.terminal.delayed_call import call_after_delay
 from totemviz.tui.widgets.footer import HIGH_PRIORITY, RAISED_PRIORITY, TOP_PRIORITY, KeyHint
 from totemviz.tui.workspace.state import Workspace
+
+_PREPARATION_INTERVAL_S = 0.5
+"""While the first slide is shown, one chapter's viewer is created per interval, so that a jump doesn't wait for it."""
 
 
 class Stage(Protocol):
@@ -89,9 +94,12 @@ class Presenter:
         if (place := self.shown_place) is None:
             return None
         chapter, index = place
+        return show_step(self._get_viewer(self._session, chapter), chapter, index)
+
+    def _get_viewer(self, session: Simulation, chapter: Chapter) -> Session:
         if chapter.identity not in self._viewers:
-            self._viewers[chapter.identity] = create_viewer(self._session, chapter)
-        return show_step(self._viewers[chapter.identity], chapter, index)
+            self._viewers[chapter.identity] = create_viewer(session, chapter)
+        return self._viewers[chapter.identity]
 
     # Moving
 
@@ -115,6 +123,9 @@ class Presenter:
     def open(self) -> None:
         """Begin at the first slide. A resumed session stays where it was, which can be a step of the talk."""
         session = self._session
+        for number, chapter in enumerate(session.talk.chapters, start=1):
+            prepare = partial(self._get_viewer, session, chapter)
+            call_after_delay(self._workspace.screen, number * _PREPARATION_INTERVAL_S, prepare)
         if place := self.place:  # The user has returned from another session.
             self.show(*place)
         elif session.resumed_from is None:
