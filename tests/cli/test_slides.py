@@ -14,7 +14,6 @@ from tests.examples.talk_script import Lecturer
 from tests.tui.slide_reader import read_headlines, read_picture, read_saved_run
 from totemviz.examples.demos import find_talk_path
 from totemviz.examples.recordings import find_recording
-from totemviz.model.narration.glossary import GLOSSARY
 from totemviz.session.serialize import restore_session, serialize_session
 from totemviz.session.talk import Look
 from totemviz.sim.interventions import WriteFile
@@ -50,8 +49,6 @@ def test_the_slides_of_the_bundled_talk(tmp_path: Path):
     assert len(headlines) == sum(not step.hidden for chapter in talk.chapters for step in chapter.steps)
     assert str(html.count("<section")) in message
     assert not [text for text in headlines if re.search(r"Action:|Outcome:|skipped|\d\.\d{4}", text)]
-    terms = re.findall("<dt>(.*?)</dt>", html)
-    assert {"aru", "token", "watchdog", "total order"} <= set(terms) < set(GLOSSARY) - {"QDevice"}
     assert parse_scenario(read_saved_run(html), "").session.talk == talk
     assert read_picture(html, 1, "light wide") != read_picture(html, 1, "dark wide")
 

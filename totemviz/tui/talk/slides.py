@@ -7,8 +7,7 @@ view are widgets, which need a running app.
 from __future__ import annotations
 
 import base64
-import re
-from collections.abc import Callable, Iterable
+from collections.abc import Callable
 from dataclasses import replace
 from pathlib import Path
 from typing import NamedTuple
@@ -19,7 +18,6 @@ from totemviz.events.incremental_index import MAX_EVENTS_PER_SYNC
 from totemviz.formatting import protect_spaces
 from totemviz.jobs import Job, scale_progress
 from totemviz.model.narration.formatting import format_clock, format_host
-from totemviz.model.narration.glossary import GLOSSARY
 from totemviz.model.steps.layers import PICTURE_LAYERS
 from totemviz.model.steps.step import Step, StepKind
 from totemviz.sanitize import escape_controls
@@ -52,10 +50,6 @@ _THEMES = {"light": LIGHT, "dark": DARK}
 # The (columns, rows) of the pictures for a screen or paper, and for an upright phone.
 _CLUSTER_SIZES = {"wide": (96, 22), "narrow": (50, 30)}
 _DETAILED_SIZES = {"wide": (116, 25), "narrow": (50, 40)}
-
-_CHARS_PER_GLOSSARY_SLIDE = 2100
-_CHARS_PER_HEADING = 60
-"""The room that the heading and the spacing of a glossary entry take, as a number of characters."""
 
 
 class Slides(NamedTuple):
@@ -111,8 +105,6 @@ def render_slides_job(session: Session, look: Look, page_url: str = "") -> Job[S
     sections = []
     for index, chapter in enumerate(talk.chapters):
         sections.append((yield from scale_progress(_render_chapter_job(session, chapter), index, len(talk.chapters))))
-    captions = [caption for section in sections for caption in section.captions]
-    glossary = _paginate(_find_terms(text for caption in captions for text in (*caption.sentences, caption.note)))
     environment = Environment(
         loader=FileSystemLoader([Path(__file__).parent, FRAME_SCRIPT.parent]),
         autoescape=True,
@@ -121,9 +113,10 @@ def render_slides_job(session: Session, look: Look, page_url: str = "") -> Job[S
     )
     environment.filters["printable"] = escape_controls
     html = environment.get_template("slides.html").render(
-        talk=talk, sections=sections, glossary=glossary, reopening=reopening, themes=_THEMES
+        talk=talk, sections=sections, reopening=reopening, themes=_THEMES
     )
-    return Slides(html, 1 + len(captions) + len(glossary) + bool(reopening), warnings)
+    step_count = sum(len(section.captions) for section in sections)
+    return Slides(html, 1 + step_count + bool(reopening), warnings)
 
 
 def _describe_reopening(session: Session, page_url: str) -> dict[str, str]:
@@ -207,24 +200,3 @@ def _describe_second_run_job(session: Session, chapter: Chapter, index: int, ste
         plan = plan_second_run(session, step.experiment.start_ns)
         second_run = None if plan is None else (yield from second_run_job(plan))
         return second_run.describe(lambda name: format_host(session.cursor.state, name)) if second_run else []
-
-
-def _find_terms(texts: Iterable[str]) -> list[str]:
-    """Return the terms of the glossary that occur in the texts, in alphabetical order."""
-    text = "\n".join(texts)
-    used = (term for term in GLOSSARY if re.search(rf"(?<![\w-]){re.escape(term)}s?(?![\w-])", text, re.IGNORECASE))
-    return sorted(used, key=str.casefold)
-
-
-def _paginate(terms: list[str]) -> list[dict[str, str]]:
-    """Return the definitions by term for each slide of the glossary."""
-    pages: list[dict[str, str]] = []
-    free_chars = 0
-    for term in terms:
-        length = _CHARS_PER_HEADING + len(GLOSSARY[term])
-        if length > free_chars:
-            pages.append({})
-            free_chars = _CHARS_PER_GLOSSARY_SLIDE
-        pages[-1][term] = GLOSSARY[term]
-        free_chars -= length
-    return pages
