@@ -41,7 +41,7 @@ _RESET_NOTE = (
 )
 _LOG_NOTE = (
     "On ZFS, pmxcfs's write-ahead log fills in RAM. A full log forces an fsync, which waits for the disk. "
-    f"Each stall here starts at {WAL_START_PERCENT}% to save time."
+    f"Here, the log starts at least {WAL_START_PERCENT}% full."
 )
 _NO_HA_NOTE = "Without high availability (HA), a node has no lock to renew, so a blocked pmxcfs doesn't cause a reset."
 
