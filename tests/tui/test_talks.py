@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import shutil
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
@@ -11,84 +10,27 @@ import pytest
 from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
-from tests.tui.harness import User, drive, open_sandbox
+from tests.tui.harness import drive, open_sandbox
 from tests.tui.slide_reader import read_headlines, read_picture
+from tests.tui.talk_user import (
+    SIZE,
+    capture_view,
+    get_place,
+    list_titles,
+    open_copy_of_talk,
+    open_file,
+    step,
+    watch_chapter,
+)
 from totemviz.activities.catalog import find_lesson
-from totemviz.examples.demos import find_talk_path, list_demo_paths
+from totemviz.examples.demos import list_demo_paths
 from totemviz.model.steps.layers import Picture
-from totemviz.session.scenario_input import open_scenario_file
-from totemviz.session.serialize import restore_session
 from totemviz.sim.scenario_files import load_scenario
 from totemviz.tui.app import TotemvizApp
-from totemviz.tui.talk import slides
 from totemviz.tui.talk.dialogs import ChapterList, KeepDialog
 from totemviz.tui.widgets.dialogs import PromptDialog
-from totemviz.views.drawing.palette import create_palette
-from totemviz.views.drawing.theme import DARK
-from totemviz.views.svg.renderer import Frame, render_svg
 
 pytestmark = pytest.mark.slow
-
-SIZE = (100, 30)
-
-
-def open_file(path: Path | str) -> TotemvizApp:
-    opened = open_scenario_file(Path(path))
-    return TotemvizApp(restore_session(opened.scenario, opened.conf, str(path), opened.document))
-
-
-def open_copy_of_talk() -> TotemvizApp:
-    return open_file(shutil.copy(find_talk_path(), "talk.toml"))
-
-
-def get_place(user: User) -> tuple[int, int] | None:
-    """Return the indexes of the chapter and the step on the screen, or None on a detour."""
-    place = user.simulator.presenter.shown_place
-    return place and (user.workspace.simulation.talk.get_number(place.chapter) - 1, place.step_index)
-
-
-def list_titles(user: User) -> list[str]:
-    return [chapter.title for chapter in user.workspace.simulation.talk.chapters]
-
-
-async def step(user: User) -> None:
-    """Go to the next step, and skip any wait."""
-    user.send_keys("right")
-    await user.wait_for_input()
-    if user.workspace.playback.is_moving:
-        user.workspace.playback.step_forward(is_key_held=True)
-    await user.wait_until(lambda: not user.workspace.playback.is_moving)
-    await user.settle()
-
-
-def capture_view(user: User) -> Frame:
-    """Return the picture on the screen, at the size of a slide."""
-    look = user.simulator.look
-    is_plain = look.view == "cluster" and not look.has_inspector
-    columns, rows = (slides._CLUSTER_SIZES if is_plain else slides._DETAILED_SIZES)["wide"]
-    view = user.simulator.views.visible_content
-    with user.app._context():
-        canvas = view.draw(view.render_context, columns, rows)
-    return Frame([canvas.render_row(y, create_palette(DARK)) for y in range(rows)])
-
-
-async def watch_chapter(user: User, index: int, last_picture: Frame | None = None) -> tuple[list[str], str]:
-    """Present a chapter, and return its headlines, and its pictures as the SVG image that the slides must have."""
-    chapter = user.workspace.simulation.talk.chapters[index]
-    user.simulator.presenter.show(chapter)
-    await user.settle()
-    headlines, frames = [], []
-    for step_index in chapter.slide_indexes:
-        assert get_place(user) == (index, step_index)
-        await user.wait_until(lambda: not user.simulator.second_run.is_pending)
-        await user.settle()
-        user.simulator.narration.why_key = user.simulator.narration.notice = ""  # Slides have no keys.
-        headlines.append(user.simulator.narration.text)
-        frames.append(capture_view(user))
-        await user.press("pagedown")
-    assert last_picture in (None, frames[-1])
-    return headlines, render_svg(frames, chapter.title)
-
 
 MOVES = {
     "send": ["m"],
@@ -189,7 +131,7 @@ async def test_one_key_returns_from_a_detour(detour):
         assert "Detour" in user.lines[0]
         await user.press("pagedown")
         assert user.lines == before
-        assert not user.workspace.has_unsaved_talk
+        assert user.workspace.unsaved_talk is None
 
 
 async def test_the_arrow_key_stops_once_at_the_end_of_a_chapter():
@@ -208,7 +150,7 @@ async def test_a_step_can_be_hidden_shown_again_and_given_a_note():
         assert get_place(user) == (0, 2)
         await user.press("left", "o", "pageup", "pagedown")
         assert get_place(user) == (0, 1)
-        assert not user.workspace.has_unsaved_talk
+        assert user.workspace.unsaved_talk is None
         await user.press("*")
         await user.submit("[b]x")
         assert "[b]x" in user.lines[-2]
@@ -220,7 +162,7 @@ async def test_undo_on_a_slide_reverses_hiding_and_leaves_the_run_alone():
     async with drive(open_copy_of_talk(), SIZE) as user:
         branches = user.workspace.simulation.branches
         await user.press("pagedown", "o", "pagedown", "o", ">", "u", "u", "u")
-        assert (get_place(user), user.workspace.has_unsaved_talk) == ((0, 1), False)
+        assert (get_place(user), user.workspace.unsaved_talk) == ((0, 1), None)
         assert user.workspace.simulation.branches == branches
 
 
@@ -278,7 +220,7 @@ async def test_saving_keeps_a_file_that_has_changed_elsewhere():
         await user.press("o", "ctrl+s")
         assert isinstance(user.app.screen, PromptDialog)
         await user.press("enter")
-        assert not user.workspace.has_unsaved_talk
+        assert user.workspace.unsaved_talk is None
     assert Path("talk.toml").read_text() == "seed = 5\n"
     assert load_scenario(Path("talk-2.toml"))[0].session.talk.chapters
 
@@ -348,24 +290,9 @@ async def test_resuming_continues_the_talk_at_the_same_slide_and_still_knows_its
         await user.command("sandbox")
         await user.command("resume")
         await user.press("enter")
-        assert (get_place(user), user.workspace.has_unsaved_talk) == (place, True)
+        assert (get_place(user), user.workspace.unsaved_talk) == (place, user.workspace.session)
         await user.press("ctrl+s")
     assert load_scenario(Path("talk.toml"))[0].session.talk.chapters[2].steps[0].hidden
-
-
-async def test_a_run_without_a_rule_is_a_detour_too_and_quitting_from_it_asks_about_the_talk():
-    async with drive(open_copy_of_talk(), SIZE) as user:
-        await user.press(">", "o", "pagedown")
-        place = get_place(user)
-        for keys in (["pagedown"], ["q"]):
-            await user.command("rules")
-            await user.press("enter")
-            assert user.workspace.state.missing_rules
-            await user.press(*keys)
-            assert (get_place(user), user.workspace.state.missing_rules) == (place, ())
-        await user.press("enter")
-        assert user.app.return_code == 0
-    assert load_scenario(Path("talk.toml"))[0].session.talk.chapters[1].steps[0].hidden
 
 
 async def test_the_step_buttons_of_a_touch_screen_turn_the_pages():

@@ -22,7 +22,7 @@ from totemviz.session.serialize import (
 from totemviz.session.simulation import Simulation
 from totemviz.sim.scenario import Scenario, ScenarioError
 from totemviz.sim.scenario_files import dump_scenario
-from totemviz.tui.widgets.dialogs import MenuDialog, MenuItem, PromptDialog, PromptField, TextDialog
+from totemviz.tui.widgets.dialogs import MenuChoice, MenuDialog, MenuItem, PromptDialog, PromptField, TextDialog
 from totemviz.tui.workspace.state import Workspace
 
 # A longer share string doesn't fit a small terminal, so only a preview of it is shown.
@@ -55,7 +55,7 @@ class SaveAndShareController:
         label = "File name"
         if session.document is not None:
             try:
-                name = write(self._own_file_name)
+                name = write(_format_file_name(session))
             except ValueError as error:
                 label = str(error)
             else:
@@ -65,21 +65,26 @@ class SaveAndShareController:
         workspace.show_dialog(PromptDialog("Save this run", [field], write, "save"), finish)
 
     def confirm_quit(self, quit_app: Callable[[], object]) -> None:
-        """Ask whether to save the talk, and then call `quit_app`, unless the user cancels."""
-        items: list[MenuItem[Callable[[], object]]] = [
-            MenuItem(partial(self.save, quit_app), "Save and quit", self._own_file_name or "You choose a file name."),
-            MenuItem(quit_app, "Quit without saving", "Only “Resume a session” will have your changes."),
-        ]
-        menu = MenuDialog("Your talk has unsaved changes", items, {"enter": "choose"})
-        self.workspace.show_dialog(menu, lambda choice: choice.value())
+        """Ask whether to save each talk that has changed, and then call `quit_app`, unless the user cancels."""
+        workspace = self.workspace
+        if (talk := workspace.unsaved_talk) is None:
+            quit_app()
+            return
 
-    @property
-    def _own_file_name(self) -> str:
-        """The path of the simulation's file, or only its name if it is in the current directory, or ""."""
-        if (document := self.workspace.simulation.document) is None:
-            return ""
-        directory, name = os.path.split(document.path)
-        return name if directory == os.path.abspath(os.curdir) else document.path
+        def finish(choice: MenuChoice[bool]) -> None:
+            if talk is not workspace.session:  # Even without saving, a failed autosave must be reported at exit.
+                workspace.open(talk, boot=False)
+            if choice.value:
+                self.save(partial(self.confirm_quit, quit_app))
+            else:
+                quit_app()
+
+        items = [
+            MenuItem(True, "Save and quit", _format_file_name(talk) or "You choose a file name."),
+            MenuItem(False, "Quit without saving", "Only “Resume a session” will have your changes."),
+        ]
+        owner = "Your talk" if talk is workspace.session else "An earlier talk"
+        workspace.show_dialog(MenuDialog(f"{owner} has unsaved changes", items, {"enter": "choose"}), finish)
 
     def _suggest_new_name(self) -> str:
         return find_unused_filename("talk" if self.workspace.simulation.talk.chapters else "session", ".toml")
@@ -111,7 +116,7 @@ class SaveAndShareController:
         except ScenarioError as error:
             self.workspace.show_dialog(TextDialog("Save or share this run", [str(error)]))
             return
-        field = PromptField(label, self._own_file_name or self._suggest_new_name())
+        field = PromptField(label, _format_file_name(self.workspace.simulation) or self._suggest_new_name())
         prompt = PromptDialog("Save or share this run", [field], partial(self._save, scenario), "save")
         self.workspace.show_dialog(prompt, self._report_saved)
 
@@ -169,6 +174,14 @@ class SaveAndShareController:
         self.workspace.show_notice(notice)
         if notice not in self.workspace.exit_message:
             self.workspace.exit_message = f"{self.workspace.exit_message}\n{notice}".strip()
+
+
+def _format_file_name(session: Simulation) -> str:
+    """Return the path of a simulation's file, or only its name if it is in the current directory, or ""."""
+    if (document := session.document) is None:
+        return ""
+    directory, name = os.path.split(document.path)
+    return name if directory == os.path.abspath(os.curdir) else document.path
 
 
 def _require_yes(text: str) -> bool:

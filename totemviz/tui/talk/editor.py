@@ -35,8 +35,6 @@ class TalkEditor:
         self._stage = stage
         self._presenter = presenter
         self._workspace = stage.workspace
-        self._deleted: list[tuple[int, Chapter]] = []
-        """The deleted chapters with the indexes that they had, oldest first."""
         self._toggled: list[Place] = []
         """The steps that the user has hidden or shown again, oldest first."""
 
@@ -147,11 +145,12 @@ class TalkEditor:
             items.append(
                 MenuItem(chapter.identity, escape_controls(f"{number} {chapter.title}"), describe_extent(chapter))
             )
-        # A chapter can't be restored if its branch has been deleted too, or belongs to another session.
-        self._deleted = [(index, each) for index, each in self._deleted if each.branch in self._session.branches]
-        can_undo = bool(self._deleted) and len(talk.chapters) < MAX_CHAPTERS
+        # A chapter can't be restored if its branch has been deleted too.
+        restorable = [entry for entry in self._session.deleted_chapters if entry[1].branch in self._session.branches]
+        self._session.deleted_chapters = restorable
+        can_undo = bool(restorable) and len(talk.chapters) < MAX_CHAPTERS
         if can_undo:
-            _, deleted = self._deleted[-1]
+            _, deleted = restorable[-1]
             items.append(MenuItem(None, escape_controls(f"Press u to restore “{deleted.title}”.")))
         elif not talk.chapters:
             items.append(MenuItem(None, explain_talks(self._workspace.keymap)))
@@ -182,12 +181,12 @@ class TalkEditor:
 
     def _delete_chapter(self, chapter: Chapter) -> None:
         index = self._session.talk.get_number(chapter) - 1
-        self._deleted.append((index, chapter))
+        self._session.deleted_chapters.append((index, chapter))
         talk = self._session.talk = self._session.talk.without(chapter)
         self.show_list(next(reversed(talk.chapters[: index + 1]), None))
 
     def _restore_chapter(self) -> None:
-        index, chapter = self._deleted.pop()
+        index, chapter = self._session.deleted_chapters.pop()
         self._session.talk = self._session.talk.with_inserted(index, chapter)
         self.show_list(chapter)
 
