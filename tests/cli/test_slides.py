@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import gc
 import re
 from base64 import b64encode
 from dataclasses import replace
@@ -19,6 +20,7 @@ from totemviz.session.talk import Look
 from totemviz.sim.interventions import WriteFile
 from totemviz.sim.scenario import generate_proxmox_conf
 from totemviz.sim.scenario_files import dump_scenario, load_scenario, parse_scenario
+from totemviz.tui.headless.recorder import record_slides
 from totemviz.units import SECOND
 from totemviz.views.names import Page
 
@@ -51,6 +53,15 @@ def test_the_slides_of_the_bundled_talk(tmp_path: Path):
     assert not [text for text in headlines if re.search(r"Action:|Outcome:|skipped|\d\.\d{4}", text)]
     assert parse_scenario(read_saved_run(html), "").session.talk == talk
     assert read_picture(html, 1, "light wide") != read_picture(html, 1, "dark wide")
+
+
+async def test_a_scrolling_view_can_be_freed_while_later_slides_are_drawn():
+    session = restore_session(*load_scenario(find_talk_path()))
+    chapter = session.talk.chapters[0]
+    chapter = replace(chapter, look=Look(Page.EVENTS.value), steps=chapter.steps[:2])
+    session.talk = session.talk.with_chapters([chapter])
+    slides = await record_slides(session, on_progress=lambda _: gc.collect())
+    assert len(read_headlines(slides.html)) == len(chapter.slide_indexes)
 
 
 @pytest.mark.parametrize(

@@ -49,10 +49,11 @@ class ScrollingPage(CanvasWidget, ScrollView, Navigable, can_focus=False):
             self._top = preferred_top
         top = self._top = max(0, min(self._top, row_count - visible_rows))
         fixed_rows = self.size.height - visible_rows
-        self.virtual_size = Size(0, row_count + fixed_rows)
-        self.scroll_y = self.scroll_target_y = top
-        self.vertical_scrollbar.position = top  # Textual doesn't move a scrollbar that isn't shown yet.
-        self._top = top  # Textual limits `scroll_y` by the previous size until it has finished the layout.
+        if self.parent is not None:  # A page that is drawn for a slide would be freed before its scrollbar has stopped.
+            self.virtual_size = Size(0, row_count + fixed_rows)
+            self.scroll_y = self.scroll_target_y = top
+            self.vertical_scrollbar.position = top  # Textual doesn't move a scrollbar that isn't shown yet.
+            self._top = top  # Textual limits `scroll_y` by the previous size until it has finished the layout.
         return range(top, min(row_count, top + visible_rows))
 
     def clear_window(self, height: int) -> None:
