@@ -120,3 +120,11 @@ async def test_a_fault_does_not_change_a_deleted_chapter():
         await user.press("t", "d", "escape", "left", "x", "enter", "t", "u", "escape", "ctrl+s", "enter")
     async with drive(open_file("talk.toml"), SIZE) as user:
         assert await watch_chapter(user, 0) == kept
+
+
+async def test_a_remote_returns_from_the_start_screen():
+    async with drive(open_copy_of_talk(), SIZE) as user:
+        await user.press("pagedown", "escape")
+        assert user.app.screen is not user.simulator
+        await user.press("pagedown")
+        assert (user.app.screen, get_place(user)) == (user.simulator, (0, 1))

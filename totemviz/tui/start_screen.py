@@ -8,6 +8,7 @@ from itertools import islice
 from typing import ClassVar
 
 from textual import events, on
+from textual.actions import SkipAction
 from textual.app import ComposeResult
 from textual.binding import Binding, BindingType
 from textual.containers import Center
@@ -97,10 +98,11 @@ class StartScreen(Screen[None]):
 
     palette: var[Palette] = var(lambda: create_palette(DARK), init=False)
 
-    def __init__(self, keymap: Keymap, entries: Sequence[Command], *, can_return: bool) -> None:
+    def __init__(self, keymap: Keymap, entries: Sequence[Command], *, can_return: bool, has_talk: bool = False) -> None:
         super().__init__()
         self.entries = [*entries, RETURN_COMMAND] if can_return else entries
         self._can_return = can_return
+        self._has_talk = has_talk
         self._picture = ClusterView()
         self._caption = Static(id="caption")
         self.menu = OptionList(compact=True)
@@ -193,4 +195,13 @@ class StartScreen(Screen[None]):
         if self._can_return and self.is_active:
             self.dismiss()
 
-    BINDINGS: ClassVar[list[BindingType]] = [Binding("escape", "back", "Continue", show=False)]
+    def action_return_to_talk(self) -> None:
+        """Let a presenter's remote leave this screen, which its Esc button opens."""
+        if not self._has_talk:
+            raise SkipAction
+        self.action_back()
+
+    BINDINGS: ClassVar[list[BindingType]] = [
+        Binding("escape", "back", "Continue", show=False),
+        Binding("pagedown,pageup", "return_to_talk", "Return to the talk", show=False, priority=True),
+    ]
