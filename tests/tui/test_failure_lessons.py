@@ -12,6 +12,7 @@ from tests.paths import TESTS
 from tests.tui.harness import User, drive
 from tests.tui.lesson_checks import MAX_PRESSES, read_picture, step_without_waiting
 from tests.tui.lesson_player import finish_phase, open_lesson, read_boxes
+from totemviz.activities.lessons.dead_ends import DEVIATION_NOTE
 from totemviz.activities.lessons.phases import Phase
 from totemviz.activities.lessons.task_solver import wait_for_task_job
 from totemviz.jobs import run_job
@@ -253,3 +254,18 @@ async def test_advice_about_a_likely_mistake_comes_before_the_offer_to_undo() ->
         advice, offer = user.simulator.lessons.text.body
         assert advice.text == run.guide.near_miss_text.replace("{key:undo}", "`u`")
         assert offer.command_id == "undo"
+
+
+async def test_after_an_extra_fault_the_lesson_does_not_claim_its_own_result() -> None:
+    async with drive(open_lesson("dead-node"), SMALL) as user:
+        run = user.workspace.lesson
+        while not run.is_at_task(3):
+            await finish_phase(user)
+        for action in (*run.step.solution, CutPower(node=3)):
+            run.session.intervene(action)
+            run.update()
+        run_job(wait_for_task_job(run, 3))
+        await user.command("faster")
+        assert run.phase is Phase.EXPLAIN
+        assert "only paused" not in user.text
+        assert user.simulator.lessons.text.body[0].text == DEVIATION_NOTE

@@ -122,6 +122,7 @@ def assert_page_is_readable(user: User) -> None:
     assert_prompt_is_visible(user)
     assert_view_uses_only_defined_terms(user)
     assert_headline_names_a_result(user)
+    assert not user.workspace.lesson.has_extra_action
     assert "{" not in "".join(paragraph.text for paragraph in user.simulator.lessons.text.prompt)
     if user.workspace.lesson.lesson.name != CHALLENGE_LESSON:  # Its chain of events is too long for a small screen.
         assert not user.app.screen.lesson_panel.can_scroll, user.text

@@ -223,3 +223,20 @@ def test_playback_continues_while_the_solution_is_being_measured() -> None:
     results.append(SECOND)
     assert wait_for_pause_s(run) < 1
     assert run.is_undo_offered
+
+
+def test_playback_pauses_without_an_offer_if_the_learner_never_acts() -> None:
+    run = open_task("dead-node", 2)
+    assert wait_for_pause_s(run) == pytest.approx(60, abs=1)
+    assert not run.is_undo_offered
+    complete_phase(run)
+    assert (run.phase, run.has_extra_action) == (Phase.EXPLAIN, False)
+    assert run.headline
+
+
+def test_write_that_completes_because_the_node_has_returned_is_not_a_removal() -> None:
+    run = open_task("dead-node", 1)
+    act(run, StartNode(node=3))
+    wait_for_pause_s(run)
+    assert run.is_at_task(1)
+    assert run.is_undo_offered

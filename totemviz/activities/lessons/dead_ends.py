@@ -1,6 +1,6 @@
 """Detection of a task that probably can't be completed, because the learner did something that wasn't asked for.
 
-An *extra action* is an intervention that isn't part of the solutions so far. Without one, nothing is ever reported.
+An *extra action* is an intervention that isn't part of the solutions so far. Without one, no undo is ever offered.
 """
 
 from __future__ import annotations
@@ -24,9 +24,15 @@ UNDO_OFFER = (
 SHORT_UNDO_OFFER = "You can also press {key:undo} to restart this step."
 """The offer that follows the step's own advice about a likely mistake."""
 
+DEVIATION_NOTE = "You took other actions than this text expects, so your run might differ from it."
+"""The sentence in front of an explanation that follows an extra action."""
+
 SOLUTION_FACTOR = 2
 MARGIN_NS = SECOND
 """After the learner's last action, a task gets `SOLUTION_FACTOR` times the duration of its solution, and this much."""
+
+MAX_IDLE_NS = 60 * SECOND
+"""If there is nothing to undo, as when the learner hasn't acted yet, an overdue task pauses only after this long."""
 
 RETRY_FACTOR = 10
 """If the learner continues anyway, the simulation pauses again when the wait has grown by this factor."""
@@ -41,6 +47,28 @@ def _is_same_action(one: Intervention, other: Intervention) -> bool:
     return type(one) is type(other) and one.arguments | {"sent_event": 0} == other.arguments | {"sent_event": 0}
 
 
+def iter_extra_actions(run: LessonState) -> Iterator[Intervention]:
+    """Yield the learner's extra actions on the current branch, including those in earlier steps."""
+    if run.step is None or not isinstance(run.session, Simulation):
+        return
+    steps = run.lesson.steps
+    kept_steps = (steps[index] for index in range(run.index) if not steps[index + 1].rewind)
+    # An earlier task can have ended before its solution did, so expected actions can be skipped.
+    expected = (action for step in kept_steps for action in _list_interventions(step))
+    for action in run.session.world.applied:
+        is_earlier = not action.scripted and action.after_event < run.task_start_id
+        if is_earlier and not any(_is_same_action(action, other) for other in expected):
+            yield action
+    solution = _list_interventions(run.step)
+    for index, action in enumerate(_list_performed_actions(run)):
+        if index >= len(solution) or not _is_same_action(action, solution[index]):
+            yield action
+
+
+def _list_performed_actions(run: LessonState) -> list[Intervention]:
+    return [action for action in run.list_task_interventions() if not action.scripted]
+
+
 class DeadEndWatch:
     """Decides when to offer the undo of extra actions. Create a new watch after each action and for each task.
 
@@ -51,7 +79,7 @@ class DeadEndWatch:
             slow, so it is called late.
 
     Attributes:
-        extra_actions: The learner's extra actions on the current branch, including those in earlier steps.
+        extra_actions: The result of `iter_extra_actions`.
         is_undo_offered: Whether the task seems to be impossible.
     """
 
@@ -62,32 +90,19 @@ class DeadEndWatch:
         self._session = run.session
         self._guide = guide
         self._measure_solution_ns = measure_solution_ns
-        self._performed = [action for action in run.list_task_interventions() if not action.scripted]
+        self._performed = _list_performed_actions(run)
         self._solution = _list_interventions(run.step)
-        self.extra_actions = list(self._iter_extra_actions())
+        self.extra_actions = list(iter_extra_actions(run))
         self.is_undo_offered = False
         start_ns = run.session.timeline[max(0, run.task_start_id)].time_ns
         self._since_ns = max([start_ns, *(int(action.at) for action in self._performed)])
         self._margin_ns = round(MARGIN_NS * min(1, run.step.speed or 1))  # In slow motion, a second is too long.
-        self._patience_ns = self._margin_ns
-
-    def _iter_extra_actions(self) -> Iterator[Intervention]:
-        steps = self._run.lesson.steps
-        kept_steps = (steps[index] for index in range(self._run.index) if not steps[index + 1].rewind)
-        # An earlier task can have ended before its solution did, so expected actions can be skipped.
-        expected = (action for step in kept_steps for action in _list_interventions(step))
-        for action in self._session.world.applied:
-            is_earlier = not action.scripted and action.after_event < self._run.task_start_id
-            if is_earlier and not any(_is_same_action(action, other) for other in expected):
-                yield action
-        for index, action in enumerate(self._performed):
-            if index >= len(self._solution) or not _is_same_action(action, self._solution[index]):
-                yield action
+        self._patience_ns = self._margin_ns if self.extra_actions else MAX_IDLE_NS
 
     def should_pause(self) -> bool:
-        """Return True, and offer the undo, each time that the task becomes overdue. This runs before every event."""
+        """Return True each time that the task becomes overdue, and maybe offer the undo. It runs before each event."""
         waited_ns = self._session.cursor_time_ns - self._since_ns
-        if not self.extra_actions or waited_ns < self._patience_ns:
+        if waited_ns < self._patience_ns:
             return False
         if (solution_ns := self._measure_solution_ns()) is None:
             return False
@@ -96,7 +111,7 @@ class DeadEndWatch:
             return False
         self._patience_ns = RETRY_FACTOR * waited_ns
         self.report_standstill()
-        return self.is_undo_offered
+        return self.is_undo_offered or waited_ns >= MAX_IDLE_NS
 
     def update(self) -> None:
         """Offer the undo immediately if it is already clear that waiting won't help."""

@@ -14,7 +14,7 @@ import msgspec
 
 from totemviz.activities.lessons import sessions
 from totemviz.activities.lessons.answer_input import OrderPicker
-from totemviz.activities.lessons.dead_ends import DeadEndWatch
+from totemviz.activities.lessons.dead_ends import DeadEndWatch, iter_extra_actions
 from totemviz.activities.lessons.free_play_bookmark import LESSON_BRANCH_NAME, Bookmark
 from totemviz.activities.lessons.lesson_state import LessonState
 from totemviz.activities.lessons.phases import Phase
@@ -268,6 +268,17 @@ class LessonRun(LessonState):
         """Whether an extra action seems to prevent the task from completing."""
         watch = self.dead_end_watch
         return watch is not None and watch.is_undo_offered
+
+    @property
+    def has_extra_action(self) -> bool:
+        """Whether the run differs from the one that the lesson's text describes. This is False while rereading."""
+        return self.pages.shown is None and next(iter_extra_actions(self), None) is not None
+
+    @property
+    def headline(self) -> str:
+        """The lesson's headline, or "" after an extra action, because only the narration is then sure to be true."""
+        headline = super().headline
+        return "" if headline and self.has_extra_action else headline
 
     def continue_from(self, other: LessonRun) -> None:
         """Take over the session and the position of another run of the lesson, which must not be used afterward."""

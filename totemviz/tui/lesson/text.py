@@ -11,11 +11,11 @@ from collections.abc import Iterator
 from typing import Literal, NamedTuple
 
 from totemviz.activities.lessons.challenges import is_challenge
-from totemviz.activities.lessons.dead_ends import SHORT_UNDO_OFFER, UNDO_OFFER
+from totemviz.activities.lessons.dead_ends import DEVIATION_NOTE, SHORT_UNDO_OFFER, UNDO_OFFER
 from totemviz.activities.lessons.phases import Phase
 from totemviz.activities.lessons.quiz import CHOICE_KEYS, Question
 from totemviz.activities.lessons.runner import LessonRun
-from totemviz.activities.lessons.schema import Lesson
+from totemviz.activities.lessons.schema import Lesson, LessonStep
 from totemviz.activities.progress import GLYPH_FINISHED, GLYPH_NOT_STARTED, GLYPH_STARTED
 from totemviz.activities.tracks import FIRST_TRACK, find_track
 from totemviz.examples.paper_scenarios import PAPER_LESSON
@@ -156,11 +156,8 @@ def _iter_body(run: LessonRun) -> Iterator[Paragraph]:
         yield Paragraph(f"The next step runs the same cluster again in the **{explained_model}**.")
     elif run.pages.shown is not None and not run.pages.shown.is_explanation:
         yield Paragraph(step.text)
-    elif run.phase is Phase.EXPLAIN and step.saw is not None and not step.saw.is_asked:
-        yield Paragraph(run.explanation)  # There is no answer to mark.
     elif run.phase is Phase.EXPLAIN:
-        # A question after the task always ends with a correct answer.
-        yield _mark_feedback(run.explanation, is_wrong=run.prediction_result is False and step.saw is None)
+        yield from _iter_explanation(run, step)
     elif run.is_undo_offered and run.guide.near_miss_text:
         yield Paragraph(run.guide.near_miss_text, GLYPH_WRONG, "wrong")
         yield Paragraph(SHORT_UNDO_OFFER, command_id="undo")
@@ -174,6 +171,15 @@ def _iter_body(run: LessonRun) -> Iterator[Paragraph]:
     else:
         yield Paragraph(step.text)
         yield from _iter_hints(run)
+
+
+def _iter_explanation(run: LessonRun, step: LessonStep) -> Iterator[Paragraph]:
+    if run.has_extra_action:
+        yield Paragraph(DEVIATION_NOTE, kind="hint")
+    if step.saw is not None and not step.saw.is_asked:
+        yield Paragraph(run.explanation)  # There is no answer to mark.
+    else:  # A question after the task always ends with a correct answer.
+        yield _mark_feedback(run.explanation, is_wrong=run.prediction_result is False and step.saw is None)
 
 
 def _iter_hints(run: LessonRun) -> Iterator[Paragraph]:
