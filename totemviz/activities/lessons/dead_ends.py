@@ -24,7 +24,7 @@ UNDO_OFFER = (
 SHORT_UNDO_OFFER = "You can also press {key:undo} to restart this step."
 """The offer that follows the step's own advice about a likely mistake."""
 
-DEVIATION_NOTE = "You took other actions than this text expects, so your run might differ from it."
+DEVIATION_NOTE = "You took other actions than this text expects, so your run might differ."
 """The sentence in front of an explanation that follows an extra action."""
 
 SOLUTION_FACTOR = 2
