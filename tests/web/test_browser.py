@@ -566,12 +566,12 @@ def test_stall_reaches_its_ending(site: Path, size: tuple[int, int]) -> None:
             user.page.tap("#toolbar >> text=Stall/release")
             user.wait_for_text("stalled")
             user.tap_terminal_text("disk ═")
-            user.wait_for_text("saved both nodes")
+            user.wait_for_text("stall the disk again")
             user.page.tap("#toolbar >> text=Stall/release")
         else:
             user.press("x")
-        user.wait_for_text("C is reset in", "not the token")  # On a busy computer, one wait would be too short.
-        user.wait_for_text("not the token")
+        user.wait_for_text("C is reset in", "How long C survives")  # On a busy computer, one wait would be too short.
+        user.wait_for_text("How long C survives")
         user.wait_for_text("8 min")
         user.page.wait_for_selector("#headline:has-text('was reset first')", state="attached")
         user.check_accessibility()

@@ -13,7 +13,7 @@ import pytest
 
 from tests.requirements import CHROMIUM
 from tests.tui.slide_reader import read_headlines
-from tests.web.browser import BROWSER_TEST, open_site
+from tests.web.browser import BROWSER_TEST, open_site, wait_until
 from totemviz.examples.demos import find_talk_path
 from totemviz.session.serialize import restore_session
 from totemviz.sim.scenario_files import load_scenario
@@ -127,7 +127,7 @@ def test_the_websites_slides_open_the_talk_which_can_be_exported_again(site: Pat
         user.press("Control+p")
         user.wait_for_text("Search for a command")
         page.keyboard.type("handout")
-        page.wait_for_function("document.querySelectorAll('#dialog [data-option]').length === 1")
+        wait_until(lambda: page.locator("#dialog [data-option]").count() == 1, "the palette wasn't filtered")
         user.press("Enter")
         user.wait_for_text("File name")
         with page.expect_download() as download:
