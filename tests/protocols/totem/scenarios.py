@@ -366,7 +366,9 @@ def restart_increments_ring_id() -> None:
     cluster.form()
     cluster.kill(1)
     restarted = len(cluster.timeline)
-    stored = cluster.stored[1]
+    stored = cluster.stored.get(1)
+    if stored is None:
+        raise ScenarioCheckError("the node didn't store its ring sequence number")
     cluster.start(1)
     cluster.run(200 * MS)
     joins = [message for _, message in cluster.sent_messages(restarted) if isinstance(message, Join)]

@@ -7,21 +7,20 @@ from collections.abc import Callable
 import pytest
 
 from tests.protocols.totem.mutants import MUTANTS, Mutant, apply_mutant
-from tests.protocols.totem.scenarios import SCENARIOS
+from tests.protocols.totem.scenarios import SCENARIOS, ScenarioCheckError
+from totemviz.protocols.totem.wire import WireError
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("scenario", SCENARIOS, ids=lambda scenario: scenario.__name__)
 def test_scenario_passes_without_mutation(scenario: Callable[[], None]) -> None:
     scenario()
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("mutant", MUTANTS, ids=lambda mutant: mutant.name.replace(" ", "-"))
 def test_mutant_is_detected(mutant: Mutant) -> None:
-    with apply_mutant(mutant), pytest.raises(Exception) as failure:
+    """A check, an assertion, or the packet decoder must object. Any other error means a broken mutant."""
+    with apply_mutant(mutant), pytest.raises((ScenarioCheckError, AssertionError, WireError)):
         mutant.detected_by()
-    assert not isinstance(failure.value, NameError), "the mutant uses a name that no longer exists"
 
 
 def test_mutant_is_reverted() -> None:

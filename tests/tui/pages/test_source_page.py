@@ -9,6 +9,7 @@ import pytest
 from tests.tui.harness import drive
 from tests.tui.sessions import started
 from tests.tui.source_panel import read_source_panel
+from totemviz import protocols
 from totemviz.events.status import State
 from totemviz.examples.recordings import find_recording
 from totemviz.protocols.totem import membership, recovery, token
@@ -45,9 +46,10 @@ def test_every_function_fits_the_panel():
 
 
 def test_every_protocol_function_cites_its_upstream_source():
-    for function in FUNCTIONS:
-        if function.__module__.startswith("totemviz.protocols"):
-            assert re.search(r"`[\w-]+\.(c|pm): \w+|\(`\w+`\)", function.__doc__), function
+    cited = {function for function in FUNCTIONS if function.__module__.startswith(f"{protocols.__name__}.")}
+    assert {membership.handle_consensus_timeout, token.multicast} <= cited
+    for function in cited:
+        assert re.search(r"`[\w-]+\.(c|pm): \w+|\(`\w+`\)", function.__doc__), function
 
 
 def test_every_reason_to_gather_has_a_function_except_for_the_start():
