@@ -115,7 +115,8 @@ def test_every_faq_answer_has_evidence() -> None:
 def test_every_quote_still_exists() -> None:
     lessons = (tomllib.loads(path.read_text(encoding="utf-8")) for path in (ROOT / "lessons").glob("*.toml"))
     explanations = [_to_plain_text(step.get("why", "")) for lesson in lessons for step in lesson.get("steps", ())]
-    texts = [*load_taught_texts().values(), *explanations]
+    measurements = _to_plain_text((DOCS / "accuracy/disks.md").read_text(encoding="utf-8"))
+    texts = [*load_taught_texts().values(), *explanations, measurements]
     assert [quote for quote in QUOTES if not any(quote in text for text in texts)] == []
 
 

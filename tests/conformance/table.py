@@ -1,6 +1,7 @@
-"""Generation of the conformance table: `python -m tests.conformance.table > assets/docs/accuracy/conformance.md`.
+"""Generation of the conformance results: `python -m tests.conformance.table > assets/docs/accuracy/conformance.md`.
 
-The table covers the complete captures in `tests/recording/data`, and every capture in `tests/recording/lab`.
+The command prints the manual's page, and writes a row for each capture to `results.md`. The rows cover the complete
+captures in `tests/recording/data`, and every capture in `tests/recording/lab`.
 """
 
 from __future__ import annotations
@@ -14,12 +15,11 @@ import msgspec
 from tests.conformance.compare import ShadowResult, find_capturing_node, shadow_ring
 from tests.conformance.reachability import load_complete_capture
 from tests.conformance.services import ServiceResult, shadow_services
-from tests.paths import ROOT
 from tests.recording.recordings import DATA, LAB
 from totemviz.recording.input_files import load_conf
 from totemviz.recording.packets.crypto import Keyring
 
-TABLE = ROOT / "assets/docs/accuracy/conformance.md"
+TABLE = Path(__file__).with_name("results.md")
 RECORDINGS = (
     "coldboot-pve1",
     "coldboot-pve2",
@@ -38,12 +38,12 @@ and node 1 shuts down cleanly. In `loss-knet`, pmxcfs writes on every node while
 
 MESSAGE_TYPES = ("orf_token", "mcast", "memb_join", "memb_commit_token", "memb_merge_detect", "token_hold_cancel")
 
-TABLE_HEADER = """# Conformance with recorded traffic
+INTRODUCTION = """# Conformance with recorded traffic
 
 This test substitutes a simulated node for each node in our recordings of real clusters (corosync 3.1.7 and libknet
 1.25). The simulated node gets the packets that the real node received, and the packets that it sends are compared with
 those of the real node, field by field. A multicast counts as one packet. The services above Totem (sync, CPG,
-votequorum, and cmap) are compared message by message. Each cell shows *matched / sent by the real node*.
+votequorum, and cmap) are compared message by message.
 
 Under heavy packet loss, knet links go down, and no packets pass between the two nodes until the link is up again. The
 test derives the state of each link from the pings and pongs in the capture.
@@ -57,8 +57,17 @@ A few fields aren't compared, because their values are unpredictable: `target` w
 `backlog` (the length of a queue that a capture doesn't show), and the padding and connection pointers in service
 messages.
 
-The recordings are in the repository, in `tests/recording`. They include every capture in which we found a mismatch.
-To regenerate this page, run `python -m tests.update_golden conformance`.
+The recordings in `tests/recording` include every capture in which we found a mismatch.
+`tests/conformance/results.md` has the figures for each capture and type of packet. To regenerate that file and this
+page, run `python -m tests.update_golden conformance`.
+
+## Results
+"""
+
+TABLE_HEADER = """# Conformance results
+
+Each cell shows *matched / sent by the real node*. `assets/docs/accuracy/conformance.md` describes the method. To
+regenerate this file, run `python -m tests.update_golden conformance`.
 
 | Recording | Node | Packets | Tokens | Multicasts | Joins | Commit tokens | Merge detects | Hold cancels | Services |
 |---|---|---|---|---|---|---|---|---|---|
@@ -106,7 +115,7 @@ def list_all_captures() -> dict[str, Path]:
 
 
 def main() -> None:
-    """Print the table, and report progress on standard error."""
+    """Write the table, print the page, and report progress on standard error."""
     rows = []
     rings = ShadowResult(0, 0, 0, 0, {}, [])
     services = ServiceResult()
@@ -134,7 +143,8 @@ def main() -> None:
         if notes
         else "Nothing differs."
     )
-    print(TABLE_HEADER + "\n".join(rows) + f"\n\n{total}\n\n{rest}")
+    TABLE.write_text(TABLE_HEADER + "\n".join(rows) + "\n", encoding="utf-8")
+    print(f"{INTRODUCTION}\n{total}\n\n{rest}")
 
 
 if __name__ == "__main__":

@@ -7,14 +7,12 @@ from totemviz.sim.scenario import Scenario
 from totemviz.web.paper_differences import render_markdown
 
 
-def render_quirk_demo_commands(quirk: str, scenario: Scenario) -> str:
-    """Return Markdown with the shell commands that run a demonstration scenario with and without a corosync quirk.
+def render_quirk_demo_commands(quirk: str, _scenario: Scenario) -> str:
+    """Return Markdown with the shell command that runs the demonstration scenario of a corosync quirk.
 
-    `quirk` is a field name of `Quirks`, and `scenario` is its entry in `load_quirk_scenarios`.
+    `quirk` is a field name of `Quirks`. The introduction of the page says how to turn the quirk off.
     """
-    command = f"totemviz run {PAPER_PREFIX}{quirk}"
-    pause = f"The simulation pauses when the condition `{get_breakpoint(scenario)}` becomes true."
-    return f"```\n{command}\n{command} --without {quirk}\n```\n\n{pause}"
+    return f"Run `totemviz run {PAPER_PREFIX}{quirk}`."
 
 
 def get_breakpoint(scenario: Scenario) -> str:

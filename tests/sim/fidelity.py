@@ -1,6 +1,7 @@
 """Comparison of simulated measurements with those of a real cluster.
 
-Run `python -m tests.sim.fidelity` to regenerate the published table.
+Run `python -m tests.sim.fidelity` to regenerate `data/timing-results.md`, and the manual's page that summarizes it. The
+prose of that page is in `data/timing.md`.
 
 The real values come from recordings of corosync 3.1.7 and pmxcfs 9.1.6, with three or five nodes in network namespaces
 on two shared cores. Deterministic values must agree within 2%, and statistical values within 15%. Values that depend on
@@ -13,10 +14,14 @@ import statistics
 from collections.abc import Callable
 from functools import cache
 from itertools import pairwise
+from pathlib import Path
+from string import Template
 
 import msgspec
 
+from tests.ha.recorded import RECORDINGS_DIRECTORY, TOLERANCE_S
 from tests.ha.recorded import format_table as ha_table
+from tests.interop.qdevice_recorder import load_recording
 from tests.paths import ROOT
 from tests.sim.qdevice_cases import format_table as device_table
 from tests.sim.recorded_logs import get_comparable_lines, get_recorded_lines
@@ -38,7 +43,22 @@ from totemviz.sim.host.threads import HostModel
 from totemviz.sim.scenario import HaSpec, NetworkSpec, Scenario, build_cluster_conf
 from totemviz.sim.world import World
 
-TABLE_PATH = ROOT / "assets/docs/accuracy/timing.md"
+DATA = Path(__file__).parent / "data"
+TABLE_PATH = DATA / "timing-results.md"
+PAGE_PATH = ROOT / "assets/docs/accuracy/timing.md"
+MAIN_ROWS = (
+    "| idle | rotation of",
+    "| kill | last token",
+    "| kill | token loss",
+    "| kill | kill to",
+    "| kill, restart, leave |",
+    "| 50 ms delay | file",
+    "| disk hangs, B restarts after 3 s |",
+    "| idle disk hangs",
+)
+"""The beginnings of the compared rows that the manual shows."""
+
+MAIN_HA_ROWS = ("| a-cut-off |", "| b-power-cut |", "| c-master-power-cut |", "| l-clock-set-back |")
 MS = 1e6
 DETERMINISTIC = 0.02
 STATISTICAL = 0.15
@@ -500,13 +520,10 @@ def is_within_tolerance(measurement: Measurement, simulated: float) -> bool:
 def format_table() -> str:
     """Return the comparison of all measurements as Markdown."""
     lines = [
-        "# Timing",
+        "# Timing results",
         "",
-        "The real values come from corosync 3.1.7 and pmxcfs 9.1.6, on three or five"
-        " nodes with the default timeouts. A test fails if a simulated value is outside the tolerance."
-        " The disk scenarios use knet. The others use udpu, which doesn't monitor links. For knet, see"
-        " [Real and simulated](real-and-simulated.md)."
-        " To regenerate this page, run `python -m tests.update_golden timing`.",
+        "`assets/docs/accuracy/timing.md` describes the method."
+        " To regenerate this file, run `python -m tests.update_golden timing`.",
         "",
         "| Scenario | Measurement | Real | Simulated | Tolerance |",
         "|---|---|---:|---:|---|",
@@ -522,5 +539,27 @@ def format_table() -> str:
     return "\n".join(lines) + "\n"
 
 
+def format_page(tables: str) -> str:
+    """Return the manual's page, with rows from `tables`, which is the text of `TABLE_PATH`."""
+    rows = tables.splitlines()
+    return Template((DATA / "timing.md").read_text(encoding="utf-8")).substitute(
+        compared=sum(bool(measurement.tolerance) for measurement in MEASUREMENTS),
+        main="\n".join(row for row in rows if row.startswith(MAIN_ROWS)),
+        not_compared=sum(not measurement.tolerance for measurement in MEASUREMENTS),
+        backup=next(row for row in rows if row.startswith("| stop 5 s, then a backup |")),
+        recordings=len(list(RECORDINGS_DIRECTORY.iterdir())),
+        tolerance=f"{TOLERANCE_S:g}",
+        ha="\n".join(row for row in rows if row.startswith(MAIN_HA_ROWS)),
+        cases=len(load_recording()),
+    )
+
+
+def main() -> None:
+    """Write all results, and the page that summarizes them."""
+    tables = format_table() + ha_table() + device_table()
+    TABLE_PATH.write_text(tables, encoding="utf-8")
+    PAGE_PATH.write_text(format_page(tables), encoding="utf-8")
+
+
 if __name__ == "__main__":
-    TABLE_PATH.write_text(format_table() + ha_table() + device_table(), encoding="utf-8")
+    main()

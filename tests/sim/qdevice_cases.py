@@ -92,7 +92,7 @@ INTRODUCTION = """
 ## QDevice
 
 This table shows which nodes have quorum after a failure, and how many seconds later each node learned the result, with
-the default timeouts. The real values are from corosync 3.1.7 with corosync-qdevice and corosync-qnetd 3.0.3
+corosync's timeouts. The real values are from corosync 3.1.7 with corosync-qdevice and corosync-qnetd 3.0.3
 (`python -m tests.interop.qdevice_recorder`). `1 device ╳ 2` means that all links between the two sides are cut.
 `expect 1` means `pvecm expected 1` on node 1, which has no effect in a cluster with a QDevice. The delay depends on
 when in the heartbeat interval the failure occurs, so the simulated values are ranges

@@ -1,7 +1,8 @@
 """Comparison of the bundled recordings with their scenarios, for the manual's page "Real and simulated".
 
-Run `python -m tests.update_golden real-and-simulated` to regenerate the page. Most rows apply one search to both the
-recorded and the simulated logs. The prose is in `data/real-and-simulated.md`.
+Run `python -m tests.update_golden real-and-simulated` to regenerate the page, and `data/real-and-simulated-results.md`
+with all rows. Most rows apply one search to both the recorded and the simulated logs. The prose is in
+`data/real-and-simulated.md`.
 """
 
 from __future__ import annotations
@@ -32,6 +33,7 @@ from totemviz.units import SECOND
 RECORDINGS = ROOT / "lessons" / "recordings"
 DATA = Path(__file__).parent / "data"
 PAGE_PATH = ROOT / "assets" / "docs" / "accuracy" / "real-and-simulated.md"
+RESULTS_PATH = DATA / "real-and-simulated-results.md"
 
 FAULT_S = 10
 """The time of the fault in each scenario."""
@@ -50,7 +52,10 @@ class Line(NamedTuple):
 
 
 class Row(NamedTuple):
-    """One comparison. The test fails if `value` is outside `allowed`, which is an inclusive range."""
+    """One comparison. The test fails if `value` is outside `allowed`, which is an inclusive range.
+
+    `difference_s` is set only if the row compares the times of an event.
+    """
 
     event: str
     real: str
@@ -58,6 +63,7 @@ class Row(NamedTuple):
     comment: str
     value: float
     allowed: tuple[float, float]
+    difference_s: float | None = None
 
 
 @cache
@@ -105,9 +111,9 @@ class Spread(NamedTuple):
     high_s: float
 
 
-TOKEN = Leeway("[Token position](#token-position)", 0.3)
-PINGS = Leeway("[Ping timing](#ping-timing)", 0.8)
-STARTUP = Leeway("[Corosync startup](#corosync-startup)", 1.3)
+TOKEN = Leeway("Token position", 0.3)
+PINGS = Leeway("Ping timing", 0.8)
+STARTUP = Leeway("Corosync startup", 1.3)
 SAME = Leeway("", 0.15)
 
 
@@ -118,7 +124,9 @@ def compare_times(event: str, real_s: float, simulated_s: float, why: Leeway | S
     else:
         comment = why.comment
         allowed = (real_s - why.limit_s, real_s + why.limit_s)
-    return Row(event, f"{real_s:.1f} s", f"{simulated_s:.1f} s", comment, simulated_s, allowed)
+    return Row(
+        event, f"{real_s:.1f} s", f"{simulated_s:.1f} s", comment, simulated_s, allowed, abs(simulated_s - real_s)
+    )
 
 
 def compare_lines(name: str, event: str, pattern: str, why: Leeway | Spread, node: str = "", index: int = 0) -> Row:
@@ -140,7 +148,7 @@ def compare_one_write() -> Iterator[Row]:
         (1, 2), (4.6, 4.7), list_write_durations_s(simulate("one-write")), strict=True
     ):
         simulated_ms = simulated_s * 1000
-        comment = "[CPU time](#cpu-time)"
+        comment = "CPU time"
         event = f"Duration of the write on pve{node}"
         yield Row(event, f"{real_ms} ms", f"{simulated_ms:.1f} ms", comment, simulated_ms, (0.1, real_ms))
 
@@ -158,7 +166,7 @@ def compare_hung_disk() -> Iterator[Row]:
     yield compare_lines(name, "pve3 is removed from the membership", "Members left: 3", Spread(70.5, 83.2))
     yield compare_lines(name, "HA marks pve3 as `unknown`", "'online' => 'unknown'", Spread(72, 93))
     yield compare_lines(name, "HA marks pve3 as `fence`", "'unknown' => 'fence'", Spread(122, 143))
-    lock = Leeway("[HA rounds](#guest-downtime-after-a-disk-stall)", 10)
+    lock = Leeway("HA rounds", 10)
     yield compare_lines(name, "HA assigns the guests to other nodes", "recover service", lock)
     real_s = find_times_s(read_real_lines(name), "service status .* started")[-1]
     simulated_s = find_events(simulate(name).timeline, ev.GuestStarted)[-1][0].time_ns / SECOND - FAULT_S
@@ -251,7 +259,7 @@ def compare_return(name: str, receiver: str) -> Iterator[Row]:
 def compare_packet_loss() -> Iterator[Row]:
     """Compare the recording with the range of several seeds. The recorded value must be in or next to it."""
     name = "packet-loss"
-    comment = "[Random loss](#random-loss)"
+    comment = "Random loss"
     runs = [read_simulated_lines(name, seed) for seed in LOSS_SEEDS]
 
     def compare_range(event: str, real: float, values: list[float], unit: str = "", margin: int = 0) -> Row:
@@ -326,16 +334,39 @@ def build_tables() -> dict[str, list[Row]]:
     return {name: list(rows) for name, rows in tables.items()}
 
 
-def format_table(rows: list[Row]) -> str:
-    lines = ["| Event | Real | Simulated | Comment |", "|---|---:|---:|---|"]
-    return "\n".join([*lines, *(f"| {row.event} | {row.real} | {row.simulated} | {row.comment} |" for row in rows)])
+def format_table(rows: list[Row], *, has_comments: bool = True) -> str:
+    """Return a Markdown table. Without comments, the text around the table has to explain the differences."""
+    header = [("Event", "Real", "Simulated", "Comment"), ("---", "---:", "---:", "---")]
+    width = 4 if has_comments else 3
+    return "\n".join(f"| {' | '.join(cells[:width])} |" for cells in [*header, *(row[:4] for row in rows)])
+
+
+def format_summary(rows: list[Row]) -> str:
+    """Return two cells: the number of rows that compare the times of an event, and the largest difference."""
+    differences_s = [row.difference_s for row in rows if row.difference_s is not None]
+    return f"{len(differences_s)} | {max(differences_s):.1f} s" if differences_s else ""
 
 
 def format_page() -> str:
-    """Return the page as Markdown."""
-    template = Template((DATA / "real-and-simulated.md").read_text(encoding="utf-8"))
-    return template.substitute({name: format_table(rows) for name, rows in build_tables().items()})
+    """Return the page as Markdown. In the template, `$NAME` is a table, and `$NAME_summary` is its summary."""
+    tables = build_tables()
+    return Template((DATA / "real-and-simulated.md").read_text(encoding="utf-8")).substitute(
+        {name: format_table(rows, has_comments=name == "disk_stall") for name, rows in tables.items()}
+        | {f"{name}_summary": format_summary(rows) for name, rows in tables.items()}
+    )
+
+
+def format_results() -> str:
+    """Return all tables as Markdown."""
+    header = (
+        "# Real and simulated results\n\n"
+        "Times are in seconds after the fault. `assets/docs/accuracy/real-and-simulated.md` explains the comments.\n"
+        "To regenerate this file, run `python -m tests.update_golden real-and-simulated`.\n"
+    )
+    sections = (f"\n## {name.replace('_', '-')}\n\n{format_table(rows)}\n" for name, rows in build_tables().items())
+    return header + "".join(sections)
 
 
 if __name__ == "__main__":
     PAGE_PATH.write_text(format_page(), encoding="utf-8")
+    RESULTS_PATH.write_text(format_results(), encoding="utf-8")
