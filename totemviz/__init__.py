@@ -14,7 +14,7 @@ if TYPE_CHECKING:
     from totemviz.model.outcomes.measurements import WriteTimes
     from totemviz.model.outcomes.outcome import ChainStep, Outcome
 
-__version__ = "2.5.0"
+__version__ = "3.0.0"
 
 __all__ = [  # noqa: RUF022 - the reference page uses this order
     "simulate",
