@@ -15,6 +15,9 @@ change in any version. For examples, see [What if?](../guides/what-if.md#ask-fro
 list the [actions and their fields](scenarios.md), the [kinds of events](events.md), and the
 [conditions](conditions.md)."""
 
+_LINKS = {'"When a run ends" in the manual': "[When a run ends](../guides/what-if.md#when-a-run-ends)"}
+"""The link for each phrase with which a docstring refers to the manual."""
+
 _SECTION = re.compile(r"(?m)^(Args|Attributes|Returns|Raises):\n")
 _MAX_SIGNATURE_LENGTH = 100
 
@@ -43,6 +46,8 @@ def list_members(cls: type) -> dict[str, property | Callable[..., object]]:
 
 def _render_docstring(documented: object) -> Iterator[str]:
     introduction, sections = split_docstring(documented)
+    for phrase, link in _LINKS.items():
+        introduction = introduction.replace(phrase, link)
     yield introduction
     types = inspect.get_annotations(documented) if isinstance(documented, type) else {}
     for title, text in sections.items():

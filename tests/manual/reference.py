@@ -19,6 +19,7 @@ from totemviz.events.state_table import load_table
 from totemviz.model.debugger import condition_attributes, conditions
 from totemviz.model.narration.glossary import GLOSSARY
 from totemviz.model.narration.packet_fields import FIELDS, TABLE_TITLES
+from totemviz.protocols.totem.config import Quirks
 from totemviz.recording.rules import Rule
 from totemviz.sim import scenario_docs
 from totemviz.tui.commands.table import COMMANDS, CommandGroup, Keymap
@@ -58,7 +59,7 @@ def render_keys() -> Iterator[str]:
     yield "# Keys"
     yield (
         "Press `Ctrl+P` to search all commands, including those that have no key. To change a key, use the command's "
-        "ID in your settings file. `totemviz settings` shows that file's location and its current contents. "
+        "ID in your [settings file](../install.md#settings). "
         "If you assign the default key of another command, that command remains available through `Ctrl+P`."
     )
     for group in CommandGroup:
@@ -75,7 +76,12 @@ def render_keys() -> Iterator[str]:
 def render_scenarios() -> Iterator[str]:
     yield "# Scenario files"
     yield "This reference is also available in the terminal, with `totemviz run --actions`."
-    yield "```text\n" + "\n".join(scenario_docs.render_scenario_reference()) + "\n```"
+    text = "\n".join(scenario_docs.render_scenario_reference())
+    # The page about the Totem paper is generated from the same descriptions of the quirks.
+    before, after = re.split(rf"(?s)\n +`{Quirks.__struct_fields__[0]}`: .*?\n\n", text)
+    yield f"```text\n{before}\n```"
+    yield "For each of these quirks, see [How corosync differs from the Totem paper](../accuracy/totem-paper.md)."
+    yield f"```text\n{after}\n```"
 
 
 def render_conditions() -> Iterator[str]:
@@ -85,7 +91,8 @@ def render_conditions() -> Iterator[str]:
         "compare values, and combine comparisons with `and`, `or`, and `not`. A comparison with an unknown value is "
         "false."
     )
-    yield '```sh\ntotemviz run --headless --until "every(quorate)"\n```'
+    yield "A condition is also tested while the cluster starts. To skip the startup, include the time:"
+    yield '```sh\ntotemviz run --headless --fault "partition nodes=3" --until "time > 20s and not node(C).quorate"\n```'
     yield "## Examples"
     examples = re.findall(r"(?m)^    (\S.*?)  +(\S.*)$", conditions.__doc__ or "")
     yield format_table(("Condition", "Meaning"), ((f"`{example}`", meaning) for example, meaning in examples))
