@@ -146,6 +146,12 @@ async def show_overview(recorder: KeyRecorder) -> None:
     recorder.capture()
 
 
+async def show_inspector(recorder: KeyRecorder) -> None:
+    """Open the inspector, and step through the four stages of a token visit in which a message is multicast."""
+    await recorder.press("i", "m")
+    await recorder.step(count=4, duration_s=3)
+
+
 async def show_write_path(recorder: KeyRecorder) -> None:
     """Follow a write from the client to the disks, without the token stages that do nothing to it."""
     await recorder.step("w", duration_s=1.5)
@@ -277,6 +283,7 @@ class Picture(NamedTuple):
 
 README_PICTURES = {
     "overview": Picture("A message is sent, dropped, and resent", start_sandbox, show_overview, (92, 28), 3),
+    "inspector": Picture("The token's fields change stage by stage", start_sandbox, show_inspector, (100, 28)),
     "stall": Picture("A disk stalls in two clusters", lambda: None, show_stall, (92, 30)),
     "write-path": Picture("A write travels from the client to every disk", start_sandbox, show_write_path, (92, 30), 3),
     "lesson": Picture(
