@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from itertools import takewhile
 from pathlib import Path
 
 import msgspec
@@ -11,7 +12,7 @@ from totemviz.events.events import Intervened
 from totemviz.sim.interventions import INTERVENTION_TYPES, Intervention
 from totemviz.sim.scenario import Scenario
 from totemviz.sim.scenario_docs import EXAMPLE_SCENARIO, WIDTH, render_scenario_reference
-from totemviz.sim.scenario_files import load_scenario
+from totemviz.sim.scenario_files import load_scenario, load_scenario_text
 from totemviz.sim.world import World
 
 
@@ -39,3 +40,11 @@ def test_reference_lists_every_field_and_fits_the_terminal() -> None:
     for kind in (*sections, *INTERVENTION_TYPES.values()):
         for field in set(kind.__struct_fields__) - set(Intervention.__struct_fields__):
             assert f" {field} = " in text, f"{kind.__name__}.{field}"
+
+
+def test_listed_defaults_are_those_of_an_empty_file() -> None:
+    section = "\n".join(render_scenario_reference()).split("Top-level settings\n")[1]
+    listed = " ".join(takewhile(lambda line: not line.startswith(" " * 6), section.splitlines()))
+    defaults = "\n".join(setting.strip() for setting in listed.split(","))
+    assert "idle_writes" in defaults
+    assert load_scenario_text(defaults, Path("listed.toml"))[0] == load_scenario_text("", Path("empty.toml"))[0]

@@ -17,6 +17,7 @@ import msgspec
 from totemviz.sim.interventions import INTERVENTION_TYPES, Intervention
 from totemviz.sim.interventions.base import Endpoint
 from totemviz.sim.scenario import Scenario
+from totemviz.sim.scenario_files import FILE_DEFAULTS
 from totemviz.units import Duration
 
 WIDTH = 80
@@ -121,6 +122,8 @@ def extract_field_docs(struct_type: type) -> Iterator[tuple[str, str]]:
 
 def _format_field(field: msgspec.structs.FieldInfo) -> str:
     """Return `name = value`, with the field's default value or a placeholder if it is required."""
+    if field.name in FILE_DEFAULTS:
+        return f"{field.name} = {_format_toml_value(FILE_DEFAULTS[field.name])}"
     if field.default_factory is not msgspec.NODEFAULT:
         return f"{field.name} = {_format_toml_value(field.default_factory())}"
     if field.default is not msgspec.NODEFAULT:

@@ -28,6 +28,9 @@ from totemviz.sim.scenario_limits import (
 from totemviz.sim.scenario_upgrade import FORMAT_VERSION, upgrade_scenario
 from totemviz.units import Duration
 
+FILE_DEFAULTS: dict[str, Any] = {"idle_writes": True}
+"""The top-level defaults in which a scenario file differs from the scenario of a lesson or an assignment."""
+
 _DATABASE_PATTERN = re.compile(r'\ndatabase_compressed = "([A-Za-z0-9+/=]{100,}+)"')
 """Matches an embedded config.db. It bypasses the TOML libraries, which are too slow for it, and their size limit."""
 
@@ -99,7 +102,7 @@ def parse_scenario(text: str, path: str, *, is_saved: bool = False) -> Scenario:
             upgrade_scenario(document, text, path, is_saved=is_saved)
         except UserError as error:
             raise ScenarioError(str(error)) from None
-        return {"idle_writes": True} | document  # A scenario that is part of a lesson has a different default.
+        return FILE_DEFAULTS | document
 
     scenario = parse_bounded_toml(
         text, path, Scenario, ScenarioError, lambda _: "; to list the valid keys, run totemviz run --actions", prepare
