@@ -28,7 +28,7 @@ INTRODUCTION = (
     "This page lists the limits that totemviz sets on size and duration. Logs and packet captures can have any size "
     "that fits in memory. For the limits of a real cluster, see [the questions about `/etc/pve`]"
     "(../guides/faq-pmxcfs.md#what-are-the-size-limits). For what the simulator doesn't model, see "
-    "[Accuracy](../accuracy/index.md)."
+    "[Limitations](../accuracy/index.md#limitations)."
 )
 
 
