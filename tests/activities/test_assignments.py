@@ -172,6 +172,7 @@ def test_answer_with_a_new_corosync_address_is_refused(tmp_path):
     assert "address" in result.stderr
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("prefix", ["", "https://example.org/app.html#run="])
 def test_answer_can_be_a_share_string_or_a_link(tmp_path, check, prefix):
     (tmp_path / "solution.toml").write_text(get_solution("recovery"), encoding="utf-8")

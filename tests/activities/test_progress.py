@@ -157,6 +157,7 @@ def test_several_new_steps_of_a_revised_lesson_are_not_skipped() -> None:
     assert match_steps("abcd", "axcd", is_revised=True) == {0: 0, 1: 1, 2: 2, 3: 3}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("titles", "title", "is_earlier"),
     [("New A B C D", "C", False), ("B C D", "C", False), ("A B New D", "New", False), ("A B D", "B", True)],
@@ -207,6 +208,7 @@ def test_resume_does_not_repeat_the_write_of_the_first_step(tmp_path: Path) -> N
     assert len(new.session.world.applied) == len(old.session.world.applied)
 
 
+@pytest.mark.slow
 def test_finishing_the_first_part_of_a_split_lesson_does_not_finish_the_second(tmp_path: Path) -> None:
     run = LessonRun.open(find_lesson("domino"))
     while not run.finished:

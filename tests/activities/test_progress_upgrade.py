@@ -39,6 +39,7 @@ def write_file(directory, name, content):
     return path
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("release", "finished"),
     [
@@ -69,6 +70,7 @@ def test_renamed_level_keeps_its_solution(tmp_path):
         assert ProgressStore(tmp_path).get_fewest_moves("break-second-reading") == fewest
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("old_names", "name", "glyph"),
     [
@@ -86,6 +88,7 @@ def test_merged_lessons_count_toward_their_replacement(tmp_path, old_names, name
     assert (name in ProgressStore(tmp_path).finished_names) == (glyph == "✓")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("modified_s", [0, 2**32])
 def test_merged_lesson_does_not_displace_the_position_in_its_replacement(tmp_path, modified_s):
     progress = open_release(tmp_path, "2.3-finished", "rebooted")
@@ -94,6 +97,7 @@ def test_merged_lesson_does_not_displace_the_position_in_its_replacement(tmp_pat
     assert ProgressStore(tmp_path).records["watchdog"] == progress.records["watchdog"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", ["watchdog", "catching-up", "recovery"])
 def test_rewritten_lesson_stays_finished(tmp_path, name):
     progress = open_release(tmp_path, "2.3-finished", name)

@@ -84,6 +84,7 @@ def test_outcome_has_the_reloaded_token_timeout() -> None:
     assert run.advance("5s").outcome().token_timeout_s == 20.125
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("setting", "expected_s"), [("", 70), ('stop_after = "60s"', 60)])
 def test_only_an_explicit_stop_time_cuts_a_run_short(setting: str, expected_s: int, tmp_path: Path) -> None:
     text = f'{setting}\ncluster.nodes = 1\ninterventions = [{{ at = "3s", action = "write", node = 1 }}]'
@@ -189,6 +190,7 @@ def test_median_of_two_writes_lies_between_them() -> None:
     assert outcome.writes.median_s == pytest.approx(7, abs=0.1)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("disk", "count"), [("48 and 90 MB/s", 1), ("48", 2)])
 def test_disk_load_names_the_omitted_host_stalls_and_a_guessed_speed(disk: str, count: int) -> None:
     options = "--nodes", 1, "--disk", disk, "--fault", "disk_load node=1 at=2s", "--for", "4s"

@@ -14,12 +14,14 @@ from totemviz.sim.scenario import generate_proxmox_conf
 MIXED = {1: "zfs", 2: "zfs"}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("node", "is_blocked"), [(2, False), (3, True)])
 def test_hung_disk_blocks_pmxcfs_at_once_only_on_the_node_with_ext4(node: int, is_blocked: bool) -> None:
     run = totemviz.simulate(filesystem=MIXED, faults=[f"disk_fault node={node} fault=stuck"]).advance("30s")
     assert ("pmxcfs_blocked" in run.outcome().states_s) == is_blocked
 
 
+@pytest.mark.slow
 def test_saved_run_keeps_the_file_systems_and_the_links(tmp_path: Path) -> None:
     totemviz.simulate(filesystem=MIXED, links=2).save(path := tmp_path / "run.toml")
     session = totemviz.simulate(path)._session
@@ -29,6 +31,7 @@ def test_saved_run_keeps_the_file_systems_and_the_links(tmp_path: Path) -> None:
     assert session.conf.links == (0, 1)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("has_own_conf", [False, True])
 @pytest.mark.parametrize(("links", "keeps_quorum"), [(1, False), (2, True)])
 def test_redundant_link_survives_a_failed_switch(

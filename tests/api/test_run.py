@@ -47,6 +47,7 @@ def test_docstrings_describe_every_argument_and_attribute(name: str) -> None:
             assert [entry.lstrip("*") for entry in split_entries(sections["Args"])] == parameters
 
 
+@pytest.mark.slow
 def test_write_is_replicated_and_fails_without_quorum() -> None:
     run = totemviz.simulate(ha=False)
     assert 0 < run.write("B", "/etc/pve/qemu-server/100.conf", "cores: 4\n") < 0.01
@@ -178,7 +179,6 @@ def test_events_of_a_headless_run_can_be_loaded(isolated: totemviz.Run, tmp_path
     assert totemviz.load(tmp_path / "run.jsonl").chain() == isolated.chain()
 
 
-@pytest.mark.slow
 def test_recording_has_the_same_queries() -> None:
     recording = totemviz.load(find_recording("power-loss").directory)
     assert recording.nodes == ("pve1", "pve2", "pve3")

@@ -24,8 +24,6 @@ from totemviz.tui.headless.recorder import record_slides
 from totemviz.units import SECOND
 from totemviz.views.names import Page
 
-pytestmark = pytest.mark.slow
-
 
 def export(directory: Path, *arguments: object) -> tuple[str, str]:
     """Return the slides and the messages of an export."""
@@ -44,6 +42,7 @@ def save_every_view(session, path: Path) -> None:
     path.write_text(dump_scenario(serialize_session(session)), encoding="utf-8")
 
 
+@pytest.mark.slow
 def test_the_slides_of_the_bundled_talk(tmp_path: Path):
     html, message = export(tmp_path, find_talk_path())
     talk = load_scenario(find_talk_path())[0].session.talk
@@ -55,6 +54,7 @@ def test_the_slides_of_the_bundled_talk(tmp_path: Path):
     assert read_picture(html, 1, "light wide") != read_picture(html, 1, "dark wide")
 
 
+@pytest.mark.slow
 async def test_a_scrolling_view_can_be_freed_while_later_slides_are_drawn():
     session = restore_session(*load_scenario(find_talk_path()))
     chapter = session.talk.chapters[0]
@@ -64,6 +64,7 @@ async def test_a_scrolling_view_can_be_freed_while_later_slides_are_drawn():
     assert len(read_headlines(slides.html)) == len(chapter.slide_indexes)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("arguments", "first", "last"),
     [
@@ -81,6 +82,7 @@ def test_a_run_without_chapters_and_a_recording_get_slides_up_to_the_outcome(tmp
     assert ("totemviz replay --example" in html) == ("--example" in arguments)
 
 
+@pytest.mark.slow
 def test_the_slides_of_saved_events_begin_at_the_first_action(tmp_path: Path):
     run_totemviz("export", "--fault", "power_loss node=3", "--for", "30s", "--out", "events.jsonl", cwd=tmp_path)
     html, message = export(tmp_path, "events.jsonl")
@@ -90,6 +92,7 @@ def test_the_slides_of_saved_events_begin_at_the_first_action(tmp_path: Path):
     assert "stop after" not in message
 
 
+@pytest.mark.slow
 def test_the_outcome_of_a_disk_fault_includes_the_second_run(tmp_path: Path):
     arguments = ("--filesystem", "zfs", "--fault", "stall_disk node=3 duration=90s")
     html, _ = export(tmp_path, *arguments)
@@ -97,6 +100,7 @@ def test_the_outcome_of_a_disk_fault_includes_the_second_run(tmp_path: Path):
     assert "nearly full" in read_headlines(html)[-1]
 
 
+@pytest.mark.slow
 def test_every_view_has_its_own_picture(tmp_path: Path):
     lecturer = Lecturer()
     lecturer.act(WriteFile(node=1, path="notes.txt", content="some text"))
@@ -108,6 +112,7 @@ def test_every_view_has_its_own_picture(tmp_path: Path):
     assert all("<text" in picture and "Loading" not in picture for picture in pictures)
 
 
+@pytest.mark.slow
 def test_the_slides_have_nothing_from_the_users_own_files(tmp_path: Path):
     secret = "s3cr3t"
     write = f"write node=1 path=priv/{secret}.key content={secret} at=5s"
@@ -135,6 +140,7 @@ def test_the_slides_of_an_own_capture_have_no_path_and_no_key(tmp_path: Path):
     assert "base64," not in html
 
 
+@pytest.mark.slow
 def test_a_discarding_option_is_reported(tmp_path: Path):
     _, message = export(tmp_path, find_talk_path(), "--seed", "2")
     assert "chapters" in message

@@ -44,6 +44,7 @@ def shadow_ring_of(path: Path) -> ShadowResult:
     return shadow_ring(timeline, find_capturing_node(timeline))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", RECORDINGS)
 def test_all_datagrams_and_service_messages_match_recording(name: str) -> None:
     """The results also match the published table.

@@ -171,7 +171,6 @@ async def test_pasted_configuration_keeps_its_line_numbers_in_the_terminal_ui(na
         assert message in user.text
 
 
-@pytest.mark.slow
 def test_comment_that_looks_like_a_log_line_leaves_a_configuration():
     assert "any one of its 3 nodes" in get_headline(analyze(DATA / "comment_word.conf"))
 
@@ -201,6 +200,7 @@ def test_no_configuration_is_ignored_silently(tmp_path):
     assert (result.returncode, result.stdout[:7]) == (2, "c.conf:")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("encoding", ["utf-16", "utf-8-sig"])
 def test_every_text_input_can_come_from_powershell(encoding, tmp_path):
     def save(name, text):
@@ -216,6 +216,7 @@ def test_every_text_input_can_come_from_powershell(encoding, tmp_path):
     assert totemviz.load(save("run.jsonl", f"\n{export}\n")).events() == events
 
 
+@pytest.mark.slow
 def test_compressed_configuration_is_read_by_every_entrance(tmp_path):
     (tmp_path / "conf.gz").write_bytes(gzip.compress(CLEAN_CONF.encode()))
     assert len(totemviz.simulate(conf=tmp_path / "conf.gz").nodes) == 3

@@ -19,6 +19,7 @@ def test_the_talk_is_current():
     assert find_talk_path().read_text(encoding="utf-8") == render_talk(), "run: poe update talk"
 
 
+@pytest.mark.slow
 def test_the_talk_covers_its_topics_in_about_15_minutes():
     session = restore_session(*load_scenario(find_talk_path()))
     assert not session.warning

@@ -90,6 +90,7 @@ def test_invalid_ha_scenario_is_rejected(text, message):
         validate_scenario(scenario, build_cluster_conf(scenario), "x.toml", text)
 
 
+@pytest.mark.slow
 def test_a_guest_with_a_local_disk_starts_only_on_its_own_node():
     ha = HaSpec((1, 2, 3), local_disks=(2,))
     world = run_cluster(200, do.CrashGuest(at=seconds(10), node=2), do.CutPower(at=seconds(40), node=2), ha=ha)

@@ -34,8 +34,6 @@ from totemviz.protocols.totem.effects import (
 )
 from totemviz.protocols.totem.wire import CommitToken, Mcast, decode
 
-pytestmark = pytest.mark.slow
-
 NO_OP = Log(LogLevel.DEBUG, "TOTEM", "")
 CPG_MCAST = (2 << 16 | 3).to_bytes(4, "little")
 
@@ -329,6 +327,7 @@ def test_correct_run_has_no_violations() -> None:
     assert check(events, end_ns=end_ns) == []
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("number", "doctor"), CASES, ids=lambda case: getattr(case, "__name__", str(case)))
 def test_tampered_run_is_detected(number: int, doctor: Callable[[TamperedRun], None]) -> None:
     run = TamperedRun()
@@ -392,6 +391,7 @@ interventions = [
 """
 
 
+@pytest.mark.slow
 def test_command_reports_violations_and_exit_code(tmp_path: Path) -> None:
     (scenario := tmp_path / "plain.toml").write_text("seed = 3\n")
     checked = run_test_command(check_scenario, scenario, "--for", "3s")

@@ -26,8 +26,6 @@ from totemviz.sim.interventions import (
     WriteFile,
 )
 
-pytestmark = pytest.mark.slow
-
 NUMBERS = (103, 113, 114, 117, 118, 119, 123, 124, 126, 135)
 
 
@@ -87,6 +85,7 @@ def find_dcdb_delivery(type_: DfsmMessageType, node: int, after_s: float) -> Eve
     )
 
 
+@pytest.mark.slow
 def test_correct_run_has_no_violations() -> None:
     assert check(simulate_correct_run(), numbers=NUMBERS) == []
     operations = {event.body.operation for event in simulate_correct_run() if isinstance(event.body, ChangeApplied)}

@@ -24,8 +24,6 @@ from totemviz.sim.interventions import (
 )
 from totemviz.units import Duration
 
-pytestmark = pytest.mark.slow
-
 NUMBERS = (35, 36, 37, 38, 39, 41)
 
 
@@ -84,6 +82,7 @@ def find_last_event_id(body: type, node: int, before_s: float = 60.0) -> int:
     )
 
 
+@pytest.mark.slow
 def test_correct_run_with_partition_has_no_violations() -> None:
     kinds = {
         member.reason
@@ -213,6 +212,7 @@ def find_joinlist_time_ns() -> int:
 JOINLIST_LOG_TEXT = "got joinlist message from node 3"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("faithful", [True, False])
 def test_aborted_barrier_leaves_ghost_member_only_with_quirk(faithful: bool) -> None:
     """Isolate node 1 after node 3's joinlist but before node 2's barrier, so no view contained node 3."""

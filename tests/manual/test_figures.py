@@ -39,6 +39,7 @@ def test_every_picture_in_the_introduction_is_a_figure(page: Path) -> None:
     assert names == [name for name, script in FIGURES.items() if script.__module__.endswith(f".{page.stem}")]
 
 
+@pytest.mark.slow
 def test_step_with_a_false_claim_or_an_invisible_focus_is_refused() -> None:
     story = Story()
     story.start(VM_100)

@@ -28,6 +28,7 @@ def test_readme_names_only_the_keys_that_are_tested() -> None:
     assert set(keys) == {"m", "→", "d", "Enter", "←", "Space", "w", "x", "y", "?", "q", "c", "i"}
 
 
+@pytest.mark.slow
 async def test_message_is_queued_multicast_dropped_and_resent() -> None:
     async with drive(TotemvizApp(session := start_sandbox()), SIZE) as user:
         await user.press("m")
@@ -55,6 +56,7 @@ async def test_token_is_inspected_and_two_futures_are_compared() -> None:
         assert user.simulator.views.sequence.comparison.stops
 
 
+@pytest.mark.slow
 async def test_other_keys_of_the_sandbox() -> None:
     async with drive(TotemvizApp(session := start_sandbox()), SIZE) as user:
         await user.click_text("pve1")
@@ -78,6 +80,7 @@ async def test_other_keys_of_the_sandbox() -> None:
     assert user.app.return_code == 0
 
 
+@pytest.mark.slow
 async def test_write_is_confirmed_before_it_is_on_disk() -> None:
     async with drive(TotemvizApp(start_sandbox()), SIZE) as user:
         await user.press("w")

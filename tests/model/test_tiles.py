@@ -40,6 +40,7 @@ def test_a_healthy_cluster_has_no_tiles():
     assert simulate(8, do.WriteFile(at=seconds(5), node=1)).tiles == []
 
 
+@pytest.mark.slow
 def test_the_dominoes_of_the_article_form_one_chain():
     (incident,) = run_demo(1, 90, HostModel.ARTICLE).incidents
     chain = incident.main_chain()
@@ -56,6 +57,7 @@ def test_an_arrow_bridges_the_tiles_that_are_left_out():
     assert (cause.kind, effect.kind) == ("disk_fault", "fenced")
 
 
+@pytest.mark.slow
 def test_the_causes_of_several_faults_are_only_likely():
     (incident,) = run_demo(5).incidents
     assert incident.is_uncertain
@@ -92,6 +94,7 @@ def test_an_exit_of_corosync_is_the_main_outcome():
     assert list_outcomes(run_demo(6).tiles)[0].kind == "corosync_exited"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("reboot", [True, False])
 def test_a_reboot_is_distinguished_from_a_shutdown(reboot):
     history = simulate(30, do.ShutDownNode(at=seconds(3), node=3, reboot=reboot))

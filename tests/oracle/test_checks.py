@@ -10,8 +10,6 @@ from totemviz.model.spans.spans import SpanLog
 from totemviz.sim.world import World
 from totemviz.units import SECOND
 
-pytestmark = pytest.mark.slow
-
 
 @pytest.fixture(scope="module")
 def world():
@@ -20,6 +18,7 @@ def world():
     return world
 
 
+@pytest.mark.slow
 def test_true_reports_pass(world):
     assert check_world(world) == []
 

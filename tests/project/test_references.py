@@ -122,6 +122,7 @@ def test_journalctl_command_includes_all_services_and_boots(tmp_path: Path) -> N
     assert "host_problem" in report["outcome"]["states_s"], "the kernel has logged the NIC hang"
 
 
+@pytest.mark.slow
 def test_only_exports_and_the_browser_use_private_names_of_textual():
     """This doesn't check `self._name`, which looks the same as a widget's own attribute."""
     private = re.compile(r"\btextual\._|\b(?:app|screen|widget|pump|driver)\._[a-z]")

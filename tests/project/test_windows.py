@@ -47,6 +47,7 @@ def test_toml_file_can_have_a_byte_order_mark(encoding, tmp_path) -> None:
     assert "Büro" in (tmp_path / "run.jsonl").read_text(encoding="utf-8")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("encoding", "name"), [("utf-16", "UTF-16"), ("utf-8-sig", "byte order mark")])
 def test_lint_names_an_encoding_that_corosync_cannot_read(encoding, name, tmp_path) -> None:
     (tmp_path / "corosync.conf").write_text(CONF.read_text(), encoding=encoding)

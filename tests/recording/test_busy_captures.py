@@ -152,6 +152,7 @@ def test_healthy_cluster_takes_as_many_presses_for_ten_minutes_as_for_two(tmp_pa
     assert abs(len(long) - len(short)) <= 5
 
 
+@pytest.mark.slow
 def test_each_purpose_is_shown_once_and_one_step_counts_all_other_messages(tmp_path: Path) -> None:
     session = export_healthy_cluster(tmp_path, 20)
     start = session.moment
@@ -177,6 +178,7 @@ def test_each_purpose_is_shown_once_and_one_step_counts_all_other_messages(tmp_p
     assert counted == [len(seqs) - len(shown)]
 
 
+@pytest.mark.slow
 def test_rack_shows_the_first_write_and_counts_the_others(tmp_path: Path) -> None:
     session = capture_all_nodes(tmp_path, ["write node=1 count=8 interval=500ms at=8s"], 13).session
     kinds = [step.kind for step in Stepper(session, PICTURE_LAYERS[Picture.RACK]).iter_steps()]
@@ -196,6 +198,7 @@ def test_burst_is_sent_before_it_is_lost_or_held_back() -> None:
     assert not re.search("message to pve3 was lost|holds it back", before)
 
 
+@pytest.mark.slow
 def test_panel_does_not_show_another_visit_while_an_uncaptured_node_sends() -> None:
     session = open_real("hung-disk")
     stepper = Stepper(session)
@@ -293,6 +296,7 @@ def test_node_that_never_gets_a_message_is_said_to_give_up(tmp_path: Path) -> No
     assert "never arrived" in read_ending(session)
 
 
+@pytest.mark.slow
 def test_restarted_corosync_is_not_said_to_have_formed_a_ring_meanwhile(tmp_path: Path) -> None:
     faults = ["kill_permanently node=3 process=corosync at=8s", "restart_service node=3 process=corosync at=22s"]
     session = capture_all_nodes(tmp_path, faults, 28).session
@@ -364,6 +368,7 @@ def test_membership_has_all_its_steps_again_after_the_repeats_have_ended(tmp_pat
     assert [state for state, _ in phases[-4:]] == [GATHER, COMMIT, RECOVERY, OPERATIONAL]
 
 
+@pytest.mark.slow
 def test_memberships_of_a_healthy_start_are_not_counted(tmp_path: Path) -> None:
     session = capture_all_nodes(tmp_path, [], 8, since_ns=0).session
     assert "membership" not in read_ending(session)
@@ -411,6 +416,7 @@ def test_downtime_of_a_simulated_cluster(
     assert not nodes or f" {total_s} s" in read_ending(session)
 
 
+@pytest.mark.slow
 def test_outage_that_lasts_until_the_end_has_a_total_although_no_wait_has_ended(tmp_path: Path) -> None:
     session = capture_all_nodes(tmp_path, ["power_loss node=3 at=8s"], 14).session
     assert read_downtime(session) == (0, approximate_ns(3.35), (1, 2))

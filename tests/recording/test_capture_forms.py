@@ -111,6 +111,7 @@ IPV6_FORMS = {
 }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("form", IPV6_FORMS)
 def test_ipv6_gives_the_clean_report(tmp_path: Path, form: str) -> None:
     path = write_ipv6(tmp_path / "a.pcap", **IPV6_FORMS[form])

@@ -144,6 +144,7 @@ def test_every_captured_state_occurred(case: Case, tmp_path: Path) -> None:
     assert case.expected <= seen
 
 
+@pytest.mark.slow
 def test_each_message_that_is_lost_within_a_second_is_counted(tmp_path: Path) -> None:
     times = ("3s", "3.4s", "3.8s")
     faults = tuple(f"{action} at={time}" for time in times for action in ("drop_message target=2", "write node=1"))

@@ -67,6 +67,7 @@ def export_logs(
     return sorted(directory.iterdir())
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("directory", [DATA / "two-links-logs", LAB / "kill"], ids=lambda path: path.name)
 def test_final_shutdown_doesnt_change_the_outcome(directory: Path, tmp_path: Path) -> None:
     logs = sorted(directory.glob("*.log.gz"))
@@ -77,6 +78,7 @@ def test_final_shutdown_doesnt_change_the_outcome(directory: Path, tmp_path: Pat
     assert list_named(cut)
 
 
+@pytest.mark.slow
 def test_healthy_recording_opens_on_its_traffic_and_has_one_step_for_its_shutdown() -> None:
     session = open_paths((LAB / "coldboot-busy").iterdir())
     assert session.cursor_time_ns < SECOND
@@ -90,12 +92,14 @@ def test_healthy_recording_opens_on_its_traffic_and_has_one_step_for_its_shutdow
     assert "No incident" in verdict
 
 
+@pytest.mark.slow
 def test_synchronization_during_the_shutdown_doesnt_inherit_the_updates_of_the_startup() -> None:
     # The log of the leader says "sent all (0) updates" after pmxcfs on pve1 has stopped.
     session = open_paths((LAB / "coldboot-pmxcfs").iterdir())
     assert collect_states(list_named(session)) == {State.COROSYNC_DOWN}
 
 
+@pytest.mark.slow
 def test_replay_and_explain_both_lead_with_the_pause_before_a_reboot(tmp_path: Path) -> None:
     logs = export_logs(tmp_path, "pause node=3 duration=5s", "shutdown node=1 reboot=true at=40s", duration="110s")
     session = open_paths(logs)
@@ -106,6 +110,7 @@ def test_replay_and_explain_both_lead_with_the_pause_before_a_reboot(tmp_path: P
     assert cause in session.build_report().headline
 
 
+@pytest.mark.slow
 def test_stop_isnt_merged_into_an_earlier_loss_of_a_node(tmp_path: Path) -> None:
     stops = "stop_services node=1 at=30s", "stop_services node=2 at=33s"
     session = open_paths(export_logs(tmp_path, "power_loss node=3 at=10s", *stops, duration="36s"))
@@ -114,6 +119,7 @@ def test_stop_isnt_merged_into_an_earlier_loss_of_a_node(tmp_path: Path) -> None
     assert all(span.start_ns < worst.start_ns + SECOND for span in others)
 
 
+@pytest.mark.slow
 def test_lasting_effect_of_a_stop_is_reported_if_nothing_else_happened(tmp_path: Path) -> None:
     stops = "stop_services node=1 at=10s", "stop_services node=2 at=15s", "restart node=2 at=40s"
     worst, *others = list_named(open_paths(export_logs(tmp_path, *stops, duration="50s")))
@@ -121,6 +127,7 @@ def test_lasting_effect_of_a_stop_is_reported_if_nothing_else_happened(tmp_path:
     assert State.COROSYNC_DOWN in collect_states(others)
 
 
+@pytest.mark.slow
 def test_failure_during_a_planned_outage_is_an_incident(tmp_path: Path) -> None:
     logs = export_logs(tmp_path, "stop_services node=1 at=10s", "power_loss node=2 at=20s", duration="40s")
     worst, *others = list_named(open_paths(logs))
@@ -128,6 +135,7 @@ def test_failure_during_a_planned_outage_is_an_incident(tmp_path: Path) -> None:
     assert any(span.state is State.KNET_DOWN and 2 in span.status.peers for span in others)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("cluster", "faults", "duration", "effect"),
     [
@@ -145,6 +153,7 @@ def test_stop_hides_neither_a_failure_nor_its_own_harm(
     assert (worst.state, worst.node) == effect
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("pattern", ["*", "*.log.gz"], ids=["with-conf", "without-conf"])
 def test_lost_leave_message_doesnt_turn_a_stop_into_a_failure(pattern: str) -> None:
     named = list_named(open_paths(sorted((DATA / "mtu-hole-logs").glob(pattern))))
@@ -159,6 +168,7 @@ def test_lasting_loss_of_quorum_after_a_stop_follows_the_earlier_incident(tmp_pa
     assert collect_nodes(span for span in others if span.status.is_requested) == {2}
 
 
+@pytest.mark.slow
 def test_stop_during_a_partition_isnt_one_of_its_causes(tmp_path: Path) -> None:
     faults = "partition nodes=5 at=10s", "stop_services node=1 at=12s"
     named = list_named(open_paths(export_logs(tmp_path, *faults, duration="30s", cluster="--nodes 5")))
@@ -166,6 +176,7 @@ def test_stop_during_a_partition_isnt_one_of_its_causes(tmp_path: Path) -> None:
     assert not any(span.is_planned for span in named)
 
 
+@pytest.mark.slow
 def test_failover_after_a_shutdown_doesnt_displace_an_earlier_incident(tmp_path: Path) -> None:
     logs = export_logs(tmp_path, "pause node=3 duration=5s", "shutdown node=1 at=40s", duration="140s", ha=True)
     states = collect_states(list_named(open_paths(logs)))
@@ -173,6 +184,7 @@ def test_failover_after_a_shutdown_doesnt_displace_an_earlier_incident(tmp_path:
     assert states.isdisjoint({State.GUEST_STRANDED, State.SHUTTING_DOWN})
 
 
+@pytest.mark.slow
 def test_node_that_was_stopped_earlier_isnt_part_of_a_later_failure(tmp_path: Path) -> None:
     faults = "shutdown node=1 at=10s", "power_loss node=5 at=40s"
     session = open_paths(export_logs(tmp_path, *faults, duration="55s", cluster="--nodes 5"))
@@ -180,6 +192,7 @@ def test_node_that_was_stopped_earlier_isnt_part_of_a_later_failure(tmp_path: Pa
     assert "22:14:01" in session.build_report().headline  # The stop was at 22:13:30.
 
 
+@pytest.mark.slow
 def test_earlier_stop_isnt_the_only_cause_of_a_later_loss_of_quorum(tmp_path: Path) -> None:
     faults = "shutdown node=1 at=20s", "flap_link node=5 at=100s"
     worst, *causes = list_named(open_paths(export_logs(tmp_path, *faults, duration="111s", cluster="--nodes 5")))
@@ -187,17 +200,20 @@ def test_earlier_stop_isnt_the_only_cause_of_a_later_loss_of_quorum(tmp_path: Pa
     assert not all(cause.is_planned for cause in causes)
 
 
+@pytest.mark.slow
 def test_crash_just_after_the_stop_of_another_node_is_an_incident(tmp_path: Path) -> None:
     faults = "restart_service node=1 process=corosync at=20s", "kill node=3 process=pmxcfs at=21s"
     worst, *_ = list_named(open_paths(export_logs(tmp_path, *faults, duration="30s")))
     assert (worst.state, worst.node) == (State.PMXCFS_DOWN, 3)
 
 
+@pytest.mark.slow
 def test_peer_that_has_restarted_is_part_of_a_later_link_failure(tmp_path: Path) -> None:
     faults = "restart_service node=1 process=corosync at=10s", "partition nodes=3 at=11s", "heal at=40s"
     assert "from pve3 to pve1 and pve2" in read_outcome(open_paths(export_logs(tmp_path, *faults, duration="50s")))
 
 
+@pytest.mark.slow
 def test_outcome_reports_a_loss_of_quorum_that_ends_with_an_unexplained_restart(tmp_path: Path) -> None:
     logs = export_logs(tmp_path, "shutdown node=3 at=10s", "shutdown node=2 at=60s", duration="200s", ha=True)
     session = open_paths(log for log in logs if log.name.startswith("corosync"))
@@ -206,6 +222,7 @@ def test_outcome_reports_a_loss_of_quorum_that_ends_with_an_unexplained_restart(
     assert "quorum" in read_outcome(session)
 
 
+@pytest.mark.slow
 def test_step_of_different_kinds_of_stops_names_every_node(tmp_path: Path) -> None:
     faults = "stop_services node=1 at=10s", "shutdown node=2 at=15s"
     stepper = Stepper(open_paths(export_logs(tmp_path, *faults, duration="20s", cluster="--nodes 5")))
@@ -213,6 +230,7 @@ def test_step_of_different_kinds_of_stops_names_every_node(tmp_path: Path) -> No
     assert all(name in " ".join(stepper.headline) for name in ("pve1", "pve2"))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("cluster", "first_fault", "without_quorum"),
     [("--nodes 3", "stop_services node=2 at=10s", ["pve3"]), ("--nodes 5", "partition nodes=3 at=5s", [])],
@@ -241,6 +259,7 @@ def test_outcome_names_an_isolation_without_the_silence_that_it_caused() -> None
     assert State.SILENT not in states
 
 
+@pytest.mark.slow
 def test_outcome_of_an_incident_has_only_its_effect_and_its_cause() -> None:
     session = find_recording("one-disk-fences-all").open_session()
     play(session)
@@ -264,6 +283,7 @@ def test_last_picture_keeps_the_tiles_that_the_outcome_names() -> None:
     assert {"pmxcfs_down", "pmxcfs_blocked", "pmxcfs_syncing", "fenced"} <= {tile.kind for tile in tiles}
 
 
+@pytest.mark.slow
 def test_last_picture_shows_the_incident_instead_of_a_much_later_reboot(tmp_path: Path) -> None:
     logs = export_logs(tmp_path, "pause node=3 duration=5s", "shutdown node=1 at=240s", duration="250s")
     assert "corosync_paused" in {tile.kind for tile in list_drawn_tiles(open_paths(logs), 100)}

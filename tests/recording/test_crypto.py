@@ -183,6 +183,7 @@ def test_an_address_that_only_answers_pings_belongs_to_its_node(tmp_path: Path) 
     assert summary.memberships == load_recording([KNET]).summary.memberships
 
 
+@pytest.mark.slow
 def test_split_capture_files_are_merged(tmp_path: Path) -> None:
     """Rotated files can be given in any order, and pings can be in a separate file."""
     parts = []

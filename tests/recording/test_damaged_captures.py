@@ -94,7 +94,6 @@ def damage_capture(content: bytes, kind: str) -> bytes:
     return content[: start + 30]
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("kind", ["length", "payload", "gap", "gzip", "truncated"])
 def test_damage_is_reported_in_every_format(kind: str, tmp_path: Path) -> None:
     path = tmp_path / "pve1.pcap"

@@ -200,6 +200,7 @@ def test_knet_link_state_is_inferred_from_pongs(tmp_path: Path) -> None:
     assert all(0 < body.latency_ns < MS for time_s, body in changes if body.change == "up" and time_s < 8)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("paths", [[KILL], [KNET], COLDBOOT, COLDBOOT[2:]], ids=["kill", "knet", "three", "one"])
 def test_recording_is_consistent_and_deterministic(paths: list[Path]) -> None:
     recording = load_recording(paths)

@@ -25,6 +25,8 @@ from totemviz.recording.input_files import InputOpener
 from totemviz.recording.packets.crypto import Keyring
 from totemviz.units import MS, SECOND
 
+pytestmark = pytest.mark.slow
+
 DIRECTORIES = sorted(log.parent for log in LAB.glob("*/corosync-pve1.log.gz"))
 WITH_DATABASES = [folder for folder in DIRECTORIES if (folder / "config-pve1.db").exists()]
 EXAMPLES = [recording.directory for recording in list_recordings()]
@@ -83,7 +85,6 @@ def parse_log_time(text: str, year: int) -> datetime.datetime:
     return datetime.datetime.strptime(f"{year} {text}", "%Y %b %d %H:%M:%S.%f")
 
 
-@pytest.mark.slow
 def test_inferred_memberships_match_the_log(lab: LabRecording) -> None:
     for node in lab.nodes:
         check_inferred_memberships(lab, node)
@@ -122,7 +123,6 @@ def check_inferred_memberships(lab: LabRecording, node: int) -> None:
     check_timeline(recording)
 
 
-@pytest.mark.slow
 def test_merged_captures_give_the_same_memberships(lab: LabRecording) -> None:
     check_timeline(lab.merged)
     for node, alone in lab.nodes.items():
@@ -149,7 +149,6 @@ def read_logged_memberships(lab: LabRecording) -> dict[tuple[int, str, tuple[int
     return {key: time_ns + shift_ns for key, time_ns in get_membership_times(timeline).items()}
 
 
-@pytest.mark.slow
 def test_logs_and_captures_agree_on_memberships_and_retransmits(lab: LabRecording) -> None:
     if not lab.find_logs():
         # A healthy cluster logs nothing, so its capture must show only one ring.

@@ -40,6 +40,7 @@ def read_spans(directory: Path) -> list[Span]:
     return collect_spans(load_recording(sorted(directory.glob("*.pcap.gz")), keys).notable_events)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("directory", NODES_BY_STATE, ids=lambda directory: directory.name)
 def test_states_belong_to_the_right_nodes(directory: Path) -> None:
     spans = read_spans(directory)

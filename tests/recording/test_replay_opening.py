@@ -37,6 +37,7 @@ def find_next_message(session: Session) -> int:
     return next(event.id for event in later if isinstance(event.body, DatagramSent) and event.body.kind == "mcast")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("captures", SUBSETS, ids=lambda paths: "+".join(path.name[:4] for path in paths))
 def test_any_captures_show_each_loss_and_open_before_the_first(captures: tuple[Path, ...]) -> None:
     session = open_paths([*captures, *SETTINGS])
@@ -110,6 +111,7 @@ def test_files_of_a_wrapped_ring_buffer_give_the_same_events(tmp_path: Path) -> 
         assert "message_lost" in report["outcome"]["states_s"]
 
 
+@pytest.mark.slow
 def test_saved_session_opens(tmp_path: Path) -> None:
     saved = restore_session(*build_scenario(ClusterOptions(nodes=2, ha=False)))
     path = tmp_path / "session.toml"
@@ -170,6 +172,7 @@ def test_short_names_keep_what_identifies_a_node() -> None:
     assert all(form.endswith(".10") for form in shorten_names(["192.168.101.10", "192.168.102.10"], 9).values())
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("name", "state"),
     [

@@ -59,6 +59,7 @@ def test_first_of_three_losses_is_shown_with_its_repair(captures: tuple[Path, ..
     tour.check_way_back()
 
 
+@pytest.mark.slow
 def test_playback_stops_at_every_step_and_hops_stop_at_every_visit() -> None:
     stepper = Stepper(open_paths([*CAPTURES, *SETTINGS]))
     session = stepper.session
@@ -86,6 +87,7 @@ def list_kinds(session: Session) -> list[tuple[StepKind, bool]]:
     return [(step.kind, step.is_routine) for step in steps]
 
 
+@pytest.mark.slow
 def test_exported_simulation_has_the_same_steps(tmp_path: Path) -> None:
     faults = ("send node=2 at=7s", "drop_message target=3 at=9s", "send node=1 at=9s")
     simulation = Simulation(*build_scenario(ClusterOptions(nodes=3, ha=False, fault=faults)))
@@ -114,6 +116,7 @@ def capture_node(tmp_path: Path, nodeid: int, *faults: str) -> Session:
     return session
 
 
+@pytest.mark.slow
 def test_token_that_is_lost_out_of_sight_has_a_step_when_it_is_resent(tmp_path: Path) -> None:
     tours = [list(Stepper(capture_node(tmp_path, nodeid, "drop_token at=8s")).iter_steps()) for nodeid in (1, 2, 3)]
     unseen = [steps for steps in tours if list_links(steps, State.TOKEN_LOST)[0].spans[0].node == WORLD]
@@ -121,6 +124,7 @@ def test_token_that_is_lost_out_of_sight_has_a_step_when_it_is_resent(tmp_path: 
     assert all(len(list_links(steps, State.TOKEN_RESENT)) == 1 for steps in unseen)
 
 
+@pytest.mark.slow
 def test_repair_that_keeps_failing_takes_few_presses(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(network, "DropRule", lambda count, **fields: DropRule(count=200, **fields))
     session = capture_node(tmp_path, 3, "drop_message target=3 at=8s", "send node=1 at=8s")
@@ -129,6 +133,7 @@ def test_repair_that_keeps_failing_takes_few_presses(tmp_path: Path, monkeypatch
     Tour(Stepper(session)).finish(MAX_PRESSES)
 
 
+@pytest.mark.slow
 def test_failing_repair_does_not_hide_a_membership_change(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(network, "DropRule", lambda count, **fields: DropRule(count=10_000, **fields))
     faults = "drop_message target=3 at=8s", "send node=1 at=8s", "power_loss node=2 at=8100ms"
@@ -137,12 +142,14 @@ def test_failing_repair_does_not_hide_a_membership_change(tmp_path: Path, monkey
     assert any(isinstance(body, StateEntered) and body.state == GATHER for body in bodies)
 
 
+@pytest.mark.slow
 def test_lost_message_is_linked_to_its_send_in_the_capture_of_the_sender(tmp_path: Path) -> None:
     session = capture_node(tmp_path, 3, "drop_message target=2 at=8s", "send node=3 at=8s")
     drop = next(event for event in session.timeline if isinstance(event.body, DatagramDropped))
     assert session.timeline[drop.body.sent].time_ns == drop.time_ns - 1
 
 
+@pytest.mark.slow
 def test_gap_in_a_capture_is_a_step(tmp_path: Path) -> None:
     frames = read_frames(CAPTURES[0])
     first_s = frames[0][0]
@@ -171,6 +178,7 @@ def test_recording_does_not_number_the_resends_of_the_token() -> None:
     assert not any("retry" in headline for headline in resends)
 
 
+@pytest.mark.slow
 def test_longest_stall_has_a_step_and_is_in_the_outcome() -> None:
     stepper = Stepper(find_recording("packet-loss").open_session())
     stalls_ns = [

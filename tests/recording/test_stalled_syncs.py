@@ -58,6 +58,7 @@ def list_waits(spans: list[Span]) -> list[tuple[int, tuple[int, ...]]]:
     return sorted((span.node, span.status.peers) for span in spans)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("names", "waits"),
     [
@@ -73,6 +74,7 @@ def test_real_files_show_who_waits_for_whom(names: str, waits: list[tuple[int, t
     assert list_waits(read_spans(RECORDING / name for name in names.split())) == waits
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("pattern", ["*.log", "*"])
 def test_report_names_all_fenced_nodes_and_the_member(pattern: str) -> None:
     with InputOpener() as opener:
@@ -83,6 +85,7 @@ def test_report_names_all_fenced_nodes_and_the_member(pattern: str) -> None:
     assert any("starting data syncronisation" in text for text in report["log_messages"])
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("names", ["pve2.pcap.gz authkey", "pve2.pcap.gz authkey pve3.log"])
 def test_report_on_the_capture_opens_with_the_stall(names: str) -> None:
     with InputOpener() as opener:

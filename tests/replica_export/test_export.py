@@ -16,6 +16,8 @@ from totemviz.recording.capture_loader import load_recording
 from totemviz.sim.host.initial_database import CONFIG_DB
 from totemviz.sim.interventions import CutPower, KillPermanently, StartNode, WriteFile
 
+pytestmark = pytest.mark.slow
+
 
 def test_a_partitioned_node_ends_with_the_real_database(tmp_path: Path) -> None:
     """Node pve3 was isolated for 15 seconds, left the group, rejoined, and was updated by the leader."""
@@ -23,7 +25,6 @@ def test_a_partitioned_node_ends_with_the_real_database(tmp_path: Path) -> None:
     assert read_rows(tmp_path / "config.db") == read_recorded_rows(DATA / "partition-pmxcfs-pve3.db", tmp_path)
 
 
-@pytest.mark.slow
 def test_unverifiable_database_is_not_written(tmp_path: Path) -> None:
     (wrong := tmp_path / "wrong.conf").write_bytes(CONF.read_bytes().replace(b"lab", b"lob"))
     frames = read_frames(CAPTURE)
@@ -34,7 +35,6 @@ def test_unverifiable_database_is_not_written(tmp_path: Path) -> None:
     assert "use the capture made on it" in run_export_tool(tmp_path / "config.db", node=1)
 
 
-@pytest.mark.slow
 def test_restarted_pmxcfs_continues_with_existing_database(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """First pmxcfs is killed, and later the power fails before the last changes reach the disk."""
     monkeypatch.setattr("totemviz.sim.world.create_initial_database", lambda *_, **__: b"")

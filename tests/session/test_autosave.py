@@ -40,6 +40,7 @@ def write_file(session: Simulation, path: str) -> Simulation:
     return session
 
 
+@pytest.mark.slow
 def test_each_changed_session_gets_its_own_file():
     first = start_simulation()
     second = start_simulation()
@@ -58,6 +59,7 @@ def test_each_changed_session_gets_its_own_file():
     assert (autosavers[2].has_file, autosavers[2].has_unsaved_changes) == (False, False)
 
 
+@pytest.mark.slow
 def test_resuming_preserves_the_original_autosave():
     autosaver = Autosaver(session := write_file(start_simulation(), "old.cfg"))
     session.intervene(WriteFile(node=2))
@@ -134,6 +136,7 @@ def test_only_runs_without_an_action_are_deleted():
     assert set(list_autosave_paths()) == {*paths, saved} - {paths[2]}
 
 
+@pytest.mark.slow
 def test_any_number_of_runs_with_an_action_is_kept():
     paths = store_autosaves(*[Scenario(interventions=(WriteFile(node=1),))] * (PAGE_SIZE + 5))
     unchanged = save_unchanged(seed=2)
@@ -212,6 +215,7 @@ def save_periodically(autosaver: Autosaver, **options) -> None:
         pass
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("start", ["action", "own cluster", "resumed"])
 def test_the_position_is_saved_without_an_exit(start):
     autosaver = Autosaver(session := start_simulation())
@@ -238,6 +242,7 @@ def test_the_position_is_saved_without_an_exit(start):
     assert path.stat().st_mtime == 0, "a resting cursor causes no more writes"
 
 
+@pytest.mark.slow
 def test_untouched_new_session_does_not_move_an_identical_autosave_to_the_top():
     unchanged = Autosaver(start_simulation())
     unchanged.keeps_unchanged = True

@@ -181,6 +181,7 @@ def test_holder_that_dies_takes_the_token_and_its_unsent_message_with_it(stage: 
     assert restored.timeline.digest() == tour.session.timeline.digest()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("stage", [1, 2])
 def test_holder_sends_in_its_own_visit(stage: int) -> None:
     tour = start()
@@ -195,6 +196,7 @@ def test_holder_sends_in_its_own_visit(stage: int) -> None:
     assert len(tour.session.branches) == 1
 
 
+@pytest.mark.slow
 def test_stepping_by_stage_changes_no_event() -> None:
     tour = start(fault=("loss percent=20 at=4.7s",))
     while tour.session.cursor_time_ns < 9 * SECOND:
@@ -219,6 +221,7 @@ def test_action_does_not_come_back_after_a_step_back(detour: str) -> None:
     assert [nodeid for nodeid, node in tour.session.cursor.state.nodes.items() if node.is_powered_off] == [2]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("presses", [0, 3])
 def test_impossible_action_is_refused_and_creates_no_branch(presses: int) -> None:
     tour = start()
@@ -235,6 +238,7 @@ def test_impossible_action_is_refused_and_creates_no_branch(presses: int) -> Non
 # Before and after an experiment
 
 
+@pytest.mark.slow
 def test_clock_stays_if_nothing_is_going_to_happen() -> None:
     tour = Tour(Stepper(start().session, CASCADE_LAYERS))
     assert (tour.forward(), len(tour.frames)) == (MoveResult.IDLE, 1)
@@ -244,6 +248,7 @@ def test_clock_stays_if_nothing_is_going_to_happen() -> None:
     assert outcome.time_ns < 6 * SECOND
 
 
+@pytest.mark.slow
 def test_every_stage_is_a_step_again_after_the_outcome() -> None:
     tour = start()
     check_ending(tour, do.DropMessage(target=1), Picture.RING)
@@ -278,6 +283,7 @@ def test_outcome_comes_once_even_if_no_event_follows() -> None:
     assert tour.stepper.back() and tour.session.moment == outcome
 
 
+@pytest.mark.slow
 def test_saved_run_has_the_same_outcome() -> None:
     tour = start()
     check_ending(tour, do.DropToken(), Picture.RING)
@@ -285,6 +291,7 @@ def test_saved_run_has_the_same_outcome() -> None:
     assert Stepper(restored).headline == tour.frames[-1].headline
 
 
+@pytest.mark.slow
 def test_new_action_gives_recurring_trouble_its_steps_again() -> None:
     tour = start(Picture.RACK, ha=False)
     tour.act(do.FlapLink(node=3, duration=Duration(60 * SECOND)))
@@ -296,6 +303,7 @@ def test_new_action_gives_recurring_trouble_its_steps_again() -> None:
     assert State.TOKEN_LOST in (step.spans[0].state for step in steps if step.spans)
 
 
+@pytest.mark.slow
 def test_recurring_problem_hides_the_stages_unless_a_lesson_guides_the_user() -> None:
     tour = start(Picture.RING, ha=False)
     tour.act(do.FlapLink(node=3, duration=Duration(60 * SECOND)))
@@ -355,6 +363,7 @@ def test_versions_are_compared_in_one_step() -> None:
     assert sum(step.kind is StepKind.SYNC for step in tour.steps) == len(ResyncStage)
 
 
+@pytest.mark.slow
 def test_removal_comes_before_the_loss_of_quorum() -> None:
     tour = start(Picture.RACK)
     tour.act(do.CutLinks(nodes=(3,)))
@@ -362,6 +371,7 @@ def test_removal_comes_before_the_loss_of_quorum() -> None:
     assert states.index(State.REMOVED) < states.index(State.NO_QUORUM)
 
 
+@pytest.mark.slow
 def test_refused_write_is_reported_at_once_and_only_once() -> None:
     tour = start(Picture.RACK)
     tour.act(do.CutLinks(nodes=(1,)))
@@ -383,6 +393,7 @@ def test_failed_start_is_one_step_per_node_and_a_useless_repair_says_so() -> Non
     assert "VM 130" in " ".join(tour.stepper.headline)
 
 
+@pytest.mark.slow
 def test_timer_that_an_action_has_stopped_is_not_announced() -> None:
     tour = start(Picture.RACK)
     tour.act(do.CutLinks(nodes=(3,)))
@@ -491,6 +502,7 @@ def test_any_two_actions(data: st.DataObject) -> None:
         tour.check_cascade()
 
 
+@pytest.mark.slow
 def test_fault_that_is_over_is_no_candidate_for_a_later_outcome() -> None:
     faults = ("fail_switch duration=5s at=5s", "power_loss node=3 at=100s")
     simulation = Simulation(*build_scenario(ClusterOptions(links=2, fault=faults)))

@@ -36,6 +36,7 @@ def list_actions(branch):
     ]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("name", "actions"),
     [
@@ -58,6 +59,7 @@ def test_saved_runs_keep_their_clusters():
     assert [node.name for node in load("own-conf.toml")[1].nodes] == ["alpha", "beta"]
 
 
+@pytest.mark.slow
 def test_autosave_keeps_its_branches():
     session = restore_session(*load("autosave.toml"))
     assert [list_actions(branch) for branch in session.branches] == [

@@ -2,12 +2,16 @@
 
 from __future__ import annotations
 
+import pytest
+
 from tests.tui.sessions import simulate
 from totemviz.events.status import State
 from totemviz.model.narration.clauses import Phraser
 from totemviz.model.spans.spans import Span
 from totemviz.protocols.pmxcfs.lock_timeouts import LOCK_TIMEOUT_S
 from totemviz.units import SECOND
+
+pytestmark = pytest.mark.slow
 
 
 def list_spans(state: State, until_s: int, *faults: str, nodes: int = 3) -> list[Span]:

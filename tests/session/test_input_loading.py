@@ -114,7 +114,6 @@ def write_input_variants(directory: Path) -> list[tuple[str, ...]]:
     return [*pairs, *(names[::-1] for names in pairs), ("tar",), ("tgz",), ("all",), ("all/below/zip",)]
 
 
-@pytest.mark.slow
 def test_order_and_packaging_do_not_affect_the_result(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     for names in write_input_variants(tmp_path):

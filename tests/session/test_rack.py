@@ -87,6 +87,7 @@ def test_new_value_moves_one_box_at_a_time(model: str, at_ok: tuple[str, ...]) -
     assert distinct == [(OLD, OLD, OLD), (NEW, OLD, OLD), (NEW, NEW, OLD), (NEW, NEW, NEW)]
 
 
+@pytest.mark.slow
 def test_power_cut_on_all_nodes_is_one_step_that_leaves_only_the_old_value() -> None:
     tour = start(Picture.RACK)
     write(tour, 1)
@@ -98,6 +99,7 @@ def test_power_cut_on_all_nodes_is_one_step_that_leaves_only_the_old_value() -> 
     assert read_scene(tour).nodes[1].client.state.kind == "client_ok"
 
 
+@pytest.mark.slow
 def test_write_that_is_still_in_flight_survives_a_reboot_of_its_writer() -> None:
     tour = start(Picture.RACK)
     write(tour, 1)
@@ -109,6 +111,7 @@ def test_write_that_is_still_in_flight_survives_a_reboot_of_its_writer() -> None
     assert State.WRITE_LOST not in {span.state for span in tour.session.cursor.state.spans}
 
 
+@pytest.mark.slow
 def test_only_the_earlier_of_two_writes_is_overwritten() -> None:
     tour = start(Picture.RACK, ha=False)
     for node in (1, 2):
@@ -120,6 +123,7 @@ def test_only_the_earlier_of_two_writes_is_overwritten() -> None:
     assert not any(is_overwritten(state, later, node) for node in state.nodes)
 
 
+@pytest.mark.slow
 def test_stall_blocks_a_write_to_the_log_while_the_token_moves_and_messages_queue_up() -> None:
     tour = start(Picture.RACK)
     tour.act(STALL)
@@ -139,6 +143,7 @@ def test_stall_blocks_a_write_to_the_log_while_the_token_moves_and_messages_queu
     assert [step.kind for step in tour.steps].count(StepKind.UNAFFECTED_TOKEN) == 1
 
 
+@pytest.mark.slow
 def test_stall_in_the_article_model_blocks_an_fsync_and_the_token() -> None:
     tour = start(Picture.RACK, host_model="article")
     tour.act(STALL)
@@ -246,6 +251,7 @@ def test_direct_cause_is_visible_beside_two_broken_guarantees(picture: Picture) 
     assert frame.trail[-2].text in line
 
 
+@pytest.mark.slow
 def test_trail_follows_the_write_that_the_step_is_about() -> None:
     tour = start(Picture.RACK)
     write(tour, 1)
@@ -264,6 +270,7 @@ def test_trail_follows_the_write_that_the_step_is_about() -> None:
     assert writers == {"A", "B"}
 
 
+@pytest.mark.slow
 def test_trail_and_rack_show_a_dropped_copy_of_a_write() -> None:
     tour = start(Picture.RACK)
     tour.act(do.DropMessage(target=2))
@@ -283,6 +290,7 @@ def test_later_fsyncs_of_a_lying_disk_are_not_steps_of_the_write() -> None:
     tour.finish(25)
 
 
+@pytest.mark.slow
 def test_network_fault_without_a_write_replaces_the_storage_with_ha_and_then_moves_no_box() -> None:
     tour = start(Picture.RACK)
     tour.act(do.CutLinks(nodes=(3,)))
@@ -293,6 +301,7 @@ def test_network_fault_without_a_write_replaces_the_storage_with_ha_and_then_mov
     assert [rack.layout for rack in draw_racks(tour)] == layouts
 
 
+@pytest.mark.slow
 def test_recording_shows_no_value_in_a_blocked_pmxcfs_and_no_page_cache() -> None:
     tour = Tour(Stepper(find_recording("one-disk-fences-all").open_session(), PICTURE_LAYERS[Picture.RACK]))
     frame = step_to(tour, State.PMXCFS_SYNCING)
@@ -305,6 +314,7 @@ def test_recording_shows_no_value_in_a_blocked_pmxcfs_and_no_page_cache() -> Non
     assert not read_scene(tour).nodes[3].values.memory
 
 
+@pytest.mark.slow
 def test_trail_of_a_failed_write_ends_with_the_failure() -> None:
     tour = start(Picture.RACK)
     tour.act(do.InjectDiskFault(node=3, fault="full"))
@@ -314,6 +324,7 @@ def test_trail_of_a_failed_write_ends_with_the_failure() -> None:
     assert "write" in last.text and len(causes) > 1
 
 
+@pytest.mark.slow
 def test_trail_of_a_flush_does_not_end_with_the_earlier_failure_of_the_client() -> None:
     tour = start(Picture.RACK, ha=False)
     write(tour, 1)
@@ -323,6 +334,7 @@ def test_trail_of_a_flush_does_not_end_with_the_earlier_failure_of_the_client() 
     assert read_scene(tour).trail[-1].severity is Severity.HEALTHY
 
 
+@pytest.mark.slow
 def test_lost_token_is_not_said_to_move_during_a_stall() -> None:
     tour = start(Picture.RACK)
     tour.act(STALL)
@@ -360,6 +372,7 @@ def test_stall_without_a_write_shows_neither_values_nor_the_page_cache() -> None
     assert not any("cache" in picture for frame in tour.frames[1:] for picture in frame.pictures)
 
 
+@pytest.mark.slow
 def test_ha_takes_the_place_of_the_page_cache_in_a_write_during_a_network_fault() -> None:
     tour = start(Picture.RACK)
     tour.act(do.CutLinks(nodes=(3,)))
@@ -381,6 +394,7 @@ def test_trail_of_a_rejoin_follows_the_return_of_the_node() -> None:
     assert "101.conf" in tour.frames[-2].headline[1], "the leader sends its files before they are adopted"
 
 
+@pytest.mark.slow
 def test_pmxcfs_that_is_stopping_has_no_value() -> None:
     tour = start(Picture.RACK)
     write(tour, 1)
@@ -391,6 +405,7 @@ def test_pmxcfs_that_is_stopping_has_no_value() -> None:
     assert not read_scene(tour).nodes[3].values.memory
 
 
+@pytest.mark.slow
 def test_late_fsync_is_shown_only_on_its_own_node() -> None:
     tour = start(Picture.RACK, host_model="article", ha=False)
     tour.act(STALL)
@@ -412,6 +427,7 @@ def test_write_counts_as_durable_as_soon_as_the_disk_box_has_it() -> None:
         assert (3 in change.durable) == (read_values(tour, 3)[-1] == NEW)
 
 
+@pytest.mark.slow
 def test_failed_pmxcfs_does_not_remove_the_steps_of_the_other_nodes() -> None:
     tour = start(Picture.RACK)
     tour.act(do.InjectDiskFault(node=3, fault="full"))
@@ -420,6 +436,7 @@ def test_failed_pmxcfs_does_not_remove_the_steps_of_the_other_nodes() -> None:
     step_to_stage(tour, WriteStage.CACHED, 2)
 
 
+@pytest.mark.slow
 def test_phone_shows_the_values_while_they_differ() -> None:
     tour = start(Picture.RACK)
     tour.act(do.CutLinks(nodes=(3,)))
@@ -431,6 +448,7 @@ def test_phone_shows_the_values_while_they_differ() -> None:
     assert OLD in rack.read_box(3, "pmxcfs")
 
 
+@pytest.mark.slow
 def test_delayed_copy_is_marked() -> None:
     tour = start(Picture.RACK)
     write(tour, 1)
@@ -457,6 +475,7 @@ def list_named_nodes(tour: Tour) -> list[str]:
     return ["".join(re.findall(r"\b[A-D]\b", crumb.text)) for crumb in read_scene(tour).trail]
 
 
+@pytest.mark.slow
 def test_trail_of_the_moving_token_ignores_a_later_fault_on_another_node() -> None:
     tour = kill_pmxcfs_on_a_while_b_is_blocked()
     step_to(tour, StepKind.UNAFFECTED_TOKEN)
@@ -473,6 +492,7 @@ def test_recovery_of_two_nodes_is_not_credited_to_a_cause_of_only_one() -> None:
     assert "pmxcfs on D" not in " ".join(frame.headline)
 
 
+@pytest.mark.slow
 def test_trail_has_one_entry_for_a_state_that_follows_from_itself() -> None:
     tour = start(Picture.RACK)
     session = tour.session
@@ -485,6 +505,7 @@ def test_trail_has_one_entry_for_a_state_that_follows_from_itself() -> None:
     assert len(build_scene(context, tour.stepper.layers).trail) == 1
 
 
+@pytest.mark.slow
 def test_resync_mentions_a_name_once_even_if_two_directories_have_it() -> None:
     tour = start(Picture.RACK, ha=False)
     tour.act(do.KillPermanently(node=3, process="pmxcfs"))
@@ -496,6 +517,7 @@ def test_resync_mentions_a_name_once_even_if_two_directories_have_it() -> None:
     assert re.findall("notes|plans", " ".join(sent.headline)) == ["notes", "plans"]
 
 
+@pytest.mark.slow
 def test_ha_is_hidden_during_a_write_and_returns_with_the_next_action() -> None:
     tour = start(Picture.RACK)
     write(tour, 1)
@@ -505,6 +527,7 @@ def test_ha_is_hidden_during_a_write_and_returns_with_the_next_action() -> None:
     assert all("HA master" in rack.read_server(1) for rack in draw_racks(tour))
 
 
+@pytest.mark.slow
 def test_boxes_stay_in_place_for_a_power_cut_after_a_flushed_write() -> None:
     tour = start(Picture.RACK)
     small, large = draw_racks(tour)
@@ -523,6 +546,7 @@ def test_boxes_stay_in_place_for_a_power_cut_after_a_flushed_write() -> None:
         tour.forward()
 
 
+@pytest.mark.slow
 def test_line_of_a_stall_leads_from_pmxcfs_through_the_page_cache_to_the_disk() -> None:
     tour = start(Picture.RACK, host_model="article")
     tour.act(STALL)
@@ -536,6 +560,7 @@ def test_line_of_a_stall_leads_from_pmxcfs_through_the_page_cache_to_the_disk() 
             assert re.fullmatch("━*▶", line[left.right : right.x]), line
 
 
+@pytest.mark.slow
 def test_client_keeps_its_ok_after_its_node_loses_power() -> None:
     tour = start(Picture.RACK)
     write(tour, 1)
@@ -547,6 +572,7 @@ def test_client_keeps_its_ok_after_its_node_loses_power() -> None:
         tour.forward()
 
 
+@pytest.mark.slow
 def test_refused_write_stays_marked_as_failed_beside_the_wire_of_ha() -> None:
     tour = start(Picture.RACK)
     tour.act(do.CutLinks(nodes=(3,)))
@@ -556,6 +582,7 @@ def test_refused_write_stays_marked_as_failed_beside_the_wire_of_ha() -> None:
     assert all("✕" in rack.read_label(3, "client_failed") for rack in draw_racks(tour))
 
 
+@pytest.mark.slow
 def test_temporary_file_of_a_save_stays_visible_when_it_gets_its_content() -> None:
     tour = start(Picture.RACK)
     tour.act(do.WriteFile(node=1, path="datacenter.cfg", content="keyboard: en-us\n"))
@@ -572,6 +599,7 @@ def test_new_disk_is_named_in_its_box() -> None:
     assert all("USB" in rack.read_box(3, "disk") for rack in draw_racks(tour))
 
 
+@pytest.mark.slow
 def test_long_key_is_wrapped_instead_of_shortened() -> None:
     tour = start(Picture.RACK)
     tour.act(do.WriteFile(node=1, path="datacenter.cfg", content="keyboard: en-us\n"))
@@ -579,12 +607,14 @@ def test_long_key_is_wrapped_instead_of_shortened() -> None:
     assert "keyboard: en-us" in DrawnRack(read_scene(tour), (80, 19)).read_box(1, "pmxcfs")
 
 
+@pytest.mark.slow
 def test_phone_shows_the_disk() -> None:
     tour = start(Picture.RACK)
     tour.act(STALL)
     assert "stalls" in DrawnRack(read_scene(tour), (44, 26)).read_box(3, "disk")
 
 
+@pytest.mark.slow
 def test_master_lights_up_when_it_waits_for_a_lock() -> None:
     tour = start(Picture.RACK)
     tour.act(do.CutPower(node=3))
@@ -594,6 +624,7 @@ def test_master_lights_up_when_it_waits_for_a_lock() -> None:
     assert not any(rack.find(1, "lock_held") for rack in draw_racks(tour)), "its own lock would be confusing"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("nodeids", "walls"), [((3, 4), ((2, 3),)), ((2,), ((1, 2), (2, 3))), ((1, 3), ())])
 def test_walls_enclose_whole_partitions(nodeids: tuple[int, ...], walls: tuple[tuple[int, int], ...]) -> None:
     tour = start(Picture.RACK, nodes=4, ha=False)
@@ -610,6 +641,7 @@ def test_narrow_loop_of_a_large_cluster_shows_its_votes() -> None:
     assert re.search(r"8\D+16 +votes", " ".join(map(rack.read_network, range(1, 9))))
 
 
+@pytest.mark.slow
 def test_needed_votes_are_omitted_if_they_do_not_decide() -> None:
     tour = start(Picture.RACK, ha=False, without=("quorum",))
     tour.act(do.CutLinks(nodes=(1,)))
@@ -617,6 +649,7 @@ def test_needed_votes_are_omitted_if_they_do_not_decide() -> None:
     assert [label.kind for label in read_scene(tour).find_ring(1).vote_counts] == ["vote_count"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("is_crowded", [False, True])
 def test_current_step_keeps_its_noun_in_a_small_terminal(is_crowded: bool) -> None:
     tour = start(Picture.RACK, host_model="article")
@@ -627,6 +660,7 @@ def test_current_step_keeps_its_noun_in_a_small_terminal(is_crowded: bool) -> No
     assert all("fsync" in rack.read_label(3, State.FSYNC_STALLED) for rack in draw_racks(tour))
 
 
+@pytest.mark.slow
 def test_votes_are_counted_once_if_the_loop_is_too_narrow_for_them() -> None:
     tour = start(Picture.RACK, ha=False)
     write(tour, 2)

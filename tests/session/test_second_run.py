@@ -14,11 +14,12 @@ from totemviz.model.outcomes.outcome import WRITE_TIMES_CAVEAT
 from totemviz.session import second_run
 from totemviz.session.second_run import measure_partial_outcome, plan_second_run
 
+pytestmark = pytest.mark.slow
+
 BACKUP = "disk_load node=3"
 USB = {"disks": {3: "usb-stick"}}
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("faults", "cluster", "victim"),
     [
@@ -44,7 +45,6 @@ def test_second_run_reports_the_fencing(faults, cluster, victim):
     assert f"{victim} was fenced" in outcome.summary.split(". ")[0]
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("at", ["0s", "47s"])
 def test_near_miss_does_not_reassure(at):
     outcome = totemviz.simulate(faults=[f"{BACKUP} at={at}"], **USB).finish()
@@ -52,7 +52,6 @@ def test_near_miss_does_not_reassure(at):
     assert "might be fenced" in outcome.summary.split(". ")[0]
 
 
-@pytest.mark.slow
 def test_command_reproduces_the_second_run():
     arguments = "run", "--disk", "3=usb-stick", "--fault", f"{BACKUP} at=19s", "--shift", "1s", "--headless", "--json"
     output = json.loads(run_totemviz(*arguments).stdout)
@@ -62,7 +61,6 @@ def test_command_reproduces_the_second_run():
     assert reproduced["second_run_command"] is None
 
 
-@pytest.mark.slow
 def test_command_reproduces_a_second_run_that_was_cut_short():
     arguments = "run", "--filesystem", "zfs", "--fault", "stall_disk node=3 duration=3min", "--for", "45s", "--headless"
     output = json.loads(run_totemviz(*arguments, "--json").stdout)
@@ -71,14 +69,12 @@ def test_command_reproduces_a_second_run_that_was_cut_short():
     assert reproduced["outcome"] == output["outcome"]["second_run"]
 
 
-@pytest.mark.slow
 def test_worse_result_of_the_first_run_comes_first():
     outcome = totemviz.simulate(faults=["stall_disk node=3 duration=3min at=0s"]).finish()
     assert outcome.second_run is not None
     assert "one owner per VM" in outcome.summary.split(". ")[0]
 
 
-@pytest.mark.slow
 def test_repetitions_report_the_fencing_that_they_have_missed():
     result = totemviz.repeat(totemviz.simulate(faults=["stall_disk node=3 duration=55s"]), 2)
     assert result.fenced_runs == 0
@@ -92,14 +88,12 @@ def test_repetitions_report_the_fencing_that_they_have_missed():
     assert WRITE_TIMES_CAVEAT in str(result.groups[0].outcomes[0])
 
 
-@pytest.mark.slow
 def test_repetitions_report_a_near_miss_of_the_second_run():
     result = totemviz.repeat(totemviz.simulate(filesystem="zfs", faults=["stall_disk node=3 duration=40s"]), 1)
     assert 11 < result.additional_run.outcomes[0].watchdog_margin_s < 13
     assert "might be fenced" in result.summary.split(". ")[0]
 
 
-@pytest.mark.slow
 def test_backup_on_a_fast_disk_does_no_harm(monkeypatch):
     monkeypatch.delattr(second_run, "sweep_timing")  # One attempt must be enough.
     outcome = totemviz.simulate(faults=[BACKUP]).finish()
@@ -108,14 +102,12 @@ def test_backup_on_a_fast_disk_does_no_harm(monkeypatch):
     assert WRITE_TIMES_CAVEAT not in str(outcome)
 
 
-@pytest.mark.slow
 def test_without_ha_the_second_run_reports_the_hang():
     outcome = totemviz.simulate(faults=[BACKUP], ha=False, **USB).finish()
     assert "pmxcfs_blocked" not in outcome.states_s
     assert outcome.second_run.states_s["pmxcfs_blocked"]["pve3"] > 30
 
 
-@pytest.mark.slow
 def test_one_repetition_is_tested_too():
     result = totemviz.repeat(totemviz.simulate(filesystem="zfs", faults=["stall_disk node=3 duration=80s"]), 1)
     assert (result.fenced_runs, result.additional_run.outcomes[0].fenced) == (0, ("pve3",))

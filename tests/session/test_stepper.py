@@ -87,6 +87,7 @@ def test_steps_have_a_highlight_in_other_cluster_sizes(nodes: int) -> None:
     check_steps(Stepper(simulate(4.9, do.CutLinks(at=at(5), nodes=(1,)), nodes=nodes, ha=True), FAULT), at(22))
 
 
+@pytest.mark.slow
 def test_guest_stays_on_its_node_until_its_own_step() -> None:
     scenario = make_default_scenario()
     session = Simulation(scenario, build_cluster_conf(scenario))
@@ -98,6 +99,7 @@ def test_guest_stays_on_its_node_until_its_own_step() -> None:
     assert next(stepper.iter_steps()).spans[0].state is State.GUEST_DOWN
 
 
+@pytest.mark.slow
 def test_last_step_is_followed_by_the_outcome_where_a_fault_needs_no_branch() -> None:
     session = simulate(4.9, CUT)
     stepper = Stepper(session, FAULT)
@@ -135,12 +137,14 @@ def test_stages_during_a_fault(fault, layers) -> None:
     assert any(step.kind is StepKind.WRITE for step in steps) == (layers == WRITE)
 
 
+@pytest.mark.slow
 def test_every_node_that_loses_quorum_has_a_step() -> None:
     session = Simulation(*build_scenario(ClusterOptions(nodes=4, fault=("partition nodes=1,2 at=5s",))))
     spans = [span for step in Stepper(session, FAULT).iter_steps(at(15)) for span in step.spans]
     assert sorted(span.node for span in spans if span.state is State.NO_QUORUM) == [1, 2, 3, 4]
 
 
+@pytest.mark.slow
 def test_write_that_waits_and_then_fails_has_no_recovery_and_no_resends() -> None:
     session = simulate(3, do.CutLinks(at=at(3), nodes=(1,)), do.WriteFile(at=at(4), node=1))
     steps = check_steps(Stepper(session, WRITE), at(12))
@@ -148,6 +152,7 @@ def test_write_that_waits_and_then_fails_has_no_recovery_and_no_resends() -> Non
     assert {StepKind.ENDS, StepKind.VISIT}.isdisjoint(step.kind for step in steps)
 
 
+@pytest.mark.slow
 def test_fault_just_before_the_events_of_the_latest_instant_needs_no_branch() -> None:
     """A state that becomes notable by lasting has its step there."""
     session = start_write()
@@ -173,6 +178,7 @@ def send_and_lose() -> Simulation:
     return session
 
 
+@pytest.mark.slow
 def test_message_behind_a_lost_one_is_held_back_and_then_both_are_delivered() -> None:
     session = send_and_lose()
     steps = check_steps(Stepper(session, TOKEN, skips_idle_ring=True), at(3.5))
@@ -191,6 +197,7 @@ def test_lost_token_has_a_step_when_it_is_resent() -> None:
     assert outcome.kind is StepKind.OUTCOME
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("size", "nodes"), [(StepSize.HOP, 3), (StepSize.LAP, 1)])
 def test_hops_and_laps_stop_at_arrivals_of_the_token(size: StepSize, nodes: int) -> None:
     session = simulate(3)
@@ -209,6 +216,7 @@ def test_lap_ends_on_another_node_if_its_first_node_has_left() -> None:
     assert len(session.cursor.state.nodes[stepper.visited_node].members) == 2
 
 
+@pytest.mark.slow
 def test_stepping_back_stops_at_the_latest_of_several_outcomes() -> None:
     tour = Tour(Stepper(simulate(3), FAULT))
     for action in do.CutLinks(nodes=(3,)), do.RestoreLinks():
@@ -229,6 +237,7 @@ def test_problem_counts_as_recurring_the_second_time_during_an_intermittent_faul
     assert earlier.count(recurring.spans[0].state) == 1
 
 
+@pytest.mark.slow
 def test_outcome_does_not_claim_that_a_removed_node_answered_in_time() -> None:
     tour = Tour(Stepper(simulate(3), FAULT))
     tour.act(do.PauseProcess(node=3, duration=at(10)))
@@ -242,6 +251,7 @@ def test_every_size_has_a_description() -> None:
     assert list(STEP_DESCRIPTIONS) == list(StepSize) == ["step", "hop", "lap", "event"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("speed", [1, 2])
 def test_playback_holds_the_same_steps_and_then_runs_by_the_clock(speed: float) -> None:
     expected = list(Stepper(send_and_lose(), skips_idle_ring=True).iter_steps(at(4)))

@@ -69,6 +69,7 @@ def test_a_chapter_has_the_steps_that_the_user_saw_since_the_first_action():
     assert lecturer.session.moment == seen[-2]
 
 
+@pytest.mark.slow
 def test_the_next_chapter_begins_after_the_previous_one_and_names_the_inherited_fault():
     lecturer = Lecturer()
     lecturer.look = Look(picture=Picture.RACK)
@@ -87,6 +88,7 @@ def test_the_next_chapter_begins_after_the_previous_one_and_names_the_inherited_
     assert whole.inherited_faults == ""
 
 
+@pytest.mark.slow
 def test_a_chapter_that_is_too_long_is_not_offered():
     lecturer = Lecturer()
     lecturer.look = Look(step_size=StepSize.EVENT)
@@ -97,6 +99,7 @@ def test_a_chapter_that_is_too_long_is_not_offered():
     assert [len(draft.chapter.steps) for draft in lecturer.list_drafts()] == [1]
 
 
+@pytest.mark.slow
 def test_an_action_in_the_same_instant_does_not_change_a_chapter():
     lecturer = Lecturer()
     lecturer.act(CutPower(node=3))
@@ -108,6 +111,7 @@ def test_an_action_in_the_same_instant_does_not_change_a_chapter():
     assert not create_viewer(lecturer.session, chapter).cursor.state.nodes[2].is_powered_off
 
 
+@pytest.mark.slow
 def test_a_slide_has_no_prefix_and_counts_the_wait_from_the_previous_slide():
     lecturer = Lecturer()
     lecturer.look = Look(picture=Picture.RACK)
@@ -125,6 +129,7 @@ def test_a_slide_has_no_prefix_and_counts_the_wait_from_the_previous_slide():
     assert show_step(viewer, shortened, last).step.waited_ns == times_ns[-1] - times_ns[-3]
 
 
+@pytest.mark.slow
 def test_starting_over_gives_the_cluster_of_a_new_sandbox_and_can_be_canceled():
     lecturer = Lecturer()
     session = lecturer.session
@@ -141,6 +146,7 @@ def test_starting_over_gives_the_cluster_of_a_new_sandbox_and_can_be_canceled():
     assert (session.branch, session.moment) == left
 
 
+@pytest.mark.slow
 def test_a_clean_cluster_keeps_the_host_model_and_a_demo_keeps_its_end():
     opened = open_scenario(ClusterOptions(fault=("drop_token at=6s",)))
     session = restore_session(opened.scenario, opened.conf)
@@ -152,6 +158,7 @@ def test_a_clean_cluster_keeps_the_host_model_and_a_demo_keeps_its_end():
     assert (session.demo_end_ns, session.script_end_ns) == (9 * SECOND, 6 * SECOND)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("faults", [(), ("drop_token at=6s",), ("drop_token at=6s", "drop_message at=9s target=1")])
 def test_a_run_without_chapters_is_summarized_to_its_last_outcome(faults):
     opened = open_scenario(ClusterOptions(fault=faults))
@@ -194,6 +201,7 @@ def test_the_share_string_and_the_autosave_have_the_talk_but_only_the_autosave_h
     assert (shared.session.talk, shared.session.origin.path) == (serialize_talk(session.talk), "")
 
 
+@pytest.mark.slow
 def test_a_resumed_talk_is_unsaved_only_if_it_was_before():
     session = restore_session(*load_scenario(find_talk_path()))
     autosaver = Autosaver(session)
@@ -298,6 +306,7 @@ def test_sharing_with_an_option_warns_about_the_chapters():
     assert "chapters" in result.stderr
 
 
+@pytest.mark.slow
 def test_hiding_the_first_step_moves_the_note_of_the_chapter():
     lecturer = Lecturer()
     lecturer.act(SendMessage(node=1))

@@ -31,6 +31,7 @@ def count_wal_pages(run, node):
     return [io.wal_pages for io in writes if io.op == "write" and io.file.endswith("-wal")][-1]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("count", [2, 3, 4, 5, 8, 20, 100])
 def test_any_number_of_runs_covers_the_levels_evenly(count):
     levels = sorted([0, *(list_fills(repetition, STALL)[0].percent for repetition in range(1, count))])
@@ -54,6 +55,7 @@ def test_each_disk_fault_gets_a_level_unless_the_user_has_set_one(faults, expect
     assert list_fills(0, *faults) == ()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("ha", [True, False])
 @pytest.mark.parametrize("at", ["0s", "20s"])
 def test_second_run_has_a_checkpoint_during_a_short_fault(ha, at):
@@ -64,6 +66,7 @@ def test_second_run_has_a_checkpoint_during_a_short_fault(ha, at):
     assert [event for event in run.events("fsync_started", node=3) if event.time_s >= max(start_s, 2)]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("exact", "expected_pages"), [("true", 250), ("false", 801)])
 def test_only_an_exact_level_can_be_lower_than_the_current_one(exact, expected_pages):
     run = totemviz.simulate(faults=["fill_wal node=3 percent=80 at=5s"]).advance("500ms")

@@ -44,11 +44,13 @@ def get_log_lines(for_s: float, node: str) -> list[str]:
     ]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("for_s", [0.3, 0.5, 1.0])
 def test_pause_of_up_to_one_second_is_not_logged(for_s: float) -> None:
     assert [get_log_lines(for_s, node) for node in ("pve1", "pve2", "pve3")] == [[], [], []]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("for_s", "late_ms"), [(2.0, 3100), (3.0, 4100), (3.5, 4600), (5.0, 6100), (10.0, 11100)])
 def test_paused_node_logs_how_long_it_was_not_scheduled(for_s: float, late_ms: float) -> None:
     matches = [match for line in get_log_lines(for_s, "pve2") if (match := NOT_SCHEDULED.fullmatch(line))]
@@ -100,6 +102,7 @@ def get_log_after_token_pause(offset_s: float, for_s: float) -> list[str]:
     ]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("for_s", "age_ms"), [(3.5, 3572), (10.0, 10072)])
 def test_token_warning_is_logged_if_another_packet_is_queued_first(for_s: float, age_ms: int) -> None:
     """Match the lab, where a 3.5 s pause logged 3572 ms and a merge detect preceded the token."""
@@ -109,6 +112,7 @@ def test_token_warning_is_logged_if_another_packet_is_queued_first(for_s: float,
     assert (len(order) > 2 and order[2].startswith("A processor failed")) == (for_s > 3.65)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("for_s", [2.9, 3.0])
 def test_queued_token_is_read_before_timers_expire(for_s: float) -> None:
     """Match the lab, where the paused node logged nothing about the token after 3 s."""
@@ -120,6 +124,7 @@ def test_queued_token_is_read_before_timers_expire(for_s: float) -> None:
 # Thresholds
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("passed_ms", "is_logged"), [(2919, False), (2920, False), (2921, True)])
 def test_threshold_of_the_scheduler_watch(passed_ms: int, is_logged: bool) -> None:
     """Check the threshold of 80% of the token timeout since the timer last ran."""
@@ -130,6 +135,7 @@ def test_threshold_of_the_scheduler_watch(passed_ms: int, is_logged: bool) -> No
     assert [f"for {passed_ms}.0000 ms" in line for line in lines] == ([True] if is_logged else [])
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("age_ms", "is_logged"), [(2736, False), (2738, True)])
 def test_threshold_of_the_token_age_warning(age_ms: int, is_logged: bool) -> None:
     """Check the threshold of 75% of the token timeout (2737 of 3650 ms) since the last token."""
@@ -164,6 +170,7 @@ def get_pause_messages_in_gather(stopped_ms: int) -> list[str]:
     ]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("stopped_ms", "is_logged"), [(1825, False), (1827, True)])
 def test_threshold_of_the_pause_detector(stopped_ms: int, is_logged: bool) -> None:
     """Check the threshold of half the token timeout, which applies only if a join is read first."""

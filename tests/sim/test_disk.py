@@ -103,6 +103,7 @@ def test_power_loss_at_any_point_leaves_a_consistent_prefix(synchronous, torn):
     assert lost_something == (synchronous == "normal")
 
 
+@pytest.mark.slow
 @settings(max_examples=40)
 @given(cuts=st.lists(st.integers(0, 120), min_size=1, max_size=4))
 def test_repeated_power_loss_never_loses_a_synced_commit(cuts):

@@ -39,6 +39,7 @@ def get_write_results(world: World) -> list[int]:
     return [body.result for _, body in find_events(world.timeline, ev.WriteFinished)]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", ["full", "io_error"])
 def test_database_error_removes_only_that_node_from_dcdb(kind: str) -> None:
     """Check that pmxcfs stays in its error mode after the disk is repaired, until it is restarted."""
@@ -145,6 +146,7 @@ def test_sigcont_does_not_end_a_disk_wait() -> None:
     assert resumed[0] >= seconds(8)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("model", list(HostModel))
 def test_sigkill_does_not_end_a_disk_wait(model: HostModel) -> None:
     world = run_cluster(
@@ -164,6 +166,7 @@ def test_sigkill_does_not_end_a_disk_wait(model: HostModel) -> None:
     assert world.hosts[3].daemon is not None, "corosync survives in both host models"
 
 
+@pytest.mark.slow
 def test_slow_disk_scales_latency_and_can_remove_the_node() -> None:
     def slowed(factor: int) -> tuple[int, tuple[int, ...]]:
         slow = do.InjectDiskFault(at=seconds(2), node=3, fault="slow", factor=factor)
@@ -176,6 +179,7 @@ def test_slow_disk_scales_latency_and_can_remove_the_node() -> None:
     assert slowed(10_000) == (10_000 * baseline_ns, (1, 2))
 
 
+@pytest.mark.slow
 def test_kernel_writes_back_dirty_data_after_30_seconds() -> None:
     """Check that a cluster-wide power loss loses at most the last 35 s, even without syncs."""
     world = run_cluster(
@@ -201,6 +205,7 @@ def test_kernel_writes_back_dirty_data_after_30_seconds() -> None:
 # Device queue
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", ["backup", "vm-io"])
 def test_background_load_slows_syncs_while_it_lasts(kind: Literal["backup", "vm-io"]) -> None:
     script = [do.WriteFile(at=seconds(2 + index / 2), node=1, path=f"f{index}") for index in range(20)]

@@ -169,6 +169,7 @@ def list_healthy_behavior(*, ha: bool, qdevice: bool) -> list[tuple[int, int, ob
     return list_behavior(simulate(ha=ha, qdevice=qdevice))
 
 
+@pytest.mark.slow
 def test_an_action_that_changes_nothing_does_not_count_as_a_change() -> None:
     simulation = simulate("break_watchdog", ha=True, qdevice=False)
     assert list_behavior(simulation) == list_healthy_behavior(ha=True, qdevice=False)
@@ -178,6 +179,7 @@ def test_every_action_has_an_example() -> None:
     assert {fault.split()[0] for fault in FAULTS} == set(INTERVENTION_TYPES)
 
 
+@pytest.mark.slow
 @CLUSTERS
 def test_a_fault_is_refused_only_if_it_has_nothing_to_act_on(ha: bool, qdevice: bool) -> None:
     accepted = []
@@ -308,6 +310,7 @@ def test_each_stall_of_a_new_fault_ends(monkeypatch: pytest.MonkeyPatch) -> None
     assert [time_s for time_s, state in states if state is State.OK] == [5, 8, 11]
 
 
+@pytest.mark.slow
 def test_a_new_fault_can_be_repaired(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setitem(INTERVENTION_TYPES, "stutter_disk", StutterDisk)
     states = list_disk_states_s("stutter_disk node=3 at=3s", "repair_disk node=3 at=4s")
@@ -330,7 +333,6 @@ def test_a_scenario_file_is_checked_after_the_options(tmp_path: Path) -> None:
     assert totemviz.simulate(path, ha=True).outcome().has_ha
 
 
-@pytest.mark.slow
 def test_the_shell_refuses_a_fault_in_one_line() -> None:
     result = run_totemviz("run", "--no-ha", "--headless", "--fault", "kill node=1 process=watchdog-mux")
     assert (result.returncode, result.stdout) == (2, "")
@@ -345,6 +347,7 @@ def test_a_fault_that_finds_nothing_to_act_on_is_reported() -> None:
     assert sentence in str(run.outcome())
 
 
+@pytest.mark.slow
 def test_a_disk_fault_on_a_node_that_is_off_is_reported() -> None:
     run = totemviz.simulate(faults=["power_loss node=3 at=1s", "stall_disk node=3 duration=9s at=2s"]).advance("2s")
     assert len(run.outcome().without_effect) == 1

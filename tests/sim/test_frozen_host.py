@@ -34,6 +34,7 @@ def test_the_ha_daemons_start_in_order_after_the_freeze(freezes):
     assert len(starts) == 3
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("process", ["corosync", "pmxcfs"])
 def test_a_restart_ends_after_the_freeze(process):
     restart = f"restart_service node=1 process={process} downtime=4s at=5s"
@@ -46,11 +47,13 @@ def test_a_boot_continues_after_the_freeze():
     assert all(time_s >= 12 for _, time_s in starts[1:])
 
 
+@pytest.mark.slow
 def test_a_power_loss_ends_the_freeze_and_cancels_its_starts():
     faults = freeze(2, 12), "power_loss node=1 at=5s", "restart node=1 at=6s"
     assert list_starts(*faults, since_s=2) == list_starts(*faults[1:], since_s=5)
 
 
+@pytest.mark.slow
 def test_a_guest_starts_after_the_freeze():
     crash = "crash_guest node=1 vmid=110 at=15s"
     time_s = dict(list_starts(crash, since_s=5, until_s=40))["guest"]

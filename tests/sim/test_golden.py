@@ -51,6 +51,7 @@ def name_report(body: Body) -> str:
     return get_event_kind(body)
 
 
+@pytest.mark.slow
 def test_no_log_line_status_or_event_disappears(snapshot: SnapshotAssertion) -> None:
     """Count everything that the scenarios report, because each transcript shows only a selection."""
     counts = Counter(name_report(event.body) for name in NAMES for event in run_file(name).timeline)

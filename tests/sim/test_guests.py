@@ -83,6 +83,7 @@ def test_large_configuration_is_written_in_one_call():
     assert len([call for calls in list_syscalls(run) for call in calls if call.startswith("write")]) == 2
 
 
+@pytest.mark.slow
 def test_guest_is_removed_if_disk_creation_fails():
     run = run_measured(
         do.MakeDirectory(at=at(5), node=3, path="priv/lock/storage-ceph"),
@@ -218,6 +219,7 @@ def test_migration_waits_for_a_frozen_target():
     assert list_guest_nodes(run) == [2]
 
 
+@pytest.mark.slow
 def test_the_running_ha_master_learns_of_an_added_node():
     run = run_cluster(22, do.AddNode(at=at(8)), ha=HaSpec(nodes=(1, 2, 3)))
     changes = [(event.node, body.name, body.new) for event, body in find_events(run.timeline, HaStateChanged)]

@@ -72,6 +72,7 @@ def test_only_the_selected_token_is_dropped() -> None:
     assert sum(isinstance(event.body, ev.DatagramDropped) for event in session.timeline) == 1
 
 
+@pytest.mark.slow
 def test_packet_can_be_delayed() -> None:
     session = start_simulation()
     session.intervene(do.WriteFile(node=1))
@@ -93,6 +94,7 @@ def test_delivered_packet_cannot_be_dropped() -> None:
     assert not any(isinstance(event.body, ev.DatagramDropped) for event in session.timeline)
 
 
+@pytest.mark.slow
 def test_packet_can_be_dropped_in_the_past() -> None:
     session = start_simulation()
     flight = step_until_in_flight(session, "orf_token")
@@ -138,6 +140,7 @@ def test_changed_timeout_applies_to_new_timers() -> None:
     assert check(session.timeline) == []
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("after_ms", "warning_count"), [(2000, 0), (2800, 1)])
 def test_token_warning_can_be_disabled_while_its_timer_runs(after_ms: int, warning_count: int) -> None:
     """Check that `timer_function_orf_token_warning` rereads the percentage when it expires."""
@@ -163,6 +166,7 @@ def test_all_keys_except_heartbeat_keys_are_reloadable() -> None:
             session.intervene(do.SetTimeout(key=key, value=60))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("action", "fragment"),
     [
@@ -230,6 +234,7 @@ def test_held_packet_is_overtaken_by_the_next() -> None:
     assert received.index(flight.send_event_id) > 0
 
 
+@pytest.mark.slow
 def test_restart_is_accepted_if_only_an_ha_daemon_is_missing() -> None:
     scenario = make_default_scenario()
     session = Simulation(scenario, build_cluster_conf(scenario))

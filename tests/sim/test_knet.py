@@ -75,6 +75,7 @@ def test_packet_loss_takes_links_down() -> None:
     assert any(body.reason == ev.KNET_LINK_DOWN_REASON for _, body in find_events(world.timeline, ev.DatagramDropped))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("has_monitoring", [True, False])
 def test_paused_node_keeps_quorum_because_knet_discards_the_old_joins(has_monitoring: bool) -> None:
     pause = do.PauseProcess(at=seconds(3), node=3, duration=seconds(12))
@@ -87,6 +88,7 @@ def test_paused_node_keeps_quorum_because_knet_discards_the_old_joins(has_monito
         assert event.time_ns / 1e9 - 15 == pytest.approx(1.7, abs=0.1)
 
 
+@pytest.mark.slow
 def test_pmxcfs_starts_before_corosync_and_connects_after_six_seconds() -> None:
     world = run_cluster(19, do.CutPower(at=seconds(3), node=3), do.StartNode(at=seconds(12), node=3))
     started = find_events(world.timeline, ev.ProcessStarted, 3, after_s=3)

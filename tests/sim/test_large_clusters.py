@@ -44,6 +44,7 @@ def test_timeline_omits_the_unused_part_of_the_cluster_log() -> None:
     assert {len(body.payload) + body.omitted_zeros for body in states} == {BUFFER_BYTES + 32}
 
 
+@pytest.mark.slow
 def test_summary_of_compressed_events_matches_the_full_timeline() -> None:
     full = run_cluster(2)
     counted = World(full.scenario, full.conf, CompressedTimeline())

@@ -32,6 +32,7 @@ def test_flapping_ends_with_its_duration() -> None:
     assert changes == {(seconds(5), True), (seconds(5.1), False)}
 
 
+@pytest.mark.slow
 def test_node_with_flapping_nic_leaves_and_rejoins() -> None:
     cut = CutLinkOneWay(at=seconds(4), source=3, target=1)
     flap = FlapLink(at=seconds(5), node=3, duration=seconds(20))
@@ -90,6 +91,7 @@ def test_redundant_link_survives_a_switch_failure() -> None:
     assert 27.4 < knet[2][0] < 29.2
 
 
+@pytest.mark.slow
 def test_failover_works_with_overlapping_failures_and_a_reboot() -> None:
     text = (TESTS / "protocols/corosync/data/proxmox-5-nodes.conf").read_text()
     failures = [FailSwitch(at=seconds(at_s), duration=seconds(60)) for at_s in (5, 5.5)]

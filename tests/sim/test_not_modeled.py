@@ -45,6 +45,7 @@ def test_ignored_setting_is_reported_once(key: str, value: str) -> None:
     assert key in subject
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("fault", "keyword"),
     [

@@ -33,6 +33,7 @@ def test_breakpoint_is_hit_only_with_the_quirk(name: str) -> None:
     assert pause_reasons == [get_breakpoint(RUNS[name]), None]
 
 
+@pytest.mark.slow
 def test_kept_copies_are_shown_correctly_with_safe_delivery() -> None:
     name = "only_agreed_delivery"
     session = run_job(simulate_difference_job(name, RUNS[name], has_quirk=False))

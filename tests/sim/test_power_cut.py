@@ -17,6 +17,8 @@ from totemviz.sim.interventions import CutPower, PauseProcess, StartNode, WriteF
 from totemviz.sim.scenario import ClusterSpec, NetworkSpec, Scenario, build_cluster_conf
 from totemviz.sim.world import World
 
+pytestmark = pytest.mark.slow
+
 WRITES = 200
 FIRST_S = 1.6
 EVERY_S = 0.004
@@ -52,7 +54,6 @@ def read_stored_version(path: Path) -> int:
         return int(connection.execute("SELECT version FROM tree WHERE inode = 0").fetchone()[0])
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("point", range(POINTS))
 @pytest.mark.parametrize("model", list(HostModel))
 def test_database_opens_and_cluster_converges_after_power_loss(model: HostModel, point: int, tmp_path: Path) -> None:

@@ -67,6 +67,7 @@ def group_by_source(lines: list[str]) -> dict[str, list[str]]:
     return by_domain | {QUORUM: quorum}
 
 
+@pytest.mark.slow
 def test_startup_log_matches_recording(world: World) -> None:
     assert get_log_lines(world, 3)[:5] == REAL["start"]
 

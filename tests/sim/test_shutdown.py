@@ -50,7 +50,6 @@ def test_hung_crm_is_killed_after_a_minute():
     assert not list_times_s(world, NodeFenced)
 
 
-@pytest.mark.slow
 def test_frozen_host_kills_no_daemon_that_had_no_chance_to_exit():
     world = run_cluster(260, pause("corosync", duration_s=20), SHUTDOWN, pause("host", at_s=16, duration_s=240))
     assert not list_timeouts(world)

@@ -51,6 +51,7 @@ def test_invalid_rate_is_rejected(name: str) -> None:
         get_profile(name)
 
 
+@pytest.mark.slow
 def test_fast_sampling_gives_the_results_of_decimal_arithmetic(monkeypatch) -> None:
     def draw_samples() -> list[int]:
         rng = Random(1)
@@ -61,6 +62,7 @@ def test_fast_sampling_gives_the_results_of_decimal_arithmetic(monkeypatch) -> N
     assert draw_samples() == fast
 
 
+@pytest.mark.slow
 def test_saturated_disk_delays_a_new_membership() -> None:
     at = Duration(5 * SECOND)
     failure = CutPower(at=at, node=1)
@@ -69,6 +71,7 @@ def test_saturated_disk_delays_a_new_membership() -> None:
     assert list_event_times_ns(MembershipInstalled, 30, failure, backup)[-1] > idle_ns + SECOND > at + SECOND
 
 
+@pytest.mark.slow
 def test_hung_disk_gets_the_node_fenced() -> None:
     fault = InjectDiskFault(at=Duration(5 * SECOND), node=3, fault="stuck")
     assert list_event_times_ns(NodeFenced, 90, fault)

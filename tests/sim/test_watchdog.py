@@ -40,6 +40,7 @@ def partitioned() -> World:
     return run_with_ha(280, CutLinks(at=seconds(21), nodes=(3,)), RestoreLinks(at=seconds(150)), boot=60)
 
 
+@pytest.mark.slow
 def test_lrm_renews_its_lock_and_feeds_the_watchdog_every_ten_seconds() -> None:
     world = run_with_ha(46)
     fed = get_event_times(world, ev.WatchdogFed)
@@ -80,7 +81,6 @@ def test_quorum_loss_loses_the_lock_and_fences_the_node(partitioned: World) -> N
     assert len(fenced) == 1
 
 
-@pytest.mark.slow
 def test_causal_chain_of_fencing_starts_at_the_cut(partitioned: World) -> None:
     fenced = find_events(partitioned.timeline, ev.NodeFenced)[0][0]
     kinds = [ev.get_event_kind(event.body) for event in reversed(partitioned.timeline.trace_direct_causes(fenced.id))]
@@ -89,7 +89,6 @@ def test_causal_chain_of_fencing_starts_at_the_cut(partitioned: World) -> None:
     assert [kind for kind in kinds if kind in tail] == tail
 
 
-@pytest.mark.slow
 def test_watchdog_mux_logs_the_real_messages(partitioned: World) -> None:
     pid = next(
         body.pid for _, body in find_events(partitioned.timeline, ev.ProcessStarted, 3) if body.process == "pve-ha-lrm"
@@ -109,6 +108,7 @@ def test_watchdog_mux_logs_the_real_messages(partitioned: World) -> None:
     assert format_log_line(line, EPOCH_S).startswith("Nov 14 22:13:23 pve1 watchdog-mux[100")
 
 
+@pytest.mark.slow
 def test_fenced_node_reboots_and_its_guest_is_recovered(partitioned: World) -> None:
     """Check that the rebooted node takes no lock, because it has no guests left."""
     fenced = get_event_times(partitioned, ev.NodeFenced)[0]
@@ -121,6 +121,7 @@ def test_fenced_node_reboots_and_its_guest_is_recovered(partitioned: World) -> N
     assert 120 < moved[0].time_ns / 1e9 - 14 < 150, "measured from the last lock renewal"
 
 
+@pytest.mark.slow
 def test_55_second_hang_causes_a_warning_but_no_fencing() -> None:
     world = run_with_ha(
         90,
@@ -131,12 +132,14 @@ def test_55_second_hang_causes_a_warning_but_no_fencing() -> None:
     assert any(line.startswith("loop took too long (") for line in get_log_lines(world, "pve-ha-lrm"))
 
 
+@pytest.mark.slow
 def test_killing_pmxcfs_fences_a_node_with_an_active_lrm() -> None:
     world = run_with_ha(110, KillPermanently(at=seconds(20), node=3, process="pmxcfs"))
     assert len(get_event_times(world, ev.NodeFenced)) == 1
     assert round(get_event_times(world, ev.NodeFenced)[0] - get_event_times(world, ev.WatchdogFed)[-1], 3) == 72
 
 
+@pytest.mark.slow
 def test_failed_renewal_is_retried_for_five_seconds() -> None:
     """Expect six attempts, one second apart (`get_protected_ha_agent_lock`)."""
     world = run_with_ha(40, CutLinks(at=seconds(15), nodes=(3,)))
@@ -148,6 +151,7 @@ def test_failed_renewal_is_retried_for_five_seconds() -> None:
     )
 
 
+@pytest.mark.slow
 def test_lrm_logs_a_pmxcfs_outage_and_regains_its_lock() -> None:
     world = run_with_ha(
         50, KillPermanently(at=seconds(21), node=3, process="pmxcfs"), StartNode(at=seconds(35), node=3)
@@ -168,6 +172,7 @@ def test_lrm_logs_a_pmxcfs_outage_and_regains_its_lock() -> None:
     assert not get_event_times(world, ev.WatchdogWarned)
 
 
+@pytest.mark.slow
 def test_starting_the_daemons_after_an_expiry_does_not_prevent_the_reset() -> None:
     world = run_with_ha(
         22, KillPermanently(at=seconds(8), node=3, process="pve-ha-lrm"), StartNode(at=seconds(10), node=3)

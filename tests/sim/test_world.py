@@ -44,11 +44,13 @@ def test_run_is_independent_of_hash_seed_and_working_directory(tmp_path: Path) -
     assert run_file("domino-article").timeline.digest() == first
 
 
+@pytest.mark.slow
 def test_different_seed_gives_a_different_run() -> None:
     loss = do.SetPacketLoss(at=seconds(2), percent=5)
     assert run_cluster(8, loss, seed=1).timeline.digest() != run_cluster(8, loss, seed=2).timeline.digest()
 
 
+@pytest.mark.slow
 def test_jsonl_round_trip(tmp_path: Path) -> None:
     world = run_cluster(3, do.WriteFile(at=seconds(2), node=1))
     path = tmp_path / "run.jsonl"

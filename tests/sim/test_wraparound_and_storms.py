@@ -29,6 +29,7 @@ def run_scenario(scenario: Scenario, seconds: float) -> World:
     return world
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("message_seq", "token_seq", "ring_seq"),
     [(2**32 - 12, 2**32 - 100, 2**32 - 9), (2**31 - 12, 2**31 - 100, 0), (0xFFFF - 12, 0xFFFF - 100, 2**48)],
@@ -66,6 +67,7 @@ def test_event_storm_ends_the_run(monkeypatch: pytest.MonkeyPatch) -> None:
     assert not world.step()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("reason", "exit_code"), [("storm", 2), ("event limit", 2), ("interrupt", 130)])
 def test_aborted_run_prints_its_outcome(monkeypatch: pytest.MonkeyPatch, reason: str, exit_code: int) -> None:
     aborts = {

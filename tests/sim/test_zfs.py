@@ -107,6 +107,7 @@ def test_restart_elsewhere_blocks_the_healthy_nodes_only_after_the_checkpoint(na
     assert not list_spans(simulation, State.REMOVED, 3)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("filesystem", "survives"), [("zfs", True), ("ext4", False)])
 def test_write_is_durable_after_five_seconds_only_on_zfs(filesystem: str, survives: bool) -> None:
     power_failure = [f"power_loss node={nodeid} at=25.2s" for nodeid in (1, 2, 3)]
@@ -117,6 +118,7 @@ def test_write_is_durable_after_five_seconds_only_on_zfs(filesystem: str, surviv
     assert (simulation.world.hosts[1].processes.read_file("new.txt") is not None) == survives
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("host_model", ["measured", "article"])
 def test_filling_the_log_changes_no_data_and_calls_no_fsync(host_model: str) -> None:
     simulation = simulate("fill_wal node=3 percent=100 at=7.5s", host_model=host_model)
@@ -129,6 +131,7 @@ def test_filling_the_log_changes_no_data_and_calls_no_fsync(host_model: str) -> 
     ]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "fault",
     ["disk_fault node=3 fault=io_error", "disk_fault node=3 fault=full", "kill_permanently node=3 process=pmxcfs"],
@@ -139,6 +142,7 @@ def test_log_is_not_filled_if_pmxcfs_cannot_write(fault: str) -> None:
     assert simulation.cursor.state.nodes[3].wal_pages < 100
 
 
+@pytest.mark.slow
 def test_saved_run_keeps_its_file_system() -> None:
     simulation = simulate("fill_wal node=3 at=2s")
     run_until(simulation, 3)
@@ -153,6 +157,7 @@ def test_default_file_system_leaves_no_trace_in_a_run() -> None:
     assert default == ext4 != zfs
 
 
+@pytest.mark.slow
 def test_power_loss_tears_no_write_on_zfs() -> None:
     def read_log_after_power_loss(*, torn: bool) -> bytes:
         fault = f"power_loss node=1 torn_writes={str(torn).lower()} at=9s"
@@ -163,6 +168,7 @@ def test_power_loss_tears_no_write_on_zfs() -> None:
     assert read_log_after_power_loss(torn=True) == read_log_after_power_loss(torn=False)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("fault", ["disk_load", *(f"disk_fault fault={name}" for name in ("slow", "full", "io_error"))])
 def test_outcome_says_that_other_disk_faults_on_zfs_are_not_modeled(fault: str) -> None:
     run = totemviz.simulate(filesystem="zfs", faults=[f"{fault} node=3 at=2s"]).advance("5s")

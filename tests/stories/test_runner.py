@@ -27,6 +27,7 @@ def test_outdated_output_fails_until_it_is_updated(story: Path) -> None:
     assert story.read_text(encoding="utf-8").startswith(SETUP)
 
 
+@pytest.mark.slow
 def test_update_neither_rewrites_nor_swallows_a_false_fact(story: Path) -> None:
     story.write_text(SETUP + "headline\nexpect quorate = pve1\n")
     for _ in range(2):
@@ -34,6 +35,7 @@ def test_update_neither_rewrites_nor_swallows_a_false_fact(story: Path) -> None:
         assert story.read_text(encoding="utf-8").endswith("\n\nexpect quorate = pve1\n")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "command",
     ["expect healthy = none", "expect fenced", "fault heal", "headline\n----\ntext\nexpect fenced = pve1"],

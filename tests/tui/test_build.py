@@ -44,6 +44,7 @@ async def save(user: User, source: str) -> None:
     await user.settle()
 
 
+@pytest.mark.slow
 async def test_first_exercise(monkeypatch: pytest.MonkeyPatch) -> None:
     edited: list[str] = []
     monkeypatch.setattr(screen, "SLIDE_S", TIMEOUT_S)  # Only keys change the slide.

@@ -83,6 +83,7 @@ async def test_keys_drop_the_token_and_cut_the_power() -> None:
         assert (drop.kind, drop.reason) == ("orf_token", MANUAL_DROP_REASON)
 
 
+@pytest.mark.slow
 def test_copy_can_be_dropped_although_it_arrives_later_in_the_same_instant() -> None:
     session = multicast_from_a()
     copy = next(packet for packet in session.cursor.state.packets_in_flight.values() if packet.kind == "mcast")
@@ -146,6 +147,7 @@ async def test_lesson_waits_for_the_learner_and_offers_only_the_requested_drop()
         assert [type(each) for each in applied] == [do.SendMessage, do.DropPacket]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("subject_keys", ["", "vv"])
 async def test_fault_key_and_enter_cut_the_power_and_then_restore_it(subject_keys: str) -> None:
     async with drive(TotemvizApp(started()), (80, 24)) as user:

@@ -67,7 +67,6 @@ async def test_other_model_is_offered_only_for_a_disk_fault(fault: object, model
         assert f"{model} model" in user.lines[0]
 
 
-@pytest.mark.slow
 async def test_escape_closes_the_causes_and_the_comparison_and_returns_to_the_previous_view() -> None:
     async with drive(TotemvizApp(simulate(5.1, HANG))) as user:
         await user.press("3", "y", "escape")

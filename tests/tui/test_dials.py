@@ -69,6 +69,7 @@ async def test_seven_keys_show_the_whole_chain_without_color(monkeypatch: pytest
         assert isinstance(user.app.screen, StartScreen)
 
 
+@pytest.mark.slow
 def test_picture_can_be_drawn_at_any_size() -> None:
     experiments = [DialExperiment(find_dial(name)) for name in ("fsync-stall", "system-disk")]
     while chain := experiments[0].find_next_chain():
@@ -105,6 +106,7 @@ async def test_run_on_the_users_own_disk_ends_with_the_verdict() -> None:
         assert verdict in user.text
 
 
+@pytest.mark.slow
 def test_time_left_stays_in_its_column_on_a_phone() -> None:
     experiment = DialExperiment(find_dial("fsync-stall"), run_count=1)
     while chain := experiment.find_next_chain():
@@ -124,6 +126,7 @@ def test_disk_verdict_is_whole_on_a_phone() -> None:
     assert any("✗ avoid" in canvas.get_text(y) for y in range(35))
 
 
+@pytest.mark.slow
 def test_domino_that_did_not_fall_is_not_highlighted() -> None:
     experiment = DialExperiment(find_dial("fsync-stall"), run_count=1)
     for chain in experiment.chains:
@@ -164,6 +167,7 @@ def disk_race() -> DialExperiment:
     return DialExperiment(find_dial("system-disk"), cache=RunCache())
 
 
+@pytest.mark.slow
 @given(
     write_s=st.floats(0.01, 2) | st.floats(0.01, 90),
     fsync_rate=st.integers(1, 200) | st.integers(1, 10_000),
@@ -201,6 +205,7 @@ async def test_run_of_the_fsync_dial_changes_a_file_and_shows_the_token_leaving(
         assert all("cores: 2" in box for box in read_boxes(user, "pmxcfs"))
 
 
+@pytest.mark.slow
 async def test_arrows_vary_the_stall_and_enter_opens_its_run() -> None:
     experiment = DialExperiment(find_dial("fsync-stall"), run_count=1)
     async with drive(TotemvizApp(on_start=lambda app: app.activities.dials.show(experiment)), (80, 24)) as user:

@@ -21,8 +21,6 @@ from totemviz.sim.interventions import CutLinks, CutPower, RestoreLinks, SendMes
 from totemviz.units import SECOND
 from totemviz.views.names import Page
 
-pytestmark = pytest.mark.slow
-
 SMALL = (80, 24)
 
 
@@ -44,6 +42,7 @@ def read_running_guests(user: User) -> list[list[str]]:
     return [sorted(vmids) for vmids in shown]
 
 
+@pytest.mark.slow
 async def test_two_nodes_recover_a_guest_only_with_the_vote_of_the_qdevice() -> None:
     outcomes = []
     async with drive(open_lesson("two-nodes"), SMALL) as user:
@@ -62,6 +61,7 @@ async def test_two_nodes_recover_a_guest_only_with_the_vote_of_the_qdevice() -> 
     ]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("name", "guests_of_c"),
     [("watchdog", [["130"], [], ["130"], []]), ("maintenance", [[], [], ["130"]])],
@@ -72,6 +72,7 @@ async def test_guests_are_shown_where_they_run(name: str, guests_of_c: list[list
     assert seen == guests_of_c
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", ["dead-node", "quorum", "backup-traffic"])
 async def test_quorate_members_show_the_same_value(name: str) -> None:
     async with drive(open_lesson(name), SMALL) as user:
@@ -95,6 +96,7 @@ async def test_backup_delays_a_write_while_the_ring_still_passes_through_node_c(
         assert [re.findall(r"cores: (\d)", box) for box in read_boxes(user, "pmxcfs")] == [["4"], ["4"], ["2"]]
 
 
+@pytest.mark.slow
 async def test_stall_without_a_write_shows_no_values_and_no_wire_to_a_hidden_box(tmp_path: Path) -> None:
     source = (TESTS / "activities/lessons/data" / "stalled-disk.toml").read_text()
     path = tmp_path / "stall.toml"
@@ -105,6 +107,7 @@ async def test_stall_without_a_write_shows_no_values_and_no_wire_to_a_hidden_box
         assert not re.search("cores|cache|HA", read_picture(user)), user.text
 
 
+@pytest.mark.slow
 async def test_log_stays_at_the_start_of_the_outage_after_the_diagnosis() -> None:
     async with drive(open_lesson("diagnose"), SMALL) as user:
         await user.wait_until(lambda: "›" in read_picture(user))
@@ -113,6 +116,7 @@ async def test_log_stays_at_the_start_of_the_outage_after_the_diagnosis() -> Non
         assert selected in read_picture(user), user.text
 
 
+@pytest.mark.slow
 async def test_diagnosis_returns_to_the_logs_of_all_nodes_and_lists_no_confusing_countdown() -> None:
     async with drive(open_lesson("challenge-17"), (120, 40)) as user:
         await user.wait_until(lambda: "›" in read_picture(user))
@@ -123,6 +127,7 @@ async def test_diagnosis_returns_to_the_logs_of_all_nodes_and_lists_no_confusing
         assert len(re.findall(r"\d\d The watchdog on", user.text)) == 1, user.text
 
 
+@pytest.mark.slow
 async def test_challenge_explains_no_line_unasked_and_marks_no_answer_that_was_not_given() -> None:
     async with drive(open_lesson("challenge-17"), SMALL) as user:
         await user.wait_until(lambda: "›" in read_picture(user))
@@ -137,12 +142,14 @@ async def test_challenge_explains_no_line_unasked_and_marks_no_answer_that_was_n
         assert user.simulator.page is Page.CLUSTER
 
 
+@pytest.mark.slow
 async def test_failover_chart_says_where_the_token_timeout_starts() -> None:
     async with drive(open_lesson("failover"), (120, 40)) as user:
         await anext(stop_at_last_screens(user))
         assert re.search(r"timeout 3\.125 s [^╌]*last token", read_picture(user)), user.text
 
 
+@pytest.mark.slow
 async def test_trail_omits_a_repair_that_a_new_fault_has_undone() -> None:
     async with drive(open_lesson("quorum"), SMALL) as user:
         run = user.workspace.lesson
@@ -162,6 +169,7 @@ async def test_trail_omits_a_repair_that_a_new_fault_has_undone() -> None:
         assert not re.search("restored|reconnected|is synchronized", read_picture(user)), user.text
 
 
+@pytest.mark.slow
 async def test_step_without_a_task_shows_its_own_headline() -> None:
     async with drive(open_lesson("parts-of-a-node"), SMALL) as user:
         while user.workspace.lesson.index < 1:
@@ -197,6 +205,7 @@ async def test_hint_offers_an_undo_if_an_extra_write_has_made_the_task_impossibl
         assert "u undo" in user.lines[-1]
 
 
+@pytest.mark.slow
 async def test_extra_fault_pauses_playback_and_one_key_restarts_the_step() -> None:
     async with drive(open_lesson("catching-up"), SMALL) as user:
         run = user.workspace.lesson
@@ -219,6 +228,7 @@ async def test_extra_fault_pauses_playback_and_one_key_restarts_the_step() -> No
         assert (run.index, run.phase) == (0, Phase.EXPLAIN)
 
 
+@pytest.mark.slow
 async def test_arrow_key_offers_the_undo_where_the_steps_end() -> None:
     async with drive(open_lesson("failover"), SMALL) as user:
         run = user.workspace.lesson
@@ -230,6 +240,7 @@ async def test_arrow_key_offers_the_undo_where_the_steps_end() -> None:
         assert run.is_undo_offered, user.text
 
 
+@pytest.mark.slow
 async def test_lesson_that_is_resumed_after_a_rewind_does_not_repeat_the_previous_fault() -> None:
     async with drive(open_lesson("two-nodes"), SMALL) as user:
         while user.workspace.lesson.index < 1:
@@ -256,6 +267,7 @@ async def test_advice_about_a_likely_mistake_comes_before_the_offer_to_undo() ->
         assert offer.command_id == "undo"
 
 
+@pytest.mark.slow
 async def test_after_an_extra_fault_the_lesson_does_not_claim_its_own_result() -> None:
     async with drive(open_lesson("dead-node"), SMALL) as user:
         run = user.workspace.lesson

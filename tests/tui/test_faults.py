@@ -297,6 +297,7 @@ async def test_a_refused_command_is_not_reported_as_done() -> None:
         assert "INVALID_PARAM" not in user.text
 
 
+@pytest.mark.slow
 async def test_header_counts_a_node_that_was_added() -> None:
     async with drive(TotemvizApp(started())) as user:
         assert "three nodes" in user.lines[0]
@@ -323,7 +324,6 @@ def test_reboot_writes_no_shutdown_policy_unless_the_user_names_one() -> None:
     assert build("Reboot", f"{default} policy=migrate").policy == "migrate"
 
 
-@pytest.mark.slow
 async def test_menu_opens_for_the_node_with_a_faulty_disk_and_refuses_to_repair_another(snapshot) -> None:
     session = started()
     session.intervene(do.InjectDiskFault(node=3, fault="full"))
@@ -374,7 +374,6 @@ async def test_menu_refuses_an_offline_node_before_it_asks_for_a_value() -> None
         assert "Start it first" not in user.text
 
 
-@pytest.mark.slow
 async def test_a_comparison_shows_the_fault_of_each_branch() -> None:
     async with drive(TotemvizApp(session := started())) as user:
         session.intervene(do.CutPower(node=3))

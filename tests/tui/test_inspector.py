@@ -12,11 +12,10 @@ from totemviz.sim import interventions as do
 from totemviz.tui.app import TotemvizApp
 from totemviz.views.names import Page
 
-pytestmark = pytest.mark.slow
-
 FIELD = "token_seq"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("size", "is_open"), [((45, 24), False), ((119, 40), False), ((120, 40), True)])
 async def test_the_key_toggles_it_and_the_arrow_keys_keep_working(size, is_open) -> None:
     async with drive(TotemvizApp(started()), size) as user:
@@ -38,6 +37,7 @@ async def test_it_is_closed_by_default_on_the_rack_and_opens_from_any_view() -> 
         assert "page cache" in user.text
 
 
+@pytest.mark.slow
 async def test_a_lesson_keeps_the_stage_panel() -> None:
     async with drive(TotemvizApp(started()), (120, 40)) as user:
         await user.press("i", "i")
@@ -46,6 +46,7 @@ async def test_a_lesson_keeps_the_stage_panel() -> None:
         assert "retransmit check" in user.text and FIELD not in user.text
 
 
+@pytest.mark.slow
 async def test_the_menu_of_the_token_shows_no_value_from_the_future() -> None:
     async with drive(TotemvizApp(started()), (80, 24)) as user:
         await user.press("m", "right")
@@ -57,6 +58,7 @@ async def test_the_menu_of_the_token_shows_no_value_from_the_future() -> None:
         assert row.split()[-2:] == ["seq", str(seq)]
 
 
+@pytest.mark.slow
 async def test_a_menu_leaves_the_fields_visible() -> None:
     async with drive(TotemvizApp(started()), (120, 40)) as user:
         await user.press("m", "right", "right", "right")
@@ -68,6 +70,7 @@ async def test_a_menu_leaves_the_fields_visible() -> None:
             assert not any(menu.contains(x + 1, y) for x, y in names)
 
 
+@pytest.mark.slow
 async def test_the_help_finds_a_field() -> None:
     async with drive(TotemvizApp(started()), (120, 40)) as user:
         await user.press("?")
@@ -75,6 +78,7 @@ async def test_the_help_finds_a_field() -> None:
         assert FIELDS["memb"]["high_delivered"].definition[:40] in user.text
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("width", [45, 48, 54, 80])
 async def test_a_suggested_comparison_does_not_displace_it_in_the_footer(width) -> None:
     async with drive(
@@ -84,6 +88,7 @@ async def test_a_suggested_comparison_does_not_displace_it_in_the_footer(width) 
         assert "i inspect" in user.lines[-1]
 
 
+@pytest.mark.slow
 async def test_escape_closes_it_if_the_user_has_opened_it() -> None:
     async with drive(TotemvizApp(started()), (80, 24)) as user:
         await user.press("m", "right", "i")

@@ -23,6 +23,7 @@ from totemviz.units import SECOND
 
 WIDTHS_WITH_MEANINGS = (100, 120)
 DIRECTORY = Path(__file__).with_name("journeys")
+QUICK_JOURNEYS = ("readme-message", "readme-source")
 MAX_PRESSES = 50
 
 
@@ -124,7 +125,7 @@ class Traveler:
 
 def list_journeys():
     for path in sorted(DIRECTORY.glob("*.txt")):
-        yield pytest.param(path, id=path.stem, marks=[] if path.stem.startswith("readme-") else [pytest.mark.slow])
+        yield pytest.param(path, id=path.stem, marks=[] if path.stem in QUICK_JOURNEYS else [pytest.mark.slow])
 
 
 @pytest.mark.parametrize("path", list(list_journeys()))

@@ -10,8 +10,6 @@ from tests.tui.harness import User, drive, open_sandbox
 from tests.tui.talk_user import SIZE, get_place, list_titles, open_copy_of_talk, open_file, step, watch_chapter
 from totemviz.sim.scenario_files import load_scenario
 
-pytestmark = pytest.mark.slow
-
 
 def load_chapters(name: str):
     return load_scenario(Path(name))[0].session.talk.chapters
@@ -38,6 +36,7 @@ async def open_a_recording(user: User) -> None:
         await user.press("escape")
 
 
+@pytest.mark.slow
 async def test_a_run_without_a_rule_is_a_detour_too_and_quitting_from_it_asks_about_the_talk():
     async with drive(open_copy_of_talk(), SIZE) as user:
         await user.press(">", "o", "pagedown")
@@ -51,6 +50,7 @@ async def test_a_run_without_a_rule_is_a_detour_too_and_quitting_from_it_asks_ab
     assert load_chapters("talk.toml")[1].steps[0].hidden
 
 
+@pytest.mark.slow
 async def test_quitting_saves_each_of_two_talks_to_its_own_file():
     async with drive(open_copy_of_talk(), SIZE) as user:
         await user.press("o")
@@ -65,6 +65,7 @@ async def test_quitting_saves_each_of_two_talks_to_its_own_file():
     assert load_chapters("talk.toml")[0].steps[0].hidden
 
 
+@pytest.mark.slow
 async def test_a_talk_that_was_resumed_and_saved_is_not_asked_about():
     async with drive(open_copy_of_talk(), SIZE) as user:
         await user.press("o")
@@ -74,6 +75,7 @@ async def test_a_talk_that_was_resumed_and_saved_is_not_asked_about():
         assert user.app.return_code == 0
 
 
+@pytest.mark.slow
 async def test_only_a_recording_that_can_be_opened_again_is_a_detour():
     async with drive(open_copy_of_talk(), SIZE) as user:
         await user.press("o")
@@ -101,6 +103,7 @@ async def test_a_failed_autosave_is_still_known_after_a_detour(monkeypatch: pyte
     assert user.workspace.autosaver.has_unsaved_changes
 
 
+@pytest.mark.slow
 async def test_a_deleted_chapter_can_be_restored_after_a_detour():
     async with drive(open_copy_of_talk(), SIZE) as user:
         titles = list_titles(user)
@@ -110,6 +113,7 @@ async def test_a_deleted_chapter_can_be_restored_after_a_detour():
         assert list_titles(user) == titles
 
 
+@pytest.mark.slow
 async def test_a_fault_does_not_change_a_deleted_chapter():
     async with drive(open_sandbox(), SIZE) as user:
         await user.press("m")
@@ -122,6 +126,7 @@ async def test_a_fault_does_not_change_a_deleted_chapter():
         assert await watch_chapter(user, 0) == kept
 
 
+@pytest.mark.slow
 async def test_a_remote_returns_from_the_start_screen():
     async with drive(open_copy_of_talk(), SIZE) as user:
         await user.press("pagedown", "escape")

@@ -138,7 +138,7 @@ def assert_headline_names_a_result(user: User) -> None:
         assert not re.search(r"so only \w+ can send|token is on its way|^The token keeps", headline), user.text
 
 
-@pytest.mark.parametrize("name", mark_all_but({"aru", "domino"}, COURSE_ORDER, pytest.mark.slow))
+@pytest.mark.parametrize("name", mark_all_but({"four-stages"}, COURSE_ORDER, pytest.mark.slow))
 async def test_lesson_shows_its_evidence_needs_no_hints_and_fits_its_time(name: str) -> None:
     async with drive(open_lesson(name), SIZES[-1]) as user:
         run = user.workspace.lesson
@@ -195,6 +195,7 @@ async def test_every_summary_fits_without_scrolling(size: tuple[int, int]) -> No
         assert too_long == []
 
 
+@pytest.mark.slow
 def test_every_step_ends_with_an_explanation() -> None:
     assert [step.title for name in COURSE_ORDER for step in find_lesson(name).steps if not step.why] == []
 
@@ -257,7 +258,6 @@ def test_writer_is_the_next_node_to_get_the_token(name: str) -> None:
     assert session.cursor.event.node == 1
 
 
-@pytest.mark.slow
 async def test_playback_of_a_recording_pauses_when_the_task_is_complete() -> None:
     async with drive(open_lesson("real-recording")) as user:
         await user.press("space")
@@ -265,7 +265,6 @@ async def test_playback_of_a_recording_pauses_when_the_task_is_complete() -> Non
         assert not user.workspace.playback.is_moving
 
 
-@pytest.mark.slow
 async def test_reaching_the_tile_that_the_task_names_completes_it() -> None:
     async with drive(open_lesson("real-recording")) as user:
         await finish_phase(user)

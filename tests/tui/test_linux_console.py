@@ -65,6 +65,7 @@ def check_screen(user: User) -> None:
     check_cells(show(chain(*render(user))))
 
 
+@pytest.mark.slow
 async def test_every_tone_is_readable_as_text_and_as_a_background() -> None:
     async with drive(adapt(open_sandbox()), SIZE) as user:
         palette = user.simulator.palette
@@ -93,6 +94,7 @@ async def test_sandbox_is_readable(keys: str) -> None:
             check_screen(user)
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("painting")
 async def test_token_does_not_turn_red_behind_a_menu() -> None:
     async with drive(adapt(open_sandbox()), SIZE) as user:

@@ -231,14 +231,12 @@ async def test_lesson_moves(viewer: Viewer) -> None:
         assert Leg.TOKEN in await viewer.collect_legs("right", "right")
 
 
-@pytest.mark.slow
 async def test_puzzle_moves(viewer: Viewer) -> None:
     async with viewer.open(TotemvizApp(on_start=lambda app: app.activities.open_level(find_level("break-order"), ()))):
         await viewer.collect_legs(*["enter"] * 3)
         assert await viewer.collect_legs(*["left"] * 6, *["right"] * 6) >= {Leg.SEND, Leg.FLIGHT, Leg.APPLY}
 
 
-@pytest.mark.slow
 async def test_exercise_moves_and_a_lost_packet_does_not_land(viewer: Viewer, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(build_screen, "check_in_child", check_quickly_in_child)
     file = Path("my_totem.py")

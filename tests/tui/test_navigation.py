@@ -25,6 +25,7 @@ from totemviz.units import MS, SECOND
 from totemviz.views.names import DETAILS_PAGES, Page
 
 
+@pytest.mark.slow
 async def test_arrow_keys_step_by_the_chosen_size() -> None:
     async with drive(TotemvizApp(session := started())) as user:
         await user.press("s", "down", "enter")
@@ -38,6 +39,7 @@ async def test_arrow_keys_step_by_the_chosen_size() -> None:
         assert session.cursor.position == start
 
 
+@pytest.mark.slow
 async def test_going_to_a_distant_time_stops_at_the_event_limit(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("totemviz.tui.workspace.playback.MAX_EVENTS_PER_PLAY", 3000)
     async with drive(TotemvizApp(session := started())) as user:
@@ -51,6 +53,7 @@ async def test_going_to_a_distant_time_stops_at_the_event_limit(monkeypatch: pyt
         assert session.cursor.at_end
 
 
+@pytest.mark.slow
 async def test_next_and_previous_problem_leave_the_current_problem() -> None:
     session = started()
     for node in (3, 2):
@@ -133,6 +136,7 @@ async def test_go_to_accepts_times_offsets_numbers_and_words() -> None:
         assert "'1e9' is not a duration" in user.text
 
 
+@pytest.mark.slow
 async def test_breakpoint_pauses_a_jump_and_can_be_deleted() -> None:
     async with drive(TotemvizApp(session := started())) as user:
         await user.command("breakpoints")
@@ -190,6 +194,7 @@ async def test_end_of_a_recording_is_explained() -> None:
         assert "end of the recording" in user.text
 
 
+@pytest.mark.slow
 async def test_problem_commands_go_to_the_membership_change() -> None:
     async with drive(TotemvizApp(session := partition())) as user:
         end_ns = session.cursor_time_ns
@@ -207,6 +212,7 @@ async def test_tab_cycles_the_pages_and_the_details_view_remembers_its_page() ->
         assert user.workspace.session.panel == DETAILS_PAGES[1]
 
 
+@pytest.mark.slow
 async def test_filter_takes_letters_and_escape_clears_it() -> None:
     async with drive(TotemvizApp(started())) as user:
         await user.command("filter")
@@ -252,6 +258,7 @@ async def test_mouse_selects_nodes_opens_faults_and_switches_views() -> None:
         assert user.simulator.page is Page.PACKET
 
 
+@pytest.mark.slow
 async def test_click_outside_closes_a_menu_but_not_a_prompt() -> None:
     async with drive(TotemvizApp(started())) as user:
         await user.press("s")
@@ -270,6 +277,7 @@ async def test_hovering_over_a_term_explains_it() -> None:
         assert GLOSSARY["ring"] in str(user.simulator.query_one(Tooltip).render())
 
 
+@pytest.mark.slow
 async def test_dragging_the_time_bar_moves_the_cursor() -> None:
     async with drive(TotemvizApp(session := started())) as user:
         y = user.simulator.scrubber.region.y
@@ -293,6 +301,7 @@ async def test_escape_clears_the_selection_before_it_leaves() -> None:
         assert user.app.screen is user.simulator
 
 
+@pytest.mark.slow
 async def test_details_pages_scroll_with_the_keys_and_the_wheel() -> None:
     async with drive(TotemvizApp(started()), (80, 16)) as user:
         await user.command("tab.node")

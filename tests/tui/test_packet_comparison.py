@@ -28,8 +28,6 @@ from totemviz.views.sequence.comparison import PacketComparison, compare_packets
 from totemviz.views.sequence.comparison_painter import draw_comparison
 from totemviz.views.sequence.rows import RowKind
 
-pytestmark = pytest.mark.slow
-
 SEND = ("m", *["right"] * 3)
 DROP = ("d", "2", "enter")
 CUT = ("x", "enter")
@@ -80,6 +78,7 @@ def compare_without_last_action(session: Simulation) -> PacketComparison:
     return run_job(compare_packets_job(own.world.timeline, other.world.timeline, ("a", "b"), end_ns, session.cursor))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("size", [(80, 24), (120, 40)])
 async def test_two_futures_differ_in_the_aru_of_b_and_then_in_the_resend_of_a(size) -> None:
     async with drive(open_sandbox(), size) as user:
@@ -98,6 +97,7 @@ async def test_two_futures_differ_in_the_aru_of_b_and_then_in_the_resend_of_a(si
         assert before == (session.moment, [branch.timeline.digest() for branch in session.branches])
 
 
+@pytest.mark.slow
 async def test_escape_goes_back_one_level_from_an_inspected_packet() -> None:
     async with drive(open_sandbox()) as user:
         await create_two_futures(user)
@@ -112,6 +112,7 @@ async def test_escape_goes_back_one_level_from_an_inspected_packet() -> None:
         assert (user.simulator.page, user.app.screen) == (Page.EVENTS, user.simulator)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("key", ["escape", "c"])
 async def test_a_packet_that_only_the_other_run_has_is_inspected_there(key) -> None:
     session = started()
@@ -130,6 +131,7 @@ async def test_a_packet_that_only_the_other_run_has_is_inspected_there(key) -> N
         assert (len(session.branches), len(session.world.applied), get_comparison(user)) == (1, 3, comparison)
 
 
+@pytest.mark.slow
 async def test_a_second_drop_is_compared_with_the_run_that_has_the_first() -> None:
     async with drive(open_sandbox()) as user:
         await user.press(*SEND, "d", "enter", *["right"] * 12, "d", "enter", "c")
@@ -141,6 +143,7 @@ async def test_a_second_drop_is_compared_with_the_run_that_has_the_first() -> No
         assert {State.MESSAGE_LOST, State.MESSAGE_RESENT} <= {span.state for span in other.history.spans}
 
 
+@pytest.mark.slow
 async def test_different_states_open_the_timelines_and_the_sequence_view_has_the_packets() -> None:
     async with drive(open_sandbox()) as user:
         await user.press(*CUT, "c")
@@ -153,12 +156,14 @@ async def test_different_states_open_the_timelines_and_the_sequence_view_has_the
         assert (user.simulator.page, user.workspace.is_comparing) == (Page.CLUSTER, False)
 
 
+@pytest.mark.slow
 async def test_an_earlier_comparison_of_timelines_does_not_hide_the_packets() -> None:
     async with drive(open_sandbox()) as user:
         await user.press(*SEND, *CUT, "c", "1", "m", "c")
         assert get_comparison(user).stops
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("keys", [(*CUT, "u"), (*SEND, *DROP, "u", *["right"] * 12), (*["right"] * 12, *["left"] * 6)])
 async def test_a_branch_that_was_undone_or_has_no_other_action_is_outdated_by_the_next_action(keys) -> None:
     async with drive(open_sandbox()) as user:
@@ -169,6 +174,7 @@ async def test_a_branch_that_was_undone_or_has_no_other_action_is_outdated_by_th
         assert [kind for kind, *_ in list_differences(comparison)] == [RowKind.TOKEN, RowKind.TOKEN, RowKind.MESSAGE]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("size", [(80, 24), (120, 40)])
 async def test_a_what_if_run_is_announced_and_each_packet_has_its_own_time(size) -> None:
     async with drive(open_sandbox(), size) as user:
@@ -181,6 +187,7 @@ async def test_a_what_if_run_is_announced_and_each_packet_has_its_own_time(size)
         assert times == [([], ["+50 µs"]), (["+585 ms"], ["+150 µs"]), (["+1.4 s"], ["+750 µs"]), ([], ["+800 µs"])]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("fault", "has_ha"), [("stuck", True), ("stuck", False), ("full", True)])
 async def test_the_model_switch_is_announced_and_mentions_fencing_only_for_a_hung_ha_node(fault, has_ha) -> None:
     async with drive(open_sandbox() if has_ha else TotemvizApp(started()), (80, 24)) as user:
@@ -192,6 +199,7 @@ async def test_the_model_switch_is_announced_and_mentions_fencing_only_for_a_hun
         assert ("fenced, because pmxcfs blocks." in narration) is (fault == "stuck" and has_ha)
 
 
+@pytest.mark.slow
 async def test_runs_without_a_difference_are_not_said_to_have_one() -> None:
     async with drive(open_sandbox()) as user:
         await user.press("3", "c")
@@ -199,6 +207,7 @@ async def test_runs_without_a_difference_are_not_said_to_have_one() -> None:
         assert not re.search("diverge|more packets|new difference", user.text)
 
 
+@pytest.mark.slow
 async def test_a_power_cut_differs_first_in_the_lost_token_and_last_in_the_new_membership() -> None:
     async with drive(TotemvizApp(started(Scenario(cluster=ClusterSpec(nodes=5)))), (80, 24)) as user:
         await user.press(*CUT, "3", "c")
@@ -209,6 +218,7 @@ async def test_a_power_cut_differs_first_in_the_lost_token_and_last_in_the_new_m
         assert "without “E loses power”" in user.lines[2]
 
 
+@pytest.mark.slow
 async def test_a_fold_counts_the_packets_of_each_run_while_one_ring_is_stalled() -> None:
     async with drive(open_sandbox(), (120, 40)) as user:
         await user.press("x", "down", "enter", "3", "c")
@@ -217,6 +227,7 @@ async def test_a_fold_counts_the_packets_of_each_run_while_one_ring_is_stalled()
         assert "minor" not in user.text  # The join messages of one run have nothing to do with the other's tokens.
 
 
+@pytest.mark.slow
 async def test_an_inspected_resend_is_not_titled_with_the_loss_of_a_later_token() -> None:
     async with drive(open_sandbox(), (120, 40)) as user:
         await user.press("x", "down", "enter", "3", "c", "right", "enter")
@@ -224,6 +235,7 @@ async def test_an_inspected_resend_is_not_titled_with_the_loss_of_a_later_token(
         assert "last at B" not in user.text
 
 
+@pytest.mark.slow
 async def test_a_narrow_comparison_defines_the_field_and_covers_no_sender() -> None:
     async with drive(open_sandbox(), (80, 24)) as user:
         await user.press(*SEND, *CUT, "d", "enter", "c", "right")
@@ -232,6 +244,7 @@ async def test_a_narrow_comparison_defines_the_field_and_covers_no_sender() -> N
         assert len(re.findall("◀═+◆ A's rec", user.text)) == 2
 
 
+@pytest.mark.slow
 async def test_the_label_of_a_recovered_message_keeps_its_number_with_eight_nodes() -> None:
     async with drive(TotemvizApp(started(Scenario(cluster=ClusterSpec(nodes=8)))), (80, 24)) as user:
         await user.press(*SEND, *CUT, "d", "enter", "c", "right", "right")
@@ -240,6 +253,7 @@ async def test_the_label_of_a_recovered_message_keeps_its_number_with_eight_node
         assert "▶║ " in resend  # The label leaves the last lifeline visible.
 
 
+@pytest.mark.slow
 async def test_the_timelines_of_two_models_say_how_to_get_the_packets() -> None:
     async with drive(open_sandbox(), (80, 24)) as user:
         await user.press("c")
@@ -251,6 +265,7 @@ NUMBERED = [do.SendMessage(node=3, number=number) for number in range(1, 5)]
 WRITE = do.WriteInPlace(node=3, path="datacenter.cfg", content="a: 1\n")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("actions", "ours", "theirs"),
     [
@@ -267,6 +282,7 @@ def test_packets_that_differ_only_in_their_contents_are_one_difference(actions, 
     assert list_differences(compare_without_last_action(session)) == [(RowKind.MESSAGE, 3, ("payload", ours, theirs))]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("keys", [("m",), ("home",), ("1", "3"), ("enter", "m", "3")])
 async def test_the_comparison_ends_when_the_user_moves_on(keys) -> None:
     async with drive(open_sandbox()) as user:
@@ -281,6 +297,7 @@ async def test_the_packets_of_a_recording_are_never_compared() -> None:
         assert user.simulator.comparison_view is not None
 
 
+@pytest.mark.slow
 async def test_a_long_comparison_shows_progress_and_can_be_canceled(monkeypatch: pytest.MonkeyPatch) -> None:
     session = started()
     session.intervene(do.PauseProcess(node=3, duration=Duration(3000 * SECOND)))
@@ -293,6 +310,7 @@ async def test_a_long_comparison_shows_progress_and_can_be_canceled(monkeypatch:
         assert (user.app.screen, get_comparison(user)) == (user.simulator, None)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("count", "differs"), [(1, False), (30, True)])
 def test_lost_tokens_change_the_states_only_if_the_token_times_out(count: int, differs: bool) -> None:
     session = started()
@@ -303,6 +321,7 @@ def test_lost_tokens_change_the_states_only_if_the_token_times_out(count: int, d
     assert (own.count_problems() != other.count_problems()) is differs
 
 
+@pytest.mark.slow
 def test_a_lost_token_is_the_first_difference_and_is_followed_by_the_resend_that_restores_the_ring() -> None:
     session = started()
     session.intervene(do.DropToken())
@@ -312,6 +331,7 @@ def test_a_lost_token_is_the_first_difference_and_is_followed_by_the_resend_that
     assert any(isinstance(line, Pair) and line.first.row.is_lost for line in comparison.lines)
 
 
+@pytest.mark.slow
 def test_packet_loss_lists_each_kind_of_difference_once() -> None:
     session = started()
     session.intervene(do.SendMessage(node=1))
@@ -322,6 +342,7 @@ def test_packet_loss_lists_each_kind_of_difference_once() -> None:
     assert len(differences) == len(set(differences))
 
 
+@pytest.mark.slow
 def test_an_action_without_effect_has_no_difference() -> None:
     session = started()
     session.intervene(do.DropPacket(kind="mcast", scripted=True))
@@ -334,6 +355,7 @@ def test_an_action_without_effect_has_no_difference() -> None:
     assert "match" in "".join(map(draw_comparison(comparison, RenderContext(session, 0), 80, 19).get_text, range(19)))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("nodes", [2, 5])
 def test_every_row_is_paired_once_and_every_difference_is_visible_at_every_size(nodes: int) -> None:
     session = started(Scenario(cluster=ClusterSpec(nodes=nodes)))

@@ -192,6 +192,7 @@ async def test_a_phone_shows_the_three_nodes_with_their_values(name: str) -> Non
         assert ["2048" in box for box in read_boxes(user, "pmxcfs")] == [True] * 3
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("name", "size"), [("break-order", (120, 40)), ("break-fencing", (44, 36))], ids=str)
 async def test_each_node_has_its_host_name_beside_its_letter(name: str, size: tuple[int, int]) -> None:
     """On a narrow screen, a client takes the place of the host name."""
@@ -200,7 +201,6 @@ async def test_each_node_has_its_host_name_beside_its_letter(name: str, size: tu
         assert re.findall(r"\b([ABC]) +(pve\d)", user.text) == [("A", "pve1"), ("B", "pve2"), ("C", "pve3")]
 
 
-@pytest.mark.slow
 async def test_the_web_page_gets_a_button_for_every_choice() -> None:
     async with drive(open_level("break-order")) as user:
         await user.press("enter")
@@ -213,7 +213,6 @@ async def test_the_web_page_gets_a_button_for_every_choice() -> None:
         assert "right" in render_page_state(user.app)["controls"]
 
 
-@pytest.mark.slow
 async def test_pmxcfs_shows_the_whole_value_on_a_phone() -> None:
     async with drive(open_level("break-order"), (45, 30)) as user:
         await solve(user, "break-order")

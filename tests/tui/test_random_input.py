@@ -211,6 +211,7 @@ async def test_content_survives_tiny_terminals_and_unwritable_directories(
     user.workspace.save_all()  # The program also does this after the app has ended.
 
 
+@pytest.mark.slow
 async def test_paging_a_menu_in_a_tiny_window_is_harmless() -> None:
     async with drive(TotemvizApp(started()), (1, 1)) as user:
         await user.press("s", "pagedown", "enter")

@@ -86,6 +86,7 @@ async def test_one_key_stacks_the_recording_and_its_simulation(tmp_path, monkeyp
     assert "MEASURED MODEL" in (tmp_path / "timeline.svg").read_text()
 
 
+@pytest.mark.slow
 async def test_failed_download_is_reported(monkeypatch) -> None:
     def fail(_recording: ExampleRecording) -> None:
         raise UserError("Can't download the recording.")

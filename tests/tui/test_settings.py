@@ -148,6 +148,7 @@ async def choose_light_theme():
         return [notification.message for notification in user.app._notifications]
 
 
+@pytest.mark.slow
 async def test_chosen_theme_is_remembered(settings_path):
     settings_path.write_text('theme = "nord"')
     assert await choose_light_theme() == []
@@ -161,6 +162,7 @@ async def test_environment_overrides_the_chosen_theme(monkeypatch):
     assert load_settings().theme == "nord"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("text", ["speed = = 2", f"format = {SETTINGS_FORMAT + 1}"])
 async def test_choosing_a_theme_leaves_an_unreadable_file_alone(text, settings_path):
     settings_path.write_text(text)

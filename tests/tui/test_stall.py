@@ -201,6 +201,7 @@ async def test_without_ha_the_real_node_stays_a_member_and_recovers(monkeypatch:
         assert (user.app.screen.run.has_ha, user.app.screen.run.stalled_ns) == (False, None)
 
 
+@pytest.mark.slow
 async def test_key_or_click_switches_the_file_system_of_the_lower_cluster() -> None:
     async with drive(open_stall(), SMALL) as user:
         await user.press("z", "h", "x", "r")

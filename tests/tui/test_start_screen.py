@@ -110,7 +110,6 @@ async def test_work_is_autosaved_when_something_else_is_opened_and_can_be_resume
         assert user.simulator.page == "sequence"
 
 
-@pytest.mark.slow
 async def test_run_is_copied_as_a_string_and_saved_as_a_file() -> None:
     async with drive(TotemvizApp(started())) as user:
         await user.press("w")
@@ -152,7 +151,6 @@ async def test_own_configuration_is_simulated_and_shared_only_after_a_warning() 
         assert user.app.clipboard
 
 
-@pytest.mark.slow
 async def test_pasted_log_opens_with_its_diagnosis() -> None:
     async with drive(TotemvizApp(start_screen=True)) as user:
         await user.command("open")

@@ -20,8 +20,6 @@ from totemviz.tui.workspace import playback
 from totemviz.tui.workspace.playback import Motion
 from totemviz.units import MS
 
-pytestmark = pytest.mark.slow
-
 HANG = do.InjectDiskFault(node=3, fault="stuck")
 
 
@@ -48,6 +46,7 @@ async def list_states(user: User, key: str, count: int) -> list[State]:
     return states
 
 
+@pytest.mark.slow
 async def test_picture_changes_only_when_the_user_acts_or_asks() -> None:
     async with drive(open_sandbox(), (80, 24)) as user:
         workspace = user.workspace
@@ -68,6 +67,7 @@ async def test_picture_changes_only_when_the_user_acts_or_asks() -> None:
         assert workspace.picture is Picture.RACK
 
 
+@pytest.mark.slow
 async def test_ring_marks_a_change_that_it_does_not_draw() -> None:
     async with drive(open_sandbox(), (80, 24)) as user:
         await act(user, do.CutPower(node=3), keeps_picture=True)
@@ -77,6 +77,7 @@ async def test_ring_marks_a_change_that_it_does_not_draw() -> None:
         assert "» VM 130" in user.text
 
 
+@pytest.mark.slow
 async def test_down_key_of_the_timeline_simulates_the_next_step() -> None:
     async with drive(open_sandbox(), (80, 24)) as user:
         await act(user, HANG)
@@ -84,6 +85,7 @@ async def test_down_key_of_the_timeline_simulates_the_next_step() -> None:
         assert await list_states(user, "down", 2) == [State.PMXCFS_BLOCKED, State.WATCHDOG_OVERDUE]
 
 
+@pytest.mark.slow
 async def test_lap_that_includes_a_wait_ends_where_it_began(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(playback, "MAX_SKIPPED_WAIT_NS", MS)
     async with drive(open_sandbox(), (80, 24)) as user:
@@ -93,6 +95,7 @@ async def test_lap_that_includes_a_wait_ends_where_it_began(monkeypatch: pytest.
         assert user.workspace.state.visit.node == node
 
 
+@pytest.mark.slow
 async def test_end_of_a_demo_offers_the_comparison() -> None:
     async with drive(open_sandbox(), (80, 24)) as user:
         workspace = user.workspace
@@ -107,6 +110,7 @@ async def test_end_of_a_demo_offers_the_comparison() -> None:
         assert HostModel.ARTICLE in workspace.notice
 
 
+@pytest.mark.slow
 async def test_second_press_skips_a_wait_and_no_press_is_lost(monkeypatch: pytest.MonkeyPatch) -> None:
     async with drive(open_sandbox(), (80, 24)) as user:
         workspace = user.workspace
@@ -127,6 +131,7 @@ async def test_second_press_skips_a_wait_and_no_press_is_lost(monkeypatch: pytes
         assert workspace.playback.step.spans[0].state is State.FENCED
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("interval_s", "is_held"), [(0.0, False), (0.03, True), (0.2, False)])
 async def test_only_a_held_key_loses_its_presses_during_a_wait(monkeypatch, interval_s: float, is_held: bool) -> None:
     async with drive(open_sandbox(), (80, 24)) as user:
@@ -154,6 +159,7 @@ def list_held_key_times_s(delay_s: float, count: int) -> list[float]:
     return [0.0, *(delay_s + number / 30 for number in range(count))]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("times_s", "press_count"),
     [
@@ -180,6 +186,7 @@ async def test_held_space_counts_as_one_press(monkeypatch, times_s: list[float],
         assert len(toggles) == press_count
 
 
+@pytest.mark.slow
 async def test_held_space_repeats_in_a_text_field() -> None:
     async with drive(open_sandbox(), (80, 24)) as user:
         await user.command("goto")
@@ -191,6 +198,7 @@ async def test_held_space_repeats_in_a_text_field() -> None:
         assert user.app.focused.value == " " * 5
 
 
+@pytest.mark.slow
 def test_burst_after_a_single_press_is_not_a_held_key() -> None:
     queue = open_sandbox().input_queue
     for time_s in 0.0, *[0.2] * 5:
@@ -200,6 +208,7 @@ def test_burst_after_a_single_press_is_not_a_held_key() -> None:
     assert not queue.is_key_held
 
 
+@pytest.mark.slow
 async def test_footer_of_a_recording_offers_the_next_problem() -> None:
     async with drive(open_example("hung-disk"), (80, 24)) as user:
         await user.press("1", "v")
@@ -209,6 +218,7 @@ async def test_footer_of_a_recording_offers_the_next_problem() -> None:
         assert State.WATCHDOG_EXPIRED in {span.state for span in problems}
 
 
+@pytest.mark.slow
 async def test_recording_reaches_the_fence_and_the_timeline_has_the_same_steps() -> None:
     async with drive(open_example("hung-disk"), (80, 24)) as user:
         await user.press("1")
@@ -225,6 +235,7 @@ async def test_recording_reaches_the_fence_and_the_timeline_has_the_same_steps()
         assert sum("pve1" in notice for notice in notices) == 1, "only pve1 was captured"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("view", "134")
 async def test_resize_is_harmless_while_a_slow_terminal_delays_the_redraw(
     view: str, monkeypatch: pytest.MonkeyPatch
@@ -247,12 +258,14 @@ async def test_a_step_from_a_later_lost_message_of_a_recording_leads_to_its_requ
         assert "adds message 73" in user.text
 
 
+@pytest.mark.slow
 async def test_test_messages_are_numbered() -> None:
     async with drive(open_sandbox()) as user:
         await user.press("m", "m")
         assert [action.number for action in user.workspace.simulation.world.applied] == [1, 2]
 
 
+@pytest.mark.slow
 async def test_a_test_message_is_labeled_with_its_text() -> None:
     async with drive(open_sandbox()) as user:
         user.workspace.simulation.intervene(do.SendMessage(node=1, number=2))
@@ -261,6 +274,7 @@ async def test_a_test_message_is_labeled_with_its_text() -> None:
         assert "hello #2" in user.text
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("count", "label"), [(2, "hello, hello #2"), (4, "hello and 3 more")])
 async def test_a_multicast_is_labeled_with_all_its_test_messages(count: int, label: str) -> None:
     async with drive(open_sandbox()) as user:
@@ -275,6 +289,7 @@ async def test_a_multicast_is_labeled_with_all_its_test_messages(count: int, lab
         assert label in user.text
 
 
+@pytest.mark.slow
 async def test_footer_offers_to_drop_a_message_at_80_columns() -> None:
     async with drive(open_sandbox(), (80, 24)) as user:
         await user.press("m", "right")

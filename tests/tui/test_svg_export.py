@@ -87,7 +87,6 @@ async def test_recording_a_lesson_leaves_no_progress() -> None:
     assert not list(Path(os.environ["TOTEMVIZ_STATE_DIR"]).rglob("*.json"))
 
 
-@pytest.mark.slow
 def test_command_line_writes_the_timeline_and_an_animation(tmp_path: Path) -> None:
     (tmp_path / "run.toml").write_text(POWER_LOSS)
     options = "--timeline t.svg --animation a.svg --view log --size 100x24 --from 3s --for 12s"

@@ -30,8 +30,6 @@ from totemviz.tui.app import TotemvizApp
 from totemviz.tui.talk.dialogs import ChapterList, KeepDialog
 from totemviz.tui.widgets.dialogs import PromptDialog
 
-pytestmark = pytest.mark.slow
-
 MOVES = {
     "send": ["m"],
     "write": ["w"],
@@ -91,6 +89,7 @@ async def play_and_reopen(parts: list[list[str]], path: Path) -> None:
     assert [read_picture(html, number) for number, _ in enumerate(kept, start=1)] == [svg for _, svg in kept]
 
 
+@pytest.mark.slow
 @given(st.lists(PARTS, min_size=2, max_size=3))
 @example([["send", "step"], ["send", "drop", "undo", "three steps"], ["slide", "cut power", "three steps", "timeline"]])
 @example([["isolate", *["three steps"] * 3, "inspector", "node", "node", "node"], ["step", "sequence"]])
@@ -100,6 +99,7 @@ def test_a_chapter_is_the_same_when_kept_after_later_actions_after_reopening_and
         asyncio.run(play_and_reopen(parts, Path(directory) / "talk.toml"))
 
 
+@pytest.mark.slow
 async def test_a_remote_shows_every_slide_in_both_directions():
     async with drive(open_copy_of_talk(), (80, 24)) as user:
         chapters = user.workspace.simulation.talk.chapters
@@ -121,6 +121,7 @@ async def test_a_remote_shows_every_slide_in_both_directions():
         assert get_place(user) == (1, 0)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("detour", [("m", "right"), ("x", "enter"), ("v",), ("4",), ("i",), ("home",), ("n",), ("c",)])
 async def test_one_key_returns_from_a_detour(detour):
     async with drive(open_copy_of_talk(), SIZE) as user:
@@ -134,6 +135,7 @@ async def test_one_key_returns_from_a_detour(detour):
         assert user.workspace.unsaved_talk is None
 
 
+@pytest.mark.slow
 async def test_the_arrow_key_stops_once_at_the_end_of_a_chapter():
     async with drive(open_copy_of_talk(), SIZE) as user:
         await user.press(">", "pageup")
@@ -144,6 +146,7 @@ async def test_the_arrow_key_stops_once_at_the_end_of_a_chapter():
         assert get_place(user) is None
 
 
+@pytest.mark.slow
 async def test_a_step_can_be_hidden_shown_again_and_given_a_note():
     async with drive(open_copy_of_talk(), SIZE) as user:
         await user.press("pagedown", "o", "pageup", "pagedown")
@@ -158,6 +161,7 @@ async def test_a_step_can_be_hidden_shown_again_and_given_a_note():
         assert user.workspace.simulation.talk.chapters[-1].slide_indexes == [0]
 
 
+@pytest.mark.slow
 async def test_undo_on_a_slide_reverses_hiding_and_leaves_the_run_alone():
     async with drive(open_copy_of_talk(), SIZE) as user:
         branches = user.workspace.simulation.branches
@@ -166,6 +170,7 @@ async def test_undo_on_a_slide_reverses_hiding_and_leaves_the_run_alone():
         assert user.workspace.simulation.branches == branches
 
 
+@pytest.mark.slow
 async def test_keeping_the_same_step_again_edits_its_note():
     async with drive(open_sandbox(), SIZE) as user:
         await user.press("m", "right", "*", "enter", "*")
@@ -174,6 +179,7 @@ async def test_keeping_the_same_step_again_edits_its_note():
         assert [step.note for step in chapter.steps] == ["", "Why?"]
 
 
+@pytest.mark.slow
 async def test_the_start_screen_and_the_help_lead_to_talks():
     async with drive(TotemvizApp(start_screen=True), (80, 24)) as user:
         await user.command("menu.experiments")
@@ -184,6 +190,7 @@ async def test_the_start_screen_and_the_help_lead_to_talks():
         assert "Keep a chapter" in user.text
 
 
+@pytest.mark.slow
 async def test_the_list_opens_on_the_current_chapter_and_every_edit_is_saved():
     async with drive(open_copy_of_talk(), (80, 24)) as user:
         first, second, third, fourth, fifth = list_titles(user)
@@ -204,6 +211,7 @@ async def test_the_list_opens_on_the_current_chapter_and_every_edit_is_saved():
     assert [talk.title, *(chapter.title for chapter in talk.chapters)] == ["Mine", first, "New", second, fourth, fifth]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("keys", "is_saved"), [(("enter",), True), (("down", "enter"), False)])
 async def test_quitting_asks_about_unsaved_chapters(keys, is_saved):
     async with drive(open_copy_of_talk(), SIZE) as user:
@@ -214,6 +222,7 @@ async def test_quitting_asks_about_unsaved_chapters(keys, is_saved):
     assert load_scenario(Path("talk.toml"))[0].session.talk.chapters[0].steps[0].hidden == is_saved
 
 
+@pytest.mark.slow
 async def test_saving_keeps_a_file_that_has_changed_elsewhere():
     async with drive(open_copy_of_talk(), SIZE) as user:
         Path("talk.toml").write_text("seed = 5\n")
@@ -225,6 +234,7 @@ async def test_saving_keeps_a_file_that_has_changed_elsewhere():
     assert load_scenario(Path("talk-2.toml"))[0].session.talk.chapters
 
 
+@pytest.mark.slow
 async def test_the_branch_of_a_chapter_cannot_be_deleted():
     async with drive(open_copy_of_talk(), SIZE) as user:
         branches = user.workspace.simulation.branches
@@ -233,6 +243,7 @@ async def test_the_branch_of_a_chapter_cannot_be_deleted():
         assert user.workspace.simulation.branches == branches
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("keys", "picture"), [(("w", "v"), Picture.RING), (("w", "v", "3"), Picture.RING), (("m", "v"), Picture.RACK)]
 )
@@ -244,6 +255,7 @@ async def test_a_run_without_chapters_reopens_in_its_picture(keys, picture):
         assert (user.workspace.picture, user.workspace.session.moment) == (picture, moment)
 
 
+@pytest.mark.slow
 async def test_starting_over_returns_to_the_ring_and_the_dialog_fits_a_small_screen():
     async with drive(open_sandbox(), (80, 24)) as user:
         await user.press("x", "down", "down", "enter", "*", "enter", "x", "up", "enter")
@@ -258,6 +270,7 @@ async def test_starting_over_returns_to_the_ring_and_the_dialog_fits_a_small_scr
         assert not user.workspace.simulation.world.applied
 
 
+@pytest.mark.slow
 async def test_the_end_of_a_demo_keeps_its_outcome_after_reopening():
     app = TotemvizApp(on_start=lambda app: app.session_opener.open_demo(*load_scenario(list_demo_paths()[-1])))
     async with drive(app, SIZE) as user:
@@ -272,6 +285,7 @@ async def test_the_end_of_a_demo_keeps_its_outcome_after_reopening():
         assert await watch_chapter(user, 0) == kept
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("word", ["talk", "slides", "bookmark"])
 async def test_the_palette_finds_talks_on_the_start_screen(word):
     async with drive(TotemvizApp(start_screen=True), SIZE) as user:
@@ -283,6 +297,7 @@ async def test_the_palette_finds_talks_on_the_start_screen(word):
         assert user.simulator.has_talk == (word != "bookmark")
 
 
+@pytest.mark.slow
 async def test_resuming_continues_the_talk_at_the_same_slide_and_still_knows_its_file():
     async with drive(open_copy_of_talk(), SIZE) as user:
         await user.press(">", ">", "o", "pagedown")
@@ -295,6 +310,7 @@ async def test_resuming_continues_the_talk_at_the_same_slide_and_still_knows_its
     assert load_scenario(Path("talk.toml"))[0].session.talk.chapters[2].steps[0].hidden
 
 
+@pytest.mark.slow
 async def test_the_step_buttons_of_a_touch_screen_turn_the_pages():
     async with drive(open_copy_of_talk(), (45, 30)) as user:
         user.workspace.keymap.buttons = {"step.next": "Step", "palette": "Commands"}
@@ -319,6 +335,7 @@ async def test_a_chapter_from_the_other_side_of_a_comparison_can_be_saved():
     assert load_scenario(Path("talk.toml"))[0].session.talk.chapters
 
 
+@pytest.mark.slow
 async def test_a_lesson_has_no_chapters():
     app = TotemvizApp(on_start=lambda app: app.simulator.lessons.start(find_lesson("token")))
     async with drive(app, SIZE) as user:

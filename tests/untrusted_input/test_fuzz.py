@@ -51,6 +51,7 @@ def test_fuzzer_detects_failures(arguments: Callable[[Path, bytes], list[str]], 
     assert fuzz.run_input(FuzzTarget(lambda: [b"x"], arguments), b"x", tmp_path)[0].startswith(reason)
 
 
+@pytest.mark.slow
 def test_fuzzer_interrupts_endless_loop(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(fuzz, "CPU_LIMIT_S", 0.2)
     assert fuzz.run_input(FuzzTarget(lambda: [b"x"], loop_forever), b"x", tmp_path)[0].startswith("too long")

@@ -167,7 +167,6 @@ def test_texts_name_only_buttons_that_the_toolbar_has() -> None:
     assert labels | {"lesson.hint": keymap["lesson.hint"].caption} == TOUCH_BUTTONS
 
 
-@pytest.mark.slow
 async def test_texts_name_buttons_and_taps_on_a_touch_screen(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(BrowserDriver, "has_touch_screen", True)
     app = TotemvizApp(started())

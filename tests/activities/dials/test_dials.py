@@ -167,6 +167,7 @@ def open_cached(example: Path) -> DialExperiment:
     return DialExperiment(find_dial(str(example)), 1, RunCache())
 
 
+@pytest.mark.slow
 def test_cache_returns_an_equal_run_until_the_dial_or_the_code_changes(example: Path, monkeypatch) -> None:
     (fresh,) = complete_chain(open_cached(example), "1s").runs
     (cached,) = open_cached(example).chain.runs
@@ -187,6 +188,7 @@ def test_cache_returns_an_equal_run_until_the_dial_or_the_code_changes(example: 
         assert open_cached(example).chain.runs
 
 
+@pytest.mark.slow
 def test_digest_is_the_same_after_installation_and_after_a_change_to_the_screens(tmp_path: Path, monkeypatch) -> None:
     digest = version.get_code_digest()
     package = shutil.copytree(version.PACKAGE_DIR, tmp_path / "totemviz", ignore=shutil.ignore_patterns("*.pyc"))
@@ -227,6 +229,7 @@ def test_cache_keeps_the_repetitions_apart(example: Path) -> None:
     assert len(DialExperiment(find_dial(str(example)), 2, RunCache()).chain.runs) == 1
 
 
+@pytest.mark.slow
 def test_cache_survives_damage_and_stays_small(example: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     (run,) = complete_chain(open_cached(example), "1s").runs
     (path,) = RunCache().directory.iterdir()
@@ -310,6 +313,7 @@ def test_dial_is_recognized_by_its_content(example: Path) -> None:
         assert opener.open_inputs([str(example)]).primary_type is FileType.DIAL
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", list_dial_names())
 def test_bundled_dial_fits_a_cluster_without_its_nodes(name: str) -> None:
     text = generate_proxmox_conf(2, {"token": 9000}).replace("nodeid: ", "nodeid: 1")

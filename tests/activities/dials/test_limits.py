@@ -44,6 +44,7 @@ def test_switch_dial_finds_the_failure_that_its_first_runs_miss() -> None:
     assert any(limit in canvas.get_text(y) for y in range(23))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("first_failures", "limit", "extended"),
     [
@@ -111,6 +112,7 @@ def test_disks_have_no_limit() -> None:
     assert not describe_limit(experiment, HostModel.MEASURED)
 
 
+@pytest.mark.slow
 def test_loss_of_quorum_is_a_failure_only_without_ha() -> None:
     for cluster, failure_count in (make_default_scenario(), 0), (make_default_scenario().without_ha(), 1):
         experiment = DialExperiment(find_dial("switch-outage", cluster), 1, RunCache())

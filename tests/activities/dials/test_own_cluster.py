@@ -16,6 +16,7 @@ def build_cluster(**options: object) -> Scenario:
     return embed_conf(*build_scenario(ClusterOptions(**options)))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", list_dial_names())
 def test_default_cluster_has_the_bundled_results_despite_its_faults(name: str) -> None:
     cluster = build_cluster(ha=True, seed=5, fault=("power_loss node=2",))
@@ -39,6 +40,7 @@ def test_disk_dial_replaces_only_the_disk_that_it_varies() -> None:
     assert "ZFS" in format_caption(DialExperiment(dial).chain)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", ["system-disk", "fsync-stall"])
 @pytest.mark.parametrize(
     ("nodes", "disks", "nodeid"),
@@ -73,6 +75,7 @@ def test_cluster_keeps_its_guests(guests: HaSpec) -> None:
     assert find_dial("fsync-stall", Scenario(ha=guests)).positions[0].scenario.ha == guests
 
 
+@pytest.mark.slow
 def test_single_node_has_a_disk_but_no_switch() -> None:
     cluster = build_cluster(nodes=1)
     assert find_dial("fsync-stall", cluster).positions[0].target == "A"

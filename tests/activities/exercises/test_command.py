@@ -20,6 +20,7 @@ def file(tmp_path: Path) -> Path:
     return tmp_path / "mine.py"
 
 
+@pytest.mark.slow
 def test_missing_file_is_created_and_an_existing_one_is_kept(file: Path) -> None:
     (file.parent / "random.py").write_text("raise SystemExit")  # The child must not import this.
     prepare_file(file)

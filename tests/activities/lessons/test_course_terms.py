@@ -20,6 +20,7 @@ def test_each_term_is_defined_where_it_first_appears() -> None:
     assert used_too_early == {}
 
 
+@pytest.mark.slow
 def test_each_defined_term_links_to_the_glossary() -> None:
     defined = {term for _, _, text in list_course_texts() for term in find_bold_terms(text)}
     assert defined - {term.lower() for term in GLOSSARY} == set()

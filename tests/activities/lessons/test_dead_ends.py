@@ -57,6 +57,7 @@ def wait_for_pause_s(run: LessonRun) -> float:
     return (run.session.cursor_time_ns - start_ns) / SECOND
 
 
+@pytest.mark.slow
 def test_only_the_lessons_without_a_fault_key_get_no_random_fault() -> None:
     without_faults = {name for name in COURSE_ORDER if not list_simulated_tasks(name) + list_stall_tasks(name)}
     assert without_faults == {"real-recording", "system-disk", "diagnose"}
@@ -117,6 +118,7 @@ def test_random_toggles_of_the_disk_end_in_success_or_in_advice(name: str, seed:
         stall.tick()
 
 
+@pytest.mark.slow
 def test_offer_follows_the_duration_of_the_solution_and_can_be_declined() -> None:
     solved = open_task("catching-up", 0)
     start_ns = solved.session.cursor_time_ns
@@ -136,6 +138,7 @@ def test_offer_follows_the_duration_of_the_solution_and_can_be_declined() -> Non
     assert run.phase is Phase.EXPLAIN
 
 
+@pytest.mark.slow
 def test_no_offer_while_the_learner_has_yet_to_follow_the_instruction() -> None:
     run = open_task("dead-node", 2)
     act(run, SendMessage(node=1))
@@ -144,6 +147,7 @@ def test_no_offer_while_the_learner_has_yet_to_follow_the_instruction() -> None:
     assert not run.is_undo_offered
 
 
+@pytest.mark.slow
 def test_no_offer_for_a_slow_learner_who_chooses_other_faults_than_the_solution() -> None:
     run = open_task("quorum", 2)
     act(run, RestoreLinks(nodes=(3,)))
@@ -153,6 +157,7 @@ def test_no_offer_for_a_slow_learner_who_chooses_other_faults_than_the_solution(
     assert run.phase is Phase.EXPLAIN
 
 
+@pytest.mark.slow
 def test_fault_from_an_earlier_step_is_undone_if_it_makes_the_requested_action_impossible() -> None:
     run = open_task("virtual-synchrony", 1)
     act(run, *run.step.solution, RestoreLinks())
@@ -178,6 +183,7 @@ def test_undo_is_offered_if_the_simulation_waits_for_the_drop_of_a_packet_that_w
     assert run.is_undo_offered
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("name", "index"), [("lost-packet", 0), ("lost-packet", 3), ("token", 3), ("recovery", 0)])
 def test_harmless_extra_action_gets_no_offer(name: str, index: int) -> None:
     run = open_task(name, index)
@@ -198,6 +204,7 @@ def test_quiet_period_after_the_nodes_were_fenced_is_not_a_success() -> None:
     assert run.guide.has_failed
 
 
+@pytest.mark.slow
 def test_failed_write_is_not_an_ok() -> None:
     run = open_task("dead-node", 1)
     act(run, CutPower(node=2))
@@ -214,6 +221,7 @@ def test_every_check_of_a_write_says_which_result_it_means(name: str) -> None:
     assert [check for check in checks if "result" not in check.where] == []
 
 
+@pytest.mark.slow
 def test_playback_continues_while_the_solution_is_being_measured() -> None:
     run = open_task("catching-up", 0)
     results = [None]
@@ -225,6 +233,7 @@ def test_playback_continues_while_the_solution_is_being_measured() -> None:
     assert run.is_undo_offered
 
 
+@pytest.mark.slow
 def test_playback_pauses_without_an_offer_if_the_learner_never_acts() -> None:
     run = open_task("dead-node", 2)
     assert wait_for_pause_s(run) == pytest.approx(60, abs=1)
@@ -234,6 +243,7 @@ def test_playback_pauses_without_an_offer_if_the_learner_never_acts() -> None:
     assert run.headline
 
 
+@pytest.mark.slow
 def test_write_that_completes_because_the_node_has_returned_is_not_a_removal() -> None:
     run = open_task("dead-node", 1)
     act(run, StartNode(node=3))

@@ -249,6 +249,7 @@ why = "B is off."
 """
 
 
+@pytest.mark.slow
 def test_action_before_a_rewind_does_not_count_as_performed() -> None:
     run = LessonRun.open(parse_lesson(REWINDING_LESSON, Path("mine.toml")))
     while not run.is_at_task(1):

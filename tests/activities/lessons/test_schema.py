@@ -72,6 +72,7 @@ def test_live_step_is_checked(old: str, new: str, fragment: str) -> None:
         parse_lesson(path.read_text(encoding="utf-8").replace(old, new), path)
 
 
+@pytest.mark.slow
 def test_catalog_finds_lessons_by_name() -> None:
     lesson = find_lesson("domino")
     assert load_all_lessons()["domino"] == lesson

@@ -15,11 +15,12 @@ from totemviz.activities.lessons.task_solver import complete_phase
 
 LIVE_LESSONS = {"domino", "hung-disk"}
 """These lessons use the stall screen, which has no steps to play back."""
-SLOW_LESSONS = {"checkpoint", "failover", "maintenance"}
+QUICK_LESSONS = {"the-problem", "token", "four-stages", "lost-packet", "aru", "write-path", "dead-node", "quorum"}
+QUICK_LESSONS |= {"real-recording", "recovery", "paper-differences"}
 LESSONS = [name for name, stops in EXPECTED_STOPS.items() if stops and name not in LIVE_LESSONS]
 
 
-@pytest.mark.parametrize("name", mark_all_but(set(LESSONS) - SLOW_LESSONS, LESSONS, pytest.mark.slow))
+@pytest.mark.parametrize("name", mark_all_but(QUICK_LESSONS, LESSONS, pytest.mark.slow))
 def test_lesson_stops_at_its_subject(name: str, snapshot: SnapshotAssertion) -> None:
     run = LessonRun.open(find_lesson(name))
     stops = []

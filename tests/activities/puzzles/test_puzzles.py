@@ -141,6 +141,7 @@ def test_a_membership_change_repairs_the_files(name: str) -> None:
     assert len(run_longer(attack, 10, do.CutPower(node=1))) == 1
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", ["break-recovery", "break-second-reading"])
 def test_state_transfer_would_hide_the_damage(name: str) -> None:
     attack = PuzzleAttack.play(msgspec.structs.replace(LEVELS[name], also_without=()), SOLUTIONS[name])
@@ -148,6 +149,7 @@ def test_state_transfer_would_hide_the_damage(name: str) -> None:
     assert attack.moments[-1].kind is MomentKind.TRANSFERRED
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("has_rule", "kind"), [(False, MomentKind.DISCARDED), (True, MomentKind.KEPT)])
 def test_passing_the_token_is_not_a_reading_of_aru(has_rule: bool, kind: MomentKind) -> None:
     attack = PuzzleAttack.play(LEVELS["break-second-reading"], SOLUTIONS["break-second-reading"], has_rule=has_rule)
@@ -155,6 +157,7 @@ def test_passing_the_token_is_not_a_reading_of_aru(has_rule: bool, kind: MomentK
     assert [(moment.kind, moment.nodes) for moment in readings] == [(kind, ("B",))]
 
 
+@pytest.mark.slow
 def test_reconnecting_without_quorum_discards_one_acknowledged_write() -> None:
     attack = PuzzleAttack.play(LEVELS["break-quorum"], SOLUTIONS["break-quorum"])
     assert len(run_longer(attack, 15, do.RestoreLinks())) == 1
@@ -241,6 +244,7 @@ def test_a_shared_solution_opens_from_a_line_or_a_link() -> None:
     assert code is not None and decode_solution(LEVELS[name], code) == moves
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("line", "error"),
     [

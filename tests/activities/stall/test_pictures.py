@@ -421,6 +421,7 @@ def test_release_before_the_checkpoint_leaves_the_log_as_full_as_it_was() -> Non
     assert re.search(r"log +8[5-9]% █+.?┄+┃", read_log_bar(run))
 
 
+@pytest.mark.slow
 def test_clock_speeds_up_while_the_log_fills() -> None:
     run = StallRun([HostModel.MEASURED], FileSystem.ZFS)
     run.toggle_disk()

@@ -48,6 +48,7 @@ def read_chart(run: StallRun, width: int, height: int) -> list[str]:
     return [canvas.get_text(y) for y in range(height)]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("width", [43, 66, 76, 104])
 @pytest.mark.parametrize("height", [MIN_HEIGHT, MAX_HEIGHT])
 def test_all_runs_are_drawn_to_the_scale_of_the_axis(width: int, height: int) -> None:

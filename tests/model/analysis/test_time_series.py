@@ -2,6 +2,7 @@
 
 from random import Random
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -9,6 +10,7 @@ from totemviz.model.analysis.time_series import RESOLUTION_NS, CountSeries, Leve
 from totemviz.units import SECOND
 
 
+@pytest.mark.slow
 @given(st.lists(st.integers(0, 500), min_size=1), st.integers(1, 600))
 def test_the_highest_rate_does_not_depend_on_the_width_of_the_columns(ticks: list[int], column_ticks: int) -> None:
     times_ns = [tick * RESOLUTION_NS for tick in sorted(ticks)]

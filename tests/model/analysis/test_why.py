@@ -27,6 +27,7 @@ def list_kinds(history: History, topic: Topic) -> list[str]:
     return [reason.tile.kind for reason in explain(history, Cursor(history.timeline), topic) if reason.tile]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("time_s", "kind"), [(9, "pmxcfs_blocked"), (40, "watchdog_overdue"), (77, "guest_down")])
 def test_the_explanation_leads_from_the_fault_to_what_is_at_stake(time_s, kind):
     kinds = list_kinds(run_demo(1), ask(run_demo(1), time_s))

@@ -51,6 +51,7 @@ def first(timeline: Timeline, text: str, begin_ns: int = 0) -> tuple[PauseReason
     return run_to_breakpoint({text: compile_condition(text, NODES)}, cursor, len(timeline) - 1, begin_ns), cursor
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("text", "when"), TABLE["means"].items())
 def test_what_conditions_mean(timeline: Timeline, text: str, when: list[int]) -> None:
     begin_s, *expected_ms = when

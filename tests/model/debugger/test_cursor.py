@@ -51,6 +51,7 @@ def test_anywhere_as_from_the_beginning(timeline: Timeline, monkeypatch: pytest.
         assert state(cursor.state) == state(folded(timeline, position))
 
 
+@pytest.mark.slow
 def test_a_step_back_into_the_previous_segment_replays_few_events(timeline, monkeypatch):
     monkeypatch.setattr(cursor_module, "COARSE_CHECKPOINT_INTERVAL", 400)
     monkeypatch.setattr(cursor_module, "FINE_CHECKPOINT_INTERVAL", 50)
@@ -75,6 +76,7 @@ def test_a_fork_sees_the_same_and_disturbs_nothing(timeline: Timeline, monkeypat
     assert state(cursor.state) == before
 
 
+@pytest.mark.slow
 def test_the_view_knows_the_aru_of_every_node_at_every_moment() -> None:
     write = WriteFile(node=1, path="f{n}", count=40, interval=Duration(5 * MS), at=Duration(2 * SECOND))
     loss = NetworkSpec(loss_percent=3.0, link_monitoring=False)

@@ -6,6 +6,8 @@ import pytest
 
 import totemviz
 
+pytestmark = pytest.mark.slow
+
 
 def finish(nodes, token_ms, *faults, **options):
     totem = {"token": token_ms, "token_coefficient": 0}

@@ -38,6 +38,7 @@ def summarize(state: ClusterState, nodeid: int) -> list[str]:
     ]
 
 
+@pytest.mark.slow
 def test_log_has_the_real_order_of_each_node():
     run = Run(4, *CROSSED, without="total_order")
     assert summarize(run.state, 2)[-2:] == summarize(run.state, 1)[-2:][::-1]
@@ -48,6 +49,7 @@ def test_log_has_the_real_order_of_each_node():
         assert logged == real[-20:]
 
 
+@pytest.mark.slow
 def test_user_messages_and_configurations_outlast_internal_messages():
     state = lose_a_write().state
     assert summarize(state, 2)[-5:] == [
@@ -75,6 +77,7 @@ def test_every_internal_message_has_a_purpose():
     assert {Purpose.BARRIER, Purpose.SYNC_STATE, Purpose.SYNC_UPDATE, Purpose.STATUS_SYNC, Purpose.HA_LOCK} <= purposes
 
 
+@pytest.mark.slow
 def test_every_packet_of_a_large_write_names_its_file(snapshot):
     run = Run(4, do.WriteFile(at=at(3), node=2, path="big", content="first\n" + "x" * 100_000, replace=False))
     messages = [item for _, item in run.state.deliveries.list_deliveries(1)[-2:]]
@@ -92,12 +95,14 @@ def test_watched_line_is_the_one_that_the_latest_write_changed(content, text):
     assert read_watched_value(state, 3) == WatchedValue(Presence.PRESENT, text, 2)
 
 
+@pytest.mark.slow
 def test_scenario_can_name_the_watched_line():
     other = do.WriteFile(at=at(3.5), node=2, path="notes")
     state = Run(4, write(3, 3, 4096), other, watch=WatchSpec("100.conf")).state
     assert read_watched_value(state, 1) == WatchedValue(Presence.PRESENT, "memory: 4096", 3)
 
 
+@pytest.mark.slow
 def test_watched_guest_is_found_after_it_moves():
     move = do.RenameFile(at=at(3), node=2, path=PATH, to=PATH.replace("pve1", "pve2"))
     assert read_watched_value(Run(4, move).state, 1).text == "memory: 1024"
@@ -120,6 +125,7 @@ def test_capture_shows_the_deliveries_and_the_written_line():
         ]
 
 
+@pytest.mark.slow
 def test_capture_shows_the_configurations_of_a_partition():
     session = open_files(TESTS / "recording/data/partition-pmxcfs-pve3.pcap.gz")
     session.cursor.move_to(len(session.timeline) - 1)
@@ -170,6 +176,7 @@ def test_logs_that_name_an_older_ring_do_not_reorder_the_deliveries_of_a_capture
     assert all(table.get_cell(1, column) in (column, Absence.UNKNOWN) for column in messages)
 
 
+@pytest.mark.slow
 def test_files_with_the_same_content_in_an_older_version_are_not_the_same():
     pause = do.PauseProcess(at=at(3), node=3, process="pmxcfs", duration=at(9))
     state = Run(5, write(2.5, 1, 2048), pause, write(4, 1, 2048)).state
@@ -201,6 +208,7 @@ def test_same_files_is_pending_if_an_online_node_without_pmxcfs_misses_a_write()
     assert check_guarantees(state)[Guarantee.SAME_FILES].status is GuaranteeStatus.HOLDING
 
 
+@pytest.mark.slow
 def test_same_files_holds_if_pmxcfs_has_stopped_everywhere_with_the_same_version():
     kills = (do.KillPermanently(at=at(3), node=nodeid, process="pmxcfs") for nodeid in (1, 2, 3))
     assert Run(4, *kills).verdicts[Guarantee.SAME_FILES].status is GuaranteeStatus.HOLDING

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import pytest
+
 from tests.model.state.runs import make_busy_world
 from totemviz.model.state.cluster import ClusterState
 from totemviz.units import SECOND
@@ -10,6 +12,7 @@ STRIDE_NS = SECOND // 3
 UNTIL_NS = 24 * SECOND
 
 
+@pytest.mark.slow
 def test_derived_trees_match_pmxcfs():
     world = make_busy_world()
     state = ClusterState()

@@ -78,6 +78,7 @@ def test_write_on_the_disk_of_a_failed_node_is_pending_until_a_leader_is_chosen(
     assert [each for each, _ in groupby(statuses)] == [GuaranteeStatus.HOLDING, GuaranteeStatus.PENDING, status]
 
 
+@pytest.mark.slow
 def test_write_that_a_survivor_received_is_not_lost():
     run = Run(12, write(3, 1, 2048), do.DropMessage(at=at(3.0002), target=3), do.CutPower(at=at(3.00045), node=1))
     assert not run.ever_broken

@@ -30,6 +30,7 @@ def replay(session: Session) -> Iterator[tuple[Event, ClusterState]]:
         yield event, state
 
 
+@pytest.mark.slow
 def test_a_copy_is_kept_until_two_readings_cover_it():
     visits = []
     for event, state in replay(mechanism_runs.lose_a_message()):
@@ -46,6 +47,7 @@ def test_a_copy_is_kept_until_two_readings_cover_it():
     assert find_missed_message(state, state.nodes) is None
 
 
+@pytest.mark.slow
 def test_the_sets_show_which_node_was_just_added():
     added = [
         (event.node, event.body.failed, set(state.nodes[event.node].added_to_sets))

@@ -19,6 +19,7 @@ def get_applied_and_lost(timeline: Timeline, number: int) -> tuple[list[int], li
     return sorted(change.applied), sorted(change.lost)
 
 
+@pytest.mark.slow
 def test_isolated_node_gets_write_through_sync():
     actions = CutLinks(nodes=(3,), at=seconds(4)), WriteFile(node=1, at=seconds(14)), RestoreLinks(at=seconds(16))
     assert get_applied_and_lost(run_cluster(20, *actions).timeline, 1) == ([1, 2, 3], [])
@@ -36,6 +37,7 @@ def test_releasing_lock_does_not_mark_write_as_lost():
     )
 
 
+@pytest.mark.slow
 def test_partition_with_fewer_changes_loses_its_writes():
     assert get_applied_and_lost(simulate_demo("5-forced-vote"), 2) == ([], [1, 2])
 
@@ -54,6 +56,7 @@ def test_write_lost_in_power_cut_stays_lost():
         assert (change.applied, change.durable, sorted(change.lost)) == ({}, {}, [1, 2, 3])
 
 
+@pytest.mark.slow
 def test_syncing_wal_header_makes_no_change_durable():
     """After the power cut, node A gets the change from its peers, but only its new WAL header is synced."""
     actions = WriteFile(node=1, at=seconds(3)), CutPower(node=1, at=seconds(4)), StartNode(node=1, at=seconds(5))

@@ -336,6 +336,7 @@ PARTITIONS = st.lists(
 )  # Each step lists the partition of every node.
 
 
+@pytest.mark.slow
 @settings(max_examples=60)
 @given(PARTITIONS, st.data())
 def test_views_agree_after_any_sequence_of_partitions(steps: list[list[int]], data: st.DataObject) -> None:

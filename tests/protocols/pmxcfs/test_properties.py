@@ -227,6 +227,7 @@ def check_history(bus: PmxcfsBus, host: BusHost) -> None:
             applied.add((*sender, output.count))
 
 
+@pytest.mark.slow
 @settings(max_examples=60 * EXAMPLE_MULTIPLIER)
 @given(st.lists(st.tuples(nodes, calls, st.integers(0, 4)), max_size=40))
 def test_all_nodes_apply_the_same_operations_with_the_same_results(script):

@@ -28,6 +28,7 @@ def make_parts(number: int, sizes: list[int]) -> list[bytes]:
     return [bytes((number * 7 + i * 3 + k) & 0xFF for k in range(size)) for i, size in enumerate(sizes)]
 
 
+@pytest.mark.slow
 @given(SCRIPT, st.sampled_from([SMALL_MTU, 120, 300]))
 @settings(max_examples=300)
 def test_packed_messages_are_reassembled(script: list, net_mtu: int) -> None:

@@ -60,6 +60,7 @@ def test_shuffling_each_second_keeps_the_incident(name: str, random) -> None:
     assert describe_incident("\n".join(shuffled)) == describe_incident(LOGS[name])
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", ["partition", "disk-stops-token", "one-disk-fences-all", "hung-disk"])
 def test_alphabetical_order_keeps_the_incident(name: str) -> None:
     assert describe_incident("\n".join(sorted(LOGS[name].splitlines()))) == describe_incident(LOGS[name]) != []

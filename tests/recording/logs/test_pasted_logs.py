@@ -96,6 +96,7 @@ def test_terminal_wrapping_is_undone():
     assert explain_files("wrapped80.log") == explain_files("full.log")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("prefix", ["    ", "> > > > "])
 @pytest.mark.parametrize(("name", "clean_name"), [("wrapped80.log", "full.log"), ("clean.json", "clean.json")])
 def test_quotation_changes_nothing(prefix, name, clean_name):
@@ -549,6 +550,7 @@ def test_irrelevant_and_routine_lines_are_skipped_in_bulk(monkeypatch):
     assert [line.number for line in parsed if line.event is LogEvent.WATCHDOG_ABANDONED] == [30_001]
 
 
+@pytest.mark.slow
 def test_each_host_keeps_its_last_routine_line():
     routine = "pmxcfs[1190]: [status] notice: received log"
     lines = [make_log({second: routine}, "pve1") for second in range(3000)]

@@ -58,6 +58,7 @@ class Host(BaseApp):
         return next((line.index(text), y) for y, line in enumerate(self.lines) if text in line and y > 1)
 
 
+@pytest.mark.slow
 async def test_mouse_selects_nodes_and_packets_and_explains_terms():
     app = Host(SITUATIONS["write"]())
     async with app.run_test(size=(120, 30)) as pilot:
@@ -100,6 +101,7 @@ async def test_widgets_follow_steps_notices_and_resizes():
         assert app.find("passes to B")
 
 
+@pytest.mark.slow
 async def test_steps_taken_while_the_view_is_hidden_appear_when_it_is_shown():
     app = Host(SITUATIONS["write"]())
     async with app.run_test(size=(120, 30)) as pilot:

@@ -57,6 +57,7 @@ def test_a_membership_that_is_not_installed_yet_is_called_new():
     assert "new membership" in read_node_page(session, commit.node)
 
 
+@pytest.mark.slow
 def test_the_node_page_shows_nothing_of_daemons_that_have_ended():
     session = simulate(5, do.CutPower(at=at(3), node=3), do.StopClusterServices(at=at(2), node=2))
     session.cursor.move_to(len(session.timeline) - 1)
@@ -117,6 +118,7 @@ def test_the_node_page_omits_a_killed_process_from_the_cpg_groups():
     assert "C/" not in text
 
 
+@pytest.mark.slow
 def test_a_difference_at_the_end_of_a_long_file_is_visible(snapshot):
     session = simulate(5, do.WriteFile(at=at(3), node=1, path="long", content="same\n" * 30 + "old"))
     old = dict(session.cursor.state.files.get_tree(1))
@@ -185,6 +187,7 @@ def test_a_missing_log_is_not_called_empty(snapshot):
     assert page.format_empty_message() == snapshot
 
 
+@pytest.mark.slow
 def test_pmxcfs_without_quorum_is_synced_only_with_its_own_partition():
     session = simulate(20, do.CutLinks(at=at(3), nodes=(3,)))
     assert ["synced within its partition" in read_node_page(session, node) for node in (1, 3)] == [False, True]

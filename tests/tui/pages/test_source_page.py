@@ -57,6 +57,7 @@ def test_every_reason_to_gather_has_a_function_except_for_the_start():
     assert unlisted == {GatherReason.MISSING, GatherReason.INTERFACE_CHANGE}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("action", "function"),
     [

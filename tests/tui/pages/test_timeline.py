@@ -32,6 +32,7 @@ def get_axis(user: User) -> TimeAxis:
     return user.simulator.views.timeline.picture.axis
 
 
+@pytest.mark.slow
 async def test_selecting_a_step_moves_the_cursor_and_the_cluster_view_shows_that_moment():
     session = run_demo_session(3, 15)
     async with drive(TotemvizApp(session)) as user:
@@ -50,6 +51,7 @@ async def test_selecting_a_step_moves_the_cursor_and_the_cluster_view_shows_that
         assert (user.simulator.page, user.workspace.playback.step) == (Page.CLUSTER, step)
 
 
+@pytest.mark.slow
 async def test_a_burst_of_keys_moves_by_as_many_steps_even_if_no_frame_is_drawn(monkeypatch):
     session = run_demo_session(3, 15)
     async with drive(TotemvizApp(session)) as user:
@@ -59,6 +61,7 @@ async def test_a_burst_of_keys_moves_by_as_many_steps_even_if_no_frame_is_drawn(
         assert session.moment == session.cascade.steps[2].moment
 
 
+@pytest.mark.slow
 async def test_the_mouse_seeks_and_zooms_and_the_keys_zoom_and_scroll():
     session = run_demo_session(3, 15)
     async with drive(TotemvizApp(session)) as user:
@@ -98,6 +101,7 @@ async def test_dragging_sideways_moves_the_cursor_but_hovering_does_not():
         assert columns == [30, 30]
 
 
+@pytest.mark.slow
 async def test_one_key_cycles_through_the_comparisons_and_leaves_the_session_alone():
     session = run_demo_session(1, 16)
     digest = session.timeline.digest()
@@ -134,6 +138,7 @@ async def test_a_new_user_sees_the_hung_disk_in_both_models_within_ten_keys():
         await user.wait_until(lambda: "+77.4 s" in user.text and "+7.9 s" in user.text)
 
 
+@pytest.mark.slow
 async def test_the_second_run_gets_the_faults_that_are_injected_later():
     session = run_demo_session(6, 2)
     async with drive(TotemvizApp(session)) as user:
@@ -143,6 +148,7 @@ async def test_the_second_run_gets_the_faults_that_are_injected_later():
         await user.wait_until(lambda: user.text.count("loses power") == 2)
 
 
+@pytest.mark.slow
 async def test_a_comparison_shows_lanes_only_on_request():
     async with drive(TotemvizApp(run_demo_session(1, 15)), (80, 24)) as user:
         await user.press("c")
@@ -208,6 +214,7 @@ async def test_why_shows_only_the_causes_and_keeps_them_while_stepping():
             assert view.scene.explanation == explanation
 
 
+@pytest.mark.slow
 async def test_one_key_lists_the_steps_that_the_main_chain_omits():
     session = run_demo_session(5, 25)
     async with drive(TotemvizApp(session)) as user:
@@ -260,6 +267,7 @@ async def test_why_pauses_playback_so_that_its_answer_appears():
         assert user.simulator.views.timeline.scene.explanation is not None
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("wait_s", [0, 2])
 async def test_why_shows_a_lost_message_in_the_sequence_view(wait_s: int):
     session = started()

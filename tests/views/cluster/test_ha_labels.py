@@ -5,6 +5,8 @@ from __future__ import annotations
 import re
 from collections import Counter
 
+import pytest
+
 from tests.views.cluster.motion_audit import Press, iter_presses
 from tests.views.cluster.situations import at, simulate
 from totemviz.events.status import State
@@ -30,6 +32,7 @@ def check_trail(press: Press) -> None:
     assert {node.highlight.tone for node in press.scene.nodes.values() if node.highlight} == {backgrounds[start].tone}
 
 
+@pytest.mark.slow
 def test_labels_of_a_fence_and_a_failover() -> None:
     session = simulate(3, do.InjectDiskFault(at=at(3.1), node=3, fault="stuck"), ha=True)
     seen = Counter()
@@ -53,6 +56,7 @@ def test_labels_of_a_fence_and_a_failover() -> None:
     assert seen[State.LOCK_EXPIRED]
 
 
+@pytest.mark.slow
 def test_every_wording_of_a_waiting_master_has_a_verb() -> None:
     session = simulate(100, do.CutPower(at=at(5), node=3), ha=True)
     scene = build_scene(RenderContext(session, session.cursor_time_ns))

@@ -83,7 +83,6 @@ def test_a_lost_message_is_explained_at_each_stage(size):
     assert f"rtr {seq} → –" in text and f"message {seq} resent by C" in text and "on its way B" in text
 
 
-@pytest.mark.slow
 def test_a_dropped_resend_is_missing_immediately():
     stepper = step_to(lose_a_message(), "resends message")
     sent_id = stepper.session.cursor.state.nodes[C].message_packet_id
@@ -93,7 +92,6 @@ def test_a_dropped_resend_is_missing_immediately():
     assert "missing B" in inspect(step_to(stepper, "was lost"))
 
 
-@pytest.mark.slow
 def test_the_packet_page_has_the_message_and_then_the_outgoing_token():
     stepper = step_to(lose_a_message(), "multicasts")
     message = wire.decode(find_packet(get_context(stepper)).body.data)
@@ -121,7 +119,6 @@ def test_each_event_of_a_gather_phase_shows_the_node_of_its_headline():
     assert text.splitlines()[0].endswith(" D") and "failed A B C ·" in text
 
 
-@pytest.mark.slow
 def test_after_a_partition_the_panels_name_their_ring_and_follow_the_selected_node():
     stepper = step_to(isolate(C, nodes=3), "^Commit: A and B")
     assert "skipped" not in " ".join(stepper.headline), "these are the laps of C's ring"
@@ -133,7 +130,6 @@ def test_after_a_partition_the_panels_name_their_ring_and_follow_the_selected_no
     assert re.search("◆ token .* C", render(get_context(stepper, C, is_open=False), (100, 25), RING))
 
 
-@pytest.mark.slow
 def test_a_recorded_recovery_shows_what_was_captured_so_far():
     stepper = Stepper(find_recording("recovery").open_session())
     assert "failed pve1 · ·" in inspect(step_to(stepper, "excludes pve1"))

@@ -109,6 +109,7 @@ def test_joins_and_the_commit_token_move() -> None:
     assert legs[-3:] == [Leg.FLIGHT, Leg.TOKEN, Leg.TOKEN], "the commit token makes two laps after the last join"
 
 
+@pytest.mark.slow
 def test_token_waits_at_the_sender_if_one_press_covers_the_whole_visit() -> None:
     presses = iter_presses(start(Picture.RING, 3, [MESSAGE]), [SIZE])
     first = next(presses)
@@ -131,6 +132,7 @@ def test_token_does_not_pass_a_node_that_has_died_since_it_was_there() -> None:
     assert after.follows(before) and not Transition(before, after)
 
 
+@pytest.mark.slow
 def test_copy_does_not_leave_a_sender_that_the_token_has_left() -> None:
     stepper = start(Picture.RING, 3, [MESSAGE])
     before = find_press(stepper, Leg.SEND).before
@@ -142,6 +144,7 @@ def test_copy_does_not_leave_a_sender_that_the_token_has_left() -> None:
     assert {move.sprite.leg for move in Transition(before, after).moves} == {Leg.TOKEN}
 
 
+@pytest.mark.slow
 def test_slide_does_not_add_a_token_to_a_picture_that_has_another_one() -> None:
     press = find_press(start(Picture.RING, 3, [MESSAGE]), Leg.TOKEN)
     later = press.after.canvas.copy()
@@ -247,6 +250,7 @@ def test_value_reaches_the_boxes_in_order() -> None:
     assert rightmost[0] < locate_nodes(press.after.canvas)[2].x
 
 
+@pytest.mark.slow
 def test_no_box_keeps_the_value_of_another_file() -> None:
     press = find_press(start(Picture.RACK, 3, [WRITE]), Leg.CACHE)
     press.before.canvas.subject = "another file"
@@ -381,7 +385,6 @@ def test_recorded_message_slides_on_the_rack_when_it_names_another_file() -> Non
     assert changes and all(press.list_moves(Leg.SEND) for press in changes)
 
 
-@pytest.mark.slow
 def test_recorded_token_jumps_if_its_visits_are_missing() -> None:
     session = find_recording("corosync-paused").open_session()
     jumps = 0

@@ -54,6 +54,7 @@ PHONE = (45, 30)
 LESSON = (80, 14)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("situation", "size", "show"),
     [
@@ -85,6 +86,7 @@ def test_any_size_and_layer_can_be_drawn_and_explained(situation):
             assert {hotspot.term for hotspot in canvas.hotspots} - {""} <= GLOSSARY.keys()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "situation", ["idle", "write", "two-writes", "write-returned", "write-durable", "window", "qdevice"]
 )
@@ -184,6 +186,7 @@ def test_red_chain_leads_from_the_watchdog_to_the_hung_disk_and_the_other_nodes_
     assert not any(each.has_problem for each in healthy)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("size", [PHONE, SMALL, LARGE])
 def test_rack_shows_the_log_of_a_hung_disk_on_zfs_filling_up(size: tuple[int, int]):
     actions = do.FillWal(at=at(3), node=3, percent=90), do.InjectDiskFault(at=at(4), node=3, fault="stuck")
@@ -198,6 +201,7 @@ def test_rack_shows_the_log_of_a_hung_disk_on_zfs_filling_up(size: tuple[int, in
     assert "blocked" in picture
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("size", [LESSON, SMALL, LARGE])
 def test_log_fills_in_the_page_cache_and_not_on_the_disk(size: tuple[int, int]):
     session = simulate(4, do.WriteFile(at=at(3), node=1))
@@ -251,6 +255,7 @@ def test_rack_has_the_places_of_a_value_in_order_with_the_fsync_between_the_last
     assert client.region.y < pmxcfs.y
 
 
+@pytest.mark.slow
 def test_tall_corosync_box_lists_the_four_stages():
     rack = DrawnRack(build_scene(get_context("write")), LARGE)
     assert re.findall(r"\b\d\b", rack.read_box(2, "corosync")) == ["1", "2", "3", "4"]
@@ -282,12 +287,12 @@ def test_bar_of_a_watchdog_does_not_refill_when_it_expires():
     assert shares == sorted(shares)
 
 
-@pytest.mark.slow
 def test_surviving_nodes_stay_calm_while_a_new_membership_delays_their_locks():
     nodes = build_scene(get_context("fenced")).nodes
     assert [node.has_problem for node in nodes.values()] == [False, False, True]
 
 
+@pytest.mark.slow
 def test_restarted_corosync_does_not_inherit_the_send_queue():
     session = seek(start_write(), totem.MessageSubmitted)
     session.intervene(do.KillProcess(node=1))
@@ -331,7 +336,6 @@ def test_token_never_hides_the_captions_of_its_ring(situation, size):
     assert len(captions) == 1
 
 
-@pytest.mark.slow
 def test_stalled_token_does_not_turn_during_playback():
     session = get_context("article").session
     (ring,) = build_scene(RenderContext(session, session.cursor_time_ns, is_time_lapse=True), phase=1.0).rings
@@ -445,6 +449,7 @@ def test_rack_names_the_ha_lock_once():
             assert rack.read_label(nodeid, node.lock.kind).count("lock") == 1
 
 
+@pytest.mark.slow
 def test_label_of_a_link_does_not_cover_the_ring_in_a_small_picture():
     session = simulate(15, do.CutLinks(at=at(4), nodes=(2,)))
     scene = build_scene(RenderContext(session, session.cursor_time_ns), resolve_layers(["write"]))

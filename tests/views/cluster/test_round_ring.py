@@ -168,7 +168,6 @@ def test_steps_of_a_power_loss_show_their_highlight_and_the_join_messages():
     assert seen["links"] and seen["gathers"]
 
 
-@pytest.mark.slow
 def test_capture_from_one_node_shows_its_gap_and_leaves_a_bystander_unknown():
     directory = SHIPPED / "packet-loss"
     session = seek(
@@ -184,6 +183,7 @@ def test_capture_from_one_node_shows_its_gap_and_leaves_a_bystander_unknown():
     assert requester == [SlotStatus.MISSING, SlotStatus.HELD]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("nodes", "has_qdevice"), [(2, False), (2, True), (4, True)])
 def test_idle_ring_shows_whether_the_cluster_has_a_qdevice(nodes: int, has_qdevice: bool) -> None:
     session = started(Scenario(cluster=ClusterSpec(nodes=nodes, qdevice=has_qdevice)))

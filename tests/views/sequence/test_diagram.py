@@ -165,6 +165,7 @@ def test_ha_traffic_is_hidden_by_default_but_its_numbers_are_accounted_for():
     assert set(background) <= set(fold_rows(rows, Detail.ALL_MESSAGES))
 
 
+@pytest.mark.slow
 def test_ring_of_one_node_is_shown_if_a_filter_selects_it_or_no_larger_ring_exists():
     def count_late_rows(session: Session, predicate=None) -> int:
         builder = RowBuilder(ClusterState())
@@ -191,6 +192,7 @@ def test_only_routine_rows_are_folded(name):
             assert row in (detailed if is_implied else essential)
 
 
+@pytest.mark.slow
 def test_a_membership_change_fits_in_a_few_rows():
     rows = fold_rows(get_rows("recovery"), Detail.ESSENTIAL)
     first = max(index for index, row in enumerate(rows) if row.kind is RowKind.COMMIT_TOKEN) - 5
@@ -349,6 +351,7 @@ def test_a_duplicate_token_is_shown_as_ignored(delay_ns, snapshot):
     assert read_headline(session) == snapshot
 
 
+@pytest.mark.slow
 def test_only_the_resend_that_replaces_a_lost_token_looks_like_a_hop():
     rows = list_rows(simulate(6, do.DropToken(at=Duration(5 * SECOND))))
     resends = [row for row in rows if row.is_resent and not row.is_routine and row.event.time_ns > 5 * SECOND]
@@ -383,6 +386,7 @@ def test_an_fsync_is_red_only_if_it_stalls(is_hung: bool):
     assert colors and (Tone.PROBLEM in colors) == is_hung
 
 
+@pytest.mark.slow
 def test_a_lifeline_is_stalled_from_the_row_of_a_pause_to_the_row_of_its_end():
     builder = RowBuilder(ClusterState())
     builder.add_events(simulate(4, do.PauseProcess(at=at(2), node=2, process="pmxcfs", duration=at(1))).timeline)
@@ -423,18 +427,21 @@ def test_a_resync_announces_the_watched_value():
     assert [(row.event.node, row.tone) for row in rows if "memory: 2048" in row.text] == [(3, Tone.DATA)]
 
 
+@pytest.mark.slow
 def test_a_failed_write_has_its_error():
     writes = do.WriteFile(at=at(3), node=1), do.WriteFile(at=at(3.5), node=2)
     rows = list_event_rows(simulate(4, *writes))
     assert [(row.event.node, row.tone) for row in rows if "File exists" in row.text] == [(2, Tone.PROBLEM)]
 
 
+@pytest.mark.slow
 def test_a_refused_command_does_not_seem_to_work():
     rows = list_event_rows(simulate(4, do.SetExpectedVotes(at=at(3), node=1, votes=1)), after_s=3)
     results = [row for row in rows if not isinstance(row.event.body, ev.Intervened)]
     assert [(row.event.node, row.tone) for row in results] == [(1, Tone.PROBLEM)]
 
 
+@pytest.mark.slow
 def test_a_hidden_packet_has_no_row_for_its_late_arrival():
     rows = list_event_rows(simulate(6, do.SetLinkDelay(at=at(3), delay=at(0.4))))
     assert {row.event.body.kind for row in rows if isinstance(row.event.body, ev.DatagramReceived)} == {"orf_token"}
@@ -465,6 +472,7 @@ def test_text_covers_no_end_of_a_message_and_cuts_no_number_short(nodes: int) ->
             assert len(re.findall("[●◀▶✕]", line)) == nodes and not re.search(r"\d…", line), line
 
 
+@pytest.mark.slow
 def test_setting_in_a_section_does_not_seem_to_describe_the_node() -> None:
     content = "vm: 110\n\tstate started\n\nvm: 120\n\tstate {}\n"
     first = do.WriteFile(at=at(2), node=1, path="resources.cfg", content=content.format("started"))
@@ -488,6 +496,7 @@ def test_a_recorded_pause_has_a_row():
     assert silent[0].text.startswith("≈")
 
 
+@pytest.mark.slow
 def test_a_note_does_not_separate_an_arrow_from_its_start():
     session = get_session("lost-message")
     row = SimpleNamespace(note=Note("!", Tone.TEXT), event=session.timeline[0])

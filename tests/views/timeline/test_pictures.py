@@ -51,6 +51,7 @@ def test_picture(situation, size, snapshot):
     assert f"{get_text(canvas)}\n{get_tints(canvas)}" == snapshot(extension_class=TextSnapshot)
 
 
+@pytest.mark.slow
 def test_picture_without_color(snapshot):
     canvas = draw_timeline(get_scene("two-models"), *LARGE, flat=True).canvas
     assert get_text(canvas) == snapshot(extension_class=TextSnapshot)
@@ -74,6 +75,7 @@ def test_every_size_keeps_the_ruler_and_has_no_overlapping_tiles(situation):
         assert not any(one.overlaps(other) for one, other in pairwise(tiles))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("size", [(1, 1), (12, 3), (20, 2), (300, 1)])
 def test_a_tiny_size_is_no_error(size):
     for situation in ("two-models", "healthy", "logs-switch-outage"):
@@ -105,7 +107,6 @@ def test_no_text_touches_or_covers_other_text(situation, monkeypatch):
             assert not re.search(r"[\w│┊◂≈]", row[x] + row[x + 1 + len(text)]), f"{text!r} touches something in {row}"
 
 
-@pytest.mark.slow
 def test_a_run_that_has_not_started_has_an_axis():
     scene = replace(get_scene("healthy"), cursor_ns=0, planned_end_ns=0)
     (run,) = scene.runs
@@ -113,6 +114,7 @@ def test_a_run_that_has_not_started_has_an_axis():
     assert fit_axis_to_incident(scene, 80).column_ns > 0
 
 
+@pytest.mark.slow
 def test_columns_and_times_are_inverse_across_compressed_waits():
     axis = fit_axis_to_incident(get_scene("failover"), 60).scroll(7)
     assert axis.compressed
@@ -155,7 +157,6 @@ def test_lines_to_different_times_never_merge():
 
 
 @pytest.mark.parametrize("situation", ["hung-disk", "seven-nodes", "healthy"])
-@pytest.mark.slow
 def test_a_simulation_fills_a_tall_screen(situation):
     assert len(get_text(draw_timeline(get_scene(situation), 200, 56).canvas).splitlines()) >= 55
 
@@ -230,6 +231,7 @@ def test_a_shared_lane_shows_the_timers_of_all_its_nodes():
         assert f"{(deadline_ns - history.end_ns) // SECOND} s" in timers
 
 
+@pytest.mark.slow
 def test_the_wait_for_the_first_token_of_a_new_ring_is_plotted():
     power_loss = do.CutPower(at=seconds(3), node=2)
     timeline = simulate(11, power_loss).timeline
