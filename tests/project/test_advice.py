@@ -156,6 +156,7 @@ def test_tips_for_real_clusters_have_no_exceptions() -> None:
     assert [problem for tip in tips for problem in find_problems(tip)] == []
 
 
+@pytest.mark.slow
 def test_links_to_the_proxmox_manual_are_those_of_the_table() -> None:
     texts = "\n".join(text for file, text in list_user_texts() if not file.endswith("pve_manual.py"))
     addresses = set(re.findall(r"https://pve\.proxmox\.com/[^\s)\"]+", texts))

@@ -79,6 +79,7 @@ def test_endless_loop_fails_in_a_property_and_in_a_task(tmp_path: Path) -> None:
     assert "in spin" in result.stderr
 
 
+@pytest.mark.slow
 def test_slow_test_has_a_longer_time_limit_than_a_quick_one(request: pytest.FixtureRequest) -> None:
     if request.config.getoption("timeout") is None:
         assert request.node.get_closest_marker("timeout").args[0] > float(request.config.getini("timeout")) > 0

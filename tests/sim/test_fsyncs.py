@@ -116,6 +116,7 @@ def test_measured_model_syncs_as_often_as_the_lab(measured: World, index: int, n
     assert written == pytest.approx(LAB_WRITES[index], rel=0.015)
 
 
+@pytest.mark.slow
 def test_all_workload_writes_succeed(measured: World) -> None:
     results = [finished.result for _, finished in find_events(measured.timeline, WriteFinished)]
     assert len(results) == 1 + len(WORKLOADS) * WRITES

@@ -10,6 +10,8 @@ from tests.tiers import mark_all_but
 from totemviz.events.status import State, Status
 from totemviz.protocols.totem.effects import MembershipInstalled
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.mark.parametrize("row", mark_all_but([(3, 2), (3, 20)], ROWS, pytest.mark.nightly), ids=str)
 def test_published_row_is_true_and_affordable(row: tuple[int, int]) -> None:
@@ -19,7 +21,6 @@ def test_published_row_is_true_and_affordable(row: tuple[int, int]) -> None:
     assert format_row(*row, simulated) in PAGE.read_text(encoding="utf-8"), "run: python -m tests.sim.packet_loss"
 
 
-@pytest.mark.slow
 def test_rings_with_different_failed_lists_stay_stuck_as_real_ones_do() -> None:
     faults = (
         "partition nodes=1,2,3",
@@ -34,7 +35,6 @@ def test_rings_with_different_failed_lists_stay_stuck_as_real_ones_do() -> None:
     assert not find_events(world.timeline, MembershipInstalled, after_s=40)
 
 
-@pytest.mark.slow
 def test_merge_does_not_lose_the_same_race_indefinitely() -> None:
     faults = ("power_loss node=4", "stall_disk node=2 duration=30s at=25s", "restart node=4 at=60s")
     world = run_faults(70, *faults, nodes=5, ha=True)

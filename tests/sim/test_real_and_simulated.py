@@ -13,6 +13,7 @@ def test_every_difference_is_within_its_explanation() -> None:
     assert [(name, row) for name, row in rows if not row.allowed[0] <= row.value <= row.allowed[1]] == []
 
 
+@pytest.mark.slow
 def test_published_page_is_up_to_date() -> None:
     assert PAGE_PATH.read_text(encoding="utf-8") == format_page(), (
         "run python -m tests.update_golden real-and-simulated"

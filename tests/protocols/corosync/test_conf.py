@@ -359,6 +359,7 @@ def test_arbitrary_lines_parse_or_raise_conf_error(text: str) -> None:
     assert_parses_or_raises_conf_error(text)
 
 
+@pytest.mark.slow
 @settings(max_examples=MAX_EXAMPLES)
 @given(st.data())
 def test_damaged_file_parses_or_raises_conf_error(data: st.DataObject) -> None:

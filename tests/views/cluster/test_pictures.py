@@ -287,6 +287,7 @@ def test_bar_of_a_watchdog_does_not_refill_when_it_expires():
     assert shares == sorted(shares)
 
 
+@pytest.mark.slow
 def test_surviving_nodes_stay_calm_while_a_new_membership_delays_their_locks():
     nodes = build_scene(get_context("fenced")).nodes
     assert [node.has_problem for node in nodes.values()] == [False, False, True]
