@@ -66,7 +66,7 @@ def step_to_last_outcome(options: ClusterOptions) -> Simulation:
 
 
 @pytest.mark.slow
-@settings(max_examples=30 if IS_NIGHTLY else 6, phases=[Phase.explicit, Phase.generate])  # Shrinking is too slow.
+@settings(max_examples=30 if IS_NIGHTLY else 3, phases=[Phase.explicit, Phase.generate])  # Shrinking is too slow.
 @given(faults=draw_faults(), seed=st.integers(1, 20), filesystem=st.sampled_from(["ext4", "zfs"]))
 @example(faults=("loss percent=8",), seed=2, filesystem="ext4")
 @example(faults=("disk_fault node=3 fault=stuck",), seed=1, filesystem="zfs")

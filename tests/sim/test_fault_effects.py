@@ -202,7 +202,10 @@ def test_a_running_cluster_refuses_the_same_faults(ha: bool, qdevice: bool) -> N
 
 
 @pytest.mark.slow
-@CLUSTERS
+@pytest.mark.parametrize(
+    ("ha", "qdevice"),
+    [(True, True), (False, False), *(pytest.param(ha, not ha, marks=pytest.mark.nightly) for ha in (True, False))],
+)
 def test_an_accepted_fault_changes_the_run_or_is_reported(ha: bool, qdevice: bool) -> None:
     ignored = []
     for fault in FAULTS:

@@ -282,7 +282,7 @@ TICKS = st.one_of(st.integers(0, 3), st.integers(0, 160), st.integers(0, 1200))
 
 
 @pytest.mark.slow
-@settings(max_examples=20 if IS_NIGHTLY else 8, phases=[Phase.explicit, Phase.generate])  # Shrinking takes minutes.
+@settings(max_examples=20 if IS_NIGHTLY else 2, phases=[Phase.explicit, Phase.generate])  # Shrinking takes minutes.
 @given(filesystem=st.sampled_from(FileSystem), has_ha=st.booleans(), waits=st.lists(TICKS, min_size=1, max_size=5))
 @example(filesystem=FileSystem.EXT4, has_ha=True, waits=[40, 1090, 400])  # The release saves only one cluster.
 @example(filesystem=FileSystem.EXT4, has_ha=True, waits=[0, 240, 0])  # A double press follows the removal.

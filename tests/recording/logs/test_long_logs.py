@@ -4,12 +4,14 @@ from __future__ import annotations
 
 import sys
 from collections import Counter
+from itertools import product
 from pathlib import Path
 
 import pytest
 
 from tests.explain.reading import CASES, SAMPLE_LOGS, open_logs
 from tests.recording.logs.long_logs import make_failover_log, read_recording_logs, repeat_log
+from tests.tiers import mark_all_but
 from totemviz.cli.json_summary import build_json_summary
 from totemviz.explain.report import build_explain_report
 from totemviz.session.input_loading import open_session
@@ -64,9 +66,16 @@ def replay(log: str) -> None:
     build_json_summary(inputs, range(len(session.timeline)))  # This includes the report of `totemviz explain`.
 
 
-@pytest.mark.parametrize("pause_s", [10, 700], ids=["one incident", "separate incidents"])
-@pytest.mark.parametrize("shape", SHAPES)
-def test_repeated_faults_take_linear_work(shape: str, pause_s: int) -> None:
+PAUSES_S = {"one incident": 10, "separate incidents": 700}
+TYPICAL_CASES = {(shape, "one incident") for shape in SHAPES} | {("power losses", "separate incidents")}
+
+
+@pytest.mark.parametrize(
+    "case", mark_all_but(TYPICAL_CASES, product(SHAPES, PAUSES_S), pytest.mark.nightly), ids="-".join
+)
+def test_repeated_faults_take_linear_work(case: tuple[str, str]) -> None:
+    shape, spacing = case
+    pause_s = PAUSES_S[spacing]
     assert_linear(replay, repeat_log(SHAPES[shape], 6, pause_s), repeat_log(SHAPES[shape], 24, pause_s))
 
 
