@@ -159,6 +159,7 @@ def measure_scenario_job[T](
     # Free the previous trial's cluster, which has reference cycles. A full collection would block the user interface.
     gc.collect(generation=1)
     session = Simulation(scenario, conf, CompressedTimeline(max_bytes_in_memory=MIB))
+    session.cursor.keeps_fine_checkpoints = False
     world = session.world
     faults_end_ns = find_faults_end_ns(scenario.interventions)
 

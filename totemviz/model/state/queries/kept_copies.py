@@ -11,6 +11,8 @@ from __future__ import annotations
 from collections.abc import Collection
 from enum import Enum, auto
 
+from msgspec.structs import replace
+
 from totemviz.events.events import UNKNOWN
 from totemviz.model.state.records.cluster_data import ClusterData
 from totemviz.model.state.records.multicasts import NO_ARU, MulticastProgress
@@ -56,7 +58,7 @@ def record_ignored_token(node: NodeSnapshot, token: TokenIgnored) -> None:
         return
     discarded = readings.discarded + token.freed
     # The ignored token was the other reading that covered these messages.
-    node.aru_readings = readings._replace(previous=max(readings.previous, discarded), discarded=discarded)
+    node.aru_readings = replace(readings, previous=max(readings.previous, discarded), discarded=discarded)
 
 
 def get_copy_status(state: ClusterData, nodeid: int, seq: int) -> CopyStatus | None:

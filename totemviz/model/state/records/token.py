@@ -6,8 +6,6 @@ that all nodes have the messages up to that number, and `rtr` lists the messages
 
 from __future__ import annotations
 
-from typing import NamedTuple
-
 import msgspec
 
 from totemviz.events.events import UNKNOWN
@@ -15,7 +13,7 @@ from totemviz.protocols.totem import effects as totem
 from totemviz.sentinels import NO_NODE
 
 
-class AruReadings(NamedTuple):
+class AruReadings(msgspec.Struct, frozen=True, gc=False):
     """The aru values that a node read at its last two token visits, and the copies of messages that it has discarded.
 
     Each number can be `UNKNOWN`. See `totemviz.model.state.queries.kept_copies`.
@@ -35,7 +33,7 @@ class AruReadings(NamedTuple):
     discarded: int = UNKNOWN
 
 
-class TokenVisit(msgspec.Struct):
+class TokenVisit(msgspec.Struct, gc=False):
     """One visit of the token at a node, with the result of each of the four stages.
 
     The results of stages 2 to 4 are None until the node has completed the stage.
@@ -83,7 +81,7 @@ class TokenVisit(msgspec.Struct):
         return token
 
 
-class TokenPosition(msgspec.Struct, frozen=True):
+class TokenPosition(msgspec.Struct, frozen=True, gc=False):
     """The current position of a token.
 
     Attributes:
