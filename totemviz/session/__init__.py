@@ -2,7 +2,8 @@
 
 The TUI and the lessons work only with `session.Session`, which holds a timeline, a cursor, and breakpoints.
 `simulation.Simulation` adds a simulated cluster that extends the timeline and accepts interventions. An intervention in
-the past creates a branch (`branches`). `capture_preview` provides a session that grows as packets are read.
+the past creates a branch (`branches`), which `standby` prepares in advance. `capture_preview` provides a session that
+grows as packets are read.
 
 `stepper` moves the cursor from step to step, and `pacer` plays the steps. `pictures` chooses how the cluster is drawn.
 

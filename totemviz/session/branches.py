@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING
 from totemviz.events.timeline import Timeline
 from totemviz.jobs import Job
 from totemviz.model.debugger.cursor import Cursor
+from totemviz.session.standby import Standby
 from totemviz.session.world_jobs import replay_job
 
 if TYPE_CHECKING:
@@ -65,7 +66,7 @@ class Branch:
         """The simulation state at the end of the timeline."""
 
     @classmethod
-    def fork_job(cls, name: str, parent: Branch, scenario: Scenario, position: int) -> Job[Branch]:
+    def fork_job(cls, name: str, parent: Branch, scenario: Scenario, position: int, standby: Standby) -> Job[Branch]:
         """Return a job that creates a branch by replaying its parent up to an event.
 
         The replay can stop only between simulation steps or between the stages of a token visit, so the branch might
@@ -76,6 +77,7 @@ class Branch:
             parent: The branch to replay, which isn't changed.
             scenario: The scenario of the new branch. It must match the parent's scenario up to the fork.
             position: The ID of the event at which to fork. The new branch's cursor is placed there.
+            standby: Supplies the world that is replayed.
 
         Yields:
             The progress, from 0 to 1. The work happens only while the job is iterated.
@@ -85,7 +87,9 @@ class Branch:
         branch.conf = parent.conf
         branch.scenario = scenario
         branch.parent = parent
-        branch.world = yield from replay_job(scenario, parent.conf, position + 1)
+        fork_ns = parent.timeline[position].time_ns if position >= 0 else 0
+        branch.world = standby.take(scenario, fork_ns)
+        yield from replay_job(branch.world, position + 1, fork_ns)
         branch.timeline = parent.timeline.fork(branch.world.event_count)
         branch.world.timeline = branch.timeline
         branch.forked_at = len(branch.timeline) - 1

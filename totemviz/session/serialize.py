@@ -25,6 +25,7 @@ from totemviz.protocols.corosync.conf import CorosyncConf
 from totemviz.session.branches import MAIN_BRANCH_NAME, Branch
 from totemviz.session.document import Document
 from totemviz.session.simulation import Simulation
+from totemviz.session.standby import Standby
 from totemviz.session.talk_storage import restore_talk, serialize_talk
 from totemviz.session.world_jobs import run_world_job
 from totemviz.sim.scenario import (
@@ -240,7 +241,7 @@ def _create_branch_job(
     shares_events = saved.forked_at >= 0
     if not shares_events:
         return Branch(saved.name, parent.conf, scenario, parent)
-    return (yield from Branch.fork_job(saved.name, parent, scenario, saved.forked_at))
+    return (yield from Branch.fork_job(saved.name, parent, scenario, saved.forked_at, Standby(parent.conf)))
 
 
 def extract_current_branch(scenario: Scenario) -> Scenario:

@@ -4,12 +4,9 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from totemviz.events.timeline import NullTimeline
 from totemviz.jobs import Job
 
 if TYPE_CHECKING:
-    from totemviz.protocols.corosync.conf import CorosyncConf
-    from totemviz.sim.scenario import Scenario
     from totemviz.sim.world import World
 
 EVENTS_PER_CHUNK = 1_000
@@ -38,25 +35,22 @@ class ProgressReportThrottle:
         return True
 
 
-def replay_job(scenario: Scenario, conf: CorosyncConf, event_count: int) -> Job[World]:
-    """Return a job that runs a scenario for at least `event_count` events, and returns the resulting `World`.
+def replay_job(world: World, event_count: int, last_event_ns: int) -> Job[None]:
+    """Return a job that advances `world` until it has at least `event_count` events, or runs out of events.
 
-    The job ends earlier if the simulation runs out of events. The events themselves are discarded.
+    `last_event_ns` is the virtual time of the last of these events.
 
     Yields:
         The progress, from 0 to 1. The work happens only while the job is iterated.
     """
-    from totemviz.sim.world import World  # noqa: PLC0415 - slow to import, and not needed for the first frame
-
-    world = World(scenario, conf, NullTimeline())
     throttle = ProgressReportThrottle(world)
-    while world.event_count < event_count:
-        has_stepped = world.step(by_stage=True)
+    while world.event_count < event_count and (next_ns := world.next_ns) is not None:
+        # Stages are slower, and only the last token visit might have to stop between two of them.
+        has_stepped = world.step(by_stage=next_ns >= last_event_ns)
         if not has_stepped:
             break
         if throttle.is_chunk_complete():
             yield min(1.0, world.event_count / event_count)
-    return world
 
 
 def run_world_job(world: World, until_ns: int, chunk_events: int = EVENTS_PER_CHUNK) -> Job[None]:

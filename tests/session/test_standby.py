@@ -1,0 +1,109 @@
+"""Tests that the standby shortens the replay for a new branch, and never changes its result."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+import pytest
+
+from tests.tui.harness import drive
+from tests.tui.sessions import started
+from totemviz.jobs import run_job
+from totemviz.session.simulation import Simulation
+from totemviz.sim.interventions import CutLinks, KillProcess, WriteFile
+from totemviz.sim.scenario import Scenario
+from totemviz.sim.scheduler import Scheduler
+from totemviz.tui.app import TotemvizApp
+from totemviz.units import MS, SECOND, Duration
+
+
+@pytest.fixture(autouse=True)
+def shorten_lag(monkeypatch: pytest.MonkeyPatch) -> None:
+    for module in "totemviz.session.standby", "totemviz.tui.workspace.state":
+        monkeypatch.setattr(f"{module}.STANDBY_LAG_NS", SECOND)
+
+
+@pytest.fixture
+def steps(monkeypatch: pytest.MonkeyPatch) -> list[int]:
+    """Return a list that gets the virtual time before each step of any simulation."""
+    times_ns: list[int] = []
+    step = Scheduler.step
+    monkeypatch.setattr(Scheduler, "step", lambda self: times_ns.append(self.now_ns) or step(self))
+    return times_ns
+
+
+def make_run() -> Simulation:
+    """Return a run of about 8 s, with a write by the user at about 6 s, and planned writes before and after it."""
+    planned = tuple(WriteFile(node=2, at=Duration(at_ms * MS)) for at_ms in (3500, 7000, 9000))
+    session = started(Scenario(interventions=planned))
+    session.advance(4 * SECOND)
+    session.intervene(WriteFile(node=1))
+    session.advance(2 * SECOND)
+    return session
+
+
+def catch_up(session: Simulation) -> None:
+    while session.standby.follow(session.to_scenario(), session.cursor_time_ns):
+        pass
+
+
+def undo(session: Simulation) -> None:
+    run_job(session.undo_job())
+
+
+def act_in_the_past(session: Simulation) -> None:
+    session.rewind(1500 * MS)
+    session.intervene(KillProcess(node=3))
+
+
+def act_before_the_standby(session: Simulation) -> None:
+    session.rewind(5 * SECOND)
+    session.intervene(KillProcess(node=3))
+
+
+def undo_on_another_branch(session: Simulation) -> None:
+    session.rewind(5 * SECOND)
+    session.intervene(CutLinks(nodes=(3,)))
+    session.advance(4 * SECOND)
+    session.intervene(WriteFile(node=1))
+    undo(session)
+
+
+@pytest.mark.parametrize(
+    ("change", "uses_standby"),
+    [(undo, True), (act_in_the_past, True), (act_before_the_standby, False), (undo_on_another_branch, False)],
+)
+def test_new_branch_is_the_same_with_a_standby(
+    change: Callable[[Simulation], None], uses_standby: bool, steps: list[int]
+) -> None:
+    plain, prepared = make_run(), make_run()
+    catch_up(prepared)
+    for session in plain, prepared:
+        steps.clear()
+        change(session)
+        session.advance(4 * SECOND)
+    assert (min(steps) > 4 * SECOND) == uses_standby
+    assert prepared.timeline.digest() == plain.timeline.digest()
+    assert prepared.to_scenario() == plain.to_scenario()
+
+
+def test_standby_starts_over_if_the_cursor_goes_back_too_far(steps: list[int]) -> None:
+    session = make_run()
+    catch_up(session)
+    session.rewind(4 * SECOND)
+    catch_up(session)
+    steps.clear()
+    session.intervene(KillProcess(node=3))
+    assert min(steps) > 2 * SECOND
+
+
+async def test_app_prepares_an_undo_while_the_user_is_idle(monkeypatch: pytest.MonkeyPatch, steps: list[int]) -> None:
+    monkeypatch.setattr("totemviz.tui.workspace.state.STANDBY_DELAY_S", 0)
+    session = make_run()
+    steps.clear()
+    async with drive(TotemvizApp(session)) as user:
+        await user.wait_until(lambda: steps and steps[-1] > 4 * SECOND)
+        steps.clear()
+        await user.press("u")
+        await user.wait_until(lambda: len(session.branches) == 2)
+    assert steps[0] > 4 * SECOND
