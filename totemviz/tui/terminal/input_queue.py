@@ -19,7 +19,7 @@ from textual import events
 from textual.app import App
 from textual.command import CommandPalette
 from textual.message_pump import MessagePump
-from textual.widgets import Input, TextArea
+from textual.widgets import Input
 
 MAX_SETTLE_ROUNDS = 10
 """The limit for waiting on messages, because playback never stops sending them."""
@@ -108,7 +108,7 @@ class InputQueue:
         The first repeat looks like a second press. It therefore waits briefly, and is dropped if another one follows.
         """
         is_again = self._latest_keys and self._latest_keys[-1].key == event.key and event.key in self._toggle_keys
-        is_typing = self._app.screen_stack and isinstance(self._app.focused, Input | TextArea)
+        is_typing = self._app.screen_stack and isinstance(self._app.focused, Input)
         interval_s = event.time - self._latest_keys[-1].time if is_again and not is_typing else inf
         if self._possible_repeat is not None and interval_s <= MAX_REPEAT_INTERVAL_S:
             self._pending.remove(self._possible_repeat)
