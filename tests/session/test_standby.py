@@ -9,12 +9,15 @@ import pytest
 from tests.tui.harness import drive
 from tests.tui.sessions import started
 from totemviz.jobs import run_job
+from totemviz.session.comparison_runs import ComparisonRun, compare_without, find_comparison_end_ns, find_last_action
 from totemviz.session.simulation import Simulation
 from totemviz.sim.interventions import CutLinks, KillProcess, WriteFile
 from totemviz.sim.scenario import Scenario
 from totemviz.sim.scheduler import Scheduler
 from totemviz.tui.app import TotemvizApp
+from totemviz.tui.navigation.packet_comparison import compare_job
 from totemviz.units import MS, SECOND, Duration
+from totemviz.views.sequence.comparison import compare_packets_job
 
 
 @pytest.fixture(autouse=True)
@@ -34,7 +37,7 @@ def steps(monkeypatch: pytest.MonkeyPatch) -> list[int]:
 
 def make_run() -> Simulation:
     """Return a run of about 8 s, with a write by the user at about 6 s, and planned writes before and after it."""
-    planned = tuple(WriteFile(node=2, at=Duration(at_ms * MS)) for at_ms in (3500, 7000, 9000))
+    planned = tuple(WriteFile(node=2, at=Duration(at_ms * MS)) for at_ms in (3500, 9000))
     session = started(Scenario(interventions=planned))
     session.advance(4 * SECOND)
     session.intervene(WriteFile(node=1))
@@ -95,6 +98,27 @@ def test_standby_starts_over_if_the_cursor_goes_back_too_far(steps: list[int]) -
     steps.clear()
     session.intervene(KillProcess(node=3))
     assert min(steps) > 2 * SECOND
+
+
+def test_comparison_simulates_only_the_other_run_from_its_start(steps: list[int]) -> None:
+    session = make_run()
+    other, expected = (compare_without(session, find_last_action) for _ in range(2))
+    own = ComparisonRun(session.to_scenario(), session.conf)
+    end_ns = find_comparison_end_ns(own, expected)
+    for run in own, expected:
+        run_job(run.advance_job(end_ns))
+    timelines = own.world.timeline, expected.world.timeline
+    expected_packets = run_job(compare_packets_job(*timelines, ("a", "b"), end_ns, session.cursor))
+    digest = session.timeline.digest()
+    catch_up(session)
+    steps.clear()
+    packets = run_job(compare_job(session, other, always=True))
+    assert steps[0] > 4 * SECOND
+    actual_stops, expected_stops = (
+        [pair.first.row.event for pair in each.stops] for each in (packets, expected_packets)
+    )
+    assert actual_stops == expected_stops != []
+    assert session.timeline.digest() == digest
 
 
 async def test_app_prepares_an_undo_while_the_user_is_idle(monkeypatch: pytest.MonkeyPatch, steps: list[int]) -> None:

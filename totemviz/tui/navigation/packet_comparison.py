@@ -27,16 +27,19 @@ def compare_job(session: Simulation, other: compare.ComparisonRun, *, always: bo
     """
     if not always and compare.have_different_faults(session.to_scenario(), other.world.scenario):
         return None
-    own = compare.ComparisonRun(session.to_scenario(), session.conf)
+    scenario = session.to_scenario()
+    own = compare.ComparisonRun(scenario, session.conf)
     end_ns = compare.find_comparison_end_ns(own, other)
-    for index, run in enumerate((own, other)):
-        yield from scale_progress(run.advance_job(end_ns), index, 3)
+    fork = Branch.fork_job("", session.branch, scenario, session.timeline.position_at(end_ns), session.standby)
+    own.continue_from((yield from scale_progress(fork, 0, 4)))
+    for index, run in enumerate((own, other), start=1):
+        yield from scale_progress(run.advance_job(end_ns), index, 4)
         run.world.close_disks()
     if not always and own.count_problems() != other.count_problems():
         return None
     names = session.branch.name, other.label or f"{other.world.scenario.host_model} model"
     job = compare_packets_job(own.world.timeline, other.world.timeline, names, end_ns, session.cursor)
-    return (yield from scale_progress(job, 2, 3))
+    return (yield from scale_progress(job, 3, 4))
 
 
 def _find_stage_end(timeline: Timeline, event: Event) -> int:
