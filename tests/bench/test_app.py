@@ -1,12 +1,13 @@
 """Benchmarks of the app's startup time, key latency, and idle load in a 120×40 terminal.
 
-Run `pytest -n0 tests/bench/test_app.py --benchmark-only --benchmark-json=FILE`. The results are in `extra_info`.
+Run `pytest -n0 tests/bench/test_app.py -s`, which prints the results. With `-k minimal`, it measures only the ratios.
 """
 
 from __future__ import annotations
 
 import statistics
 import time
+from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
@@ -14,6 +15,8 @@ import pytest
 
 from tests.bench.timed_process import TimedPtyProcess
 from totemviz.tui.workspace.notices import BOOTING_NOTICE
+
+pytestmark = pytest.mark.needs("linux")
 
 SIZE = (120, 40)
 KEY_PRESSES = 100
@@ -43,6 +46,12 @@ def environment(tmp_path: Path) -> dict[str, str]:
     variables["TOTEMVIZ_STATE_DIR"] = str(tmp_path / "state")
     variables["TOTEMVIZ_CONFIG"] = str(tmp_path / "config.toml")
     return variables
+
+
+@pytest.fixture(autouse=True)
+def print_results(benchmark: Any) -> Iterator[None]:
+    yield
+    print(f"\n{benchmark.name}: {benchmark.extra_info}")
 
 
 def write_scenario(nodes: int, directory: Path) -> str:

@@ -17,6 +17,8 @@ from totemviz.activities.exercises.catalog import assemble_solution
 from totemviz.activities.exercises.process import check_in_child
 from totemviz.activities.exercises.reports import Request
 
+pytestmark = pytest.mark.slow
+
 
 def read_cpu_s() -> float:
     """Return the CPU time of this process and of its finished children."""

@@ -6,36 +6,24 @@ Both compare two processes on the same machine. The comparison of CPUs needs two
 from __future__ import annotations
 
 import os
-import subprocess
 import sys
-import time
-from typing import Any, NamedTuple
+from typing import Any
 
 import pytest
+
+from tests.bench.timed_process import Usage, measure_command
 
 pytestmark = pytest.mark.needs("linux")
 
 
-class Measurement(NamedTuple):
-    output: str
-    wall_s: float
-    peak_memory_mb: float
-
-
-def measure(*options: str, cpu_count: int | None = None) -> Measurement:
+def measure(*options: str, cpu_count: int | None = None) -> Usage:
     """Run `totemviz run` with options, on the first `cpu_count` CPUs or on all."""
     cpus = sorted(os.sched_getaffinity(0))[:cpu_count]
-    command = ["taskset", "-c", ",".join(map(str, cpus)), sys.executable, "-m", "totemviz", "run", *options]
-    started_s = time.perf_counter()
-    with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as process:
-        output = process.stdout.read()
-        _, status, usage = os.wait4(process.pid, 0)
-    assert status == 0
-    return Measurement(output, time.perf_counter() - started_s, usage.ru_maxrss / 1024)
+    return measure_command("taskset", "-c", ",".join(map(str, cpus)), sys.executable, "-m", "totemviz", "run", *options)
 
 
 def test_memory_levels_off(benchmark: Any) -> None:
-    def run_both() -> list[Measurement]:
+    def run_both() -> list[Usage]:
         return [measure("--nodes", "32", "--headless", "--for", duration) for duration in ("10s", "60s")]
 
     short, long = benchmark.pedantic(run_both, rounds=1)
@@ -47,7 +35,7 @@ def test_memory_levels_off(benchmark: Any) -> None:
 @pytest.mark.needs("two-cpus")
 def test_two_cpus_share_repeated_runs(benchmark: Any) -> None:
 
-    def run_both() -> list[Measurement]:
+    def run_both() -> list[Usage]:
         return [measure("--fault", "fail_switch duration=45s", "--runs", "20", cpu_count=count) for count in (1, 2)]
 
     one, two = benchmark.pedantic(run_both, rounds=1)

@@ -17,6 +17,8 @@ from totemviz.views.drawing.theme import DARK
 from totemviz.views.timeline.scene import DisplayedRun, TimelineScene
 from totemviz.views.timeline.scene_renderer import draw_timeline
 
+pytestmark = pytest.mark.slow
+
 MAX_REDRAW_RATIO = 1.2
 MAX_INDEXING_SHARE = 0.08
 

@@ -17,6 +17,8 @@ import pytest
 from tests.activities.puzzles.solutions import LEVELS, SOLUTIONS
 from totemviz.activities.puzzles.game import Game
 
+pytestmark = pytest.mark.slow
+
 
 def get_limit_s(name: str) -> float:
     return 1.5 if name == "break-fencing" else 0.3

@@ -5,8 +5,6 @@ Each compares the CPU times of two processes, which run in turn.
 
 from __future__ import annotations
 
-import os
-import subprocess
 import sys
 from pathlib import Path
 from statistics import median
@@ -14,11 +12,12 @@ from typing import Any
 
 import pytest
 
+from tests.bench.timed_process import measure_command
 from tests.commands import run_totemviz
 from tests.recording.logs.long_logs import read_recording_logs, repeat_log
 from totemviz.recording.packets.decrypted_export import DISSECTOR_PATH
 
-pytestmark = [pytest.mark.needs("linux"), pytest.mark.timeout(300)]
+pytestmark = pytest.mark.needs("linux")
 
 TOTEMVIZ = (sys.executable, "-m", "totemviz")
 OPEN_REPLAY = (
@@ -33,15 +32,8 @@ LOG_READERS = {
 }
 
 
-def measure_cpu_s(command: list[str | Path]) -> float:
-    before = os.times()
-    subprocess.run(command, stdout=subprocess.DEVNULL, check=True)
-    after = os.times()
-    return after.children_user + after.children_system - before.children_user - before.children_system
-
-
 def measure_ratio(command: list[str | Path], reference: list[str | Path]) -> float:
-    return median(measure_cpu_s(command) / measure_cpu_s(reference) for _ in range(3))
+    return median(measure_command(*command).cpu_s / measure_command(*reference).cpu_s for _ in range(3))
 
 
 @pytest.mark.parametrize("reader", LOG_READERS)

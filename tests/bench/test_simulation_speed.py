@@ -21,6 +21,8 @@ from totemviz.sim.scenario import ClusterSpec, Scenario, StartSpec, build_cluste
 from totemviz.sim.world import World
 from totemviz.units import Duration
 
+pytestmark = pytest.mark.slow
+
 HOPS = 3000
 BOOT_NS = 500_000_000
 HOP_NS = 50_000

@@ -1,6 +1,6 @@
 """Benchmarks of opening the bundled talk, of jumping in it, and of exporting it, in a 100×30 terminal.
 
-Run `pytest -n0 -m "" tests/bench/test_talk.py --benchmark-only -s`.
+Run `pytest -n0 tests/bench/test_talk.py --benchmark-only -s`.
 """
 
 from __future__ import annotations
@@ -10,9 +10,13 @@ import sys
 from pathlib import Path
 from typing import Any
 
+import pytest
+
 from tests.bench.timed_process import TimedPtyProcess
 from totemviz.examples.demos import find_talk_path
 from totemviz.sim.scenario_files import load_scenario
+
+pytestmark = pytest.mark.slow
 
 NEXT_SLIDE = "\x1b[6~"
 PREVIOUS_SLIDE = "\x1b[5~"

@@ -12,11 +12,15 @@ from pathlib import Path
 from random import Random
 from typing import Any
 
+import pytest
+
 from tests.tiers import IS_NIGHTLY
 from totemviz.session.simulation import Simulation
 from totemviz.sim.interventions import KillPermanently, WriteFile
 from totemviz.sim.scenario import Scenario, build_cluster_conf
 from totemviz.units import MS, SECOND, Duration
+
+pytestmark = pytest.mark.needs("linux")
 
 EVENTS = 1_000_000 if IS_NIGHTLY else 20_000
 BRANCH_POSITION = 50_000 if IS_NIGHTLY else 10_000

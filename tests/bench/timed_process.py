@@ -1,13 +1,16 @@
-"""A pseudoterminal that measures when the app paints its output."""
+"""Measures what a command costs, and when the app paints its output on a pseudoterminal."""
 
 from __future__ import annotations
 
 import os
+import re
+import subprocess
 import sys
 import time
 from collections.abc import Mapping, Sequence
 from itertools import pairwise
 from pathlib import Path
+from typing import NamedTuple
 
 from tests.untrusted_input import pty_process
 
@@ -15,6 +18,31 @@ QUIET_S = 0.04
 FRAME_GAP_S = 0.005
 KEY_REPEAT_S = 1 / 30
 TIMEOUT_S = 60.0
+IDLE_S = 0.15
+"""The interval in which an app must paint nothing and use almost no CPU time to count as idle."""
+
+
+class Usage(NamedTuple):
+    """What a command has cost, and what it has printed. The peak memory is that of its largest process."""
+
+    output: str
+    wall_s: float
+    cpu_s: float
+    peak_memory_mb: float
+
+    def __str__(self) -> str:
+        return f"{self.cpu_s:.1f} s, {self.peak_memory_mb:.0f} MB"
+
+
+def measure_command(*command: str | Path) -> Usage:
+    """Run a command, which must succeed, and return its usage, including that of its child processes."""
+    started_s = time.perf_counter()
+    streams = {"stdin": subprocess.DEVNULL, "stdout": subprocess.PIPE, "stderr": subprocess.STDOUT}
+    with subprocess.Popen(command, text=True, **streams) as process:
+        output = process.stdout.read()
+        _, status, usage = os.wait4(process.pid, 0)
+    assert status == 0, output[-1000:]
+    return Usage(output, time.perf_counter() - started_s, usage.ru_utime + usage.ru_stime, usage.ru_maxrss / 1024)
 
 
 class TimedPtyProcess(pty_process.PtyProcess):
@@ -36,6 +64,21 @@ class TimedPtyProcess(pty_process.PtyProcess):
         """Wait until there has been no output for `quiet_s`."""
         while self.read_once(quiet_s):
             pass
+
+    def wait_until_idle(self) -> None:
+        """Wait until the app has finished its work, even if it paints nothing meanwhile."""
+        while True:
+            before_s = self.read_cpu_s()
+            self.wait_until_quiet(IDLE_S)
+            if self.read_cpu_s() - before_s < IDLE_S / 100:
+                return
+
+    def measure_key_cpu_s(self, key: str) -> float:
+        """Press a key, and return the CPU seconds that the app uses until it is idle."""
+        before_s = self.read_cpu_s()
+        self.press(key)
+        self.wait_until_idle()
+        return self.read_cpu_s() - before_s
 
     def measure_key(self, key: str) -> float:
         """Press a key, and return the seconds until the resulting output is complete."""
@@ -65,6 +108,10 @@ class TimedPtyProcess(pty_process.PtyProcess):
     def read_cpu_s(self) -> float:
         """Return the CPU time of the main thread. Other threads do only background work."""
         return int(Path(f"/proc/{self.pid}/schedstat").read_text(encoding="ascii").split()[0]) / 1e9
+
+    def read_peak_memory_mb(self) -> float:
+        status = Path(f"/proc/{self.pid}/status").read_text(encoding="utf-8")
+        return int(re.search(r"VmHWM:\s*(\d+)", status)[1]) / 1024
 
     def close(self) -> None:
         """Quit the app with `q` and close the terminal."""

@@ -1,18 +1,16 @@
 """Compares the speed of the web version with the terminal app: `python -m tests.bench.web_latency`.
 
-Startup is measured for a new user, up to the first task of the first lesson. Each result includes the CPU time of all
+Startup is measured for a new user, up to the first question of a lesson. Each result includes the CPU time of all
 processes, which depends less on machine load.
 """
 
 from __future__ import annotations
 
-import gzip
 import os
-import re
 import statistics
-import sys
 import time
 from collections.abc import Callable
+from functools import partial
 from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import NamedTuple
@@ -21,10 +19,12 @@ from tests.bench.timed_process import TimedPtyProcess
 from tests.web.browser import BrowserUser, open_site
 
 SIZE = (140, 42)
+BROWSER_SIZE = (1280, 800)
 LESSON = "watchdog"
-FIRST_TASK_TEXT = "Inject fault"
+FIRST_TASK_TEXT = "VM 130 right after"
 KEY_PRESSES = 20
-RUN_COMMAND = ["run", "--headless", "--for", "60s"]
+IDLE_RUNS = {"20s": "no incident in 20 s", "10min": "no incident in 600 s"}
+"""The duration of each headless run, and the end of its output."""
 
 
 class Timing(NamedTuple):
@@ -96,36 +96,37 @@ def measure_tap_latency_ms(user: BrowserUser) -> float:
     return statistics.median(times)
 
 
+def open_lesson(user: BrowserUser, visit: str) -> None:
+    user.page.goto(f"#lesson={LESSON}")
+    if visit == "first":  # A test checks that this message has the size that the server sends.
+        print(f"page: {user.page.inner_text('#status.loading')}")
+    user.page.wait_for_selector(".running")
+    user.wait_for_text(FIRST_TASK_TEXT)
+
+
+def run_command(user: BrowserUser, command: list[str], end_text: str) -> None:
+    user.page.evaluate("command => totemviz.run({ command, hash: '#play' })", command)
+    user.wait_for_text(end_text)
+
+
 def main() -> None:
     """Run the measurements and print the results."""
-    with TemporaryDirectory() as directory, open_site(Path(directory) / "site") as user:
-        environment = {"TOTEMVIZ_STATE_DIR": f"{directory}/state", "TERM": "xterm-256color", "COLORTERM": "truecolor"}
-        terminal = TimedPtyProcess(["lesson", LESSON], SIZE, environment)
-        native = Timing(terminal.read_until(FIRST_TASK_TEXT), terminal.read_cpu_s())
-        terminal.close()
-        print(f"terminal: first frame  {native}")
-        for visit in ("first", "second", "third"):
+    with TemporaryDirectory() as directory, open_site(Path(directory) / "site", BROWSER_SIZE) as user:
+        environment = {"TOTEMVIZ_STATE_DIR": f"{directory}/state", "COLORTERM": "truecolor"}
+        with TimedPtyProcess(["lesson", LESSON], SIZE, environment) as terminal:
+            print(f"terminal: lesson {Timing(terminal.read_until(FIRST_TASK_TEXT), terminal.read_cpu_s())}")
+        for visit in ("first", "second"):
             user.page.goto("about:blank")
-            spent = measure(lambda: (user.page.goto(f"#lesson={LESSON}"), user.wait_for_text(FIRST_TASK_TEXT)))
+            spent = measure(partial(open_lesson, user, visit))
             painted_ms = user.page.evaluate("performance.getEntriesByName('first-contentful-paint')[0].startTime")
-            sooner = f"the text {spent.wall_s * 1000 / painted_ms:.0f} times sooner, after {painted_ms:.0f} ms"
-            print(f"page: {visit} visit {spent}; {sooner}")
+            print(f"page: lesson, {visit} visit {spent}; the first text appears after {painted_ms:.0f} ms")
             time.sleep(15)  # Give the browser and the service worker time to fill their caches.
+        run_command(user, ["run"], "receives the token")
         print(f"page: key to frame {measure_key_latency_ms(user):.0f} ms (median of {KEY_PRESSES})")
         print(f"page: tap to sentence {measure_tap_latency_ms(user):.0f} ms (median of {KEY_PRESSES})")
-        sent = [path for path in Path(directory).rglob("*") if path.is_file() and not re.match("later|rare", path.name)]
-        size = sum(
-            path.stat().st_size if path.suffix == ".bundle" else len(gzip.compress(path.read_bytes())) for path in sent
-        )
-        print(f"page: before the first frame {size / 1e6:.1f} MB, gzipped")
-        measure(
-            lambda: (
-                user.page.evaluate("command => totemviz.run({ command })", RUN_COMMAND),
-                user.wait_for_text("token hops"),
-            )
-        )
-        print(f"page: {' '.join(RUN_COMMAND)}: {re.search('in ([0-9.]+) s', user.visible_text)[1]} s")
-        os.execv(sys.executable, [sys.executable, "-m", "totemviz", *RUN_COMMAND])
+        for duration, end_text in IDLE_RUNS.items():
+            command = ["run", "--headless", "--for", duration]
+            print(f"page: idle cluster, {duration} {measure(partial(run_command, user, command, end_text))}")
 
 
 if __name__ == "__main__":
