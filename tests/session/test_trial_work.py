@@ -17,7 +17,7 @@ SCENARIO = Scenario(stop_after=Duration(3 * SECOND))
 
 
 @pytest.mark.parametrize(("cached_blocks", "is_compressed"), [(100, False), (3, True)])
-def test_trial_compresses_only_what_leaves_the_cache(
+def test_trial_compresses_its_events_only_if_the_cache_is_full(
     monkeypatch: pytest.MonkeyPatch, cached_blocks: int, is_compressed: bool
 ) -> None:
     conf = build_cluster_conf(SCENARIO)
