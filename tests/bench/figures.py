@@ -137,8 +137,7 @@ def iter_saved_run_figures(name: str) -> Iterator[tuple[str, str]]:
     run_python(f"totemviz.simulate(nodes={nodes}).inject('power_loss', node=3).advance('{duration}').save('{name}')")
     with open_app("run", name) as terminal:
         terminal.read_until("uit")
-        terminal.wait_until_idle()
-        yield "Open a saved run", f"{terminal.read_cpu_s():.2f} s"
+        yield "Open a saved run", f"{terminal.wait_until_idle():.2f} s"
         for row, keys in APP_ROWS:
             times_s = [terminal.measure_key_cpu_s(key) for key in keys]
             if row == PAUSE:
@@ -158,8 +157,7 @@ def measure_app() -> None:
     for row, arguments in ACTIVITIES.items():
         with open_app(*arguments) as terminal:
             terminal.read_until("uit")
-            terminal.wait_until_idle()
-            print_row(row, f"{terminal.read_cpu_s():.2f} s")
+            print_row(row, f"{terminal.wait_until_idle():.2f} s")
     with open_app("stall") as terminal:
         terminal.read_until("uit")
         print_row("Stall a disk", measure_busy_share(terminal, "x"))

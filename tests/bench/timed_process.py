@@ -19,7 +19,7 @@ FRAME_GAP_S = 0.005
 KEY_REPEAT_S = 1 / 30
 TIMEOUT_S = 60.0
 IDLE_S = 0.15
-"""The interval in which an app must paint nothing and use almost no CPU time to count as idle."""
+"""The interval in which an app must paint nothing and use no clock tick of CPU time to count as idle."""
 
 
 class Usage(NamedTuple):
@@ -65,20 +65,24 @@ class TimedPtyProcess(pty_process.PtyProcess):
         while self.read_once(quiet_s):
             pass
 
-    def wait_until_idle(self) -> None:
-        """Wait until the app has finished its work, even if it paints nothing meanwhile."""
+    def wait_until_idle(self) -> float:
+        """Wait until the app has finished its work, and return its CPU seconds as of the last output.
+
+        The result leaves out background work, for which the user doesn't wait.
+        """
+        painted_cpu_s = self.read_cpu_s()
         while True:
-            before_s = self.read_cpu_s()
-            self.wait_until_quiet(IDLE_S)
-            if self.read_cpu_s() - before_s < IDLE_S / 100:
-                return
+            before_ticks = self._read_cpu_ticks()
+            if self.read_once(IDLE_S):
+                painted_cpu_s = self.read_cpu_s()
+            elif self._read_cpu_ticks() == before_ticks:
+                return painted_cpu_s
 
     def measure_key_cpu_s(self, key: str) -> float:
-        """Press a key, and return the CPU seconds that the app uses until it is idle."""
+        """Press a key, and return the CPU seconds that the app uses until it has painted the result."""
         before_s = self.read_cpu_s()
         self.press(key)
-        self.wait_until_idle()
-        return self.read_cpu_s() - before_s
+        return self.wait_until_idle() - before_s
 
     def measure_key(self, key: str) -> float:
         """Press a key, and return the seconds until the resulting output is complete."""
@@ -108,6 +112,11 @@ class TimedPtyProcess(pty_process.PtyProcess):
     def read_cpu_s(self) -> float:
         """Return the CPU time of the main thread. Other threads do only background work."""
         return int(Path(f"/proc/{self.pid}/schedstat").read_text(encoding="ascii").split()[0]) / 1e9
+
+    def _read_cpu_ticks(self) -> int:
+        """Return the CPU time of all threads, in clock ticks. Another thread can hold up the main thread."""
+        fields = Path(f"/proc/{self.pid}/stat").read_text(encoding="utf-8").rpartition(")")[2].split()
+        return int(fields[11]) + int(fields[12])
 
     def read_peak_memory_mb(self) -> float:
         status = Path(f"/proc/{self.pid}/status").read_text(encoding="utf-8")
