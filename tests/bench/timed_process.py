@@ -78,12 +78,6 @@ class TimedPtyProcess(pty_process.PtyProcess):
             elif self._read_cpu_ticks() == before_ticks:
                 return painted_cpu_s
 
-    def measure_key_cpu_s(self, key: str) -> float:
-        """Press a key, and return the CPU seconds that the app uses until it has painted the result."""
-        before_s = self.read_cpu_s()
-        self.press(key)
-        return self.wait_until_idle() - before_s
-
     def measure_key(self, key: str) -> float:
         """Press a key, and return the seconds until the resulting output is complete."""
         pressed_s = time.perf_counter()
