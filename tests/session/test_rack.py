@@ -641,6 +641,14 @@ def test_narrow_loop_of_a_large_cluster_shows_its_votes() -> None:
     assert re.search(r"8\D+16 +votes", " ".join(map(rack.read_network, range(1, 9))))
 
 
+def test_second_section_of_a_loop_names_its_members() -> None:
+    tour = start(Picture.RACK, nodes=4, ha=False)
+    tour.act(do.CutLinks(nodes=(2, 3)))
+    step_to(tour, State.NO_QUORUM)
+    rack = DrawnRack(read_scene(tour), (120, 35))
+    assert [rack.read_label(nodeid, "members") for nodeid in range(1, 5)] == ["", "", "", "A and D"]
+
+
 @pytest.mark.slow
 def test_needed_votes_are_omitted_if_they_do_not_decide() -> None:
     tour = start(Picture.RACK, ha=False, without=("quorum",))

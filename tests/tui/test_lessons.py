@@ -27,6 +27,7 @@ from tests.tui.lesson_checks import (
     step_without_waiting,
 )
 from tests.tui.lesson_player import LessonClock, finish_phase, open_lesson, read_boxes
+from tests.tui.sessions import started
 from totemviz.activities.catalog import find_lesson
 from totemviz.activities.lessons.challenges import CHALLENGE_LESSON
 from totemviz.activities.lessons.phases import Phase
@@ -594,6 +595,18 @@ async def test_progress_is_resumed_and_can_be_restarted() -> None:
         await user.command("lessons")
         await user.press("r")
         assert "step 1 of" in user.text
+
+
+async def test_opening_another_run_saves_the_position_in_the_lesson() -> None:
+    async with drive(open_lesson("token")) as user:
+        run = user.workspace.lesson
+        while run.phase is not Phase.TASK:
+            await finish_phase(user)
+        start = run.progress_key, run.session.moment
+        await user.press("right")
+        assert run.progress_key == start[0] and run.session.moment > start[1]
+        user.workspace.open(started())
+        assert ProgressStore().resume(run.lesson).session.moment == run.session.moment
 
 
 @pytest.mark.slow

@@ -278,6 +278,15 @@ def check_picture(run: StallRun, bars: BarChecker) -> None:
             raise
 
 
+def test_first_seconds_of_a_stall_agree_with_the_spans() -> None:
+    run = StallRun()
+    bars = BarChecker()
+    run.toggle_disk()
+    for _ in range(20):
+        run.tick()
+        check_picture(run, bars)
+
+
 TICKS = st.one_of(st.integers(0, 3), st.integers(0, 160), st.integers(0, 1200))
 
 

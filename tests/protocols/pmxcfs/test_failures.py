@@ -13,8 +13,9 @@ from tests.protocols.pmxcfs.bus import (
     start_cluster,
     state_message,
 )
-from totemviz.protocols.corosync.effects import CpgError
-from totemviz.protocols.pmxcfs.daemon import DCDB_CLIENT, Pmxcfs
+from totemviz.protocols.corosync.effects import CpgDelivered, CpgError
+from totemviz.protocols.pmxcfs.clusterlog import ClusterLogEntry, encode_entry
+from totemviz.protocols.pmxcfs.daemon import DCDB_CLIENT, STATUS_CLIENT, VERIFY_TIMER, Pmxcfs
 from totemviz.protocols.pmxcfs.database import DatabaseError
 from totemviz.protocols.pmxcfs.dcdb import select_leader
 from totemviz.protocols.pmxcfs.dfsm_callbacks import SyncMember
@@ -25,7 +26,14 @@ from totemviz.protocols.pmxcfs.process_context import PmxcfsQuirks, ProcessId
 from totemviz.protocols.pmxcfs.status import ClusterInfo
 from totemviz.protocols.pmxcfs.tree_entry import make_root_entry
 from totemviz.protocols.pmxcfs.tree_index import TreeIndex, decode_index
-from totemviz.protocols.pmxcfs.wire import DCDB_GROUP, DfsmMessageType, NormalMessage, encode_message
+from totemviz.protocols.pmxcfs.wire import (
+    DCDB_GROUP,
+    STATUS_GROUP,
+    DfsmMessageType,
+    NormalMessage,
+    StatusMessageType,
+    encode_message,
+)
 from totemviz.protocols.totem.effects import Log
 
 # Verification
@@ -49,6 +57,18 @@ def test_hourly_verification_detects_and_repairs_divergence(tmp_path):
     assert "leaving CPG group" not in bus.hosts[2].log("dcdb", since[2])
     assert len(bus.indices()) == 1
     assert bus.daemon(3).memdb.read("f") == b""
+
+
+def test_timer_that_expires_early_starts_no_verification(tmp_path):
+    """The timer counts elapsed time, but the verification is due by the wall clock, which can be set back."""
+    bus = start_cluster(tmp_path, 2)
+    host = bus.hosts[1]
+    since = len(host.outputs)
+    bus._handle(host, bus.daemon(1).expire(bus.now_ns, VERIFY_TIMER))
+    bus.run(3500)
+    assert host.log("dcdb", since) == []
+    bus.run(100)
+    assert host.log("dcdb", since) == ["data verification successful"]
 
 
 def race_in_the_update_window(tmp_path, quirks):
@@ -100,7 +120,27 @@ def test_writes_during_update_are_safe_without_quirk(tmp_path):
     assert len(bus.indices()) == 1
 
 
+def test_synced_members_apply_their_writes_without_the_quirk(tmp_path):
+    bus = start_cluster(tmp_path, 2, quirks=PmxcfsQuirks(synced_applies_unsynced_messages=False))
+    assert bus.call_and_wait(1, "create", "f") == 0
+    assert bus.daemon(2).memdb.read("f") == b""
+
+
 # Invalid messages
+
+
+def test_damaged_log_message_is_reported_and_not_stored(tmp_path):
+    bus = start_cluster(tmp_path, 2)
+    host = bus.hosts[1]
+    since = len(host.outputs)
+    entries = bus.daemon(1).status_data.log.entries
+    entry = encode_entry(ClusterLogEntry("pve2", "root", "test", 1, 2**31, 6, 9, "text"))
+    payload = encode_message(NormalMessage(StatusMessageType.LOG, 0, 0, 99, entry[:-1]))
+    bus._handle(
+        host, bus.daemon(1).cpg_event(bus.now_ns, CpgDelivered(STATUS_CLIENT, STATUS_GROUP, 2, 2001, payload, 1))
+    )
+    assert host.log("status", since)[-1] == "cant parse log message"
+    assert bus.daemon(1).status_data.log.entries == entries
 
 
 @pytest.mark.parametrize(

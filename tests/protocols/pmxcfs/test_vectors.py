@@ -237,6 +237,15 @@ def test_cluster_log_entry_and_ring_bytes():
         check_log_buffer(ring[:-1])
 
 
+def test_cluster_log_ends_at_an_offset_outside_the_buffer():
+    log = ClusterLog()
+    entry = ClusterLogEntry("pve1", "root", "t", 1, T0, 6, 1, "text")
+    log.insert(encode_entry(entry))
+    ring = bytearray(log.get_state())
+    ring[8:12] = len(ring).to_bytes(4, "little")  # The offset of the previous entry.
+    assert decode_log_buffer(bytes(ring)) == [entry]
+
+
 def test_cluster_log_overwrites_oldest_entries():
     log = ClusterLog()
     for number in range(60):

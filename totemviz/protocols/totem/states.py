@@ -22,11 +22,6 @@ class MembershipState(StrEnum):
     COMMIT = "COMMIT"
     RECOVERY = "RECOVERY"
 
-    @property
-    def number(self) -> int:
-        """The number of the state in corosync's debug log, from 1 (`totemsrp.c: enum memb_state`)."""
-        return list(MembershipState).index(self) + 1
-
 
 OPERATIONAL, GATHER, COMMIT, RECOVERY = MembershipState
 """Module-level aliases of the states, for code that runs on every token visit.
