@@ -8,9 +8,11 @@ import pytest
 
 from tests.tui.harness import drive
 from tests.tui.sessions import started
+from totemviz.examples.recordings import find_recording
 from totemviz.jobs import run_job
 from totemviz.session.comparison_runs import ComparisonRun, compare_without, find_comparison_end_ns, find_last_action
 from totemviz.session.simulation import Simulation
+from totemviz.sim.host.threads import HostModel
 from totemviz.sim.interventions import CutLinks, KillProcess, WriteFile
 from totemviz.sim.scenario import Scenario
 from totemviz.sim.scheduler import Scheduler
@@ -72,9 +74,20 @@ def undo_on_another_branch(session: Simulation) -> None:
     undo(session)
 
 
+def act_in_the_other_host_model(session: Simulation) -> None:
+    run_job(session.switch_host_model_job(HostModel.ARTICLE))
+    act_in_the_past(session)
+
+
 @pytest.mark.parametrize(
     ("change", "uses_standby"),
-    [(undo, True), (act_in_the_past, True), (act_before_the_standby, False), (undo_on_another_branch, False)],
+    [
+        (undo, True),
+        (act_in_the_past, True),
+        (act_before_the_standby, False),
+        (undo_on_another_branch, False),
+        (act_in_the_other_host_model, False),
+    ],
 )
 def test_new_branch_is_the_same_with_a_standby(
     change: Callable[[Simulation], None], uses_standby: bool, steps: list[int]
@@ -131,3 +144,16 @@ async def test_app_prepares_an_undo_while_the_user_is_idle(monkeypatch: pytest.M
         await user.press("u")
         await user.wait_until(lambda: len(session.branches) == 2)
     assert steps[0] > 4 * SECOND
+
+
+async def test_opening_a_recording_ends_the_standby(monkeypatch: pytest.MonkeyPatch) -> None:
+    pending = []
+    monkeypatch.setattr("totemviz.tui.workspace.state.call_after_delay", lambda _, __, call: pending.append(call))
+    session = make_run()
+    async with drive(TotemvizApp(session)) as user:
+        await user.press("left")
+        pending.pop()()
+        assert session.standby._world is not None
+        user.workspace.open(find_recording("one-write").open_session())
+        pending.pop()()
+        assert session.standby._world is None

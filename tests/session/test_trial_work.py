@@ -6,6 +6,8 @@ import zlib
 
 import pytest
 
+from totemviz.events.events import NO_CAUSE, DatagramSent
+from totemviz.events.timeline import CompressedTimeline
 from totemviz.jobs import run_job
 from totemviz.model.state.cluster import ClusterState
 from totemviz.session.trials import measure_scenario_job
@@ -33,3 +35,13 @@ def test_trial_compresses_its_events_only_if_the_cache_is_full(
     assert set(calls) == ({"compress"} if is_compressed else set())
     assert list(timeline) == list(timeline.iter_stored()) == list(world.timeline)
     assert list(timeline.iter_range(200, 2000, routine=False)) == world.timeline[200:2000]
+
+
+def test_large_events_fill_the_cache_before_it_has_all_its_blocks(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("totemviz.events.timeline._EVENTS_PER_BLOCK", 256)
+    monkeypatch.setattr("totemviz.events.timeline._MAX_CACHED_BYTES", 1_000_000)
+    timeline = CompressedTimeline()
+    for number in range(256 * 20):
+        timeline.append(number, 1, NO_CAUSE, DatagramSent(1, 2, "mcast", bytes(1000)))
+        assert sum(map(len, timeline._block_cache.values())) <= 1000
+    assert [event.time_ns for event in timeline] == list(range(256 * 20))

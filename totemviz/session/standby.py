@@ -40,10 +40,15 @@ class Standby:
         if target_ns <= 0:
             return False
         world = self.take(scenario, cursor_ns)
-        if self._world is not None:  # It is past the cursor, or on another branch.
-            self._world.close_disks()
+        self.close()  # A world that remains is past the cursor, or on another branch.
         self._world = world
         return next(run_world_job(world, target_ns), None) is not None
+
+    def close(self) -> None:
+        """Discard the world, and free its disks. The next call to `follow` starts over."""
+        if self._world is not None:
+            self._world.close_disks()
+            self._world = None
 
     def take(self, scenario: Scenario, time_ns: int) -> World:
         """Return a world that runs `scenario`, discards its events, and hasn't reached the virtual time `time_ns`.

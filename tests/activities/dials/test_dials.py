@@ -207,12 +207,12 @@ def test_every_file_of_results_belongs_to_a_dial() -> None:
 @pytest.mark.slow
 @pytest.mark.parametrize("name", list_dial_names())
 def test_bundled_results_equal_new_simulations(name: str, exhaustive: bool) -> None:
-    """Repeat the first run at each position. The nightly tier also repeats the runs that differ only in timing."""
+    """Repeat the first run at each position, and the last, which is an extra run if it has any. Nightly, repeat all."""
     advice = f"The results of the dial {name} have changed. Run `poe update dials`."
     for chain in DialExperiment(find_dial(name), cache=RunCache()).list_all_chains():
         assert chain.is_complete, advice
-        for repetition, run in enumerate(chain.runs if exhaustive else chain.runs[:1]):
-            is_equal = encode_run(run) == encode_run(run_trial(chain.create_trial(repetition)))
+        for repetition in range(len(chain.runs)) if exhaustive else {0, len(chain.runs) - 1}:
+            is_equal = encode_run(chain.runs[repetition]) == encode_run(run_trial(chain.create_trial(repetition)))
             assert is_equal, advice
     assert not RunCache().directory.exists()
 
