@@ -157,3 +157,16 @@ async def test_opening_a_recording_ends_the_standby(monkeypatch: pytest.MonkeyPa
         user.workspace.open(find_recording("one-write").open_session())
         pending.pop()()
         assert session.standby._world is None
+
+
+async def test_standby_rests_while_a_dialog_is_open(monkeypatch: pytest.MonkeyPatch, steps: list[int]) -> None:
+    pending = []
+    monkeypatch.setattr("totemviz.tui.workspace.state.call_after_delay", lambda _, __, call: pending.append(call))
+    async with drive(TotemvizApp(make_run())) as user:
+        await user.press("left", "g")
+        steps.clear()
+        pending.pop()()
+        assert steps == []
+        await user.press("escape", "left")
+        pending.pop()()
+        assert steps != []
