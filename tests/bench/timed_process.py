@@ -19,7 +19,7 @@ FRAME_GAP_S = 0.005
 KEY_REPEAT_S = 1 / 30
 TIMEOUT_S = 60.0
 IDLE_S = 0.15
-"""The interval in which an app must paint nothing and use no clock tick of CPU time to count as idle."""
+"""An app counts as idle if it paints nothing and uses no measurable CPU time for this long."""
 
 
 class Usage(NamedTuple):

@@ -53,7 +53,7 @@ class Standby:
     def take(self, scenario: Scenario, time_ns: int) -> World:
         """Return a world that runs `scenario`, discards its events, and hasn't reached the virtual time `time_ns`.
 
-        This is the standby if it fits, and otherwise a new world. The caller becomes its owner.
+        Reuse the standby's world if possible. Otherwise, create a new world. The caller owns the returned world.
         """
         from totemviz.sim.world import World  # noqa: PLC0415 - slow to import, and not needed for the first frame
 

@@ -45,7 +45,7 @@ def replay_job(world: World, event_count: int, last_event_ns: int) -> Job[None]:
     """
     throttle = ProgressReportThrottle(world)
     while world.event_count < event_count and (next_ns := world.next_ns) is not None:
-        # Stages are slower, and only the last token visit might have to stop between two of them.
+        # Stepping by stage is slower, so do it only for the last token visit, where the replay might stop partway.
         has_stepped = world.step(by_stage=next_ns >= last_event_ns)
         if not has_stepped:
             break

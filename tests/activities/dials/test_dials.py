@@ -207,7 +207,7 @@ def test_every_file_of_results_belongs_to_a_dial() -> None:
 @pytest.mark.slow
 @pytest.mark.parametrize("name", list_dial_names())
 def test_bundled_results_equal_new_simulations(name: str, exhaustive: bool) -> None:
-    """Repeat the first run at each position, and the last, which is an extra run if it has any. Nightly, repeat all."""
+    """Repeat the first and last runs at each position. The nightly tier repeats every run."""
     advice = f"The results of the dial {name} have changed. Run `poe update dials`."
     for chain in DialExperiment(find_dial(name), cache=RunCache()).list_all_chains():
         assert chain.is_complete, advice
