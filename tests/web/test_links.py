@@ -96,9 +96,14 @@ def test_reload_returns_to_the_cluster_and_to_the_outcome(user: BrowserUser) -> 
     assert "pve5" not in user.visible_text
     page.click("text=Resume a session")
     user.wait_for_text("enter resume")
+    page.wait_for_selector("#menu[inert]")
+    user.press("F6")
+    assert not page.locator("#terminal:focus-within").count()
     user.press("Escape")
     page.click("#menu >> text=Step through the token")
     wait_for_address(user, "#run")
+    user.wait_for_text("receives the token")  # The address can change while the terminal still shows the old dialog.
+    assert "pve5" not in user.visible_text
     page.click("text=Resume a session")  # The link also works a second time.
     user.wait_for_text("enter resume")
     user.press("Enter")

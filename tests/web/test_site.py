@@ -158,6 +158,18 @@ async def test_edit_of_a_field_does_not_erase_the_error_that_follows_it(monkeypa
         assert "1 to 16" in render_page_state(user.app)["dialog"]
 
 
+@pytest.mark.slow
+@pytest.mark.parametrize("button", [("select_option", 1), ("run_command", "sandbox")], ids=lambda button: button[0])
+async def test_button_takes_effect_after_the_key_that_closes_a_dialog(button, monkeypatch: pytest.MonkeyPatch) -> None:
+    async with drive(TotemvizApp(start_screen=True), (100, 32)) as user:
+        monkeypatch.setattr(BrowserDriver, "active", BrowserDriver(user.app))
+        await user.command("lessons")
+        dispatch_input("press_key", "escape")
+        dispatch_input(*button)
+        await user.wait_until(lambda: render_page_state(user.app)["address"] != {"hash": "#play"})
+        assert render_page_state(user.app)["address"]["hash"] == "#run"
+
+
 def test_texts_name_only_buttons_that_the_toolbar_has() -> None:
     keymap = Keymap()
     toolbar = (WEB_PACKAGE / "site/app.html").read_text(encoding="utf-8")
@@ -201,6 +213,16 @@ async def test_start_menu_is_mirrored_and_keeps_its_keys() -> None:
         BrowserDriver(user.app)  # This hides the menu in the terminal.
         await user.press("down")
         assert re.findall(r'data-option="(\d+)" class="selected"', render_page_state(user.app)["lesson"]) == ["1"]
+
+
+@pytest.mark.slow
+async def test_start_menu_takes_no_clicks_behind_a_dialog() -> None:
+    """Its buttons send only an index, which would choose an entry of the dialog."""
+    async with drive(TotemvizApp(start_screen=True), (100, 32)) as user:
+        await user.command("lessons")
+        assert re.match(r'<nav id="menu"[^>]* inert', render_page_state(user.app)["lesson"])
+        await user.press("escape")
+        assert "inert" not in render_page_state(user.app)["lesson"]
 
 
 @pytest.mark.slow

@@ -20,7 +20,7 @@ from totemviz.sanitize import escape_controls_multiline, sanitize_paste
 from totemviz.tui.commands.table import Keymap
 from totemviz.tui.settings import Settings
 from totemviz.tui.terminal.frame_throttle import FrameThrottle
-from totemviz.tui.terminal.input_queue import InputQueue
+from totemviz.tui.terminal.input_queue import ExternalInput, InputQueue
 from totemviz.tui.terminal.line_filters import (
     CONSOLE_THEME,
     LinuxConsoleFilter,
@@ -38,7 +38,7 @@ MAX_PASTE_CHARS = 1_000
 """Maximum number of characters accepted from a paste, unless the field sets its own `max_length`."""
 
 _COLOR_DEPTHS = {"256": ColorDepth.EIGHT_BIT, "standard": ColorDepth.ANSI, "windows": ColorDepth.ANSI}
-_ORDERED_EVENTS = (events.Key, events.Paste, events.MouseDown, events.MouseUp)
+_ORDERED_EVENTS = (events.Key, events.Paste, events.MouseDown, events.MouseUp, ExternalInput)
 
 
 class BaseApp(App[None]):
@@ -181,6 +181,9 @@ class BaseApp(App[None]):
             if not is_admitted or self._is_paging_an_invisible_list(event):
                 return
             self.input_signal.publish(event)
+            if isinstance(event, ExternalInput):
+                event.apply()
+                return
             if isinstance(event, events.Paste):
                 screen = self.screen
                 is_multiline = len(event.text.splitlines()) > 1

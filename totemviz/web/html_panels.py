@@ -159,7 +159,8 @@ def _render_start_menu(start: StartScreen) -> str:
         _render_option(index, f"<b>{escape(entry.title)}</b><small>{escape(entry.description)}</small>", start.menu)
         for index, entry in enumerate(start.entries)
     )
-    return f'<nav id="menu" aria-label="Start menu">{buttons}</nav>'
+    inert = "" if start.is_active else " inert"  # Behind a dialog, a button's index would choose one of its entries.
+    return f'<nav id="menu" aria-label="Start menu"{inert}>{buttons}</nav>'
 
 
 def _render_lesson(simulator: SimulatorScreen) -> str:

@@ -26,6 +26,7 @@ from textual.keys import key_to_character
 from textual.widgets import Input, OptionList
 
 from totemviz.tui.faults.menu import NodeButton
+from totemviz.tui.terminal.input_queue import ExternalInput
 from totemviz.tui.widgets.choice_field import ChoiceField
 from totemviz.tui.widgets.messages import CommandRequested
 from totemviz.views.drawing.theme import DARK, LIGHT
@@ -170,7 +171,13 @@ class BrowserDriver(Driver):
                 field.value = text
                 field.focus()
 
-    # `dispatch_input` calls the following methods by name.
+    def _select_option(self, index: int) -> None:
+        for options in self.app.screen.query(OptionList):  # The dialog might have closed in the meantime.
+            options.highlighted = index
+            options.action_select()
+
+    # `dispatch_input` calls the following methods by name. Buttons and fields send an `ExternalInput`, which takes the
+    # same path as a key. Otherwise, a click could overtake Escape and act on the dialog that is about to close.
 
     def feed_input(self, text: str) -> None:
         """Process raw terminal input, such as keys, mouse events, and replies to queries."""
@@ -183,25 +190,22 @@ class BrowserDriver(Driver):
 
     def select_option(self, index: int) -> None:
         """Select the entry with the zero-based `index` in the list of the open dialog. Without a list, do nothing."""
-        for options in self.app.screen.query(OptionList):  # The dialog might have closed in the meantime.
-            options.highlighted = index
-            options.action_select()
+        self.send_message(ExternalInput(partial(self._select_option, index)))
 
     def select_node(self, nodeid: int) -> None:
         """Choose the node with this ID in the fault menu, as a click would. If that menu isn't open, do nothing."""
-        self.app.screen.post_message(NodeButton.Pressed(nodeid))
+        self.send_message(ExternalInput(lambda: self.app.screen.post_message(NodeButton.Pressed(nodeid))))
 
     def run_command(self, command_id: str) -> None:
         """Ask the app to run the command with this ID from `totemviz.tui.commands.table`, such as `step.next`."""
-        self.app.post_message(CommandRequested(command_id))
+        self.send_message(ExternalInput(partial(self.app.post_message, CommandRequested(command_id))))
 
     def fill_field(self, field_id: str, text: str) -> None:
         """Set the value of an `Input` or a `ChoiceField` on the current screen, if it exists, and focus it.
 
         An empty `field_id` selects the field that has no ID.
         """
-        # Use the queue, so that the dialog reacts to the new value before the next key takes effect.
-        cast("TotemvizApp", self.app).input_queue.call_in_order(partial(self._set_field, field_id, text))
+        self.send_message(ExternalInput(partial(self._set_field, field_id, text)))
 
     def set_theme(self, name: str) -> None:
         """Switch the application to the color theme with this name."""

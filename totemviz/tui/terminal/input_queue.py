@@ -41,6 +41,14 @@ def _is_repeat_interval(interval_s: float) -> bool:
     return MIN_REPEAT_INTERVAL_S <= interval_s <= MAX_REPEAT_INTERVAL_S
 
 
+class ExternalInput(events.InputEvent):
+    """Input from outside the terminal, such as a button of the web page. The app calls `apply` when its turn comes."""
+
+    def __init__(self, apply: Callable[[], object]) -> None:
+        super().__init__()
+        self.apply = apply
+
+
 class InputQueue:
     """Holds back each key or click until the previous one has taken effect, so that it reaches the right widget.
 
@@ -116,12 +124,6 @@ class InputQueue:
         self._is_toggle_held &= interval_s < MIN_RELEASE_S
         might_repeat = not self._is_toggle_held and MIN_REPEAT_INTERVAL_S <= interval_s <= MAX_REPEAT_DELAY_S
         self._possible_repeat = event if might_repeat else None
-
-    def call_in_order(self, callback: Callable[[], None]) -> None:
-        """Call a function in order with the keys and clicks. Use this for input that has no Textual event."""
-        event = events.Callback(callback)
-        if self.admit(event):
-            self._app.post_message(event)
 
     async def _drain(self) -> None:
         await self._settle()
