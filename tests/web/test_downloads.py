@@ -102,7 +102,7 @@ def test_sandbox_waits_for_the_later_bundle_only_when_it_needs_it(user: BrowserU
     user.step_until("multicasts")
     user.step_until("receives the token")
     user.press("ArrowLeft", "ArrowUp", "ArrowDown")
-    page.wait_for_selector("#resume")  # The autosave doesn't need the bundle either, and neither does its reload.
+    page.wait_for_selector("#resume-link")  # Neither the autosave nor its reload needs the bundle.
     page.reload()
     user.wait_for_text("‖")
     user.step_until("passes")

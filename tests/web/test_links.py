@@ -96,6 +96,7 @@ def test_reload_returns_to_the_cluster_and_to_the_outcome(user: BrowserUser) -> 
     assert "pve5" not in user.visible_text
     page.click("text=Resume a session")
     user.wait_for_text("enter resume")
+    assert page.locator("#terminal:focus-within").count(), "Enter would follow the link again"
     page.wait_for_selector("#menu[inert]")
     user.press("F6")
     assert not page.locator("#terminal:focus-within").count()
