@@ -13,6 +13,7 @@ from msgspec.structs import replace
 from tests.commands import run_totemviz
 from totemviz.activities.catalog import find_lesson
 from totemviz.activities.lessons.loader import load_lesson, parse_lesson
+from totemviz.activities.lessons.model_run import watch_for_dead_ends
 from totemviz.activities.lessons.phases import Phase
 from totemviz.activities.lessons.resuming import match_steps
 from totemviz.activities.lessons.runner import LessonRun
@@ -56,6 +57,22 @@ def test_resume_restores_the_same_cluster(tmp_path: Path, index: int, phase: Pha
     assert new.session.cursor.event == old.session.cursor.event
     position = new.session.cursor.position
     assert list(new.session.timeline)[: position + 1] == list(old.session.timeline)[: position + 1]
+    while not new.finished:
+        complete_phase(new)
+
+
+@pytest.mark.parametrize(("index", "phase"), [(0, Phase.TASK), (1, Phase.TASK), (2, Phase.EXPLAIN)])
+@pytest.mark.slow
+def test_lesson_that_was_left_while_looking_back_resumes(tmp_path: Path, index: int, phase: Phase) -> None:
+    old = play_until(index, phase)
+    old.session.cursor.move_to(old.task_start_id - 50)
+    ProgressStore(tmp_path).save(old)
+    new = ProgressStore(tmp_path).resume(old.lesson)
+    watch_for_dead_ends(new)
+    new.update()
+    assert (new.index, new.completed_at) == (index, old.completed_at)
+    assert new.session.cursor.event == old.session.cursor.event
+    assert new.session.timeline[new.pause_event_id] == old.session.timeline[old.pause_event_id]
     while not new.finished:
         complete_phase(new)
 

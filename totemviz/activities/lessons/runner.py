@@ -126,7 +126,11 @@ class LessonRun(LessonState):
             position: The ID of the event at which to put the cursor.
             progress: The learner's progress at that event.
         """
-        return cls(lesson, sessions.restore_session(lesson, source, position), progress)
+        # The learner might have stepped back before leaving, but the events that the progress refers to must exist.
+        last_id = max(position, progress.start_event_id, *progress.completed_at.values())
+        session = sessions.restore_session(lesson, source, last_id)
+        session.cursor.move_to(position)
+        return cls(lesson, session, progress)
 
     def snapshot(self) -> Callable[[], LessonRun]:
         """Return a function that creates an independent copy of the run at its current step and cursor position.
