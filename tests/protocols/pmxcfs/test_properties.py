@@ -50,7 +50,10 @@ calls = st.one_of(
 
 
 INVARIANT_SAFE_QUIRKS = PmxcfsQuirks(
-    synced_applies_unsynced_messages=False, truncate_makes_size_without_data=False, rename_forgets_target_early=False
+    synced_applies_unsynced_messages=False,
+    truncate_makes_size_without_data=False,
+    rename_forgets_target_early=False,
+    rmdir_forgets_guest=False,
 )
 """Quirks without the bugs that would violate the invariants. `test_quirks` covers those bugs."""
 
@@ -230,6 +233,7 @@ def check_history(bus: PmxcfsBus, host: BusHost) -> None:
 @pytest.mark.slow
 @settings(max_examples=60 * EXAMPLE_MULTIPLIER)
 @given(st.lists(st.tuples(nodes, calls, st.integers(0, 4)), max_size=40))
+@example([(1, (name, GUESTS[index], "", {}), 0) for name, index in (("create", 1), ("mkdir", 0), ("delete", 0))])
 def test_all_nodes_apply_the_same_operations_with_the_same_results(script):
     with tempfile.TemporaryDirectory() as directory:
         bus = start_cluster(Path(directory), 3, quirks=INVARIANT_SAFE_QUIRKS)

@@ -82,6 +82,16 @@ def test_failed_rename_removes_target_from_memory(tmp_path, quirk_enabled):
     assert (encode_index(restarted.entries) == before) is not quirk_enabled
 
 
+@pytest.mark.parametrize(("quirk_enabled", "vmids"), [(True, []), (False, [100])])
+def test_removing_a_directory_drops_the_guest_with_its_name(quirk_enabled, vmids):
+    memdb = Memdb(quirks=PmxcfsQuirks(rmdir_forgets_guest=quirk_enabled))
+    for path in ("nodes", "nodes/a", "nodes/a/qemu-server", "nodes/a/lxc", "nodes/a/lxc/100.conf"):
+        assert memdb.mkdir(path, 1, 0).result == 0
+    assert memdb.create("nodes/a/qemu-server/100.conf", 1, 0).result == 0
+    assert memdb.delete("nodes/a/lxc/100.conf", 1, 0).result == 0
+    assert list(memdb.guests.guests) == vmids
+
+
 def test_reusing_lost_name_prevents_startup(tmp_path):
     """On a real node, a failed `mv -T` followed by `mkdir` made the next start fail."""
     bus = start_cluster(tmp_path, 2)

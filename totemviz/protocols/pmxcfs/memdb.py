@@ -346,7 +346,7 @@ class Memdb:
         self._remove_entry(entry)
         root = self._bump_version(writer, mtime)
         guest = parse_guest_path(path)
-        if guest is not None:  # Only the path is checked, so this also applies to a directory with such a name.
+        if guest is not None and (not entry.is_directory or self._quirks.rmdir_forgets_guest):
             self.guests.drop(guest.vmid)
         return OperationResult(0, TreeChange(root, deleted_inode=entry.inode))
 

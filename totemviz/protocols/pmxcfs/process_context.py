@@ -45,6 +45,11 @@ class PmxcfsQuirks(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit
     The target is missing until the next restart. If its name is reused before then, the database contains the name
     twice and pmxcfs can't start. If this is off, a failed rename changes nothing.
     """
+    rmdir_forgets_guest: bool = True
+    """Removing a directory that is named like a guest's configuration file removes that VMID from the guest list.
+
+    If this is off, only removing a file changes the list.
+    """
     rejoin_on_kept_handle: bool = True
     """After leaving the group, pmxcfs first tries to rejoin with the old handle.
 
