@@ -31,5 +31,5 @@ def suggest_names(names: Iterable[str], unknown_name: str = "") -> str:
     """
     candidates = [*names]
     if len(candidates) > MAX_LISTED_NAMES:
-        candidates = get_close_matches(unknown_name, candidates, n=3, cutoff=0.5) or candidates
+        candidates = get_close_matches(unknown_name, candidates, n=3) or candidates
     return f"use {candidates[0]}" if len(candidates) == 1 else f"use one of {', '.join(candidates)}"
