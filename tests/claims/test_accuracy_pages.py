@@ -28,7 +28,7 @@ def test_conformance_page_has_the_totals_and_mismatches_of_all_captures() -> Non
     totals = [sum(int(row[column]) for row in rows) for column in range(1, 5)]
     unmatched = {name: str(int(sent) - int(matched)) for name, matched, sent, *_ in rows if matched != sent}
     assert page.startswith(table.INTRODUCTION)
-    assert "In total, {} of {} packets and {} of {} service messages match.".format(*totals) in page
+    assert "In total, {:,} of {:,} packets and {:,} of {:,} service messages match.".format(*totals) in page
     assert dict(re.findall(r"(?m)^- (.+): (\d+) unmatched", page)) == unmatched
 
 

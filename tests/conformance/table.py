@@ -135,8 +135,8 @@ def main() -> None:
             for mismatch in ring.mismatches[:1]
         ]
     total = (
-        f"In total, {rings.matched} of {rings.outbound} packets and "
-        f"{services.matched} of {services.total} service messages match."
+        f"In total, {rings.matched:,} of {rings.outbound:,} packets and "
+        f"{services.matched:,} of {services.total:,} service messages match."
     )
     rest = (
         "\n".join(["The following recordings contain packets that don't match:", "", *notes])

@@ -309,7 +309,7 @@ def compare_disk_stall() -> Iterator[Row]:
     later = stall._replace(starts=stall.starts | {(1, PVE_HA_CRM): stall.starts[1, PVE_HA_CRM] + 0.5})
     later_s = measure_downtime_s(recorded.extract_outcome(recorded.simulate(later)))
     event = "The same, if the HA master starts 0.5 s later"
-    yield Row(event, "–", f"{later_s:.1f} s", "One HA round less", later_s, (simulated_s - 11, simulated_s - 9))
+    yield Row(event, "–", f"{later_s:.1f} s", "One fewer HA round", later_s, (simulated_s - 11, simulated_s - 9))
 
 
 @cache
