@@ -4,6 +4,7 @@ import pytest
 from msgspec.structs import replace
 
 from tests.oracle.checks import check_roots, check_statuses, check_timers, check_world
+from tests.oracle.runs import find_mismatches, make_random_run
 from totemviz.api.scenario_builder import ClusterOptions, build_scenario
 from totemviz.events.status import State, Status
 from totemviz.model.spans.spans import SpanLog
@@ -21,6 +22,12 @@ def world():
 @pytest.mark.slow
 def test_true_reports_pass(world):
     assert check_world(world) == []
+
+
+@pytest.mark.slow
+def test_consensus_deadline_ends_although_the_agreed_representative_is_blocked():
+    """The nodes stay in GATHER when the timer expires, so no change of state tells the reporter to look again."""
+    assert list(find_mismatches(make_random_run(16298, is_varied=True), [check_timers])) == []
 
 
 @pytest.mark.parametrize(
