@@ -65,6 +65,8 @@ class NodeFacts:
         self.incarnation = incarnation
         self.running = False
         self.state = ""
+        self.failed: frozenset[int] = frozenset()
+        """The nodes that this node considered failed when it entered `state`."""
         self.ring_id: RingId | None = None
         """The ring that the node is in or is trying to form."""
         self.configuration: ConfigurationChange | None = None
@@ -293,6 +295,7 @@ class Facts:
         elif body.state == "OPERATIONAL":
             node.old_received = {}
         node.state = body.state
+        node.failed = frozenset(body.failed)
         node.ring_id = body.ring_id
         node.visit = None if body.state == "GATHER" else node.visit
 

@@ -12,11 +12,12 @@ waiting.
 from __future__ import annotations
 
 from collections.abc import Mapping
+from itertools import combinations
 
 import msgspec
 
 from tests.invariants.base import Handler, Invariant
-from tests.invariants.facts import COROSYNC, Facts
+from tests.invariants.facts import COROSYNC, Facts, NodeFacts
 from totemviz.events.events import Event, ProcessKilled
 from totemviz.protocols.corosync.effects import DaemonExited
 from totemviz.protocols.totem.effects import ConfigurationChange, StateEntered
@@ -25,6 +26,21 @@ from totemviz.units import MS
 EPSILON_NS = 250 * MS
 ROTATIONS = 20
 """The allowance for commit and recovery, in rotations of the slowest token. It is added to `EPSILON_NS`."""
+
+
+def has_join_stalemate(facts: Facts) -> bool:
+    """Return whether two nodes restart each other's GATHER forever, as real corosync also does.
+
+    A node answers a join that names other failed nodes, but adopts them only from a member of its own ring. Each answer
+    restarts the consensus timer, which therefore never expires. Source: `totemsrp.c: memb_join_process`.
+    """
+
+    def ignores(node: NodeFacts, sender: NodeFacts) -> bool:
+        is_member = node.configuration is not None and sender.nodeid in node.configuration.members
+        return not is_member and sender.nodeid not in node.failed and bool(sender.failed - node.failed)
+
+    gathering = [node for node in facts.nodes.values() if node.running and node.state == "GATHER"]
+    return any(ignores(one, other) and ignores(other, one) for one, other in combinations(gathering, 2))
 
 
 class Liveness(Invariant):
@@ -42,7 +58,7 @@ class Liveness(Invariant):
     def finish(self, last: Event, end_ns: int) -> None:
         """Check the final membership of each running node."""
         facts = self.facts
-        if not facts.token_ms or end_ns < facts.disturbed_ns + facts.settle_ns:
+        if not facts.token_ms or end_ns < facts.disturbed_ns + facts.settle_ns or has_join_stalemate(facts):
             return
         running = [nodeid for nodeid, node in facts.nodes.items() if node.running]
         for nodeid in running:
@@ -92,6 +108,7 @@ class Accuracy(Invariant):
             and self.facts.token_ms
             and quiet_ns > self.facts.settle_ns
             and not self.facts.blocked
+            and not has_join_stalemate(self.facts)
         ):
             self.fail(event, f"enters gather ({body.text}) though nothing has happened for {quiet_ns / 1e9:g} s")
 
