@@ -71,10 +71,36 @@ def test_lesson_that_was_left_while_looking_back_resumes(tmp_path: Path, index: 
     watch_for_dead_ends(new)
     new.update()
     assert (new.index, new.completed_at) == (index, old.completed_at)
-    assert new.session.cursor.event == old.session.cursor.event
-    assert new.session.timeline[new.pause_event_id] == old.session.timeline[old.pause_event_id]
+    assert new.session.cursor.event == old.session.timeline[old.pause_event_id]
     while not new.finished:
         complete_phase(new)
+
+
+@pytest.mark.parametrize("name", ["the-problem", "token"])
+@pytest.mark.slow
+def test_resume_after_looking_back_does_not_repeat_a_background_action(tmp_path: Path, name: str) -> None:
+    old = LessonRun.open(find_lesson(name))
+    while not (old.step.meanwhile and old.phase is Phase.TASK):
+        complete_phase(old)
+    old.session.cursor.move_to(old.task_start_id - 1)
+    ProgressStore(tmp_path).save(old)
+    new = ProgressStore(tmp_path).resume(old.lesson)
+    new.update()
+    assert (new.index, new.completed_at) == (old.index, old.completed_at)
+    assert new.session.world.applied == old.session.world.applied
+    assert len(new.session.branches) == 1
+
+
+@pytest.mark.slow
+def test_resume_after_looking_back_keeps_the_checkmark_of_an_action(tmp_path: Path) -> None:
+    old = LessonRun.open(find_lesson("watchdog"))
+    complete_phase(old)
+    old.session.intervene(old.step.solution[0])
+    old.session.cursor.move_to(old.task_start_id)
+    ProgressStore(tmp_path).save(old)
+    new = ProgressStore(tmp_path).resume(old.lesson)
+    new.update()
+    assert [item.is_done for item in new.guide.checklist] == [True, False]
 
 
 def test_resume_reopens_the_recording_of_the_step(tmp_path: Path) -> None:

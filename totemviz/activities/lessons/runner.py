@@ -123,13 +123,16 @@ class LessonRun(LessonState):
         Args:
             lesson: The lesson, with the same variant and order of choices as in the earlier run.
             source: The scenario from `export_scenario`, or the name of an example recording.
-            position: The ID of the event at which to put the cursor.
-            progress: The learner's progress at that event.
+            position: The ID of the event at the saved cursor. If the learner had stepped back, the run continues at
+                its latest action or completed task instead.
+            progress: The learner's progress.
         """
-        # The learner might have stepped back before leaving, but the events that the progress refers to must exist.
+        actions = () if isinstance(source, str) else source.interventions
+        action_id = max((action.after_event + 1 for action in actions if action.has_exact_position), default=-1)
         last_id = max(position, progress.start_event_id, *progress.completed_at.values())
-        session = sessions.restore_session(lesson, source, last_id)
-        session.cursor.move_to(position)
+        session = sessions.restore_session(lesson, source, max(last_id, action_id))
+        if action_id > last_id:  # Include the action's immediate effects, or the checklist would ask for it again.
+            session.cursor.move_to(len(session.timeline) - 1)
         return cls(lesson, session, progress)
 
     def snapshot(self) -> Callable[[], LessonRun]:
