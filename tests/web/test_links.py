@@ -97,9 +97,6 @@ def test_reload_returns_to_the_cluster_and_to_the_outcome(user: BrowserUser) -> 
     page.click("text=Resume a session")
     user.wait_for_text("enter resume")
     assert page.locator("#terminal:focus-within").count(), "Enter would follow the link again"
-    page.wait_for_selector("#menu[inert]")
-    user.press("F6")
-    assert not page.locator("#terminal:focus-within").count()
     user.press("Escape")
     page.click("#menu >> text=Step through the token")
     wait_for_address(user, "#run")

@@ -126,6 +126,15 @@ def test_importing_a_partly_unpacked_package_fetches_its_bundle(
     assert importlib.import_module("partly_unpacked").bundle == "later"
 
 
+def find_option(app: TotemvizApp, title: str) -> tuple[int, ...]:
+    """Return what the page sends for a click on the entry of a list, or () if there is no such entry."""
+    state = render_page_state(app)
+    match = re.search(
+        rf'data-list="(\d+)" data-option="(\d+)"[^>]*>(?:<b>)?{title}', state["dialog"] or state["lesson"]
+    )
+    return tuple(map(int, match.groups())) if match else ()
+
+
 @pytest.mark.slow
 async def test_dialog_is_mirrored_as_buttons_that_work() -> None:
     async with drive(TotemvizApp(started()), (50, 40)) as user:
@@ -134,14 +143,12 @@ async def test_dialog_is_mirrored_as_buttons_that_work() -> None:
         assert state["headline"] and not state["lesson"] and not state["dialog"]
         driver.run_command("fault")
         await user.settle()
-        more = re.search(r'data-option="(\d+)"[^>]*>More…<', render_page_state(user.app)["dialog"])
-        driver.select_option(int(more[1]))
+        driver.select_option(*find_option(user.app, "More…<"))
         await user.settle()
         driver.fill_field("search", "isolate")
         driver.select_node(2)
         await user.settle()
-        option = re.search(r'data-option="(\d+)"[^>]*>Isolate B<', render_page_state(user.app)["dialog"])
-        driver.select_option(int(option[1]))
+        driver.select_option(*find_option(user.app, "Isolate B<"))
         await user.settle()
         assert user.workspace.simulation.world.applied[0].nodes == (2,)
 
@@ -159,13 +166,14 @@ async def test_edit_of_a_field_does_not_erase_the_error_that_follows_it(monkeypa
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("button", [("select_option", 1), ("run_command", "sandbox")], ids=lambda button: button[0])
-async def test_button_takes_effect_after_the_key_that_closes_a_dialog(button, monkeypatch: pytest.MonkeyPatch) -> None:
+@pytest.mark.parametrize("method", ["select_option", "run_command"])
+async def test_button_takes_effect_after_the_key_that_closes_a_dialog(method, monkeypatch: pytest.MonkeyPatch) -> None:
     async with drive(TotemvizApp(start_screen=True), (100, 32)) as user:
         monkeypatch.setattr(BrowserDriver, "active", BrowserDriver(user.app))
+        arguments = find_option(user.app, "Step through") if method == "select_option" else ("sandbox",)
         await user.command("lessons")
         dispatch_input("press_key", "escape")
-        dispatch_input(*button)
+        dispatch_input(method, *arguments)
         await user.wait_until(lambda: render_page_state(user.app)["address"] != {"hash": "#play"})
         assert render_page_state(user.app)["address"]["hash"] == "#run"
 
@@ -202,8 +210,8 @@ async def test_command_palette_is_mirrored_as_buttons_that_work() -> None:
         driver = BrowserDriver(user.app)
         await user.command("palette")
         driver.fill_field("", "sequence view")
-        await user.wait_until(lambda: re.search('"0"[^>]*>Sequence view', render_page_state(user.app)["dialog"]))
-        driver.select_option(0)
+        await user.wait_until(lambda: find_option(user.app, "Sequence view")[1:] == (0,))
+        driver.select_option(*find_option(user.app, "Sequence view"))
         await user.wait_until(lambda: user.app.simulator.page is Page.SEQUENCE)
 
 
@@ -216,13 +224,14 @@ async def test_start_menu_is_mirrored_and_keeps_its_keys() -> None:
 
 
 @pytest.mark.slow
-async def test_start_menu_takes_no_clicks_behind_a_dialog() -> None:
-    """Its buttons send only an index, which would choose an entry of the dialog."""
+async def test_double_click_does_not_choose_from_the_dialog_that_it_opens() -> None:
     async with drive(TotemvizApp(start_screen=True), (100, 32)) as user:
-        await user.command("lessons")
-        assert re.match(r'<nav id="menu"[^>]* inert', render_page_state(user.app)["lesson"])
-        await user.press("escape")
-        assert "inert" not in render_page_state(user.app)["lesson"]
+        driver = BrowserDriver(user.app)
+        entry = find_option(user.app, "More experiments")
+        for _ in range(2):
+            driver.select_option(*entry)
+            await user.settle()
+            assert find_option(user.app, "Watch a demo")
 
 
 @pytest.mark.slow

@@ -1,7 +1,9 @@
 """Renders the lesson, the start menu, the dialogs, and the narration of the terminal UI as HTML.
 
 Each action becomes a button with a `data-key` attribute (the Textual name of a key), a `data-command` attribute (the ID
-of a command), a `data-option` attribute (an index into a list), or a `data-node` attribute (a node in the fault menu).
+of a command), a `data-option` attribute (an index into the list that `data-list` identifies), or a `data-node`
+attribute (a node in the fault menu).
+
 A glossary term becomes a button with a `data-definition` attribute, which works without Python.
 
 In addition to the simulator, three screens can show a lesson: the dial screen, the stall screen, and the puzzle screen.
@@ -159,8 +161,7 @@ def _render_start_menu(start: StartScreen) -> str:
         _render_option(index, f"<b>{escape(entry.title)}</b><small>{escape(entry.description)}</small>", start.menu)
         for index, entry in enumerate(start.entries)
     )
-    inert = "" if start.is_active else " inert"  # Behind a dialog, a button's index would choose one of its entries.
-    return f'<nav id="menu" aria-label="Start menu"{inert}>{buttons}</nav>'
+    return f'<nav id="menu" aria-label="Start menu">{buttons}</nav>'
 
 
 def _render_lesson(simulator: SimulatorScreen) -> str:
@@ -286,7 +287,7 @@ def _find_labeled_field(label: Label) -> Widget | None:
 
 def _render_option(index: int, html: str, menu: OptionList) -> str:
     class_attribute = ' class="selected"' if index == menu.highlighted else ""
-    return f'<button data-option="{index}"{class_attribute}>{html}</button>'
+    return f'<button data-list="{id(menu)}" data-option="{index}"{class_attribute}>{html}</button>'
 
 
 def _render_markdown(text: str, keymap: Keymap | None = None) -> str:

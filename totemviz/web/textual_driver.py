@@ -171,13 +171,14 @@ class BrowserDriver(Driver):
                 field.value = text
                 field.focus()
 
-    def _select_option(self, index: int) -> None:
-        for options in self.app.screen.query(OptionList):  # The dialog might have closed in the meantime.
-            options.highlighted = index
-            options.action_select()
+    def _select_option(self, list_id: int, index: int) -> None:
+        for options in self.app.screen.query(OptionList):
+            if id(options) == list_id:
+                options.highlighted = index
+                options.action_select()
 
     # `dispatch_input` calls the following methods by name. Buttons and fields send an `ExternalInput`, which takes the
-    # same path as a key. Otherwise, a click could overtake Escape and act on the dialog that is about to close.
+    # same path as a key. Otherwise, a click could overtake Escape and be blocked by the dialog that is closing.
 
     def feed_input(self, text: str) -> None:
         """Process raw terminal input, such as keys, mouse events, and replies to queries."""
@@ -188,9 +189,12 @@ class BrowserDriver(Driver):
         """Send a key press to the app. `key` is a Textual key name, such as `enter` or `ctrl+p`."""
         self.process_message(events.Key(key, key_to_character(key)))
 
-    def select_option(self, index: int) -> None:
-        """Select the entry with the zero-based `index` in the list of the open dialog. Without a list, do nothing."""
-        self.send_message(ExternalInput(partial(self._select_option, index)))
+    def select_option(self, list_id: int, index: int) -> None:
+        """Select the entry with the zero-based `index` in the list whose `id` is `list_id`.
+
+        If that list isn't on the top screen anymore, as after the first half of a double click, do nothing.
+        """
+        self.send_message(ExternalInput(partial(self._select_option, list_id, index)))
 
     def select_node(self, nodeid: int) -> None:
         """Choose the node with this ID in the fault menu, as a click would. If that menu isn't open, do nothing."""
