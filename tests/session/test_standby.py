@@ -167,6 +167,7 @@ async def test_standby_rests_while_a_dialog_is_open(monkeypatch: pytest.MonkeyPa
         steps.clear()
         pending.pop()()
         assert steps == []
-        await user.press("escape", "left")
+        pending.clear()
+        await user.press("escape")
         pending.pop()()
         assert steps != []
