@@ -9,8 +9,11 @@ from totemviz.errors import MAX_LISTED_NAMES, suggest_names
 NAMES = ["token", "recovery", "watchdog", "parts-of-a-node", *map(str, range(MAX_LISTED_NAMES))]
 
 
-@pytest.mark.parametrize(("typed", "name"), [("tokn", "token"), ("recover", "recovery"), ("wachdog", "watchdog")])
-def test_typo_gets_one_suggestion(typed, name):
+@pytest.mark.parametrize(
+    ("typed", "name"),
+    [("tokn", "token"), ("RECOVERY", "recovery"), ("wachdog", "watchdog"), ("my_node", "parts-of-a-node")],
+)
+def test_similar_name_gets_one_suggestion(typed, name):
     assert [each for each in NAMES if each in suggest_names(NAMES, typed)] == [name]
 
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterable
 from difflib import get_close_matches
 
@@ -21,6 +22,13 @@ class SimulationLimitError(UserError):
     """A simulation has stopped early because it produced too many events. Its results until then are valid."""
 
 
+def _find_similar_names(unknown_name: str, names: list[str]) -> list[str]:
+    """Return the names that `unknown_name` might be a typo of, or else those that share a word with it."""
+    words = set(re.split("[-_]", unknown_name))
+    related = [name for name in names if words.intersection(re.split("[-_]", name))]
+    return get_close_matches(unknown_name, names, n=3) or related
+
+
 def suggest_names(names: Iterable[str], unknown_name: str = "") -> str:
     """Return a hint, such as "use one of a, b", for an error message about an unknown name.
 
@@ -31,5 +39,5 @@ def suggest_names(names: Iterable[str], unknown_name: str = "") -> str:
     """
     candidates = [*names]
     if len(candidates) > MAX_LISTED_NAMES:
-        candidates = get_close_matches(unknown_name, candidates, n=3) or candidates
+        candidates = _find_similar_names(unknown_name.lower(), candidates) or candidates
     return f"use {candidates[0]}" if len(candidates) == 1 else f"use one of {', '.join(candidates)}"
