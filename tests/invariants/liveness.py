@@ -28,8 +28,8 @@ ROTATIONS = 20
 """The allowance for commit and recovery, in rotations of the slowest token. It is added to `EPSILON_NS`."""
 
 
-def has_join_stalemate(facts: Facts) -> bool:
-    """Return whether two nodes restart each other's GATHER forever, as real corosync also does.
+def is_near_join_stalemate(facts: Facts, nodeid: int) -> bool:
+    """Return whether a node hears two nodes that restart each other's GATHER forever, as real corosync also does.
 
     A node answers a join that names other failed nodes, but adopts them only from a member of its own ring. Each answer
     restarts the consensus timer, which therefore never expires. Source: `totemsrp.c: memb_join_process`.
@@ -37,7 +37,8 @@ def has_join_stalemate(facts: Facts) -> bool:
 
     def ignores(node: NodeFacts, sender: NodeFacts) -> bool:
         is_member = node.configuration is not None and sender.nodeid in node.configuration.members
-        return not is_member and sender.nodeid not in node.failed and bool(sender.failed - node.failed)
+        is_heard = {(sender.nodeid, node.nodeid), (sender.nodeid, nodeid)}.isdisjoint(facts.cut)
+        return is_heard and not is_member and sender.nodeid not in node.failed and bool(sender.failed - node.failed)
 
     gathering = [node for node in facts.nodes.values() if node.running and node.state == "GATHER"]
     return any(ignores(one, other) and ignores(other, one) for one, other in combinations(gathering, 2))
@@ -58,12 +59,12 @@ class Liveness(Invariant):
     def finish(self, last: Event, end_ns: int) -> None:
         """Check the final membership of each running node."""
         facts = self.facts
-        if not facts.token_ms or end_ns < facts.disturbed_ns + facts.settle_ns or has_join_stalemate(facts):
+        if not facts.token_ms or end_ns < facts.disturbed_ns + facts.settle_ns:
             return
         running = [nodeid for nodeid, node in facts.nodes.items() if node.running]
         for nodeid in running:
             component = self._find_component(nodeid, running)
-            if component is None:
+            if component is None or is_near_join_stalemate(facts, nodeid):
                 continue
             node = facts.get_node(nodeid)
             quiet_s = (end_ns - facts.disturbed_ns) / 1e9
@@ -108,7 +109,7 @@ class Accuracy(Invariant):
             and self.facts.token_ms
             and quiet_ns > self.facts.settle_ns
             and not self.facts.blocked
-            and not has_join_stalemate(self.facts)
+            and not is_near_join_stalemate(self.facts, event.node)
         ):
             self.fail(event, f"enters gather ({body.text}) though nothing has happened for {quiet_ns / 1e9:g} s")
 
