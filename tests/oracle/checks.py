@@ -4,13 +4,15 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from totemviz.events.events import WORLD
+from totemviz.events.events import WORLD, TimerExpired
 from totemviz.events.status import Part, State
 from totemviz.model.spans.spans import Span, SpanLog
+from totemviz.protocols.totem.effects import TotemTimer
 from totemviz.protocols.totem.states import OPERATIONAL
 from totemviz.sim.host.host import Host
+from totemviz.sim.status.ring import DEADLINE_STEP_NS
 from totemviz.sim.world import World
-from totemviz.units import SECOND
+from totemviz.units import MS, SECOND
 
 TIMER_TOLERANCE_NS = 2 * SECOND
 """HA and watchdog-mux count in whole seconds, and check once a second."""
@@ -91,12 +93,26 @@ def check_timers(world: World, spans: SpanLog) -> Iterator[str]:
     for span in spans:
         deadline_ns = span.status.deadline_ns
         end_ns = world.now_ns if span.end_ns is None else span.end_ns
-        if deadline_ns is not None and span.state not in _LOCK_TIMERS and end_ns > deadline_ns + TIMER_TOLERANCE_NS:
+        is_overdue = deadline_ns is not None and end_ns > deadline_ns + TIMER_TOLERANCE_NS
+        if is_overdue and span.state not in _LOCK_TIMERS and not _has_consensus_timer_expired(world, span):
             yield f"{_describe(span)} outlasted its deadline of {deadline_ns / SECOND:.1f} s"
         for cause in (spans[cause] for cause in span.causes):
             is_early = span.start_ns + TIMER_TOLERANCE_NS < (cause.status.deadline_ns or 0)
             if is_early and _is_expiry_of(span, cause):
                 yield f"{_describe(span)} came before the deadline of {cause.state}"
+
+
+def _has_consensus_timer_expired(world: World, span: Span) -> bool:
+    """Return whether a span's deadline was that of the consensus timer, which did expire then.
+
+    If all nodes have agreed by that time, they keep waiting for the commit token. The views omit a past deadline.
+    """
+    return span.state in (State.FORMING, State.TOKEN_TIMEOUT) and any(
+        isinstance(event.body, TimerExpired)
+        and (event.node, event.body.timer) == (span.node, TotemTimer.CONSENSUS)
+        and abs(event.time_ns - span.status.deadline_ns) <= DEADLINE_STEP_NS + MS
+        for event in world.timeline
+    )
 
 
 def _is_expiry_of(span: Span, timer: Span) -> bool:

@@ -25,8 +25,7 @@ def test_true_reports_pass(world):
 
 
 @pytest.mark.slow
-def test_consensus_deadline_ends_although_the_agreed_representative_is_blocked():
-    """The nodes stay in GATHER when the timer expires, so no change of state tells the reporter to look again."""
+def test_nodes_can_wait_for_a_blocked_representative_after_their_consensus_timers_expire():
     assert list(find_mismatches(make_random_run(16298, is_varied=True), [check_timers])) == []
 
 
@@ -37,6 +36,7 @@ def test_consensus_deadline_ends_although_the_agreed_representative_is_blocked()
         (check_statuses, State.REMOVED, {"state": State.OK}),
         (check_timers, State.WATCHDOG_OVERDUE, {"deadline_ns": 30 * SECOND}),
         (check_timers, State.WATCHDOG_EXPIRED, {"deadline_ns": 300 * SECOND}),
+        (check_timers, State.TOKEN_TIMEOUT, {"deadline_ns": 6 * SECOND}),
         (check_roots, State.ISOLATED, {"state": State.OK}),
     ],
 )

@@ -125,9 +125,8 @@ class RingReporter(Reporter):
             self._check_hold(self._world.hosts[node])
         if body.timer == totem.TotemTimer.TOKEN_WARNING:
             self._observed[node].is_token_late = True
-        # No event marks the end of a storm. Nor does one follow the consensus timer if all nodes have already agreed.
-        is_storming = self._board.get_state(node, Part.TOKEN) is State.JOIN_STORM
-        if is_storming or body.timer in (totem.TotemTimer.TOKEN_WARNING, totem.TotemTimer.CONSENSUS):
+            self._board.refresh(self._report_token, node)
+        elif self._board.get_state(node, Part.TOKEN) is State.JOIN_STORM:  # No event marks the end of a storm.
             self._board.refresh(self._report_token, node)
 
     def _check_hold(self, waiting: Host) -> None:
