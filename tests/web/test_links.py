@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.web.browser import BROWSER_TEST, BrowserUser, open_site, wait_until
+from tests.web.browser import BROWSER_TEST, READ_TERMINAL_JS, BrowserUser, open_site, wait_until
 from totemviz.activities.catalog import find_lesson
 from totemviz.sim.scenario_files import parse_scenario
 from totemviz.units import SECOND
@@ -53,10 +53,17 @@ def run_command(user: BrowserUser, title: str) -> None:
     user.press(*title, "Enter")
 
 
-def read_clock(user: BrowserUser) -> float:
-    """Return the time in the header, in seconds."""
-    (seconds,) = re.findall(r"([\d.]+) s ‖", user.visible_text)
-    return float(seconds)
+def wait_for_outcome(user: BrowserUser) -> float:
+    """Wait until the terminal shows an outcome, and return the time in its header, in seconds.
+
+    The page's own headline can change before the terminal has drawn the frame.
+    """
+
+    def find_clock() -> re.Match[str] | None:
+        return re.search(r"(?s)([\d.]+) s ‖.*Outcome", user.page.evaluate(READ_TERMINAL_JS))
+
+    wait_until(lambda: find_clock() is not None, "the terminal shows no outcome")
+    return float(find_clock()[1])
 
 
 def read_stored_file(user: BrowserUser, path: str | None = None) -> str:
@@ -84,11 +91,10 @@ def test_reload_returns_to_the_cluster_and_to_the_outcome(user: BrowserUser) -> 
     user.press("x", "Enter")
     user.wait_for_text("Action: cut the power")
     user.step_until("Outcome")
-    time_s = read_clock(user)
+    time_s = wait_for_outcome(user)
     wait_until(lambda: read_stored_time_s(user) == pytest.approx(time_s), "the position wasn't stored")
     reload(user)
-    user.wait_for_text("Outcome")
-    assert read_clock(user) == time_s
+    assert wait_for_outcome(user) == time_s
 
     page.goto("about:blank")
     page.goto("#run")  # A link isn't a reload, so it opens a new sandbox, which must not come first in the list.
@@ -105,8 +111,7 @@ def test_reload_returns_to_the_cluster_and_to_the_outcome(user: BrowserUser) -> 
     page.click("text=Resume a session")  # The link also works a second time.
     user.wait_for_text("enter resume")
     user.press("Enter")
-    user.wait_for_text("Outcome")
-    assert read_clock(user) == time_s
+    assert wait_for_outcome(user) == time_s
     wait_until(lambda: read_stored_file(user), "the history doesn't refer to the resumed session")
     assert read_stored_time_s(user) == pytest.approx(time_s)
     page.click(".site-links >> text=Simulator")
