@@ -58,12 +58,14 @@ def wait_for_outcome(user: BrowserUser) -> float:
 
     The page's own headline can change before the terminal has drawn the frame.
     """
+    times: list[str] = []
 
-    def find_clock() -> re.Match[str] | None:
-        return re.search(r"(?s)([\d.]+) s ‖.*Outcome", user.page.evaluate(READ_TERMINAL_JS))
+    def read_time() -> bool:
+        times.extend(re.findall(r"(?s)([\d.]+) s ‖.*Outcome", user.page.evaluate(READ_TERMINAL_JS)))
+        return bool(times)
 
-    wait_until(lambda: find_clock() is not None, "the terminal shows no outcome")
-    return float(find_clock()[1])
+    wait_until(read_time, "the terminal shows no outcome")
+    return float(times[0])
 
 
 def read_stored_file(user: BrowserUser, path: str | None = None) -> str:
