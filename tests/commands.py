@@ -1,7 +1,5 @@
 """Helpers that run the command line in the test process, about 100 times faster than a subprocess."""
 
-from __future__ import annotations
-
 import io
 import os
 import sys

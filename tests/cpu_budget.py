@@ -3,8 +3,6 @@
 It never fails a test, because the times depend on the computer and on its load.
 """
 
-from __future__ import annotations
-
 import os
 from collections import Counter
 

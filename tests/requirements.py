@@ -3,8 +3,6 @@
 CI runs this module, which fails if a test would be left out.
 """
 
-from __future__ import annotations
-
 import os
 import shutil
 import subprocess

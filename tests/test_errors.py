@@ -1,7 +1,5 @@
 """Tests for the hints in error messages."""
 
-from __future__ import annotations
-
 import pytest
 
 from totemviz.errors import MAX_LISTED_NAMES, suggest_names

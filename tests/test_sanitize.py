@@ -1,7 +1,5 @@
 """Tests that control characters are escaped, and that no module bypasses the escaping."""
 
-from __future__ import annotations
-
 import ast
 import io
 import json

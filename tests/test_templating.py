@@ -1,7 +1,5 @@
 """All templates compile and name real values, and untrusted text is never evaluated as a template."""
 
-from __future__ import annotations
-
 import re
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """Helpers for tests that do more in the nightly tier. CONTRIBUTING.md describes the three tiers."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Container, Iterable
 

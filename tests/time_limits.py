@@ -4,8 +4,6 @@ The limits only end endless loops, so they leave room for a busy computer. The l
 `pyproject.toml`.
 """
 
-from __future__ import annotations
-
 import faulthandler
 import os
 from functools import partial

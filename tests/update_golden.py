@@ -3,8 +3,6 @@
 Review the diff afterward, because a changed golden file means a change that users will see.
 """
 
-from __future__ import annotations
-
 import subprocess
 import sys
 

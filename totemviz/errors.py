@@ -1,7 +1,5 @@
 """The base class for errors that are caused by user input, and helpers for their messages."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable
 from difflib import get_close_matches

@@ -1,7 +1,5 @@
 """General-purpose formatting of times, counts, lists, and wrapped text."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Sized
 from datetime import UTC, datetime

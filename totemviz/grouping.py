@@ -1,7 +1,5 @@
 """Functions that divide a collection into groups."""
 
-from __future__ import annotations
-
 from bisect import bisect_left, bisect_right
 from collections.abc import Callable, Iterable, Sequence
 from typing import Protocol

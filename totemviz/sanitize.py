@@ -8,8 +8,6 @@ also keeps valid JSON valid.
 `totemviz.tui.terminal.line_filters` applies it to every line that is drawn.
 """
 
-from __future__ import annotations
-
 import io
 import os
 import re

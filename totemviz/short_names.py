@@ -1,7 +1,5 @@
 """Abbreviates host names while keeping them distinguishable."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection
 

@@ -6,8 +6,6 @@ scenarios, logs, and recordings only as the value of a variable. Jinja2 never ev
 Jinja2 is imported, and each template is compiled, on first use, so that commands start quickly.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field

@@ -3,8 +3,6 @@
 All durations are stored as integer nanoseconds. Sizes are in bytes.
 """
 
-from __future__ import annotations
-
 import re
 from typing import Self
 

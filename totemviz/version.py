@@ -3,8 +3,6 @@
 The caches hold the simulated runs of dials.
 """
 
-from __future__ import annotations
-
 import hashlib
 import subprocess
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """The solutions pass, and the starting files, the cheats, and the near misses fail for the right reason."""
 
-from __future__ import annotations
-
 import re
 
 import pytest

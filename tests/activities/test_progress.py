@@ -1,7 +1,5 @@
 """Tests for saving and resuming lesson progress."""
 
-from __future__ import annotations
-
 import asyncio
 import errno
 import os

@@ -1,7 +1,5 @@
 """The outcome blames the token and consensus timeouts only if the defaults would have spared a node."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """Tests for the outcome of a headless run and of repeated runs."""
 
-from __future__ import annotations
-
 import json
 import os
 import shlex

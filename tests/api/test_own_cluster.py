@@ -1,7 +1,5 @@
 """A user can give each node its own file system, and the cluster a redundant link."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """Tests for `simulate`, `Run`, and `load`, through the public names only."""
 
-from __future__ import annotations
-
 import inspect
 import subprocess
 import sys

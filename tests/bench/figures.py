@@ -5,8 +5,6 @@ Linux, which this needs, reports at least the memory of this script (about 60 MB
 also need tshark and lnav.
 """
 
-from __future__ import annotations
-
 import os
 import shlex
 import shutil

@@ -1,7 +1,5 @@
 """A generator of long journals in which the cluster's lines are rare, as on a real node."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from datetime import UTC, datetime, timedelta
 from pathlib import Path

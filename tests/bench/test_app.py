@@ -3,8 +3,6 @@
 Run `pytest -n0 tests/bench/test_app.py -s`, which prints the results. With `-k minimal`, it measures only the ratios.
 """
 
-from __future__ import annotations
-
 import statistics
 import time
 from collections.abc import Iterator

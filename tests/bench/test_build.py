@@ -3,8 +3,6 @@
 Run them with `pytest -n0 tests/bench/test_build.py --benchmark-only`.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 from collections.abc import AsyncIterator

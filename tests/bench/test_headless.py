@@ -3,8 +3,6 @@
 Both compare two processes on the same machine. The comparison of CPUs needs two idle CPUs.
 """
 
-from __future__ import annotations
-
 import os
 import sys
 from typing import Any

@@ -3,8 +3,6 @@
 Run `pytest -n0 tests/bench/test_history.py -s`, which prints the ratios of the CPU times.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable
 

@@ -4,8 +4,6 @@ Run `pytest -n0 tests/bench/test_puzzles.py --benchmark-only -s`. It prints the 
 its limit in CPU seconds.
 """
 
-from __future__ import annotations
-
 import gc
 import time
 from collections.abc import Callable, Iterator

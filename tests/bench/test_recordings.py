@@ -3,8 +3,6 @@
 Each compares the CPU times of two processes, which run in turn.
 """
 
-from __future__ import annotations
-
 import sys
 from pathlib import Path
 from statistics import median

@@ -4,8 +4,6 @@ Run `pytest -n0 tests/bench/test_simulation_speed.py`, which measures up to 64 n
 machine. The number of function calls per hop is independent of the machine, so it has a fixed limit.
 """
 
-from __future__ import annotations
-
 import cProfile
 import pstats
 import time

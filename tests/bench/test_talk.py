@@ -3,8 +3,6 @@
 Run `pytest -n0 tests/bench/test_talk.py --benchmark-only -s`.
 """
 
-from __future__ import annotations
-
 import subprocess
 import sys
 from pathlib import Path

@@ -4,8 +4,6 @@ Run `pytest -n0 tests/bench/test_timeline.py --benchmark-only`. With `TOTEMVIZ_S
 events and its memory use is checked.
 """
 
-from __future__ import annotations
-
 import os
 from functools import cache
 from pathlib import Path

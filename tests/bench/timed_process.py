@@ -1,7 +1,5 @@
 """Measures what a command costs, and when the app paints its output on a pseudoterminal."""
 
-from __future__ import annotations
-
 import os
 import re
 import subprocess

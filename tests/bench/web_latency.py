@@ -4,8 +4,6 @@ Startup is measured for a new user, up to the first question of a lesson. Each r
 processes, which depends less on machine load.
 """
 
-from __future__ import annotations
-
 import os
 import statistics
 import time

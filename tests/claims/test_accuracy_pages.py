@@ -1,7 +1,5 @@
 """Tests that the summaries in the manual's chapter "Accuracy" agree with the full results beside the tests."""
 
-from __future__ import annotations
-
 import re
 import tomllib
 from pathlib import Path

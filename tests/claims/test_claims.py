@@ -1,7 +1,5 @@
 """Tests that every absolute statement and every duration that we teach has evidence, and that the evidence holds."""
 
-from __future__ import annotations
-
 import os
 import re
 import tomllib

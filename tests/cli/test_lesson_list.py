@@ -1,7 +1,5 @@
 """Tests for the list of lessons that `totemviz lesson` prints."""
 
-from __future__ import annotations
-
 from tests.commands import run_totemviz
 from totemviz.activities.progress import ProgressStore
 

@@ -1,7 +1,5 @@
 """`totemviz export --slides`."""
 
-from __future__ import annotations
-
 import gc
 import re
 from base64 import b64encode

@@ -1,7 +1,5 @@
 """The `python -m tests.conformance CAPTURE` command, which compares our code with a recorded node."""
 
-from __future__ import annotations
-
 import sys
 from pathlib import Path
 

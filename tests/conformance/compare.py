@@ -14,8 +14,6 @@ Two fields aren't compared, because the protocol doesn't determine them: the tar
 uninitialized, and the token's backlog, which counts an invisible queue.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Iterator, Sequence
 from difflib import SequenceMatcher

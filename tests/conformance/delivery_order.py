@@ -8,8 +8,6 @@ transitional configuration (`ordering.deliver`). The exact delivery times aren't
 No capture shows the multicasts of a single-node ring.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections.abc import Iterator
 

@@ -1,7 +1,5 @@
 """Starting states for a replay: the start of the daemon, or a token visit of a running one."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from difflib import SequenceMatcher
 from enum import StrEnum

@@ -1,7 +1,5 @@
 """The recorded traffic of one node, and the corosync processes that ran on it."""
 
-from __future__ import annotations
-
 import re
 from bisect import bisect_left, bisect_right
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Replay of one recorded corosync process through our Totem state machine."""
 
-from __future__ import annotations
-
 import copy
 from bisect import bisect_left
 from collections import Counter, deque

@@ -1,7 +1,5 @@
 """The times at which each host was reachable. libknet drops data until a link to its sender is up."""
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from collections.abc import Sequence
 from itertools import pairwise

@@ -3,8 +3,6 @@
 The daemon receives what the real ring delivered, and the messages that it sends are collected.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Mapping
 
 from totemviz.protocols.corosync.conf import CorosyncConf, parse

@@ -4,8 +4,6 @@ A real process handles each input slightly late, and the recording shows how lat
 milliseconds later, exactly what our state machine would send now, then the input is handled at that later time.
 """
 
-from __future__ import annotations
-
 import copy
 from abc import ABC, abstractmethod
 from bisect import insort

@@ -9,8 +9,6 @@ messages. A process that started before the capture is placed in the first ring 
 are taken from the next joinlist.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator, Sequence
 

@@ -4,8 +4,6 @@ The command prints the manual's page, and writes a row for each capture to `resu
 captures in `tests/recording/data`, and every capture in `tests/recording/lab`.
 """
 
-from __future__ import annotations
-
 import re
 import sys
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Conformance tests of our protocol code against recorded and simulated nodes."""
 
-from __future__ import annotations
-
 import inspect
 import json
 from pathlib import Path

@@ -3,8 +3,6 @@
 The browser runs the same analyzer in `tests/web/test_analyzer.py`.
 """
 
-from __future__ import annotations
-
 import gzip
 import html
 import json

@@ -3,8 +3,6 @@
 Each note is attached to a step by words from its headline, so a note can't end up on another step unnoticed.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from totemviz.examples.demos import find_talk_path

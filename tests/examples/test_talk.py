@@ -1,7 +1,5 @@
 """The bundled talk is current, and it teaches what its description promises."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.examples.talk_script import render_talk

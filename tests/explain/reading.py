@@ -1,7 +1,5 @@
 """Helpers that make up logs, and open them as `totemviz explain` does."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Tests that `explain` states a conclusion if the lines support it, and only then."""
 
-from __future__ import annotations
-
 import json
 import re
 

@@ -1,7 +1,5 @@
 """Tests that each log line states its own fact, whichever other lines are missing."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterator

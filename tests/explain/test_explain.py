@@ -1,7 +1,5 @@
 """Tests for the facts that `explain` reports, and for the inference rules for logs."""
 
-from __future__ import annotations
-
 import json
 import re
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Tests that the names and quotes in a Markdown report stay text."""
 
-from __future__ import annotations
-
 import pytest
 from markdown_it import MarkdownIt
 

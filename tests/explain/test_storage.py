@@ -1,7 +1,5 @@
 """Tests for the messages about disks, ZFS pools, network storage, and hung tasks."""
 
-from __future__ import annotations
-
 import json
 import re
 

@@ -1,7 +1,5 @@
 """Tests that writes are atomic and that commands don't overwrite existing files."""
 
-from __future__ import annotations
-
 import os
 import signal
 import subprocess

@@ -7,8 +7,6 @@ The runner prints the simulated log and any differences in each daemon's message
 which `tests.ha.recorded` checks against real clusters.
 """
 
-from __future__ import annotations
-
 import re
 import sys
 from collections.abc import Iterable

@@ -7,8 +7,6 @@ and `killed by poweroff`. Messages that come from `Env/PVE2.pm` on a real node a
 The test case format, the commands, and the clock follow `PVE/HA/Sim/Hardware.pm` and `TestHardware.pm`.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable
 from pathlib import Path

@@ -3,8 +3,6 @@
 Usage: `python -m tests.ha.states`
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from totemviz.protocols.ha.crm import ClusterResourceManager

@@ -1,7 +1,5 @@
 """Tests that the simulated HA manager logs the same lines as the real one for the cases in `cases/`."""
 
-from __future__ import annotations
-
 import shutil
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Tests for the HA daemons running concurrently, with forks, sleeps, and watchdog-mux."""
 
-from __future__ import annotations
-
 import heapq
 import json
 from functools import partial

@@ -1,7 +1,5 @@
 """Tests for the interventions that affect guests, HA daemons, and watchdogs."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.sim.runs import find_events, run_cluster, seconds

@@ -1,7 +1,5 @@
 """Tests that simulated nodes and guests behave as in the recordings of a real HA cluster."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.ha import recorded

@@ -1,7 +1,5 @@
 """A node that runs Debian's corosync, with a CPG client that uses libcpg (`corosync/cpg.h`)."""
 
-from __future__ import annotations
-
 import ctypes as c
 import subprocess
 import sys

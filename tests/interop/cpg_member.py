@@ -1,7 +1,5 @@
 """A CPG client for both real and totemviz nodes, which sends messages and prints what it receives."""
 
-from __future__ import annotations
-
 import os
 import time
 import zlib

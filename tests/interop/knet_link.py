@@ -1,7 +1,5 @@
 """A minimal encrypted knet link, which is enough for real corosync nodes to accept a totemviz node."""
 
-from __future__ import annotations
-
 import struct
 from collections import defaultdict
 

@@ -4,8 +4,6 @@ Run this module in private namespaces, with a directory as its argument. Each in
 memberships and messages that it sees to a file in that directory.
 """
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

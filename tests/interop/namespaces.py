@@ -1,7 +1,5 @@
 """Runs commands in private namespaces, whose processes all end with the test, even if it is killed."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 from pathlib import Path

@@ -9,8 +9,6 @@ node, and `on 0` restores it. `stop 2` suspends corosync. `expect 1` runs `pvecm
 all links between the groups, and `heal 1` undoes the first cut.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import signal

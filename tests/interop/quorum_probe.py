@@ -4,8 +4,6 @@ Run this module in private namespaces, with a directory as its argument. It star
 the directory and prints a line such as `NAME True False`. Node IDs must start at 1. A QDevice gets a real QNetd server.
 """
 
-from __future__ import annotations
-
 import re
 import subprocess
 import sys

@@ -5,8 +5,6 @@ Run this module in private namespaces, with a directory as its argument. Each su
 `corosync-quorumtool` is written to `0.conf.status`, and so on.
 """
 
-from __future__ import annotations
-
 import shutil
 import subprocess
 import sys

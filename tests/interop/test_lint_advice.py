@@ -1,7 +1,5 @@
 """Tests that apply the fixes from `totemviz lint` and verify them with real corosync daemons."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from itertools import combinations, cycle, product

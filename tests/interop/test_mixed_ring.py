@@ -1,7 +1,5 @@
 """Tests that real corosync daemons accept a totemviz node as a member of their ring."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 from itertools import pairwise

@@ -1,7 +1,5 @@
 """Tests that a reload changes the quorum options in the same way as in real corosync."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from pathlib import Path

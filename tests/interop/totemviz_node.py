@@ -1,7 +1,5 @@
 """A node that runs the state machines of Totem and corosync on a real network."""
 
-from __future__ import annotations
-
 import os
 import select
 import signal

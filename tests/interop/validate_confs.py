@@ -4,8 +4,6 @@ Run this module in private namespaces, with the directory as its argument. It ac
 prints the name and the error message of each file that corosync rejects.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import subprocess

@@ -24,8 +24,6 @@ failure), 18, 29, and 36, and so does the simulation. `Violation.quirk` names th
 A checker reports nothing that its timeline doesn't show, so most of them are silent on recordings.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Any
 

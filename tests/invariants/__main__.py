@@ -1,7 +1,5 @@
 """Runs a scenario and reports violated invariants: `python -m tests.invariants SCENARIO`."""
 
-from __future__ import annotations
-
 import sys
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """The base class of the invariant checkers, and the violations that they report."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from typing import Any, ClassVar
 

@@ -4,8 +4,6 @@ An exchange is identified by its epoch. A node's current epoch is read from its 
 delivered might still be waiting in the node's queue.
 """
 
-from __future__ import annotations
-
 import re
 import struct
 from collections.abc import Mapping

@@ -4,8 +4,6 @@ Nothing is read from the state machines. For example, a node's received packets 
 it. This catches a state machine whose own bookkeeping is wrong.
 """
 
-from __future__ import annotations
-
 import struct
 from bisect import bisect_right
 from collections.abc import Callable

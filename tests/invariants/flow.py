@@ -1,7 +1,5 @@
 """Invariants of flow control: the send limits, and the token's `fcc` and `backlog` sums."""
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Mapping
 

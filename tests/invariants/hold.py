@@ -1,7 +1,5 @@
 """The token hold invariant: the token is held exactly while the ring is idle, for the hold time."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from tests.invariants.base import Handler, Invariant

@@ -1,7 +1,5 @@
 """Invariants of delivery: no invented, duplicated, altered, reordered, or missing packets."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from zlib import crc32
 

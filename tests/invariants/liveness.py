@@ -9,8 +9,6 @@ reported. To have liveness checked, a scenario must therefore end by restoring a
 waiting.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from itertools import combinations
 

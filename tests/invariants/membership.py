@@ -1,7 +1,5 @@
 """Invariants of forming a ring: agreement, the commit token, a common start, and clean lists."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from tests.invariants.base import Handler, Invariant

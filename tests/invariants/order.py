@@ -1,7 +1,5 @@
 """Invariants of ordering: total order across nodes, causality, and each sender's FIFO order."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from tests.invariants.base import Handler, Invariant

@@ -1,7 +1,5 @@
 """The reassembly invariant: a client receives exactly the message that was sent (41)."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from tests.invariants.base import Handler, Invariant

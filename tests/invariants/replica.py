@@ -4,8 +4,6 @@ Properties that a timeline doesn't show, such as digests, the database, and perm
 `tests/protocols/pmxcfs` and `tests/sim`.
 """
 
-from __future__ import annotations
-
 import struct
 from collections.abc import Mapping
 from typing import ClassVar

@@ -1,7 +1,5 @@
 """The retransmission invariant: a missing message is requested at the fifth visit, and not earlier."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from tests.invariants.base import Handler, Invariant

@@ -1,7 +1,5 @@
 """Invariants of ring IDs, and of when clients can use a ring."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from tests.invariants.base import Handler, Invariant

@@ -1,7 +1,5 @@
 """Invariants of the services: consistent CPG views, one quorate partition, and a stable quorum."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from tests.invariants.base import Handler, Invariant

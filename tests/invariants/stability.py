@@ -1,7 +1,5 @@
 """The aru invariant: no node frees a message that a member might still request."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from tests.invariants.base import Handler, Invariant

@@ -1,7 +1,5 @@
 """Invariants of the sync after a membership change: barriers (35) and equal groups (36)."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Mapping
 

@@ -1,7 +1,5 @@
 """Invariants of virtual synchrony: which nodes move to a new ring together, and with what history."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from tests.invariants.base import Handler, Invariant

@@ -1,7 +1,5 @@
 """Tests that the Totem checkers accept a correct run, and that each one detects a tampered run."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import cache
 from itertools import pairwise

@@ -1,7 +1,5 @@
 """Tests that the pmxcfs checkers accept a correct run and detect tampered runs."""
 
-from __future__ import annotations
-
 from functools import cache
 
 import msgspec

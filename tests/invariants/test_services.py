@@ -1,7 +1,5 @@
 """Tests that the service checkers accept correct runs of a full cluster and detect tampered runs."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from functools import cache
 

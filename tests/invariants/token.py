@@ -1,7 +1,5 @@
 """Invariants of the token: there is only one, it moves in ring order, and its numbers are consistent."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from tests.invariants.base import Handler, Invariant

@@ -4,8 +4,6 @@ Receivers reassemble the packets that they receive. This module does so once on 
 can be compared. Only recent packets are kept.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from totemviz.protocols.corosync.wire import PREFIX_SERVICES, ServiceMessage, decode

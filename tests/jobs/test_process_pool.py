@@ -1,7 +1,5 @@
 """A pool of processes leaves no trace in the program that opened it."""
 
-from __future__ import annotations
-
 import os
 import signal
 import subprocess

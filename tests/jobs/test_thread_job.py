@@ -1,7 +1,5 @@
 """Tests for jobs that run in a thread, and for the progress that a capture reports while it loads."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from concurrent.futures import CancelledError
 from threading import Event

@@ -1,7 +1,5 @@
 """Configuration files for the tests of `lint`."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from tests.paths import TESTS

@@ -1,7 +1,5 @@
 """Tests `lint` on configuration files from public reports. Each `case.toml` says what the report must contain."""
 
-from __future__ import annotations
-
 import re
 import tomllib
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Tests that `lint` accepts the same values of `ip_dscp` as corosync 3.1.10."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.lint.lint_cases import make_conf_text

@@ -1,7 +1,5 @@
 """Tests for the corosync.conf report: golden files, timeout formulas, votes, and each lint rule."""
 
-from __future__ import annotations
-
 import re
 from random import Random
 

@@ -1,9 +1,8 @@
 """Generates the reference page of the Python API from the signatures and docstrings of its public names."""
 
-from __future__ import annotations
-
 import inspect
 import re
+from annotationlib import Format, get_annotations
 from collections.abc import Callable, Iterator
 from textwrap import dedent
 
@@ -49,7 +48,7 @@ def _render_docstring(documented: object) -> Iterator[str]:
     for phrase, link in _LINKS.items():
         introduction = introduction.replace(phrase, link)
     yield introduction
-    types = inspect.get_annotations(documented) if isinstance(documented, type) else {}
+    types = get_annotations(documented, format=Format.STRING) if isinstance(documented, type) else {}
     for title, text in sections.items():
         if title == "Returns":
             yield f"**Returns:** {text}"
@@ -62,7 +61,7 @@ def _render_docstring(documented: object) -> Iterator[str]:
 
 
 def _format_signature(name: str, function: Callable[..., object]) -> str:
-    signature = inspect.signature(function)
+    signature = inspect.signature(function, annotation_format=Format.STRING)
     parameters = [
         parameter.replace(annotation=parameter.empty)
         for parameter in signature.parameters.values()
@@ -71,8 +70,7 @@ def _format_signature(name: str, function: Callable[..., object]) -> str:
     text = str(inspect.Signature(parameters))
     if len(text) > _MAX_SIGNATURE_LENGTH:
         text = "(\n    " + text[1:-1].replace(", ", ",\n    ") + ",\n)"
-    returned = inspect.formatannotation(signature.return_annotation).strip("'")  # It can be a string or a type.
-    return f"```python\n{name}{text} -> {returned.replace('Self', 'Run')}\n```"
+    return f"```python\n{name}{text} -> {signature.return_annotation.replace('Self', 'Run')}\n```"
 
 
 def render_api() -> Iterator[str]:

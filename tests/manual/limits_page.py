@@ -1,7 +1,5 @@
 """Generates the manual's page of limits on size and duration, from the constants that enforce them."""
 
-from __future__ import annotations
-
 from typing import TypeAliasType, get_args
 
 from totemviz.activities.dials import cache, chain, dial

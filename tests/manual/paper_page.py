@@ -1,7 +1,5 @@
 """Prints `assets/docs/accuracy/totem-paper.md`, which has commands where the website has links."""
 
-from __future__ import annotations
-
 from totemviz.examples.paper_scenarios import PAPER_PREFIX
 from totemviz.sim.scenario import Scenario
 from totemviz.web.paper_differences import render_markdown

@@ -4,8 +4,6 @@ Each picture is recorded twice, once for a desktop and once for a phone. This mo
 screen. The command also writes the figures of "How it works", which `tests.manual.figures` defines.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 import sys

@@ -1,7 +1,5 @@
 """Generates the pages of the manual that are derived from the code: `python -m tests.manual.reference`."""
 
-from __future__ import annotations
-
 import inspect
 import re
 from collections.abc import Callable, Iterable, Iterator

@@ -1,7 +1,5 @@
 """Tests that the figures of "How it works" are current and true, and that their links open the right moments."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """Tests that the samples, the figures, and the file formats in the guides match the program."""
 
-from __future__ import annotations
-
 import gzip
 import re
 from pathlib import Path

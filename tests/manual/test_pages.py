@@ -1,7 +1,5 @@
 """Tests that the README and the manual are current, that their links work, and that their commands run."""
 
-from __future__ import annotations
-
 import gzip
 import inspect
 import json

@@ -1,7 +1,5 @@
 """Tests that the pictures in the README and the manual show the current program."""
 
-from __future__ import annotations
-
 import re
 
 import pytest

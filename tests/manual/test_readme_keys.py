@@ -1,7 +1,5 @@
 """Tests that every key that the README names does what the README says."""
 
-from __future__ import annotations
-
 import re
 
 import pytest

@@ -1,7 +1,5 @@
 """Tests that the examples in the guide "What if?" run, and print what the guide shows."""
 
-from __future__ import annotations
-
 import doctest
 import re
 import shlex

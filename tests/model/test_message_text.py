@@ -1,7 +1,5 @@
 """Tests for the choice of the content that names a multicast."""
 
-from __future__ import annotations
-
 import pytest
 
 from totemviz.events.message_contents import MessageContent, Purpose

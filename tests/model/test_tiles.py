@@ -1,7 +1,5 @@
 """Tests of the tiles, their numbers, and the main chain."""
 
-from __future__ import annotations
-
 from itertools import pairwise
 
 import pytest

@@ -3,8 +3,6 @@
 The source is changed while it is imported, so no file is modified.
 """
 
-from __future__ import annotations
-
 import sys
 import tomllib
 from importlib.machinery import SourceFileLoader

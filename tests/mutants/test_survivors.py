@@ -1,7 +1,5 @@
 """Tests that the quick tier keeps noticing the random bugs that once survived it."""
 
-from __future__ import annotations
-
 import re
 import subprocess
 import sys

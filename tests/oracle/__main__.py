@@ -1,7 +1,5 @@
 """Compare what the views show with the simulated daemons. The exit code is 1 if there is a mismatch."""
 
-from __future__ import annotations
-
 import argparse
 import gc
 import re

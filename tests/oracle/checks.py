@@ -1,7 +1,5 @@
 """The three checks. Each takes a world and its spans, and describes every mismatch."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from totemviz.events.events import WORLD, TimerExpired

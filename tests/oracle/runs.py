@@ -1,7 +1,5 @@
 """The runs that the oracle checks: each fault alone, the demos, and random combinations."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from random import Random
 from typing import NamedTuple

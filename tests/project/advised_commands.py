@@ -6,8 +6,6 @@ anything else, it says what has to be achieved and links to the Proxmox VE manua
 An uppercase word is a placeholder for one argument. Options can be left out.
 """
 
-from __future__ import annotations
-
 READ_ONLY_COMMANDS = (
     "ceph -s",
     "ceph health detail",

@@ -3,8 +3,6 @@
 The titles and anchors are those of pve-docs 9.1.3.
 """
 
-from __future__ import annotations
-
 from totemviz.report.pve_manual import MANUAL_SECTIONS, ManualSection
 
 LINKED_SECTIONS = (

@@ -3,8 +3,6 @@
 The tests read every text file and string literal of the package, the lessons, and the manual, so new files are covered.
 """
 
-from __future__ import annotations
-
 import ast
 import html
 import re

@@ -1,7 +1,5 @@
 """Without the optional compression libraries, the errors name the extra that installs them."""
 
-from __future__ import annotations
-
 import sys
 
 import pytest

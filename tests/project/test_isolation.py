@@ -1,7 +1,5 @@
 """The tests never touch the progress and the sessions of the person who runs them."""
 
-from __future__ import annotations
-
 import pytest
 
 from totemviz.activities.progress import ProgressStore

@@ -1,7 +1,5 @@
 """The package's description works on PyPI, and has only the addresses that the build supplies."""
 
-from __future__ import annotations
-
 import re
 from email import message_from_string
 from email.message import Message

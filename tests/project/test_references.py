@@ -1,7 +1,5 @@
 """Tests that the files that comments and pages name exist, and that the manual's `journalctl` command works."""
 
-from __future__ import annotations
-
 import json
 import re
 import subprocess

@@ -1,7 +1,5 @@
 """Tests of the rules that the test suite itself follows."""
 
-from __future__ import annotations
-
 import os
 import re
 import subprocess

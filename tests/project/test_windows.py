@@ -1,7 +1,5 @@
 """The code that Windows needs, tested with imitations of its paths, encodings, and console."""
 
-from __future__ import annotations
-
 import io
 import re
 import signal

@@ -1,7 +1,5 @@
 """Helpers that read, write, and encrypt capture files for tests."""
 
-from __future__ import annotations
-
 import gzip
 import hmac
 import io

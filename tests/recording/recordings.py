@@ -1,7 +1,5 @@
 """Paths of the bundled captures, the example recordings, and the lab recordings, and a way to open them."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from itertools import combinations
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Tests that a capture's steps and outcome depend on what happens in it, rather than on the amount of traffic."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Iterator, Sequence
 from itertools import dropwhile, pairwise

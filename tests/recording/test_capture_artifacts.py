@@ -1,7 +1,5 @@
 """Tests that capture artifacts, such as duplicates and truncation, don't produce false events."""
 
-from __future__ import annotations
-
 import gzip
 import os
 import struct

@@ -1,7 +1,5 @@
 """Other forms of a capture give the same report as the clean file, or the report names the unreadable packets."""
 
-from __future__ import annotations
-
 import json
 import struct
 from functools import cache

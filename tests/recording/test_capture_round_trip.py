@@ -3,8 +3,6 @@
 Omissions aren't bugs, but each case names the states that its captures must show, so that reading nothing can't pass.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from pathlib import Path
 from random import Random

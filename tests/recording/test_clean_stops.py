@@ -1,7 +1,5 @@
 """A requested stop ranks below every unplanned problem, and an outcome omits what explains nothing."""
 
-from __future__ import annotations
-
 import gzip
 import re
 from pathlib import Path

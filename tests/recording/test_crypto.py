@@ -1,7 +1,5 @@
 """Tests for encrypted and compressed captures, with real datagrams, every cipher, and wrong keys."""
 
-from __future__ import annotations
-
 import bz2
 import lzma
 import zlib

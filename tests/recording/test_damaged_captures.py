@@ -1,7 +1,5 @@
 """Tests that damage is always reported, and that a capture is never read as proof of more than it shows."""
 
-from __future__ import annotations
-
 import gzip
 import json
 import random

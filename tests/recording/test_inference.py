@@ -1,7 +1,5 @@
 """Tests for event inference, using real captures and small synthetic ones."""
 
-from __future__ import annotations
-
 import struct
 from collections import Counter
 from collections.abc import Iterable

@@ -1,7 +1,5 @@
 """Tests that cross-check the captures, logs, and databases of real clusters."""
 
-from __future__ import annotations
-
 import calendar
 import datetime
 import gzip

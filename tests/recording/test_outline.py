@@ -1,7 +1,5 @@
 """A report doesn't depend on the packets and token visits that `totemviz explain` leaves out of the timeline."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.recording.recordings import SHIPPED

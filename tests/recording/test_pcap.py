@@ -1,7 +1,5 @@
 """Tests for reading valid and corrupt capture files, which dpkt writes or the tests build by hand."""
 
-from __future__ import annotations
-
 import gzip
 import lzma
 import random

@@ -1,7 +1,5 @@
 """What a replay of real captures opens with, and what its ring shows."""
 
-from __future__ import annotations
-
 import json
 import re
 from pathlib import Path

@@ -1,7 +1,5 @@
 """A recording has the steps of a simulation, as far as its packets show them."""
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from pathlib import Path

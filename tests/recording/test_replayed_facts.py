@@ -1,7 +1,5 @@
 """The replay of a simulation's packets has the same facts in the same order. One node's capture has no false facts."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from pathlib import Path
 from typing import NamedTuple

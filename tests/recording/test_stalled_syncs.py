@@ -1,7 +1,5 @@
 """Tests of rules L11 and C8, which detect a synchronization of pmxcfs that waits for a member."""
 
-from __future__ import annotations
-
 import os
 import re
 from collections.abc import Iterable

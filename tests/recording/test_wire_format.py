@@ -1,7 +1,5 @@
 """Tests that every recorded message decodes and encodes back to the same bytes."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

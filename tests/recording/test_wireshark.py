@@ -3,8 +3,6 @@
 To compare other captures, run `python -m tests.recording.test_wireshark CAPTURE...`.
 """
 
-from __future__ import annotations
-
 import re
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """Helpers that inspect the timeline of a recording."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable
 

@@ -1,7 +1,5 @@
 """The captures that tcpdump would make on the nodes of a simulated cluster."""
 
-from __future__ import annotations
-
 import struct
 from collections import Counter
 from collections.abc import Iterable

@@ -1,7 +1,5 @@
 """The `python -m tests.replica_export CAPTURE NODE DATABASE` command, which reconstructs a config.db."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from tempfile import TemporaryDirectory
 

@@ -1,7 +1,5 @@
 """Helpers that export a replica and read the rows of its database."""
 
-from __future__ import annotations
-
 import gzip
 import shutil
 import sqlite3

@@ -8,8 +8,6 @@ if the capture is incomplete, for example if the tree initially held more than a
 it read or stored a change. The database is then unverified until the next update from the leader.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import suppress
 from pathlib import Path

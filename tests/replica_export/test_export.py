@@ -1,7 +1,5 @@
 """Tests that replaying recorded CPG messages through our pmxcfs reproduces the real database."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

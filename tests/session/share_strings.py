@@ -1,7 +1,5 @@
 """Builds share strings from any text, including text that totemviz wouldn't write."""
 
-from __future__ import annotations
-
 import base64
 import zlib
 

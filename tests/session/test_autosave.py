@@ -1,7 +1,5 @@
 """Tests for autosaving sessions."""
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 

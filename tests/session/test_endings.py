@@ -1,7 +1,5 @@
 """Every action happens at the moment on the screen, and leads to an outcome within a few presses."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import replace
 from itertools import islice, product

@@ -6,8 +6,6 @@ letters give its colors (see `COLOR_LETTERS`). A capital letter stands for a sol
 To review a changed snapshot, read the diff of its text file. Accept it with `pytest --snapshot-update`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from typing import NamedTuple
 

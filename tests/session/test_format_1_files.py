@@ -3,8 +3,6 @@
 That version wrote the files in `data/format-1`, so don't update them.
 """
 
-from __future__ import annotations
-
 import shutil
 from pathlib import Path
 

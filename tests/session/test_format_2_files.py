@@ -4,8 +4,6 @@ Version 2.5 wrote the files in `data/format-2`, except `timed-faults` (2.4), `ov
 Don't update them.
 """
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """Tests of the timers and the recoveries that the simulator reports for HA."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.tui.sessions import simulate

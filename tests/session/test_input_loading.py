@@ -1,7 +1,5 @@
 """Tests for classifying and opening inputs, regardless of their order and packaging."""
 
-from __future__ import annotations
-
 import bz2
 import gzip
 import lzma

@@ -1,7 +1,5 @@
 """The steps and outcomes of resent tokens, lost messages, and test messages."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.tui.sessions import started

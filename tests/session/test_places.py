@@ -4,8 +4,6 @@ Each run is interrupted at a storage event of node C. The values in the boxes ar
 SQLite loads.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 import pytest

@@ -1,7 +1,5 @@
 """Tests what the rack and the trail show while the user steps through a write, a stall, and a resync."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import replace
 from itertools import pairwise

@@ -1,7 +1,5 @@
 """Tests of the reruns that show which actions an outcome depends on. The stories have more pairs of faults."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.tui.sessions import simulate

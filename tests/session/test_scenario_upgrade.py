@@ -1,7 +1,5 @@
 """The upgrade applies to what totemviz saved in an earlier format, and to nothing else."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

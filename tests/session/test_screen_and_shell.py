@@ -1,7 +1,5 @@
 """The outcome on the screen and that of a headless run agree."""
 
-from __future__ import annotations
-
 import pytest
 from hypothesis import Phase, example, given, settings
 from hypothesis import strategies as st

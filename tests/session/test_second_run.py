@@ -1,7 +1,5 @@
 """Tests for the second run, which tests a disk fault against a nearly full write-ahead log."""
 
-from __future__ import annotations
-
 import json
 import re
 import shlex

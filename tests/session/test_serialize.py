@@ -1,7 +1,5 @@
 """Tests for saving and restoring sessions as files and share strings."""
 
-from __future__ import annotations
-
 import random
 from pathlib import Path
 from typing import Any

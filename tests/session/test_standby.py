@@ -1,7 +1,5 @@
 """Tests that the standby shortens the replay for a new branch, and never changes its result."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 import pytest

@@ -1,7 +1,5 @@
 """One press shows one thing, and the other arrow key takes it back."""
 
-from __future__ import annotations
-
 from itertools import islice
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Tests for keeping chapters, and for saving them."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from pathlib import Path
 

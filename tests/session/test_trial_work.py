@@ -1,7 +1,5 @@
 """Tests that a trial does no work that only a long run or an interactive user needs."""
 
-from __future__ import annotations
-
 import zlib
 
 import pytest

@@ -1,7 +1,5 @@
 """Tests for the level of the write-ahead log at which repeated runs begin their disk faults."""
 
-from __future__ import annotations
-
 import json
 import shlex
 from itertools import pairwise

@@ -1,7 +1,5 @@
 """Steps through a run as a user does, and checks what the steps promise."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Sequence
 from itertools import pairwise

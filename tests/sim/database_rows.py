@@ -1,7 +1,5 @@
 """Helpers that read the rows of a database and of a tree in memory."""
 
-from __future__ import annotations
-
 import sqlite3
 from pathlib import Path
 

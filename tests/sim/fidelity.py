@@ -8,8 +8,6 @@ on two shared cores. Deterministic values must agree within 2%, and statistical 
 the speed of the machine are shown but not compared.
 """
 
-from __future__ import annotations
-
 import statistics
 from collections.abc import Callable
 from functools import cache

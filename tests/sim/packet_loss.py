@@ -3,8 +3,6 @@
 `python -m tests.sim.packet_loss` updates the table in the manual, which takes several minutes.
 """
 
-from __future__ import annotations
-
 import csv
 from concurrent.futures import ProcessPoolExecutor
 from functools import partial

@@ -4,8 +4,6 @@ Run `python -m tests.sim.qdevice_cases` to print the real and simulated results 
 random point in the heartbeat interval, so each case is simulated at several points.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from functools import cache

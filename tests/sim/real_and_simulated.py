@@ -5,8 +5,6 @@ with all rows. Most rows apply one search to both the recorded and the simulated
 `data/real-and-simulated.md`.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from datetime import datetime

@@ -1,7 +1,5 @@
 """Helpers that make recorded and simulated log lines comparable."""
 
-from __future__ import annotations
-
 import re
 from functools import cache
 from pathlib import Path

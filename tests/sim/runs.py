@@ -1,7 +1,5 @@
 """Helpers for tests that simulate a whole cluster."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from functools import cache
 from pathlib import Path

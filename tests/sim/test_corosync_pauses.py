@@ -4,8 +4,6 @@ The expected values come from a real three-node cluster with udpu and a token ti
 pve2 was stopped.
 """
 
-from __future__ import annotations
-
 import re
 from functools import cache
 

@@ -1,7 +1,5 @@
 """Tests for exporting config.db as a file that standard SQLite can read."""
 
-from __future__ import annotations
-
 import sqlite3
 from contextlib import closing
 from pathlib import Path

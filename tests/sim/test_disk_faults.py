@@ -1,7 +1,5 @@
 """Tests for clusters with full, failing, hung, or busy disks, and for kernel writeback."""
 
-from __future__ import annotations
-
 from typing import Literal
 
 import pytest

@@ -1,7 +1,5 @@
 """No fault is silently ignored: each one is refused, changes the run, or is reported as dormant."""
 
-from __future__ import annotations
-
 from functools import cache
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Tests that the simulation matches the real cluster within the published tolerances."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.sim.fidelity import MEASUREMENTS, TABLE_PATH, Measurement, format_table, is_within_tolerance

@@ -1,7 +1,5 @@
 """Tests that a simulated file behaves like a byte array, and that hosts share its pages."""
 
-from __future__ import annotations
-
 from hypothesis import given
 from hypothesis import strategies as st
 

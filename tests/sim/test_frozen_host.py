@@ -1,7 +1,5 @@
 """Tests that a frozen host starts nothing, and stops no guest, until the freeze ends."""
 
-from __future__ import annotations
-
 import pytest
 
 from totemviz.api.run import create_simulation

@@ -10,8 +10,6 @@ lab's tree is unknown, so the tolerance is 1.5%. The simulated counts are 3107, 
 larger gives 3107, 6768, and 7522.
 """
 
-from __future__ import annotations
-
 from random import Random
 
 import pytest

@@ -5,8 +5,6 @@ list, so the survivors keep a process of the dead node in their group. pmxcfs th
 state.
 """
 
-from __future__ import annotations
-
 from functools import cache
 
 import pytest

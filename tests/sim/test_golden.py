@@ -3,8 +3,6 @@
 To update the files, run `pytest --snapshot-update tests/sim/test_golden.py`.
 """
 
-from __future__ import annotations
-
 import tomllib
 from collections import Counter
 

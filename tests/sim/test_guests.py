@@ -1,7 +1,5 @@
 """Tests for the system calls and waits of the Proxmox VE guest commands."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.sim.runs import find_events, run_cluster

@@ -1,7 +1,5 @@
 """Tests for interventions on single packets, single links, and the timeouts of a running cluster."""
 
-from __future__ import annotations
-
 import msgspec
 import pytest
 

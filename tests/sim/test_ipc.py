@@ -1,7 +1,5 @@
 """Tests for a stopped or busy pmxcfs, which repeat experiments with corosync 3.1.7."""
 
-from __future__ import annotations
-
 from itertools import pairwise
 
 import pytest

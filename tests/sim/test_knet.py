@@ -1,7 +1,5 @@
 """Tests for knet's link state and the boot order. The expected times come from `lessons/recordings`."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.sim.runs import find_events, run_cluster, seconds

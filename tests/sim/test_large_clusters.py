@@ -1,7 +1,5 @@
 """Tests for the names and the memory use of large clusters."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.sim.runs import find_events, run_cluster, run_faults

@@ -1,7 +1,5 @@
 """Tests for flapping NICs, switch failures, and knet failover."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.paths import TESTS

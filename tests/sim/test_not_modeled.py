@@ -1,7 +1,5 @@
 """Tests that input which the simulator ignores is refused or reported."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

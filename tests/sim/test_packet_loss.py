@@ -1,7 +1,5 @@
 """Tests for packet loss, storms of join messages, and merges that fail repeatedly."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.sim.packet_loss import PAGE, ROWS, format_row, simulate_row

@@ -1,7 +1,5 @@
 """Tests for the scenarios that demonstrate where corosync differs from the Totem paper."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

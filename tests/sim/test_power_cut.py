@@ -1,7 +1,5 @@
 """Tests that a node recovers from a power loss at any point during 200 writes."""
 
-from __future__ import annotations
-
 import sqlite3
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Tests for the QDevice and for `pvecm expected` in a simulated cluster."""
 
-from __future__ import annotations
-
 import pytest
 
 from totemviz.events.events import NodeFenced, ToolAnswered

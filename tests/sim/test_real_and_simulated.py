@@ -1,7 +1,5 @@
 """Tests that the scenarios of the bundled recordings behave like the real clusters."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.sim.real_and_simulated import PAGE_PATH, build_tables, format_page

@@ -7,8 +7,6 @@ In the kill scenario, the nodes start so close together that none forms a ring o
 partition scenario is compared only from the cut onward, because the recorded boot order was random.
 """
 
-from __future__ import annotations
-
 import pytest
 
 from tests.sim.recorded_logs import (

@@ -8,8 +8,6 @@ whether the quorum or the CPG notification arrives first, and whether pmxcfs mus
 synchronizing.
 """
 
-from __future__ import annotations
-
 import re
 import tomllib
 from pathlib import Path

@@ -4,8 +4,6 @@ The levels of "Break the protocol" show the damage that each missing rule allows
 `tests/activities/puzzles/test_puzzles.py`.
 """
 
-from __future__ import annotations
-
 import pytest
 
 from tests.sim.runs import find_events, run_cluster, seconds

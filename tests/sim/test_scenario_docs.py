@@ -1,7 +1,5 @@
 """Tests for the scenario reference that `totemviz run --actions` prints."""
 
-from __future__ import annotations
-
 from itertools import takewhile
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Tests that a shutdown ends after the timeouts in the unit files."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """Tests that daemons are restarted as their unit files specify."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.sim.runs import find_events, run_faults

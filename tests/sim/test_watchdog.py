@@ -1,7 +1,5 @@
 """Tests for the HA agent lock and the watchdog, based on the pve-ha-manager sources."""
 
-from __future__ import annotations
-
 import itertools
 
 import pytest

@@ -1,7 +1,5 @@
 """Compares every time that a watchdog announces with what then happens."""
 
-from __future__ import annotations
-
 from random import Random
 
 import pytest

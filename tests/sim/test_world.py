@@ -1,7 +1,5 @@
 """Tests for the determinism of the simulation, scenario files, and stepping."""
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess

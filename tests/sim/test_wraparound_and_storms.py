@@ -1,7 +1,5 @@
 """Tests for sequence number wraparound and for event storms."""
 
-from __future__ import annotations
-
 import json
 import signal
 

@@ -1,7 +1,5 @@
 """Compares a hung disk on ZFS with real runs, and checks what else depends on the file system."""
 
-from __future__ import annotations
-
 import msgspec
 import pytest
 

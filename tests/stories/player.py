@@ -1,7 +1,5 @@
 """Opens the simulation or the recording of a story, and moves through it."""
 
-from __future__ import annotations
-
 import shlex
 from pathlib import Path
 

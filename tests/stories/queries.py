@@ -1,7 +1,5 @@
 """The output and the facts that a story can ask for. No other module of the runner reads tiles, causes, or outcomes."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Iterator
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Runs the commands of a story, and compares the results with its text."""
 
-from __future__ import annotations
-
 import difflib
 import textwrap
 from itertools import takewhile

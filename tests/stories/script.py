@@ -1,7 +1,5 @@
 """Reads and writes the text of a story."""
 
-from __future__ import annotations
-
 import shlex
 from dataclasses import dataclass, field
 from itertools import takewhile

@@ -1,7 +1,5 @@
 """Checks that the statements about any run are true. They apply at every moment at which a story stops."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 

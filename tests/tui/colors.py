@@ -1,7 +1,5 @@
 """Measures how colors look: their contrast, and their appearance with each type of color vision."""
 
-from __future__ import annotations
-
 from operator import mul
 
 from rich.color import Color

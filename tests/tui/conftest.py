@@ -1,7 +1,5 @@
 """Fixtures that make the tests of the UI independent of the computer and of its speed."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """A simulated user who operates the app and reads its screen. No method depends on timing."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager

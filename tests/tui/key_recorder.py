@@ -1,7 +1,5 @@
 """A screen recorder that presses keys, for tests and for the pictures of the manual."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 

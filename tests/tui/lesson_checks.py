@@ -1,7 +1,5 @@
 """Helpers that follow a lesson's instructions, and that check its picture along the way."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import replace
 

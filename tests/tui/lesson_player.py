@@ -1,7 +1,5 @@
 """Helpers that open and play a lesson in the app."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable
 

@@ -3,8 +3,6 @@
 Source: `drivers/tty/vt/vt.c: csi_m, build_attr, default_red`, and `drivers/tty/vt/cp437.uni`.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from dataclasses import dataclass

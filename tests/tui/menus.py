@@ -1,7 +1,5 @@
 """Situations and results that the tests of the menus share."""
 
-from __future__ import annotations
-
 from tests.tui.harness import User
 from tests.tui.sessions import started
 from totemviz.events.events import DatagramDropped, Event, NodeInfo

@@ -1,7 +1,5 @@
 """Simulations that several UI tests share."""
 
-from __future__ import annotations
-
 from totemviz.api.run import create_simulation
 from totemviz.api.scenario_builder import ClusterOptions, build_scenario
 from totemviz.jobs import run_job

@@ -1,7 +1,5 @@
 """Reads the HTML file of the slides without a browser."""
 
-from __future__ import annotations
-
 import re
 from base64 import b64decode
 from html import unescape

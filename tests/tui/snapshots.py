@@ -1,7 +1,5 @@
 """Helpers that compare pictures and screens with their snapshots."""
 
-from __future__ import annotations
-
 from syrupy.assertion import SnapshotAssertion
 from syrupy.extensions.single_file import SingleFileSnapshotExtension, WriteMode
 

@@ -1,7 +1,5 @@
 """Reads the source panel from the screen."""
 
-from __future__ import annotations
-
 from tests.tui.harness import User
 
 

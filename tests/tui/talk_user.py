@@ -1,7 +1,5 @@
 """Helpers that open, present, and read a talk in the app."""
 
-from __future__ import annotations
-
 import shutil
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Tests of "Write your own Totem," through its keys and the learner's file."""
 
-from __future__ import annotations
-
 import asyncio
 import re
 import socket

@@ -1,7 +1,5 @@
 """Playing with the ring: sending messages, and acting on nodes and packets with the keyboard or the mouse."""
 
-from __future__ import annotations
-
 import pytest
 from textual import events
 from textual.geometry import Region

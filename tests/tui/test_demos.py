@@ -1,7 +1,5 @@
 """Demos, and the way from a demo to the comparison of the host models and back."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.tui.harness import drive

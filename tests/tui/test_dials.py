@@ -1,7 +1,5 @@
 """Tests that turn dials on their screen."""
 
-from __future__ import annotations
-
 import re
 from itertools import product
 

@@ -1,7 +1,5 @@
 """The last screen of a step in the lessons about failures shows what the simulated daemons really do."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import AsyncIterator
 from pathlib import Path

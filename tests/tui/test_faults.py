@@ -1,7 +1,5 @@
 """Changing the cluster: the fault menu, typed parameters, writes, undo, and branches."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.tui.harness import drive, open_sandbox

@@ -1,7 +1,5 @@
 """The UI loads only what its first frame needs."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 

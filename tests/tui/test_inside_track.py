@@ -1,7 +1,5 @@
 """The lessons of the track "Inside Totem and pmxcfs," and the parts of the UI that only they use."""
 
-from __future__ import annotations
-
 import re
 
 import pytest

@@ -1,7 +1,5 @@
 """How the user opens the inspector, and when it is open by default."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.tui.harness import drive

@@ -1,7 +1,5 @@
 """Plays every journey through the real interface. `tests/stories/README.md` describes the format."""
 
-from __future__ import annotations
-
 from itertools import takewhile
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """A talk loses nothing when another session takes its place on the screen."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """Lessons in the UI: every lesson can be finished and shows its evidence, and the frame follows the lesson."""
 
-from __future__ import annotations
-
 import re
 import shutil
 from itertools import pairwise

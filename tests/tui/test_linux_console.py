@@ -1,7 +1,5 @@
 """Real screens are readable on the Linux console, which is the screen of a Proxmox VE node."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from itertools import chain, groupby, product
 

@@ -1,7 +1,5 @@
 """What each menu offers, and what its entries do to the simulated cluster."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.tiers import mark_all_but

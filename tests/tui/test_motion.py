@@ -1,7 +1,5 @@
 """Tests the motion between two steps by using real keys and settings. The clock is fake."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager

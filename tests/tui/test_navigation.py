@@ -1,7 +1,5 @@
 """Moving through time and between the views, with the keyboard and with the mouse."""
 
-from __future__ import annotations
-
 from itertools import count
 from types import SimpleNamespace
 

@@ -1,7 +1,5 @@
 """An admin describes a homelab in the app, and tries a backup and a switch outage on it."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.tui.harness import User, drive

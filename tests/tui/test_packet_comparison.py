@@ -1,7 +1,5 @@
 """Comparing two futures: which run and which view `c` chooses, the differences, and the way to a packet and back."""
 
-from __future__ import annotations
-
 import re
 
 import pytest

@@ -1,7 +1,5 @@
 """Tests that play the levels of "Break the protocol" on their screen."""
 
-from __future__ import annotations
-
 import re
 from random import Random
 

@@ -4,8 +4,6 @@
 with directories that can't be written.
 """
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Awaitable, Callable, Sequence
 from pathlib import Path

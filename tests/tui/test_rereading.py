@@ -1,7 +1,5 @@
 """Tests rereading a lesson, showing an answer beside its explanation, and skipping a run."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

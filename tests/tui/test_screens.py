@@ -1,7 +1,5 @@
 """Snapshots of the whole screen. To accept a change, run `pytest tests/tui --snapshot-update` and read the diff."""
 
-from __future__ import annotations
-
 from itertools import count
 from time import monotonic
 from types import SimpleNamespace

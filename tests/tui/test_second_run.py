@@ -1,7 +1,5 @@
 """Tests for the second run of a disk fault on the screen."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.tui.harness import drive

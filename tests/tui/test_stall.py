@@ -1,7 +1,5 @@
 """Tests of the stall screen and of the lessons that run on it. The screen's clock is a fake one."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The start screen, and opening, saving, and resuming sessions."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

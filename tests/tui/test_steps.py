@@ -1,7 +1,5 @@
 """The keys that step and play, and the picture that they follow."""
 
-from __future__ import annotations
-
 import time
 
 import pytest

@@ -1,7 +1,5 @@
 """Keeping, presenting, editing, and saving a talk with the keyboard."""
 
-from __future__ import annotations
-
 import asyncio
 from pathlib import Path
 from tempfile import TemporaryDirectory

@@ -1,7 +1,5 @@
 """Slow terminals aren't flooded with frames, and terminals with 256 colors keep the hues."""
 
-from __future__ import annotations
-
 from types import SimpleNamespace
 
 import pytest

@@ -1,7 +1,5 @@
 """Text is readable in every theme and at every color depth, and the hues are distinguishable."""
 
-from __future__ import annotations
-
 from itertools import combinations, product
 from math import dist
 

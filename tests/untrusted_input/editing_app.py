@@ -8,8 +8,6 @@ The arguments are a mode and the path of a file that the app creates when it is 
     blocked    Like "unsaved", but then block the event loop on a terminal that accepts no output.
 """
 
-from __future__ import annotations
-
 import asyncio
 import signal
 import sys

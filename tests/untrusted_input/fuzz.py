@@ -4,8 +4,6 @@ Each input runs in a worker process. It must produce a result or a one-line erro
 characters, within 10 s of CPU time and 1 GB of memory. Failing inputs are saved, and `--replay FILE` runs one again.
 """
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import io

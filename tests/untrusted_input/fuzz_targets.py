@@ -1,7 +1,5 @@
 """The fuzz targets. Each entry of `FUZZ_TARGETS` provides valid samples and the command to run."""
 
-from __future__ import annotations
-
 import base64
 import gzip
 import os

@@ -1,7 +1,5 @@
 """A pseudoterminal that runs a command, sends keys, and records the output."""
 
-from __future__ import annotations
-
 import os
 import re
 import select

@@ -1,7 +1,5 @@
 """Short logs of many kinds of incidents, which the fuzzer mutates."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

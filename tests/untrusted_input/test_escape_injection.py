@@ -1,7 +1,5 @@
 """Tests that untrusted text can't send escape sequences through tabs, dialogs, or the clipboard."""
 
-from __future__ import annotations
-
 import base64
 import json
 import re

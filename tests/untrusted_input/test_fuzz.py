@@ -1,7 +1,5 @@
 """A short, deterministic run of every fuzz target, and tests of the fuzzer itself."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Callable
 from pathlib import Path

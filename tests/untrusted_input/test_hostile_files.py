@@ -1,7 +1,5 @@
 """Tests that damaged or crafted files cause neither a traceback, nor unbounded work, nor a clean result."""
 
-from __future__ import annotations
-
 import gzip
 import io
 import json

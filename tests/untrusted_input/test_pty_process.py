@@ -1,7 +1,5 @@
 """Tests for the pseudoterminal that other tests use."""
 
-from __future__ import annotations
-
 from itertools import count
 
 from tests.untrusted_input.pty_process import PtyProcess

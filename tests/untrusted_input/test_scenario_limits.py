@@ -1,7 +1,5 @@
 """Tests that untrusted scenarios can't read arbitrary files or exhaust resources."""
 
-from __future__ import annotations
-
 import gzip
 import os
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Tests that the user's work survives every kind of exit, or that the app warns in advance."""
 
-from __future__ import annotations
-
 import os
 import re
 import shlex

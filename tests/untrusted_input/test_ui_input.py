@@ -1,7 +1,5 @@
 """Tests of the UI with tiny windows, invalid file names, and huge pastes."""
 
-from __future__ import annotations
-
 import pytest
 from textual.widgets import Input, Label
 

@@ -1,7 +1,5 @@
 """Runs in which one mechanism of the protocols is at work. Each function returns a session at the end of its run."""
 
-from __future__ import annotations
-
 from tests.views.cluster.situations import at, simulate
 from totemviz.session.session import Session
 from totemviz.sim import interventions as do

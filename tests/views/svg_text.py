@@ -1,7 +1,5 @@
 """Reads the text that a browser would show for an animated SVG image."""
 
-from __future__ import annotations
-
 import re
 from xml.etree import ElementTree
 

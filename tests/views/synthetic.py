@@ -3,8 +3,6 @@
 It lets tests draw the pages without running the simulator. The packets have the real wire format.
 """
 
-from __future__ import annotations
-
 from totemviz.events import events as ev
 from totemviz.events.timeline import Timeline
 from totemviz.jobs import Job

@@ -3,8 +3,6 @@
 `python -m tests.web.browser --help` shows how to play lessons at any window size and measure how long they take.
 """
 
-from __future__ import annotations
-
 import re
 import time
 from collections.abc import Callable, Iterator

@@ -6,8 +6,6 @@ Every glyph must be exactly one cell wide. DejaVu Sans Mono lacks the circled di
 are copied from DejaVu Sans and scaled to fit. The hourglass ⏳ is two cells wide, and is drawn by this script.
 """
 
-from __future__ import annotations
-
 import sys
 from pathlib import Path
 

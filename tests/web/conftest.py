@@ -1,7 +1,5 @@
 """The fixtures of the browser tests."""
 
-from __future__ import annotations
-
 import os
 from http.server import SimpleHTTPRequestHandler
 from pathlib import Path

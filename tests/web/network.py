@@ -1,7 +1,5 @@
 """Makes the test server refuse or hold back single files, as a poor connection would."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 from http import HTTPStatus

@@ -1,7 +1,5 @@
 """A web server that behaves like GitHub Pages, so that the tests see the downloads that visitors get."""
 
-from __future__ import annotations
-
 import gzip
 import re
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """The website's analyzer only collects inputs, so a real browser shows what the commands print for the same files."""
 
-from __future__ import annotations
-
 import bz2
 import gzip
 import lzma

@@ -4,8 +4,6 @@ Most checks share one browser session, because starting the simulator takes a lo
 tools, which aren't part of the `test` extra, are missing.
 """
 
-from __future__ import annotations
-
 import hashlib
 import re
 import shutil

@@ -1,7 +1,5 @@
 """Tests of the static pages of the built website, including the manual."""
 
-from __future__ import annotations
-
 import re
 import struct
 from html import unescape

@@ -1,7 +1,5 @@
 """Each file that the website downloads fails, is delayed, and then arrives."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Controls a figure of the manual and the recording on the home page in Chromium."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 from typing import Any

@@ -1,7 +1,5 @@
 """A reload, a link, and the browser's Back button go where the visitor expects."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The parts of the website that can be tested without Node.js and a browser."""
 
-from __future__ import annotations
-
 import asyncio
 import gzip
 import importlib

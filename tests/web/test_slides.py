@@ -1,7 +1,5 @@
 """The exported slides in Chromium, and talks in the web version."""
 
-from __future__ import annotations
-
 import asyncio
 import re
 from collections.abc import Iterator

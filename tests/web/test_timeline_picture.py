@@ -1,7 +1,5 @@
 """The Timeline picture on the log analyzer's page, and the link that shares it."""
 
-from __future__ import annotations
-
 import base64
 import json
 import re

@@ -4,8 +4,6 @@ An assignment is a TOML file. It fixes the cluster, lists what the student can a
 The format is described in `assets/docs/guides/teaching.md`.
 """
 
-from __future__ import annotations
-
 import re
 import textwrap
 from collections.abc import Iterator

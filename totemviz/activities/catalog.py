@@ -3,8 +3,6 @@
 A challenge is built from the `diagnose` lesson, so it has no file of its own.
 """
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from totemviz.activities.lessons.challenges import CHALLENGE_LESSON, CHALLENGE_PREFIX, list_challenges

@@ -7,8 +7,6 @@ Each entry in `where` is either a value that the field must equal, or a table of
 such as `"12s"`.
 """
 
-from __future__ import annotations
-
 import operator
 from collections.abc import Callable, Sequence
 from typing import Any, NamedTuple

@@ -7,8 +7,6 @@ Several instances of the app can be open at once, so each instance rereads the f
 the lessons that it changed. An unreadable file is reported, and never overwritten.
 """
 
-from __future__ import annotations
-
 from itertools import count
 from pathlib import Path
 

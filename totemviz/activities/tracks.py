@@ -1,7 +1,5 @@
 """The tracks of the course, which put the bundled lessons in order. They are defined in `tracks.toml`."""
 
-from __future__ import annotations
-
 import tomllib
 from collections.abc import Collection
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Checks of the durations and event kinds that users pass to the API."""
 
-from __future__ import annotations
-
 from totemviz.errors import UserError, suggest_names
 from totemviz.events.events import BODY_BY_KIND
 from totemviz.sim.scenario_limits import MAX_RUN_NS

@@ -1,7 +1,5 @@
 """Pictures of the Cluster and Timeline views for notebooks and files."""
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """The part of the API that reads events, which is the same for simulations and for recordings of real clusters."""
 
-from __future__ import annotations
-
 import os
 import warnings
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Builds a scenario from the arguments of `totemviz.simulate`, which are also the options of `totemviz run`."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path

@@ -1,7 +1,5 @@
 """`totemviz assignment`: hands out the assignments of a course, and checks the answers."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import TYPE_CHECKING
 

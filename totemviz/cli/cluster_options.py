@@ -1,7 +1,5 @@
 """The options of `run` and `export` that describe a simulated cluster and its faults."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any
 

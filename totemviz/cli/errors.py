@@ -1,7 +1,5 @@
 """Exit codes, and the conversion of exceptions to one-line error messages."""
 
-from __future__ import annotations
-
 import errno
 import sys
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """The `--example` option, which selects a bundled recording instead of files."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import click

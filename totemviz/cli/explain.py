@@ -1,7 +1,5 @@
 """`totemviz explain`: reports what the logs and captures of a real cluster show."""
 
-from __future__ import annotations
-
 import os
 import shlex
 import sys

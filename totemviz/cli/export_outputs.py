@@ -1,7 +1,5 @@
 """Writes the outputs of `totemviz export` for a simulation or a recording."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import TYPE_CHECKING
 

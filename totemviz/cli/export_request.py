@@ -1,7 +1,5 @@
 """The outputs that `totemviz export` was asked for, and the checks that make it fail before it does any work."""
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 from typing import TYPE_CHECKING, NamedTuple

@@ -1,7 +1,5 @@
 """Opens the input files of a command, and selects the command when the user passes only files."""
 
-from __future__ import annotations
-
 import os
 import stat
 import sys

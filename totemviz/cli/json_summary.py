@@ -1,7 +1,5 @@
 """The summaries that `--json` prints for a headless run and for a replay."""
 
-from __future__ import annotations
-
 import hashlib
 from collections import Counter
 from typing import Any

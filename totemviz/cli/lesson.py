@@ -3,8 +3,6 @@
 The command also handles levels and challenges.
 """
 
-from __future__ import annotations
-
 from collections.abc import Coroutine
 from itertools import chain
 from typing import TYPE_CHECKING

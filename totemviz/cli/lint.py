@@ -1,7 +1,5 @@
 """`totemviz lint`: checks a corosync.conf."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import click

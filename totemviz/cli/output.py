@@ -4,8 +4,6 @@ This is the only module of the command line that writes to the terminal. It esca
 (see `totemviz.sanitize`), so untrusted input can't forge lines or send commands to the terminal.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import shutil

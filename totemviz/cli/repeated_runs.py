@@ -1,7 +1,5 @@
 """`totemviz run --runs N`: repeats a scenario, and prints the range of its outcomes."""
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Generator
 from contextlib import closing

@@ -1,7 +1,5 @@
 """`totemviz settings`: shows the current settings and where they are stored."""
 
-from __future__ import annotations
-
 import click
 
 from totemviz.cli.output import print_line, print_lines

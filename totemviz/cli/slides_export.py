@@ -1,7 +1,5 @@
 """Writes the slides of `totemviz export --slides`."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import TYPE_CHECKING
 

@@ -1,7 +1,5 @@
 """The options of `export` that write SVG images."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable
 from pathlib import Path

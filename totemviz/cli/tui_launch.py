@@ -1,7 +1,5 @@
 """Checks that the terminal UI can run, and prints its messages after it exits."""
 
-from __future__ import annotations
-
 import os
 import sys
 from collections.abc import Awaitable

@@ -1,7 +1,5 @@
 """Defines what each type of intervention affects and how to describe it. The data is in `actions.toml`."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 from enum import StrEnum, auto
 from functools import cache

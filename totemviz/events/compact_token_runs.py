@@ -6,8 +6,6 @@ are generated only when they are read.
 The token's `aru` ("all received up to") is the sequence number up to which the node `aru_addr` has every message.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 import msgspec

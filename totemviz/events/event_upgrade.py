@@ -4,8 +4,6 @@ If you rename a kind of event or a field, increase `EVENT_FORMAT`, and add the o
 events too, so also increase `PROGRESS_FORMAT`.
 """
 
-from __future__ import annotations
-
 import re
 
 import msgspec

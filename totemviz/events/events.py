@@ -12,8 +12,6 @@ A body's `tag` is its kind. Users write kinds in lessons, scripts, and the break
 a kind or a field, see `event_upgrade`.
 """
 
-from __future__ import annotations
-
 from enum import StrEnum
 from functools import reduce
 from operator import or_

@@ -3,8 +3,6 @@
 `totemviz.events.events` registers them and makes them available with all other events.
 """
 
-from __future__ import annotations
-
 from totemviz.protocols.totem.effects import Observation
 
 

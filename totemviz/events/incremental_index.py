@@ -1,7 +1,5 @@
 """The base class of indexes that process each event of a growing timeline once."""
 
-from __future__ import annotations
-
 from totemviz.events.events import Event
 from totemviz.events.timeline import Timeline
 

@@ -1,7 +1,5 @@
 """The list of the memberships that the nodes installed in a run or a capture."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 import msgspec

@@ -1,7 +1,5 @@
 """Assigns each faulty link to a node, so that simulations and captures report a fault in the same way."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterable
 
 from totemviz.events.status import Part, State, Status

@@ -4,8 +4,6 @@ Each side of a partition removes the other from its own membership. To keep the 
 side is reported as removed. If neither side is larger, the nodes are reported as separated.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 
 from totemviz.events.status import Part, State, Status

@@ -4,8 +4,6 @@
 message. A multicast is one totempg packet, whose pieces are whole messages or fragments of a large message.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable
 from enum import StrEnum, auto

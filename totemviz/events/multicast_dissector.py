@@ -4,8 +4,6 @@ A totempg packet holds messages of corosync's services. One service, CPG, carrie
 DCDB (distributed configuration database) group to replicate /etc/pve.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import suppress
 from enum import IntEnum

@@ -6,8 +6,6 @@ part reports whenever its state changes, and a recording produces reports for th
 views read.
 """
 
-from __future__ import annotations
-
 from enum import StrEnum, auto
 
 from totemviz.protocols.totem.effects import Observation

@@ -1,7 +1,5 @@
 """Parses and fills in *wordings*, the text templates in `states.toml`. No other module parses them."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Collection, Mapping
 

@@ -1,7 +1,5 @@
 """The demo scenarios and the example talk, which are bundled with the lessons."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from totemviz.fileio.lessons_directory import find_lessons_dir

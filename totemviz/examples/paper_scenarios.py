@@ -1,7 +1,5 @@
 """The bundled scenarios that show where corosync differs from the Totem paper. Each difference is called a quirk."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import msgspec

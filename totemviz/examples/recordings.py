@@ -1,7 +1,5 @@
 """The example recordings of real clusters, which are bundled with the lessons."""
 
-from __future__ import annotations
-
 import tomllib
 from collections.abc import Callable
 from dataclasses import dataclass

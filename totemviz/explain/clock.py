@@ -1,7 +1,5 @@
 """The times in a report, which match those in the user's logs."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime, timedelta, timezone
 
 from totemviz.recording.logs.timestamps import has_date

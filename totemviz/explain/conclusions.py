@@ -5,8 +5,6 @@ same numbers keep appearing". If the other lines show whether that condition hol
 instead.
 """
 
-from __future__ import annotations
-
 import re
 from bisect import bisect_left, bisect_right
 from collections.abc import Callable, Iterator, Sequence

@@ -3,8 +3,6 @@
 The report lists an incident's main tiles as *steps*.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from functools import cached_property
 from operator import attrgetter

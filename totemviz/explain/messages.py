@@ -3,8 +3,6 @@
 A *message* is an entry in the catalog of known log messages. Many lines can be occurrences of the same message.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Iterable, Sequence
 from typing import NamedTuple

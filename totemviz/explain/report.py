@@ -6,8 +6,6 @@ The report lists the *steps* of the worst incident, and explains the other notab
 *message*, which is an entry in the catalog of known log messages.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Any
 

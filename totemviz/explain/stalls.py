@@ -1,7 +1,5 @@
 """Describes a stalled membership change, which also blocks the healthy nodes."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from totemviz.events.status import State

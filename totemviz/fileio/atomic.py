@@ -1,7 +1,5 @@
 """Atomic file writes, and early checks that an output file can be written."""
 
-from __future__ import annotations
-
 import errno
 import os
 import stat

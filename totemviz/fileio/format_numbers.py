@@ -1,7 +1,5 @@
 """The `format` key, which says which upgrades a stored file needs."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from totemviz.errors import UserError

@@ -1,7 +1,5 @@
 """Input from files and pipes, as streams with automatic decompression."""
 
-from __future__ import annotations
-
 import io
 import os
 import stat

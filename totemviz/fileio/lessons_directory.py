@@ -1,7 +1,5 @@
 """Location of the lesson files in an installed package or a source checkout."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 _PACKAGE_DIR = Path(__file__).resolve().parent.parent

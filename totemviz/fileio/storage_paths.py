@@ -1,7 +1,5 @@
 """Locations of the user's settings, saved state, and cache."""
 
-from __future__ import annotations
-
 import os
 from contextlib import suppress
 from glob import glob

@@ -4,8 +4,6 @@ Scenarios, lessons, and settings use this loader. They might be untrusted, so in
 exhaust memory is rejected before parsing.
 """
 
-from __future__ import annotations
-
 import re
 import tomllib
 from collections.abc import Callable

@@ -3,8 +3,6 @@
 A file is recognized by the start of its decompressed content, never by its name.
 """
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from enum import Enum

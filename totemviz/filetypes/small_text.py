@@ -1,7 +1,5 @@
 """Size-limited reading of hand-written text files, which names a file of the wrong type."""
 
-from __future__ import annotations
-
 import errno
 import os
 from pathlib import Path

@@ -5,8 +5,6 @@ iterated. To cancel a job, close the generator. The work between two progress re
 documents otherwise, it makes no visible change before its last chunk.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Generator, Sized
 from contextlib import closing
 

@@ -1,7 +1,5 @@
 """A pool of child processes for simulations, which ends as soon as its results are no longer needed."""
 
-from __future__ import annotations
-
 import gc
 import os
 import signal

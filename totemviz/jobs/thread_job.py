@@ -1,7 +1,5 @@
 """A job that runs in a background thread. See `totemviz.jobs` for what a job is."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from concurrent.futures import CancelledError, Future, wait
 from threading import Event, Thread

@@ -1,7 +1,5 @@
 """Queries about a corosync.conf that several parts of the linter share."""
 
-from __future__ import annotations
-
 import msgspec
 
 from totemviz.protocols.corosync.conf import CorosyncConf

@@ -4,8 +4,6 @@ The key is new in corosync 3.1.10. Earlier versions ignore it, so only `lint` re
 simulator accepts the file.
 """
 
-from __future__ import annotations
-
 import re
 
 from totemviz.protocols.corosync.conf import ConfError, CorosyncConf

@@ -6,8 +6,6 @@ module therefore simulates the configured cluster, isolates nodes, and checks wh
 A trial is one such experiment. It isolates a group of nodes, waits for the new memberships, and reconnects the nodes.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 
 import msgspec

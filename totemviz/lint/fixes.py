@@ -3,8 +3,6 @@
 `tests/interop` checks that real corosync daemons accept the edited files.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterable, Sequence
 

@@ -5,8 +5,6 @@ mistake, and its text in `rules.toml` explains the consequence and the fix. More
 `link_rules`.
 """
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Collection, Iterator

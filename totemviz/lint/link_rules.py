@@ -4,8 +4,6 @@ Each rule yields warnings whose texts are in `rules.toml`. The keyword arguments
 those texts.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from ipaddress import IPv4Address, IPv6Address, ip_address, ip_network
 

@@ -4,8 +4,6 @@ A rule returns None, or a warning whose text is in `rules.toml`. The keyword arg
 variables of that text. `conf.quorum.device` is the number of votes of the QDevice, or None if there is no QDevice.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 import msgspec

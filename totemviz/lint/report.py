@@ -3,8 +3,6 @@
 Each number comes from one of corosync's formulas, and the report shows the calculation so that an admin can follow it.
 """
 
-from __future__ import annotations
-
 import codecs
 import re
 from collections.abc import Iterator, Sequence

@@ -1,7 +1,5 @@
 """The timeouts that result from a corosync.conf, with the calculations that corosync uses."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import suppress
 from typing import NamedTuple

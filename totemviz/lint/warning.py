@@ -1,7 +1,5 @@
 """The warning that a lint rule returns, with its severity and its text from `rules.toml`."""
 
-from __future__ import annotations
-
 import tomllib
 from enum import StrEnum
 from pathlib import Path

@@ -7,8 +7,6 @@ A tile is numbered when it first becomes notable, so later events never change i
 to a state comes from its entry in `states.toml`, which is `Span.row`.
 """
 
-from __future__ import annotations
-
 from bisect import insort
 from collections import Counter
 from collections.abc import Hashable, Iterable, Iterator

@@ -8,8 +8,6 @@ doesn't show a number, the number is `UNKNOWN`. Missing reasons are also reporte
 captures are synchronized by `clock_sync`.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from itertools import islice

@@ -1,7 +1,5 @@
 """The error messages and warnings about packet captures that are unusable or incomplete."""
 
-from __future__ import annotations
-
 from collections.abc import Container, Iterator, Sequence
 
 from totemviz.fileio.input_streams import InputWarning

@@ -4,8 +4,6 @@ All nodes install a membership at the same moment, so comparing its timestamps i
 their clocks. A shift is the amount to add to the times of one source.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from itertools import chain
 from statistics import median_low

@@ -4,8 +4,6 @@ The commands, the terminal UI, the API, and the website all use `InputOpener.ope
 same answer everywhere. Input is classified by its content, not by its name.
 """
 
-from __future__ import annotations
-
 import re
 import tarfile
 import time

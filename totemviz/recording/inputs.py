@@ -1,7 +1,5 @@
 """The input files of one cluster, and the timeline that is read from them."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Callable
 from functools import cached_property

@@ -6,8 +6,6 @@ If a log and a capture show the same event, the two are paired so that the event
 of a timeline are its status reports and the events that lead to them.
 """
 
-from __future__ import annotations
-
 from array import array
 from collections import deque
 from collections.abc import Hashable, Iterable

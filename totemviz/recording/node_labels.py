@@ -1,7 +1,5 @@
 """Short display labels for recorded nodes that have long host names."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from msgspec.structs import replace

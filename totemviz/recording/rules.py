@@ -4,8 +4,6 @@ Anything that follows from one of these rules is shown with `≈`. No rule concl
 a cluster is healthy. A new rule needs a source, and a full recording of a real cluster that can't be read without it.
 """
 
-from __future__ import annotations
-
 from enum import Enum
 
 

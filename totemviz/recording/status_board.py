@@ -3,8 +3,6 @@
 A source, which is a log or a capture, covers a part as long as any change to the part would appear in that source.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Collection
 from enum import Enum, auto

@@ -8,8 +8,6 @@ To withdraw a part is to end a source's coverage of it (see `status_board`). A w
 appear in a source. Everything about the other nodes is inferred from what the witnesses see.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Callable
 from itertools import filterfalse

@@ -4,8 +4,6 @@ Whenever a pmxcfs joins or leaves the group, the member with the lowest ID reque
 (`dfsm.c`). This exchange is called a round. Writes wait until every member has answered.
 """
 
-from __future__ import annotations
-
 from totemviz.events.status import Part, State, Status
 from totemviz.units import SECOND
 

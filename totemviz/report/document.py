@@ -1,7 +1,5 @@
 """The parts of a report, independent of the output format."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Any
 

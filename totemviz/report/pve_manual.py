@@ -3,8 +3,6 @@
 A template cites a section with `{{ manual("edit_conf") }}`. The titles and anchors are those of pve-docs 9.1.3.
 """
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 

@@ -1,7 +1,5 @@
 """Rendering of a report as text, Markdown, or JSON."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Iterator
 from enum import StrEnum

@@ -5,8 +5,6 @@ arrives. If the user sends a test message from the node that holds the token, th
 before the arrival, and the cursor then returns to its previous stage (the *held stage*).
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 from itertools import takewhile

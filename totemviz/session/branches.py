@@ -4,8 +4,6 @@ A branch consists of a scenario and the timeline that it produced. Branches shar
 common. A new branch gets its simulation state by replaying the scenario up to the fork.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import TYPE_CHECKING
 

@@ -4,8 +4,6 @@ When loading finishes, the full timeline replaces the partial timeline. If the u
 the same time.
 """
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Callable, Sequence
 from threading import Thread

@@ -1,7 +1,5 @@
 """Finds the steps that a new chapter can consist of."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from itertools import islice
 from typing import NamedTuple

@@ -4,8 +4,6 @@ A chapter is shown through a *viewer*, which is a read-only session whose timeli
 happens later on the branch can therefore change a picture or a headline, or give away how the story continues.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import replace

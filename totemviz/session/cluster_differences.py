@@ -1,7 +1,5 @@
 """Describes how a simulated cluster differs from the default, so that the user can tell saved runs apart."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from totemviz.events.events import format_cluster_size

@@ -1,7 +1,5 @@
 """The file that a saved run belongs to, which saving can overwrite without asking."""
 
-from __future__ import annotations
-
 import hashlib
 import os
 from pathlib import Path

@@ -3,8 +3,6 @@
 *Foreground* messages, such as a change to a file, are preferred to the *background* messages of an idle cluster.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from itertools import islice
 from typing import NamedTuple

@@ -1,7 +1,5 @@
 """Remembers the cluster that the user last described, as a scenario file in the state directory."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from totemviz.errors import UserError

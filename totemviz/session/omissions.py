@@ -1,7 +1,5 @@
 """Lists what the simulator has ignored or guessed in a run, for the screen, the shell, and the Python API."""
 
-from __future__ import annotations
-
 from totemviz.events.events import FileSystem
 from totemviz.events.status import State
 from totemviz.model.outcomes.outcome import format_omissions

@@ -1,7 +1,5 @@
 """Reruns of a simulation without one action each, which show which of the user's actions an outcome depends on."""
 
-from __future__ import annotations
-
 import msgspec
 
 from totemviz.events import events as ev

@@ -1,7 +1,5 @@
 """Opens a scenario that the user specifies, which can be a handwritten file, a saved run, or a share string."""
 
-from __future__ import annotations
-
 import re
 import sys
 from pathlib import Path

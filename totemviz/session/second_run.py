@@ -3,8 +3,6 @@
 The TUI, the CLI, and the Python API all use `plan_second_run` and `second_run_job`.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable, Sequence
 from functools import partial

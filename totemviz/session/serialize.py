@@ -8,8 +8,6 @@ Event IDs are only valid for the version of the simulator that saved them. If a 
 interventions and cursors are placed by their times instead, and the session gets a warning.
 """
 
-from __future__ import annotations
-
 import base64
 import binascii
 import re

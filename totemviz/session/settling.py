@@ -1,7 +1,5 @@
 """Decides when an unattended simulation can end because the outcome of its faults is known."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from typing import TYPE_CHECKING
 

@@ -1,7 +1,5 @@
 """The available playback speeds. At speed 1, an idle ring runs in real time."""
 
-from __future__ import annotations
-
 import math
 
 _SLOW_SPEEDS = (0.0001, 0.0002, 0.0005, 0.001, 0.002, 0.005, 0.01, 0.02, 0.05, 0.1, 0.2, 0.5)

@@ -4,8 +4,6 @@ A `World` can't be copied, because it has running generators and open SQLite con
 an action in the past must therefore repeat the run from its start. The standby does most of that work in advance.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from totemviz.events.timeline import NullTimeline

@@ -4,8 +4,6 @@ A chapter is a fixed list of steps on one branch. All values are immutable, so a
 comparison shows whether there is anything to save.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import dataclass, field, replace
 from typing import NamedTuple

@@ -5,8 +5,6 @@ time and a place among the events of that time. Unlike an event ID, that stays v
 elsewhere.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from msgspec.structs import replace

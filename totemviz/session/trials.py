@@ -5,8 +5,6 @@ shifts the faults within the 10-second cycle of the HA daemons (an *HA round*), 
 timing. For the same reason, it sets the write-ahead log to another level when a disk fault begins.
 """
 
-from __future__ import annotations
-
 import gc
 from collections.abc import Callable, Generator, Sequence
 from concurrent.futures import BrokenExecutor

@@ -1,7 +1,5 @@
 """Tracks the time and the token laps that pass between steps, so that the description of a step can mention them."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Iterable
 from dataclasses import replace

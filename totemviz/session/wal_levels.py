@@ -4,8 +4,6 @@ pmxcfs calls fsync only in a checkpoint, which runs when the log is full. A simu
 but the log of a real node can be at any level, so a disk fault has to be tested at other levels too.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import TypeGuard
 

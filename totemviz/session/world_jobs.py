@@ -1,7 +1,5 @@
 """Jobs that advance a simulated cluster. See `totemviz.jobs` for what a job is."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from totemviz.jobs import Job

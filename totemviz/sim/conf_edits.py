@@ -1,7 +1,5 @@
 """Edits to a corosync.conf, either as text or as a parsed configuration."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable
 

@@ -3,8 +3,6 @@
 The actions and fields are those of a scenario file. Values are quoted as in a POSIX shell.
 """
 
-from __future__ import annotations
-
 import re
 import shlex
 from collections.abc import Collection, Mapping

@@ -4,8 +4,6 @@ Each function yields noun phrases for `NotModeled` events. A key that corosync r
 here as modeled or harmless, so a new key can't go unnoticed.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterator
 from fnmatch import fnmatchcase

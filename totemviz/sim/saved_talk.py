@@ -1,7 +1,5 @@
 """The format in which a saved run stores its talk. `totemviz.session.talk` describes the parts of a talk."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from itertools import pairwise
 from typing import Annotated

@@ -4,8 +4,6 @@ A scenario might come from an untrusted archive that contains symbolic links. It
 they must be inside the scenario's own directory.
 """
 
-from __future__ import annotations
-
 import stat
 from pathlib import Path
 

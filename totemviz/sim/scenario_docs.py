@@ -1,7 +1,5 @@
 """The scenario reference for `totemviz run --actions`, generated from the scenario classes."""
 
-from __future__ import annotations
-
 import ast
 import inspect
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Reads and writes scenarios as TOML."""
 
-from __future__ import annotations
-
 import json
 import re
 from pathlib import Path

@@ -5,8 +5,6 @@ by key name (`LIMITS_BY_KEY`), or otherwise by type (`LIMITS_BY_TYPE`). Whether 
 is checked elsewhere.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator
 from typing import Any, NamedTuple
 

@@ -4,8 +4,6 @@ To change the format, append a step to `_STEPS`, and add files in the previous f
 describes the past, so it uses literal names and values instead of those of the current code.
 """
 
-from __future__ import annotations
-
 import re
 from bisect import bisect_right, insort
 from collections.abc import Iterator

@@ -4,8 +4,6 @@ Actions with the same time run in the order in which they were scheduled, except
 libqb loop of corosync and pmxcfs, which gives packets high priority and timers medium priority (`loop.c: qb_loop_run`).
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from heapq import heapify, heappop, heappush
 from typing import Any, NamedTuple

@@ -1,7 +1,5 @@
 """Tracking of why a ring's token has stalled, so that a token timeout can name its cause."""
 
-from __future__ import annotations
-
 from totemviz.events.events import EventId
 from totemviz.protocols.totem.effects import RingId, TokenIgnored, TokenReceived
 from totemviz.protocols.totem.seq import seq_lte

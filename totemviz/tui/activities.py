@@ -3,8 +3,6 @@
 Each activity is imported when it is opened, because the first frame needs none of them.
 """
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Callable, Sequence
 from functools import cached_property

@@ -3,8 +3,6 @@
 A `Still` is the finished picture of one step. In a time lapse, playback is too fast to show each step.
 """
 
-from __future__ import annotations
-
 from time import monotonic
 
 from textual import events

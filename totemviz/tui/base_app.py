@@ -1,7 +1,5 @@
 """The base class of the app, which deals with the terminal: ordered input, safe output, themes, and exiting."""
 
-from __future__ import annotations
-
 import os
 import signal
 from collections.abc import Sequence

@@ -1,7 +1,5 @@
 """The dialog that starts a cluster with the most common options of `totemviz run`."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Sequence
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """The help, which lists the keys, the mouse actions, the symbols, and the glossary, and can be searched."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from itertools import zip_longest
 from typing import Any, ClassVar, NamedTuple

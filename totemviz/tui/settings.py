@@ -8,8 +8,6 @@ Invalid settings never prevent startup, because commands and themes change betwe
 reported in `Settings.ignored`.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterator, Mapping
 from pathlib import Path

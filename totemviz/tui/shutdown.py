@@ -4,8 +4,6 @@ This covers a normal quit, a crash, SIGTERM, SIGINT, and a closed terminal (SIGH
 periodic autosave limits the loss to about one second of work.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 import signal

@@ -1,7 +1,5 @@
 """The start screen, with the name of the program, a live picture of the ring, and the main menu."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from functools import cache
 from itertools import islice

@@ -3,8 +3,6 @@
 The drawings name their colors by purpose, with a `Tone`. A `Palette` maps each tone to a color.
 """
 
-from __future__ import annotations
-
 from rich.color import Color as RichColor
 from textual.color import Color
 from textual.theme import Theme as TextualTheme

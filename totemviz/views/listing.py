@@ -1,7 +1,5 @@
 """Draws Python code with syntax highlighting and line numbers, along with the values of its variables."""
 
-from __future__ import annotations
-
 import inspect
 import re
 import textwrap

@@ -1,7 +1,5 @@
 """The names of the four views and of the pages in the Details view."""
 
-from __future__ import annotations
-
 from enum import StrEnum
 
 

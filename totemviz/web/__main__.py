@@ -1,7 +1,5 @@
 """`python -m totemviz.web DIR`: builds the website, and optionally serves it."""
 
-from __future__ import annotations
-
 import mimetypes
 import sys
 from functools import partial

@@ -1,7 +1,5 @@
 """Finds the URL fragment that opens the current screen again. `site/links.js` does the reverse."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any
 
 from totemviz.tui.dial.screen import DialScreen

@@ -1,7 +1,5 @@
 """Assembles the website, a directory of static files that any web server can serve."""
 
-from __future__ import annotations
-
 import asyncio
 import gzip
 import hashlib

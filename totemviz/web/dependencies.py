@@ -1,7 +1,5 @@
 """Downloads the pinned npm and PyPI packages of the website into the user's cache."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 import os

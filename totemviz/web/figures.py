@@ -5,8 +5,6 @@ image's metadata contains a saved run for each frame. A share string is a saved 
 JavaScript, the reader sees the image and the list.
 """
 
-from __future__ import annotations
-
 import re
 from html import escape
 from pathlib import Path

@@ -9,8 +9,6 @@ A glossary term becomes a button with a `data-definition` attribute, which works
 In addition to the simulator, three screens can show a lesson: the dial screen, the stall screen, and the puzzle screen.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from html import escape
 from itertools import pairwise

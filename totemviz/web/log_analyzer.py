@@ -3,8 +3,6 @@
 The input is a log or a corosync.conf file. The report for a log includes a timeline chart.
 """
 
-from __future__ import annotations
-
 import base64
 import json
 import os

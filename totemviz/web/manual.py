@@ -5,8 +5,6 @@ to open the lesson in the browser, and each picture that has a narrow variant us
 comment of the form `<!-- website: TEXT -->` becomes TEXT, whose links can start at the root of the website.
 """
 
-from __future__ import annotations
-
 import re
 import shutil
 import sys

@@ -1,7 +1,5 @@
 """Renders the HTML pages of the website from the Jinja2 templates in `templates/`."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping, Sequence
 from pathlib import Path

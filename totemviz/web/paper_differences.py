@@ -1,7 +1,5 @@
 """Generates the page that lists the differences between corosync and the Totem paper."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from pathlib import Path
 from textwrap import fill

@@ -4,8 +4,6 @@ A lesson preview is the first screen of a lesson, which the browser shows while 
 preview is the image that chat apps and forums show beside a link to the site.
 """
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 from tempfile import TemporaryDirectory

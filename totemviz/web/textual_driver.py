@@ -5,8 +5,6 @@ size changes to `dispatch_input` and `set_terminal_size`. Messages for the surro
 `html_panels`, are sent as JSON in the private escape sequence `OSC 7378`, so they stay in order with the frames.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import os

@@ -3,8 +3,6 @@
 A shared link contains the picture itself, as rows of colored text, so it reveals nothing that the picture doesn't show.
 """
 
-from __future__ import annotations
-
 from typing import Annotated, NamedTuple
 
 import msgspec

@@ -1,7 +1,5 @@
 """Computes the results that ship with the bundled dials: `python -m tests.activities.dials.dial_results [DIAL...]`."""
 
-from __future__ import annotations
-
 import sys
 
 import msgspec

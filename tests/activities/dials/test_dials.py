@@ -1,7 +1,5 @@
 """Tests of the format of dials, of their results, and of `totemviz dial`."""
 
-from __future__ import annotations
-
 import json
 import multiprocessing
 import os

@@ -1,7 +1,5 @@
 """Tests that a dial finds its limit, and gives more runs to the values next to a failure."""
 
-from __future__ import annotations
-
 import json
 import random
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Tests that a dial runs on the user's own cluster."""
 
-from __future__ import annotations
-
 import pytest
 
 from totemviz.activities.dials.cache import RunCache

@@ -1,7 +1,5 @@
 """The sample answers to the exercises of `totemviz build`, and ways to check them without the full search."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from contextlib import aclosing
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Tests that the checker tells right answers from wrong ones, and that its runs show what the code did."""
 
-from __future__ import annotations
-
 import re
 import sys
 from unittest.mock import patch

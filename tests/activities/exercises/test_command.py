@@ -1,7 +1,5 @@
 """Tests of `totemviz build --headless`, of its child process, and of the promise that nothing else runs the file."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 from unittest.mock import patch

@@ -1,7 +1,5 @@
 """Tests that an error in the learner's file is never hidden behind a new task."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """Helpers that find where the course uses and defines the terms of the glossary."""
 
-from __future__ import annotations
-
 import re
 from functools import cache
 

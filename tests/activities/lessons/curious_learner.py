@@ -1,7 +1,5 @@
 """A simulated learner who follows the instructions of a lesson without the app, and can inject a random fault."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from dataclasses import replace
 from random import Random

@@ -1,7 +1,5 @@
 """Names the steps at which a lesson stops, and checks them against the steps that it exists to teach."""
 
-from __future__ import annotations
-
 import tomllib
 from collections.abc import Iterator
 from dataclasses import replace

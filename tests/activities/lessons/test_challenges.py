@@ -1,7 +1,5 @@
 """Tests for the outage challenges, including that `explain` reads their logs correctly."""
 
-from __future__ import annotations
-
 import re
 import tomllib
 from itertools import permutations

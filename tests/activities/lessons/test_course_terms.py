@@ -1,7 +1,5 @@
 """The course defines each technical term where it first uses it. tests/tui/test_lessons.py checks the views."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.activities.lessons.course_terms import find_bold_terms, find_terms, list_course_texts

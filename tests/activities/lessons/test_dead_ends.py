@@ -1,7 +1,5 @@
 """Whatever else a learner does, a task is either really met, or the lesson offers a way back."""
 
-from __future__ import annotations
-
 from random import Random
 
 import pytest

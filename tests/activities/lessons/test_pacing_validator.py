@@ -1,7 +1,5 @@
 """Tests that `totemviz lesson --check` reports unchecked tasks, skipped events, and unsuitable speeds."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """Tests for learner mistakes, and for the validation of every bundled lesson."""
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Tests that run the outages of the challenges again with each repair."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.sim.runs import find_events, run_cluster, seconds

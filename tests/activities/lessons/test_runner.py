@@ -1,7 +1,5 @@
 """Tests for the lesson runner, using small handwritten timelines."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any
 

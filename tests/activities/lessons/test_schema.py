@@ -1,7 +1,5 @@
 """Tests for loading lesson files, and for the error messages about invalid ones."""
 
-from __future__ import annotations
-
 import tomllib
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Tests that the solution of each lesson passes the steps that the lesson exists to teach, without the interface."""
 
-from __future__ import annotations
-
 import pytest
 from syrupy.assertion import SnapshotAssertion
 

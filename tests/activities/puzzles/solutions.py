@@ -1,7 +1,5 @@
 """The intended solution of each bundled level, which its last hint describes."""
 
-from __future__ import annotations
-
 from totemviz.activities.catalog import load_all_levels
 from totemviz.activities.puzzles.moves import QUIET, Cue, CueKind, Move, Node, Verb
 

@@ -1,7 +1,5 @@
 """Tests for the levels of "Break the protocol," the game, and the solver."""
 
-from __future__ import annotations
-
 import re
 from functools import cache
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Prints the results that the survival chart shows: `python -m tests.activities.stall.survival_results`."""
 
-from __future__ import annotations
-
 from totemviz.activities.stall.cluster import VICTIM, WAL_START_PERCENT, WITNESS
 from totemviz.activities.stall.disk_chain import list_fallen_dominoes
 from totemviz.events.events import FileSystem

@@ -1,7 +1,5 @@
 """Compares the characters of the stall picture with the spans of the simulations that it shows."""
 
-from __future__ import annotations
-
 import re
 from itertools import product
 

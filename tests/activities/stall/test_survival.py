@@ -1,7 +1,5 @@
 """The survival chart shows what the simulator computes, and that agrees with the runs on real nodes."""
 
-from __future__ import annotations
-
 import re
 import tomllib
 from statistics import linear_regression

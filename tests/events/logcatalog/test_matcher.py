@@ -3,8 +3,6 @@
 `tests/sim/test_golden.py` checks the messages that runs actually print.
 """
 
-from __future__ import annotations
-
 import ast
 from collections.abc import Iterator
 from functools import cache

@@ -1,7 +1,5 @@
 """Finds the scripts of all figures, and the files that each of them determines."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Draws one moment of a figure with the Cluster view, and finds the parts that the caption refers to."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from itertools import chain
 from typing import NamedTuple

@@ -1,7 +1,5 @@
 """Turns the steps of a figure into its two images, and into the numbered captions in its chapter."""
 
-from __future__ import annotations
-
 import re
 import textwrap
 from collections.abc import Iterator, Sequence

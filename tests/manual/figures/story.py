@@ -1,7 +1,5 @@
 """Runs a simulation, and collects chosen moments of it as the steps of a figure."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from typing import NamedTuple
 

@@ -1,7 +1,5 @@
 """Simulated runs for the tests of the history and the Timeline view. Each run is simulated only once."""
 
-from __future__ import annotations
-
 from functools import cache
 
 import msgspec

@@ -1,7 +1,5 @@
 """Tests of what "Explain why" explains, and of the causes that it finds."""
 
-from __future__ import annotations
-
 import pytest
 
 import totemviz

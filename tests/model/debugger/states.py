@@ -1,7 +1,5 @@
 """A comparable form of the state at a cursor."""
 
-from __future__ import annotations
-
 from totemviz.model.state.cluster import ClusterState
 
 

@@ -1,7 +1,5 @@
 """The language of conditions: what it means, and what it says of a mistake."""
 
-from __future__ import annotations
-
 import random
 import string
 import tomllib

@@ -1,7 +1,5 @@
 """Going anywhere in a timeline shows what a fold from the beginning shows there."""
 
-from __future__ import annotations
-
 from random import Random
 
 import pytest

@@ -1,7 +1,5 @@
 """Tests that every kind of event has a description."""
 
-from __future__ import annotations
-
 from enum import EnumType
 from typing import get_args
 

@@ -1,7 +1,5 @@
 """Errors of simulated nodes are described with Linux numbers and messages on every host."""
 
-from __future__ import annotations
-
 import errno
 import os
 from random import Random

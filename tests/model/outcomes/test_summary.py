@@ -1,7 +1,5 @@
 """Tests which states a summary names. The stories pin its wording."""
 
-from __future__ import annotations
-
 import pytest
 
 from totemviz.events.events import NO_CAUSE, Event, Intervened

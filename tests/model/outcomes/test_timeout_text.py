@@ -1,7 +1,5 @@
 """Tests when an outcome and its chain attribute a token timeout to knet."""
 
-from __future__ import annotations
-
 import pytest
 
 import totemviz

@@ -1,7 +1,5 @@
 """Tests which nodes count as having agreed on a membership."""
 
-from __future__ import annotations
-
 from tests.sim.runs import run_cluster
 from totemviz.events import events as ev
 from totemviz.model.state.cluster import ClusterState

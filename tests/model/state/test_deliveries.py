@@ -1,7 +1,5 @@
 """Tests the delivery log, the names of messages, and the watched line, in simulations and in a capture."""
 
-from __future__ import annotations
-
 from itertools import groupby
 
 import pytest

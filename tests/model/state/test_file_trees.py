@@ -1,7 +1,5 @@
 """Tests that the file trees derived from a timeline match those of the simulated pmxcfs processes."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.model.state.runs import make_busy_world

@@ -1,7 +1,5 @@
 """Tests the guarantees against the invariant checkers and the simulated daemons, including runs that break each one."""
 
-from __future__ import annotations
-
 from itertools import groupby
 
 import pytest

@@ -1,7 +1,5 @@
 """Tests the naming convention that connects events to the methods that update the cluster state."""
 
-from __future__ import annotations
-
 import re
 
 import pytest

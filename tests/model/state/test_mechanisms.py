@@ -1,7 +1,5 @@
 """The facts behind the pictures of the mechanisms agree with the simulated daemons, and with real recordings."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 

@@ -1,7 +1,5 @@
 """Tests that the derived message and gather state matches that of the simulated daemons."""
 
-from __future__ import annotations
-
 from collections import Counter
 from random import Random
 

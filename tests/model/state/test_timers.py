@@ -1,7 +1,5 @@
 """Tests that the timers derived from a timeline match those of the simulated daemons."""
 
-from __future__ import annotations
-
 from collections import Counter
 from random import Random
 

@@ -5,8 +5,6 @@ a token visit: the other nodes receive the messages, the token is sent, the node
 token-sent callback runs.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from totemviz.protocols.corosync.conf import CorosyncConf

@@ -1,7 +1,5 @@
 """Tests for parsing and validating corosync.conf, including error messages and fuzzing."""
 
-from __future__ import annotations
-
 import re
 import tomllib
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Tests for the corosync daemon on a fake ring: sync order, CPG views, and client results."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

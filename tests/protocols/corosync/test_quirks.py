@@ -1,7 +1,5 @@
 """Tests for the quirks of corosync's services, each with its switch on and off."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import msgspec

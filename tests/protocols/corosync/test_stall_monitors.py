@@ -1,7 +1,5 @@
 """Tests for the warning that corosync can't form a ring."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from tests.protocols.corosync.bus import CorosyncBus

@@ -1,7 +1,5 @@
 """Tests for which nodes are quorate as a cluster shrinks, splits, and grows."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from pathlib import Path
 

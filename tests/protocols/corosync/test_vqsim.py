@@ -7,8 +7,6 @@ before. As a result, a node of vqsim that lost quorum with `wait_for_all` stops 
 message. No case continues from that state with only some of the nodes. The sequences use vqsim's order on both sides.
 """
 
-from __future__ import annotations
-
 import time
 import tomllib
 from pathlib import Path

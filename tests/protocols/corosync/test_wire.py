@@ -1,7 +1,5 @@
 """Tests for the wire format of service messages: sizes, exact bytes, recordings, and round trips."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

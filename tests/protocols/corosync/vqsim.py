@@ -3,8 +3,6 @@
 It reads only /etc/corosync/corosync.conf, so it runs in a mount namespace with its own /etc and /var/lib/corosync.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import select

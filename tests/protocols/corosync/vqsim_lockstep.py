@@ -16,8 +16,6 @@ Both classes run these commands:
 In vqsim, a QDevice that is alive can miss a new ring, so `qdevice off` must directly follow `qdevice on`.
 """
 
-from __future__ import annotations
-
 import ctypes
 import os
 import time

@@ -1,7 +1,5 @@
 """Seeded quorum sections and command sequences for the comparison with corosync-vqsim (see `vqsim_lockstep`)."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from random import Random
 

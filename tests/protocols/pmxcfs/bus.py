@@ -8,8 +8,6 @@ pmxcfs can tell the difference:
 - A partition or merge produces one configuration change on each side.
 """
 
-from __future__ import annotations
-
 import heapq
 import itertools
 from collections import deque

@@ -1,7 +1,5 @@
 """Tests for copying corosync.conf to the host, and for the shutdown of pmxcfs."""
 
-from __future__ import annotations
-
 from tests.protocols.pmxcfs.bus import open_database, output_positions, start_cluster
 from totemviz.protocols.pmxcfs.daemon import Pmxcfs
 from totemviz.protocols.pmxcfs.effects import CorosyncConfWritten, CorosyncReload, CpgCall, PmxcfsExited

@@ -1,7 +1,5 @@
 """Tests for the order of the effects and log messages of a pmxcfs process."""
 
-from __future__ import annotations
-
 import apsw
 
 from tests.protocols.pmxcfs.bus import PmxcfsBus, S, deliver, output_positions, start_cluster, state_message

@@ -1,7 +1,5 @@
 """Tests for config.db: rows, transactions, loading, and committing updates from the leader."""
 
-from __future__ import annotations
-
 import apsw
 import msgspec
 import pytest

@@ -1,7 +1,5 @@
 """Tests for how pmxcfs handles divergence, races, invalid messages, and disk failures."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.protocols.pmxcfs.bus import (

@@ -1,7 +1,5 @@
 """Tests that exported databases have the same header, schema, and pragmas as a real config.db."""
 
-from __future__ import annotations
-
 import re
 import sqlite3
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Tests for the timers of the cluster locks."""
 
-from __future__ import annotations
-
 from totemviz.protocols.pmxcfs.lock_timeouts import LockTimers
 
 LOCK = "priv/lock/ha_manager_lock"

@@ -1,7 +1,5 @@
 """Tests for the file operations of the in-memory tree."""
 
-from __future__ import annotations
-
 import pytest
 
 from totemviz.protocols.pmxcfs.linux_errno import Errno

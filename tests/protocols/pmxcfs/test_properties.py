@@ -1,7 +1,5 @@
 """Property tests for pmxcfs with random client calls, partitions, and crashes."""
 
-from __future__ import annotations
-
 import tempfile
 from collections import Counter
 from pathlib import Path

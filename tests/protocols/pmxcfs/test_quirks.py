@@ -1,7 +1,5 @@
 """Tests for the known bugs in pmxcfs, each with its switch in `PmxcfsQuirks` on and off."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.protocols.pmxcfs.bus import fail_writes, open_database, output_positions, start_cluster

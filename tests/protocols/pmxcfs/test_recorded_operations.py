@@ -5,8 +5,6 @@ contain. The recording has the result and the index after each call, and occasio
 of config.db. The recorded databases are random trees with damaged rows.
 """
 
-from __future__ import annotations
-
 import base64
 import gzip
 import hashlib

@@ -1,7 +1,5 @@
 """Tests against message bytes, digests, and results that were recorded from the real pmxcfs."""
 
-from __future__ import annotations
-
 import hashlib
 import tomllib
 from pathlib import Path

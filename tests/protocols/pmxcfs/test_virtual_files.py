@@ -1,7 +1,5 @@
 """Tests for the symbolic links and virtual files in /etc/pve."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.protocols.pmxcfs.bus import start_cluster

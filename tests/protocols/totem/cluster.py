@@ -4,8 +4,6 @@ It writes the same events to a `Timeline` as the full simulator, so the invarian
 corosync daemon. A node counts as synchronized `SYNC_NS` after a regular configuration.
 """
 
-from __future__ import annotations
-
 import heapq
 from collections.abc import Callable, Iterable
 from typing import Any

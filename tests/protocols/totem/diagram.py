@@ -6,8 +6,6 @@ The arrows come from the transition table, so they always match the code. Each a
 cause it.
 """
 
-from __future__ import annotations
-
 import math
 import sys
 from html import escape

@@ -5,8 +5,6 @@ Each mutant replaces a snippet in the source of one function. The function's cod
 all modules and tables that refer to the function run the mutated code.
 """
 
-from __future__ import annotations
-
 import inspect
 import textwrap
 from collections.abc import Callable, Iterator
@@ -35,7 +33,7 @@ def apply_mutant(mutant: Mutant) -> Iterator[None]:
     assert mutant.old in source, f"{mutant.name}: the code has changed, adapt the mutant"
     mutated = source.replace(mutant.old, mutant.new)
     namespace = dict(mutant.function.__globals__)
-    exec(compile("from __future__ import annotations\n" + mutated, f"<{mutant.name}>", "exec"), namespace)
+    exec(compile(mutated, f"<{mutant.name}>", "exec"), namespace)
     original_code = mutant.function.__code__
     mutant.function.__code__ = namespace[mutant.function.__name__].__code__
     try:

@@ -1,7 +1,5 @@
 """Scenarios on small clusters that check their own results, used to detect mutants."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from zlib import crc32
 

@@ -1,7 +1,5 @@
 """Tests for the Totem timeouts at different cluster sizes, and for invalid values."""
 
-from __future__ import annotations
-
 import pytest
 
 from totemviz.protocols.totem.config import TOTEM_KEYS, TotemConfig, Transport

@@ -1,7 +1,5 @@
 """Tests that the state diagram matches the transition table."""
 
-from __future__ import annotations
-
 from itertools import pairwise
 
 from tests.paths import ROOT

@@ -1,7 +1,5 @@
 """The state of a Totem node is explained where it is defined."""
 
-from __future__ import annotations
-
 import inspect
 import re
 

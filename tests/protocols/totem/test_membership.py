@@ -1,7 +1,5 @@
 """Tests for forming rings, ring IDs, leave messages, and the recovery of lost messages."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.protocols.totem.cluster import MS, RingCluster, make_config

@@ -1,7 +1,5 @@
 """Tests that the scenarios pass with the real `totem` code and detect every mutant."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 import pytest

@@ -3,8 +3,6 @@
 `tests/sim/test_paper_differences.py` has a run for every quirk.
 """
 
-from __future__ import annotations
-
 import pytest
 
 from tests.protocols.totem.cluster import MS, RingCluster, make_config

@@ -1,7 +1,5 @@
 """Tests for sequence number comparison and the sort queue (`sq.h`)."""
 
-from __future__ import annotations
-
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st

@@ -1,7 +1,5 @@
 """Tests for a token visit: allowance, retransmission, aru, token hold, and duplicate tokens."""
 
-from __future__ import annotations
-
 import msgspec
 import pytest
 

@@ -1,7 +1,5 @@
 """Tests for the packing, fragmentation, and reassembly of messages in totempg."""
 
-from __future__ import annotations
-
 import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st

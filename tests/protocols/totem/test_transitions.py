@@ -1,7 +1,5 @@
 """Tests for each input in each state of the Totem transition table."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 import pytest

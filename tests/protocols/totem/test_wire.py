@@ -1,7 +1,5 @@
 """Tests for the exact bytes of the six Totem message types, and for the receiver's checks."""
 
-from __future__ import annotations
-
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st

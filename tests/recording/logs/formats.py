@@ -1,7 +1,5 @@
 """One log line in every supported format."""
 
-from __future__ import annotations
-
 import tomllib
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Long logs, which are made by repeating a short one."""
 
-from __future__ import annotations
-
 import re
 from datetime import datetime, timedelta
 

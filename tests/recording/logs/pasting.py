@@ -1,7 +1,5 @@
 """The ways in which a log changes when people copy, mail, and paste it."""
 
-from __future__ import annotations
-
 import textwrap
 from itertools import groupby
 from random import Random

@@ -1,7 +1,5 @@
 """Tests for corrupt logs."""
 
-from __future__ import annotations
-
 from random import Random
 
 import pytest

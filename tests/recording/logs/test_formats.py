@@ -1,7 +1,5 @@
 """Tests that the same log line is parsed identically in every supported format."""
 
-from __future__ import annotations
-
 import codecs
 import json
 

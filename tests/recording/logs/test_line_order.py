@@ -1,7 +1,5 @@
 """Lines in another order within the same second give the same incident."""
 
-from __future__ import annotations
-
 import re
 from itertools import groupby, permutations
 

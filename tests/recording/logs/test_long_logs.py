@@ -1,7 +1,5 @@
 """The work of reading, explaining, and opening a log grows no faster than the log."""
 
-from __future__ import annotations
-
 import sys
 from collections import Counter
 from itertools import product

@@ -1,7 +1,5 @@
 """Tests that a log as people really paste it gives the result of the clean log, or a warning that names the damage."""
 
-from __future__ import annotations
-
 import json
 import quopri
 import re

@@ -1,7 +1,5 @@
 """In the logs of a simulation with repeated faults, no wait is overstated, and the summary has every fenced node."""
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 from collections.abc import Collection, Iterator
 

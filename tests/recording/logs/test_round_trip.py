@@ -1,7 +1,5 @@
 """Every problem that is read from a simulation's logs occurred in that simulation, even if lines are removed."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterator
 from random import Random

@@ -1,7 +1,5 @@
 """Tests for the format of exported log files."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """The Cluster view inside the app, as a beginner uses it."""
 
-from __future__ import annotations
-
 import re
 
 import pytest

@@ -1,7 +1,5 @@
 """The Cluster view and the narration as Textual widgets."""
 
-from __future__ import annotations
-
 import asyncio
 
 import pytest

@@ -1,7 +1,5 @@
 """Tests for what the Events page and the Node page of the Details view say."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.recording.recordings import KNET, SHIPPED

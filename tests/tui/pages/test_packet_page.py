@@ -1,7 +1,5 @@
 """Tests the heading of the Packet page."""
 
-from __future__ import annotations
-
 from tests.views.synthetic import Playable
 from totemviz.events.events import DatagramReceived
 from totemviz.sim.scenario import Scenario, build_cluster_conf

@@ -1,7 +1,5 @@
 """The source panel shows the function that decides a step. The journeys `source-*` follow whole experiments."""
 
-from __future__ import annotations
-
 import re
 
 import pytest

@@ -1,7 +1,5 @@
 """Tests for the Timeline view in the running app."""
 
-from __future__ import annotations
-
 import pytest
 from textual import events
 

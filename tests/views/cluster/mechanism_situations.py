@@ -1,7 +1,5 @@
 """The moments at which the Cluster view explains a mechanism. Each one is a session with the cursor at that moment."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from tests.views import mechanism_runs

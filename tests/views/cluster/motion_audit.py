@@ -3,8 +3,6 @@
 A move is judged by the cells that it crosses.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from itertools import groupby
 from typing import NamedTuple

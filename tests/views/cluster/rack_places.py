@@ -3,8 +3,6 @@
 The places are listed here independently of the code that draws them.
 """
 
-from __future__ import annotations
-
 import re
 from collections import defaultdict
 from collections.abc import Iterator

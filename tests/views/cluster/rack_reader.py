@@ -1,7 +1,5 @@
 """Extracts the labels and their positions from a drawn rack."""
 
-from __future__ import annotations
-
 from totemviz.views.cluster.rack.boxes import BOXES
 from totemviz.views.cluster.rack.label_placer import PlacedLabel
 from totemviz.views.cluster.rack.layout import lay_out_rack

@@ -1,7 +1,5 @@
 """Draws the ring, and reads back what it shows."""
 
-from __future__ import annotations
-
 from totemviz.model.steps.layers import resolve_layers
 from totemviz.session.session import Session
 from totemviz.views.cluster.scene_builder import build_scene

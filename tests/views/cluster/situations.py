@@ -1,7 +1,5 @@
 """The situations that the Cluster view is designed for. Each one is a session with the cursor at a telling point."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable
 from functools import cache

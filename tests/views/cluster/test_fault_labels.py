@@ -1,7 +1,5 @@
 """The rack's labels for a fault and its recovery are complete, and are beside the right node."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 import pytest

@@ -1,7 +1,5 @@
 """The labels of a fence and a failover can't be misread, and the trail agrees with them."""
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 

@@ -1,7 +1,5 @@
 """The inspector shows the packet that the headline is about, explains it, and leaves the picture intact."""
 
-from __future__ import annotations
-
 import re
 from itertools import product
 

@@ -3,8 +3,6 @@
 The values are read back from the drawn text. The expected ones come from the packets in the timeline.
 """
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from random import Random

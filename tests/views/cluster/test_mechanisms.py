@@ -1,7 +1,5 @@
 """The Cluster view draws the state that explains each mechanism while it matters, and hides it otherwise."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from functools import cache

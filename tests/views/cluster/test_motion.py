@@ -1,7 +1,5 @@
 """Tests which sprites move between two steps, and that every move matches the event log."""
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Iterator

@@ -3,8 +3,6 @@
 To review a changed snapshot, read the diff of its text file. Accept it with `pytest --snapshot-update`.
 """
 
-from __future__ import annotations
-
 import re
 from dataclasses import replace
 from itertools import product

@@ -1,7 +1,5 @@
 """The round ring shows what the simulated nodes really have, at every supported size."""
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from copy import deepcopy

@@ -1,7 +1,5 @@
 """Every label of the round ring has one place, in the steps of many faults, at many sizes, and during slides."""
 
-from __future__ import annotations
-
 import math
 import re
 from collections import Counter, defaultdict

@@ -1,7 +1,5 @@
 """The Sequence view shows every packet with the fields that it had on the wire, and folds only what is routine."""
 
-from __future__ import annotations
-
 import re
 from functools import cache
 from itertools import pairwise

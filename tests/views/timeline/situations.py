@@ -1,7 +1,5 @@
 """The scenes that the tests of the Timeline view draw."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from functools import cache
 from pathlib import Path

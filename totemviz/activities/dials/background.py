@@ -1,7 +1,5 @@
 """Computes a dial's runs in the background, using the CPUs that the user interface doesn't need."""
 
-from __future__ import annotations
-
 from concurrent.futures import BrokenExecutor, Executor, Future
 from contextlib import ExitStack
 

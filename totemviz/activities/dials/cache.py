@@ -3,8 +3,6 @@
 Runs are deterministic, so each result depends only on the inputs and the code.
 """
 
-from __future__ import annotations
-
 import hashlib
 import zlib
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """The repeated runs for one dial position and host model, and the results that they share."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from functools import partial
 from operator import attrgetter

@@ -1,7 +1,5 @@
 """The format of a dial's file, and a loader that validates it. The guide "Write a dial" describes every key."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass

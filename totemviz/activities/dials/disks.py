@@ -4,8 +4,6 @@ The `system-disk` dial runs the same backup on several types of disk. The verdic
 `disk_profiles.toml`, not real hardware.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from enum import StrEnum

@@ -1,7 +1,5 @@
 """Determines which dominoes fell in a run, and how close the others came to falling."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 

@@ -1,7 +1,5 @@
 """The state of an open dial: the selected position, the results so far, and the order of the remaining runs."""
 
-from __future__ import annotations
-
 from collections.abc import Generator, Iterable
 from contextlib import closing
 from operator import attrgetter

@@ -3,8 +3,6 @@
 The functions take the chains of one host model, ordered by the size of their values.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from itertools import pairwise
 from typing import NamedTuple

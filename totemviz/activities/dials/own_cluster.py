@@ -1,7 +1,5 @@
 """Moves a dial's scenario to the user's own cluster, which is a simulation's scenario or a corosync.conf."""
 
-from __future__ import annotations
-
 from msgspec.structs import asdict, replace
 
 from totemviz.protocols.corosync.conf import CorosyncConf

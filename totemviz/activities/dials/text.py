@@ -1,7 +1,5 @@
 """The text for a dial's results, which the screen, the web page, and the command line share."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from functools import partial
 

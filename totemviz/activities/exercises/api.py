@@ -4,8 +4,6 @@
 to which all messages have been received, and `rtr` lists the retransmission requests.
 """
 
-from __future__ import annotations
-
 import re
 import reprlib
 from collections import deque

@@ -3,8 +3,6 @@
 Time is measured in token visits.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from enum import StrEnum, auto
 from itertools import product

@@ -1,7 +1,5 @@
 """The six programming exercises and the finale, whose text is in `lessons/exercises/exercises.toml`."""
 
-from __future__ import annotations
-
 import msgspec
 
 from totemviz.activities.exercises.attacks import Attack

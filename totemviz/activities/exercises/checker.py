@@ -4,8 +4,6 @@ The quick tests run first, so that the learner gets an early result. The exercis
 `DISCARD`, and are followed by the finale.
 """
 
-from __future__ import annotations
-
 import ast
 from collections.abc import Iterable, Iterator
 from itertools import chain

@@ -3,8 +3,6 @@
 It reads one `Request` from standard input, and writes each `Update` to standard output as a line of JSON.
 """
 
-from __future__ import annotations
-
 import faulthandler
 import gc
 import os

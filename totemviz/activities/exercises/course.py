@@ -4,8 +4,6 @@ The result of a check is shown as slides. The exercises are numbered from `PASS`
 finale.
 """
 
-from __future__ import annotations
-
 from enum import Enum, auto
 from pathlib import Path
 

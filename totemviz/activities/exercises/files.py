@@ -1,7 +1,5 @@
 """Creates the starter file, and opens it in the learner's editor. Nothing here changes an existing file."""
 
-from __future__ import annotations
-
 import ast
 import os
 import shlex

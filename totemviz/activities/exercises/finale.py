@@ -4,8 +4,6 @@ The scenario includes a lost packet, a power failure on one node, and that node'
 (the highlights) is shown, so the number of steps doesn't depend on how the code works.
 """
 
-from __future__ import annotations
-
 import random
 from collections.abc import Callable, Iterator
 from types import CodeType

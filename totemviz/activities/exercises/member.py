@@ -4,8 +4,6 @@ A member keeps its own record of what it has received and delivered, so the rule
 Invalid actions are rejected before they reach the network or the application.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Iterator
 from contextlib import suppress

@@ -4,8 +4,6 @@ The exercises are numbered in order (`NUMBER`, `ORDER`, `RESEND`, `ARU`), and ea
 node's place is its index on the circle.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Sequence
 from itertools import pairwise, product, starmap

@@ -1,7 +1,5 @@
 """Starts the process that checks the learner's code, and reads its updates."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import signal

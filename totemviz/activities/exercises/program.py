@@ -4,8 +4,6 @@ To catch endless loops, the code is compiled with a counter of steps. A step is 
 the learner's functions. Only recorded runs are traced, because switching a tracer on and off is very slow.
 """
 
-from __future__ import annotations
-
 import ast
 import io
 import math

@@ -1,7 +1,5 @@
 """The data that the app exchanges, as lines of JSON, with the process that checks the learner's code."""
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 from msgspec import Raw, Struct

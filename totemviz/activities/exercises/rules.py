@@ -7,8 +7,6 @@ The exercises are numbered in order (`ORDER`, `RESEND`, `ARU`, `DISCARD`), and e
 lists the retransmission requests, and `aru` is the number up to which all nodes have received all messages.
 """
 
-from __future__ import annotations
-
 import gc
 from collections import Counter
 from collections.abc import Iterator, Mapping

@@ -3,8 +3,6 @@
 A test is drawn as a ring, and the finale is drawn as a rack.
 """
 
-from __future__ import annotations
-
 import ast
 from collections.abc import Iterator
 from dataclasses import dataclass

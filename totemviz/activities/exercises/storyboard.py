@@ -3,8 +3,6 @@
 Each frame's headline describes what the code did without guessing why.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 from enum import IntEnum, auto
 from itertools import groupby

@@ -5,8 +5,6 @@ own copies of the messages, so recovery never depends on the learner's variables
 each new membership.
 """
 
-from __future__ import annotations
-
 from contextlib import suppress
 from string import ascii_uppercase
 from types import CodeType

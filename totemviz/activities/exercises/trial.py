@@ -3,8 +3,6 @@
 Time is measured in token visits.
 """
 
-from __future__ import annotations
-
 import random
 from collections import Counter
 from itertools import cycle

@@ -1,7 +1,5 @@
 """Input handling for duration questions and ordering questions."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 

@@ -4,8 +4,6 @@ The `diagnose` lesson can present several outages, which are called its variants
 variant. Challenges are numbered in the order of the variants file, because a variant's name would give away its cause.
 """
 
-from __future__ import annotations
-
 from pathlib import Path
 from random import Random
 from typing import NamedTuple

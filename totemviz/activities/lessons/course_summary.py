@@ -3,8 +3,6 @@
 Their text is in `course_summary.toml`.
 """
 
-from __future__ import annotations
-
 import tomllib
 from itertools import zip_longest
 from pathlib import Path

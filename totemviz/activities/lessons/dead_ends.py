@@ -3,8 +3,6 @@
 An *extra action* is an intervention that isn't part of the solutions so far. Without one, no undo is ever offered.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 
 from totemviz.activities.lessons.hints import get_type_and_node

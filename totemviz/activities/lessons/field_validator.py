@@ -1,7 +1,5 @@
 """Validation of the fields of a lesson, as far as it is possible without playing the lesson."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 

@@ -4,8 +4,6 @@ In free play, the lesson is suspended, and the learner can experiment. A branch 
 histories. Changing the past creates a new branch.
 """
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 from totemviz.jobs import run_job

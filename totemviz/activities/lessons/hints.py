@@ -1,7 +1,5 @@
 """The hints of a lesson step, which leave out the actions that the learner has already performed."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Iterable
 

@@ -4,8 +4,6 @@ The `action` key selects the type. An action is either one of the navigation act
 Interventions are written as in a scenario, but without `at`, because they are applied at the cursor.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import msgspec

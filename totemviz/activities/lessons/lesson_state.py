@@ -3,8 +3,6 @@
 For the steps that run outside the simulator, see `live_tasks`.
 """
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 from totemviz.activities.lessons import stepping

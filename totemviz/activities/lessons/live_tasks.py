@@ -4,8 +4,6 @@ On the stall screen, the *victim* is the node whose disk stalls, and the *witnes
 In the disk race, the same backup runs on several types of system disk, and the learner can add another disk.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from enum import StrEnum
 from typing import Literal, NamedTuple

@@ -3,8 +3,6 @@
 Each error is one line that gives the file, the line number, and the fix.
 """
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 from typing import Any

@@ -1,7 +1,5 @@
 """The *model run*, in which the solutions alone complete a lesson's steps. It helps a learner out of a dead end."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextlib import suppress
 from functools import cache

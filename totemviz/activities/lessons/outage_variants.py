@@ -5,8 +5,6 @@ the selected variant, and the wrong choices come from the variants in its `besid
 varies (see `LessonVariant.remap_nodes`).
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from typing import Any, Literal

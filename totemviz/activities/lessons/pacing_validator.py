@@ -4,8 +4,6 @@ Before the task, the learner can be asked to predict one of its events. During p
 notable event, so that the learner can read about it.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Sequence
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """The phases of a lesson step."""
 
-from __future__ import annotations
-
 from enum import Enum
 
 

@@ -5,8 +5,6 @@ to checks, which are the named requirements of a task, and use the events that m
 to the UI, such as `{key:write}`, are left for the TUI to fill.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from typing import Any

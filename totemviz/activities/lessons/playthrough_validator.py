@@ -1,7 +1,5 @@
 """Validation of a lesson by playing it, to find unreachable steps and dead ends."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from itertools import chain, combinations, groupby

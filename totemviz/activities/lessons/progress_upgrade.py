@@ -4,8 +4,6 @@ If you rename a field of `ProgressRecord`, or rename, merge, or split a lesson, 
 change here. A change to the steps of a lesson needs no upgrade.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 import msgspec

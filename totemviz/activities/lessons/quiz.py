@@ -5,8 +5,6 @@ are graded against the learner's own run, so their answers always match the simu
 are the requirements of a step's task, and use the events that met those checks.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from random import Random
 

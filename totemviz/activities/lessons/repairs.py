@@ -3,8 +3,6 @@
 Every repair can be tried on every outage. Only the simulation decides whether it helps.
 """
 
-from __future__ import annotations
-
 from enum import StrEnum
 from typing import TYPE_CHECKING, NamedTuple
 

@@ -1,7 +1,5 @@
 """The earlier pages of a lesson, which the learner can reread with the cluster in its earlier state."""
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 from totemviz.activities.lessons.lesson_state import LessonState

@@ -1,7 +1,5 @@
 """The record of a learner's progress in a lesson, and how the lesson resumes from it, even after an edit."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from difflib import SequenceMatcher, get_close_matches
 

@@ -4,8 +4,6 @@ A step can have a prediction, a task, a question about what happened, and an exp
 to event IDs in the session's timeline. An undo creates another branch of that timeline, so it can reopen a task.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import partial
 from typing import NamedTuple

@@ -6,8 +6,6 @@ for which the step provides feedback. A lesson can have variants, which are alte
 The lesson authoring guide describes every field.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from pathlib import Path
 from random import Random

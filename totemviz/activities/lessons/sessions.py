@@ -1,7 +1,5 @@
 """Creates the simulations and recordings on which lessons run."""
 
-from __future__ import annotations
-
 from totemviz.activities.lessons.schema import Lesson
 from totemviz.examples.recordings import find_recording
 from totemviz.jobs import Job

@@ -1,7 +1,5 @@
 """The text that ends a lesson step: feedback on the learner's answer, followed by the author's explanation."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from totemviz.activities.lessons.quiz import Question, QuizAnswer

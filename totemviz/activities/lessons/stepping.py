@@ -4,8 +4,6 @@ A lesson step shows only some layers of the cluster's picture, and the simulator
 show. In this module, `index` is the zero-based index of a lesson step.
 """
 
-from __future__ import annotations
-
 from totemviz.activities.lessons.schema import Lesson
 from totemviz.activities.tracks import LESSONS_AFTER_TIMEOUTS
 from totemviz.model.steps.focus import get_focus

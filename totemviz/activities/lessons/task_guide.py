@@ -3,8 +3,6 @@
 The learner performs an intervention by pressing the key of a command.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from itertools import takewhile
 from typing import NamedTuple

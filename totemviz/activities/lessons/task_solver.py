@@ -1,7 +1,5 @@
 """Automatic completion of lesson tasks and questions, for stuck learners and for validation."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 

@@ -7,8 +7,6 @@ Checks can be met in any order, unless a check names a predecessor in `after`. A
 an action because they did something else first.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import NamedTuple
 

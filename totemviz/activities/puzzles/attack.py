@@ -4,8 +4,6 @@ A turn can begin in the middle of the simulation, for example while a packet is 
 written as a generator, which is suspended at each turn. Start reading at `PuzzleAttack._run`.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Generator, Iterable, Iterator, Sequence
 from itertools import count

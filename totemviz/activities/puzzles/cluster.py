@@ -3,8 +3,6 @@
 Each node has an admin who can set the memory of VM 100 to a value that is unique to that node.
 """
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass
 from typing import Literal

@@ -3,8 +3,6 @@
 After a win, the learner's moves are replayed with the rule enabled.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from enum import Enum, auto
 from typing import NamedTuple

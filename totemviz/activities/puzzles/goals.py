@@ -3,8 +3,6 @@
 A value is the `memory` setting of one VM, which each node's admin can write.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from enum import StrEnum
 from itertools import permutations

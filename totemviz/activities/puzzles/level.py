@@ -7,8 +7,6 @@ A level might come from a stranger. It therefore only selects from fixed rules, 
 affects the running time has a limit.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator
 from pathlib import Path
 from typing import Annotated, Literal

@@ -3,8 +3,6 @@
 Each node's admin can set a VM's `memory` to a value that is unique to that node, so the value identifies a write.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator
 from enum import Enum
 from typing import NamedTuple

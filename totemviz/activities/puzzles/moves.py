@@ -4,8 +4,6 @@ A move names its moment by content, such as "the message that sets the memory to
 ID. The same moves can therefore be replayed after a rule has changed the timing of the run.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from enum import StrEnum
 from typing import Literal, NamedTuple

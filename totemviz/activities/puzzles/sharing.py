@@ -3,8 +3,6 @@
 The moves are encoded, so that the line doesn't give away the solution to someone who only sees it.
 """
 
-from __future__ import annotations
-
 import base64
 import re
 from collections.abc import Sequence

@@ -1,7 +1,5 @@
 """The exhaustive search that checks a level for `totemviz lesson --check`."""
 
-from __future__ import annotations
-
 import gc
 from collections import deque
 from collections.abc import Callable, Iterator

@@ -1,7 +1,5 @@
 """One simulated cluster on the stall screen, with two clients that keep writing."""
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 from msgspec.structs import replace

@@ -4,8 +4,6 @@ A stalled disk blocks pmxcfs, which can block corosync. The token then stops, th
 node's watchdog fences it. Each state is read from a span.
 """
 
-from __future__ import annotations
-
 from enum import Enum, auto
 from typing import NamedTuple
 

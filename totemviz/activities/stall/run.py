@@ -4,8 +4,6 @@ The screen has one or two clusters, each with its own host model. A cluster's `c
 spread.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from typing import NamedTuple
 

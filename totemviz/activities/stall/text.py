@@ -5,8 +5,6 @@ other behaves the way real nodes did in our tests. Each sentence about a cluster
 state and history.
 """
 
-from __future__ import annotations
-
 from totemviz.activities.stall.cluster import WAL_START_PERCENT, StallCluster
 from totemviz.activities.stall.disk_chain import Stage
 from totemviz.activities.stall.run import StallRun

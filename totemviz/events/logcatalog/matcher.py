@@ -4,8 +4,6 @@ A pattern is the wording of a message. It consists of literal text and of placeh
 A test checks that the catalog covers every line that the simulator can print.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Hashable, Iterable, Mapping
 from functools import cache, lru_cache

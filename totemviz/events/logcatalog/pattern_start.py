@@ -1,7 +1,5 @@
 """Matching of a message whose end is missing against the start of a pattern."""
 
-from __future__ import annotations
-
 import re
 from typing import NamedTuple
 

@@ -13,8 +13,6 @@ In a pattern, `{}` matches any text. The placeholders in `FIELD_PATTERNS` match 
 of a file applies to the rows that have none.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from enum import StrEnum, auto

@@ -4,8 +4,6 @@ The table of possible causes finds a path from an action to a problem, but it ca
 needed too. A simulation can answer that by running again. `session/reruns.py` does the reruns.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import NamedTuple
 

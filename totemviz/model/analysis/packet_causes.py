@@ -4,8 +4,6 @@ A timeout results from something that didn't happen, so `Event.cause` can't expl
 *milestone* is an event that is worth showing in an explanation, unlike routine work such as passing the token.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from itertools import islice
 

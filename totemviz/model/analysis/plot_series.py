@@ -3,8 +3,6 @@
 An *open* wait is one that is still in progress.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from collections.abc import Callable
 from typing import Any, NamedTuple

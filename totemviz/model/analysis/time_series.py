@@ -3,8 +3,6 @@
 All intervals include their start and exclude their end.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left, bisect_right
 
 from totemviz.units import MS, SECOND

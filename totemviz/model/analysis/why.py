@@ -4,8 +4,6 @@ The *topic* of an explanation is a state change, or any other event. A change is
 Any other event is explained by `packet_causes`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from itertools import takewhile
 from typing import NamedTuple

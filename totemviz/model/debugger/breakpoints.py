@@ -4,8 +4,6 @@ Breakpoints are edge-triggered. They pause playback when their condition changes
 immediately pause again. A *timed* condition, such as `token.age > 2s`, can also become true between two events.
 """
 
-from __future__ import annotations
-
 import msgspec
 
 from totemviz.events.events import Event

@@ -1,7 +1,5 @@
 """The values that a breakpoint condition can refer to, such as `node(2).state`, with their types."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any, NamedTuple
 

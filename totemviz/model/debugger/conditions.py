@@ -19,8 +19,6 @@ Boolean operators, a few functions, and the names in `condition_attributes` are 
 value is false. Expressions that are always true or always false are rejected.
 """
 
-from __future__ import annotations
-
 import ast
 import operator
 import re

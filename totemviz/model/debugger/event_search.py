@@ -1,7 +1,5 @@
 """Finds events in a timeline by their kind, their time, or a breakpoint condition."""
 
-from __future__ import annotations
-
 from totemviz.errors import UserError
 from totemviz.events import events as ev
 from totemviz.events.timeline import Timeline

@@ -1,7 +1,5 @@
 """Detection of idle token rotations, in which nothing is sent, retransmitted, or delayed."""
 
-from __future__ import annotations
-
 from totemviz.events import events as ev
 from totemviz.protocols.totem import effects as totem
 

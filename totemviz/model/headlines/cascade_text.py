@@ -3,8 +3,6 @@
 The text states the change, its meaning, and any running timer. It omits the cause, which the screen shows separately.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from operator import attrgetter
 

@@ -1,7 +1,5 @@
 """Describes the current problems: the worst state, its cause, a running timer, and one additional state."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from totemviz.events.state_table import Severity

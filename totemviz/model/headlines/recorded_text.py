@@ -1,7 +1,5 @@
 """Describes the steps that are specific to recordings, which contain less information than simulations."""
 
-from __future__ import annotations
-
 from totemviz.events import events as ev
 from totemviz.formatting import format_count, format_duration, pluralize
 from totemviz.model.narration.formatting import format_node, format_nodes

@@ -4,8 +4,6 @@ The text covers the worst ongoing problems. If there are none, it covers the out
 that, the healthy ring. A *refusal* is a write or a command that has failed.
 """
 
-from __future__ import annotations
-
 from functools import lru_cache
 
 from totemviz.events.status import Part, State

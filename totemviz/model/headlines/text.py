@@ -3,8 +3,6 @@
 At a step, the headline describes that step. Between two steps, it describes the state of the cluster.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 
 from totemviz.events import events as ev

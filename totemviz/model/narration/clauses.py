@@ -3,8 +3,6 @@
 The wordings come from a span's `row`, which is the state's entry in `events/states.toml`.
 """
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Collection, Mapping, Sequence

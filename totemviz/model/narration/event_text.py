@@ -9,8 +9,6 @@ received a message into memory, not that it is delivered or on disk. A lost toke
 writer waits only for its own node.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import partial
 from posixpath import basename

@@ -4,8 +4,6 @@ Node names and protocol limits come from the cluster state, so simulations and r
 For complete descriptions of events, see `totemviz.model.narration.event_text`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterable, Sequence
 
 from totemviz.events.events import UNKNOWN

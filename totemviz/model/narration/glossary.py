@@ -1,7 +1,5 @@
 """Short definitions of cluster terms, loaded from `glossary.toml` and `packet_fields.toml`."""
 
-from __future__ import annotations
-
 import tomllib
 from pathlib import Path
 

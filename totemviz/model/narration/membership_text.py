@@ -1,7 +1,5 @@
 """The sentences about the steps of a membership change."""
 
-from __future__ import annotations
-
 from totemviz.model.narration.formatting import format_node, format_nodes
 from totemviz.model.narration.token_text import name_messages
 from totemviz.model.state.cluster import ClusterState

@@ -3,8 +3,6 @@
 One multicast can carry several *contents*, each of which is one message from a daemon.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from posixpath import basename
 

@@ -1,7 +1,5 @@
 """The fields of the Totem packets: their values as text, and their meanings, which are in `packet_fields.toml`."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable
 from functools import cache

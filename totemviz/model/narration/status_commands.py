@@ -5,8 +5,6 @@ follows `corosync-quorumtool.c: display_quorum_data`, `PVE/API2/HA/Status.pm`, a
 `Tools.pm: get_verbose_service_state`.
 """
 
-from __future__ import annotations
-
 import time
 import tomllib
 from collections.abc import Iterator

@@ -3,8 +3,6 @@
 The values come from spans. The top of `states.toml` explains the placeholders.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from itertools import combinations, product
 

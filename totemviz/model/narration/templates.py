@@ -25,8 +25,6 @@ In addition to Jinja2's built-in filters, templates can use these:
     pluralize("has", "have")  count or collection        have
 """
 
-from __future__ import annotations
-
 import tomllib
 from collections.abc import Callable, Sized
 from functools import cache

@@ -5,8 +5,6 @@ The token's *aru* (all received up to) is the sequence number up to which no nod
 Each function returns the main sentence first. That sentence makes sense alone, and usually fits into 76 columns.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from totemviz.events.events import UNKNOWN

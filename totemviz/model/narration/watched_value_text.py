@@ -1,7 +1,5 @@
 """The text for the watched line."""
 
-from __future__ import annotations
-
 from totemviz.formatting import join_with_and, pluralize
 from totemviz.grouping import group_by
 from totemviz.model.narration.formatting import format_nodes

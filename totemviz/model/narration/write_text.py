@@ -3,8 +3,6 @@
 Each stage has a main sentence that describes what happened, and usually a second sentence that explains why it matters.
 """
 
-from __future__ import annotations
-
 from posixpath import basename
 from typing import NamedTuple
 

@@ -1,7 +1,5 @@
 """Classifies how runs ended, so that the outcomes of several runs can be ranked, grouped, and described."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Sequence
 from typing import NamedTuple
 

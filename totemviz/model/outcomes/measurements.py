@@ -1,7 +1,5 @@
 """Figures that only the events of a simulation provide: the watchdogs' margins, and the durations of writes."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from posixpath import dirname
 from statistics import median

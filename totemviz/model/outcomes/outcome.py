@@ -4,8 +4,6 @@ The *chain* lists the steps of the incident in time order. A node's *watchdog ma
 before its watchdog would have expired. The margin shows how close the node came to being fenced.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterable, Iterator
 
 import msgspec

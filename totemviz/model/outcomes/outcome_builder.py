@@ -4,8 +4,6 @@ A span's *owner* is the node or guest that it belongs to. `totemviz.session.outc
 simulation can measure.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Collection, Iterable, Iterator
 

@@ -3,8 +3,6 @@
 An outcome ends a recording or an experiment.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from itertools import chain, groupby
 

@@ -1,7 +1,5 @@
 """Measures and describes the ring's downtime in a recording, for the final summary."""
 
-from __future__ import annotations
-
 from collections import Counter
 from typing import NamedTuple
 

@@ -3,8 +3,6 @@
 `totemviz.session.second_run` decides whether a second run is needed, and simulates it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import NamedTuple
 

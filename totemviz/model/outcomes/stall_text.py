@@ -1,7 +1,5 @@
 """Describes how close a recorded ring came to a token timeout. A *stall* is an interval without token movement."""
 
-from __future__ import annotations
-
 from totemviz.events.events import WORLD
 from totemviz.events.state_table import Severity
 from totemviz.model.spans.outages import list_outages

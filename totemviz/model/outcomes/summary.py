@@ -7,8 +7,6 @@ The *intermediate causes* lie between the root causes and the worst effect. A *h
 obvious from the faults alone.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Sequence
 from itertools import filterfalse
 from typing import NamedTuple

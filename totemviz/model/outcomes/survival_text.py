@@ -3,8 +3,6 @@
 The outcomes on the screen and in the shell share these clauses. In each function, `periods` covers the whole run.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from totemviz.events.status import Part, State

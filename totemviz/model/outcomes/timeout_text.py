@@ -1,7 +1,5 @@
 """Explains a token timeout after a shorter stall, and timeouts that got healthy nodes fenced, or nearly did."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from totemviz.events.events import WORLD

@@ -3,8 +3,6 @@
 The on-screen and command-line outcome summaries share these clauses.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 
 from totemviz.events.actions import ActionTopic

@@ -5,8 +5,6 @@ states are known for certain, because the parts report them. The causes are infe
 they are uncertain if there are several faults.
 """
 
-from __future__ import annotations
-
 from totemviz.events.events import EventId
 from totemviz.events.status import State
 from totemviz.model.spans.periods import collect_roots, select_spans

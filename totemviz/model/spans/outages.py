@@ -4,8 +4,6 @@ An outage consists of consecutive spans of one node. For example, the token time
 corosync synchronizes its services.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import NamedTuple
 

@@ -5,8 +5,6 @@ same state. It keeps the ID and the causes of the first span. A *group* is a lis
 state.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from collections.abc import Iterable, Iterator, Sequence
 

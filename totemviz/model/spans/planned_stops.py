@@ -3,8 +3,6 @@
 A span of a recording is *planned* if it is such a stop, or a normal effect of one.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from itertools import filterfalse
 

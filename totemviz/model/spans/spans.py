@@ -8,8 +8,6 @@ An intervention is stored as a span with no duration. Every description of a fau
 spans, for simulations and recordings alike.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from operator import attrgetter
 from typing import NamedTuple

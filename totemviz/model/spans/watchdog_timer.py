@@ -1,7 +1,5 @@
 """The countdown to the reset of a node, from the timer that its watchdog reports."""
 
-from __future__ import annotations
-
 from totemviz.events.status import Part, State
 from totemviz.model.spans.spans import SpanLog
 from totemviz.protocols.ha.watchdog_mux import RESET_AFTER_EXPIRY_S

@@ -1,7 +1,5 @@
 """Chooses the events at which the cursor stops during each phase of a membership change."""
 
-from __future__ import annotations
-
 from totemviz.events import events as ev
 from totemviz.model.state.cluster import ClusterState
 from totemviz.model.state.records.node import FORMING_STATES, NodeSnapshot

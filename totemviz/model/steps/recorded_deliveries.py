@@ -3,8 +3,6 @@
 A capture doesn't show deliveries, so they are inferred from the packets that a node receives and from the token's aru.
 """
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 from totemviz.events import events as ev

@@ -8,8 +8,6 @@ The selection also records the only intervals in which a step can occur (the *no
 in token laps.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections.abc import Iterable, Iterator
 from itertools import islice

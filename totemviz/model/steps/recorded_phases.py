@@ -5,8 +5,6 @@ node, so in a recording, the cursor stops at the first node instead. If both a l
 membership, it gets only one step.
 """
 
-from __future__ import annotations
-
 from totemviz.events import events as ev
 from totemviz.model.state.cluster import ClusterState
 from totemviz.model.state.records.node import NodeSnapshot

@@ -1,7 +1,5 @@
 """Detects when the same nodes keep forming a new membership in a recording."""
 
-from __future__ import annotations
-
 from totemviz.protocols.totem.effects import MembershipInstalled, RingId
 
 MIN_REPEATS = 2

@@ -5,8 +5,6 @@ lost message. For a captured node, the steps show the four stages of its token v
 packets that it sends. The entry point is `RecordedStages.find`.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
 
 from totemviz.events import events as ev

@@ -4,8 +4,6 @@ The nodes compare their versions and choose a leader. The leader sends the entri
 store them. The *watched file* is the file in /etc/pve that contains the watched line.
 """
 
-from __future__ import annotations
-
 from enum import Enum, auto
 
 from totemviz.events import events as ev

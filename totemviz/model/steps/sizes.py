@@ -1,7 +1,5 @@
 """The step sizes that a user chooses from."""
 
-from __future__ import annotations
-
 from enum import StrEnum, auto
 
 

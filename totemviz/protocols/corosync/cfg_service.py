@@ -9,8 +9,6 @@ section (`totemconfig.c: totem_volatile_config_read`). Running timers are unaffe
 and ignored.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 
 import msgspec

@@ -3,8 +3,6 @@
 A node that joins with an older corosync.conf than any other member exits.
 """
 
-from __future__ import annotations
-
 from totemviz.protocols.corosync.core_api import CoreApi
 from totemviz.protocols.corosync.effects import DaemonExited
 from totemviz.protocols.corosync.service_engine import ServiceEngine

@@ -8,8 +8,6 @@ read in `votequorum_options`.
 Anything that depends on the host isn't checked, such as name resolution, key files, users, and groups.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable
 from difflib import get_close_matches

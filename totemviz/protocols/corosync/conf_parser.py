@@ -5,8 +5,6 @@ follow a value, and nothing else can share a line with a brace (`coroparse.c: pa
 interprets the keys.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from operator import itemgetter

@@ -5,8 +5,6 @@ The schema is defined in `conf_schema.toml`. Most invalid values make corosync e
 one keyword and silently treats any other value as the opposite. See `LenientKeywordChoice`.
 """
 
-from __future__ import annotations
-
 import re
 import tomllib
 from collections.abc import Mapping, Sequence

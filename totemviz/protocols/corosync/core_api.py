@@ -1,7 +1,5 @@
 """The interface through which services and monitors call the corosync daemon."""
 
-from __future__ import annotations
-
 from typing import Protocol
 
 from totemviz.protocols.corosync.effects import DaemonExited

@@ -8,8 +8,6 @@ One corosync bug is reproduced. A connection that has left its group is never re
 connection keeps receiving messages until it is closed.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from collections.abc import Iterable, Iterator
 from enum import IntEnum

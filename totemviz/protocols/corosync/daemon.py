@@ -6,8 +6,6 @@ services, whose outputs are inserted at that point in the list. As a result, log
 corosync.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Mapping
 
 from totemviz.protocols.corosync import log_messages, wire

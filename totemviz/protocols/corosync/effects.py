@@ -4,8 +4,6 @@ The daemon also forwards the effects and observations of the ring (`totemviz.pro
 one CPG connection of a local process, identified by a number that the host chooses.
 """
 
-from __future__ import annotations
-
 from enum import IntEnum
 
 import msgspec

@@ -6,8 +6,6 @@ because unread messages accumulate in memory on the receiver's node.
 Source: `ipc_glue.c: cs_ipcs_check_for_flow_control` and `totempg.c: check_q_level`.
 """
 
-from __future__ import annotations
-
 from enum import IntEnum
 
 from totemviz.protocols.corosync.core_api import CoreApi

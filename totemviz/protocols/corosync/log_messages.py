@@ -1,7 +1,5 @@
 """Corosync's startup, reload, and shutdown messages, which depend only on the configuration."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from totemviz.protocols.corosync.conf import CorosyncConf

@@ -17,8 +17,6 @@ heuristics, which need a custom script, and that a quorate node with `wait_for_a
 server is unreachable.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable
 

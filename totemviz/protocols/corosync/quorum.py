@@ -1,7 +1,5 @@
 """The quorum service, which reports the membership and votequorum's decisions (`vsf_quorum.c`)."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from totemviz.protocols.corosync.core_api import CoreApi

@@ -1,7 +1,5 @@
 """The base class of corosync's service engines."""
 
-from __future__ import annotations
-
 from totemviz.protocols.corosync.core_api import CoreApi
 from totemviz.protocols.corosync.wire import ServiceMessage
 from totemviz.protocols.totem.effects import LogLevel, RingId

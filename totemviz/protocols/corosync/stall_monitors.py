@@ -1,7 +1,5 @@
 """Timers that warn when corosync isn't scheduled in time or can't form a ring (`main.c`)."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from totemviz.protocols.corosync.core_api import CoreApi

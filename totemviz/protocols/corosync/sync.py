@@ -10,8 +10,6 @@ these steps (`sync.c`):
 A barrier contains only the ring ID. Its position in the total order determines which service it belongs to.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from enum import StrEnum
 

@@ -1,7 +1,5 @@
 """Votequorum's table of votes, with one row for each known node and one for the QDevice."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection
 from enum import IntEnum, IntFlag
 

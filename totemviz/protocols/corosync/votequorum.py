@@ -15,8 +15,6 @@ The QDevice is node 0 in the table. Its votes count on each node that it votes f
 The file for `expected_votes_tracking` isn't simulated, because corosync never writes it.
 """
 
-from __future__ import annotations
-
 from enum import IntEnum
 
 from totemviz.protocols.corosync import wire

@@ -1,7 +1,5 @@
 """Votequorum's options in corosync.conf, and how they interact (`votequorum_readconfig`)."""
 
-from __future__ import annotations
-
 import re
 from itertools import takewhile
 

@@ -6,8 +6,6 @@ this node. If a poll doesn't arrive in time, the QDevice is considered lost. The
 Source: `votequorum.c: message_handler_req_lib_votequorum_qdevice_*`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from totemviz.protocols.corosync.conf import QuorumOptions

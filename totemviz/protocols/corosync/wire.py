@@ -8,8 +8,6 @@ Padding, including the unused part of a group name field, is written as zeros an
 doesn't always clear it.
 """
 
-from __future__ import annotations
-
 import struct
 from collections.abc import Mapping
 from typing import Any, ClassVar, Self

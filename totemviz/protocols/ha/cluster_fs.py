@@ -3,8 +3,6 @@
 Source: `Env/PVE2.pm` and `PVE/HA/Config.pm`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextlib import suppress
 from typing import NamedTuple

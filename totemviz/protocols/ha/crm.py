@@ -7,8 +7,6 @@ A round is one iteration of the main loop, and a service is an HA-managed guest.
 method, which returns whether the daemon keeps running. Most also have a `_decide_` method, which can change the state.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from contextlib import suppress
 from typing import ClassVar

@@ -4,8 +4,6 @@ The HA master executes them. A service is an HA-managed guest, which is identifi
 Disarming HA turns off fencing and recovery in the whole cluster.
 """
 
-from __future__ import annotations
-
 from totemviz.protocols.ha.file_formats import DisarmStatus, HaResource, NodeMaintenanceRequest
 from totemviz.protocols.ha.manager_api import ManagerApi
 from totemviz.protocols.ha.states import HaNodeState

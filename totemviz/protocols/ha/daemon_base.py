@@ -1,7 +1,5 @@
 """The main loop, lock handling, and watchdog handling that pve-ha-lrm and pve-ha-crm share."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from typing import Any, ClassVar, NamedTuple
 

@@ -4,8 +4,6 @@ The formats follow `PVE/HA/Config.pm` and `PVE/SectionConfig.pm`, and the defaul
 `Config.pm: read_and_check_resources_config`.
 """
 
-from __future__ import annotations
-
 import re
 from typing import NamedTuple
 

@@ -8,8 +8,6 @@ A service is an HA-managed guest, and a round is one iteration of the main loop.
 that can change the state, and a `_work_` method, which returns whether the daemon keeps running.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from functools import partial
 from typing import ClassVar

@@ -4,8 +4,6 @@ A service is an HA-managed guest, identified by a service ID such as `vm:100`. T
 node runs the commands that the master assigns to it. Source: `Manager.pm`.
 """
 
-from __future__ import annotations
-
 import hashlib
 from base64 import b64encode
 from collections.abc import Collection

@@ -1,7 +1,5 @@
 """The interface through which CRM commands and service state handlers use the HA master."""
 
-from __future__ import annotations
-
 from typing import Protocol
 
 from totemviz.protocols.ha.cluster_fs import ClusterFs

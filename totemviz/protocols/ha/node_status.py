@@ -1,7 +1,5 @@
 """The HA master's tracking and fencing of nodes (`NodeStatus.pm`)."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from totemviz.protocols.ha.cluster_fs import ClusterFs

@@ -3,8 +3,6 @@
 Source: `Manager.pm: select_service_node`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Sequence
 from enum import Enum
 

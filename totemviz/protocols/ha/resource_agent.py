@@ -3,8 +3,6 @@
 The LRM is the local resource manager, pve-ha-lrm. Its commands come from the HA master.
 """
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 from totemviz.protocols.ha.file_formats import HaResource

@@ -4,8 +4,6 @@ A service is an HA-managed guest. In each round, the master calls the handler th
 service's state. The LRM (local resource manager) on the guest's node then acts on that state, and reports a result.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from typing import NamedTuple
 

@@ -3,8 +3,6 @@
 For the service state transitions, see `service_transitions.SERVICE_STATES`.
 """
 
-from __future__ import annotations
-
 import tomllib
 from enum import IntEnum, StrEnum
 from pathlib import Path

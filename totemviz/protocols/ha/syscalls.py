@@ -5,8 +5,6 @@ thrown into the generator. Operations that never block, such as reading the cloc
 `DaemonProcessApi`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Generator, Mapping
 from typing import Any, Literal, NamedTuple, Protocol
 

@@ -15,8 +15,6 @@ expires, 1 second until the process exits, and 10 seconds for the device. If a c
 11 seconds.
 """
 
-from __future__ import annotations
-
 import msgspec
 
 from totemviz.protocols.ha.syscalls import (

@@ -5,8 +5,6 @@ buffer, writing wraps around and overwrites the oldest entries. The log is sorte
 when the states of all members have arrived. Until then, two nodes can hold the same entries in a different order.
 """
 
-from __future__ import annotations
-
 import heapq
 import struct
 from bisect import bisect_left

@@ -4,8 +4,6 @@ Corosync doesn't read /etc/pve. When the file changes, each node copies it to /e
 newer. The node that made the change waits for one second and then makes corosync reload the file on all nodes.
 """
 
-from __future__ import annotations
-
 import re
 
 from totemviz.protocols.pmxcfs.coroutines import Blocking, ThreadSleep

@@ -1,7 +1,5 @@
 """The four event loop services that connect and reconnect pmxcfs to corosync (`loop.c`)."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from totemviz.protocols.corosync.effects import CpgConfchg, CpgDelivered, CpgError

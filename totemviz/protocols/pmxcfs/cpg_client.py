@@ -1,7 +1,5 @@
 """A libcpg connection that retries its calls while corosync is busy (`dfsm_send_message_full`)."""
 
-from __future__ import annotations
-
 from totemviz.protocols.corosync.effects import CpgError
 from totemviz.protocols.pmxcfs.coroutines import Blocking, ThreadSleep
 from totemviz.protocols.pmxcfs.effects import CpgCall

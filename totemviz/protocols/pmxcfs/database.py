@@ -5,8 +5,6 @@ The database is read at startup and during a sync. Each change is written as one
 popular articles describe pmxcfs, every commit syncs the log.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from contextlib import suppress
 from typing import Literal

@@ -4,8 +4,6 @@ Each node applies a change in memory and then commits it to SQLite. The node tha
 client. No node waits for another node's commit.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 
 from totemviz.protocols.corosync.effects import CpgError

@@ -1,7 +1,5 @@
 """The interface between a state machine and the data it replicates (`dfsm.h: dfsm_callbacks_t`)."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 
 import msgspec

@@ -1,7 +1,5 @@
 """The modes of the distributed state machine (`dfsm.h: dfsm_mode_t`)."""
 
-from __future__ import annotations
-
 from totemviz.protocols.totem.states import DescribedIntEnum
 
 _FIRST_ERROR_MODE = 128

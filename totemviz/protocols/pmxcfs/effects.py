@@ -3,8 +3,6 @@
 Timers and log messages use the structs in `totemviz.protocols.totem.effects`.
 """
 
-from __future__ import annotations
-
 import math
 import re
 

@@ -3,8 +3,6 @@
 The standard `errno` module uses the numbers of the host, but a simulated node always runs Linux.
 """
 
-from __future__ import annotations
-
 from totemviz.protocols.totem.states import DescribedIntEnum
 
 

@@ -5,8 +5,6 @@ replicated. Each records when this node first saw the lock in its current state.
 on a timeout.
 """
 
-from __future__ import annotations
-
 import msgspec
 
 from totemviz.protocols.pmxcfs.memdb import LOCK_DIRECTORY, Memdb

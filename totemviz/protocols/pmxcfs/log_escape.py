@@ -1,7 +1,5 @@
 """Escaping of log text to ASCII, as pmxcfs does it (`cfs-utils.c: utf8_to_ascii`)."""
 
-from __future__ import annotations
-
 _CONTROL_END = 0x20
 _DELETE = 0x7F
 _BMP_END = 0x10000

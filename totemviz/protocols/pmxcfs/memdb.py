@@ -8,8 +8,6 @@ An operation runs its checks in the same order as pmxcfs, updates the tree, and 
 the result for the client and the `TreeChange` that must be written to the database.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from functools import wraps
 from typing import Any

@@ -1,7 +1,5 @@
 """The context that all parts of a pmxcfs process share: its identity, clock, and output list."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from typing import NoReturn
 

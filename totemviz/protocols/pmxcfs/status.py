@@ -6,8 +6,6 @@ outdated, and the mode changes directly from START_SYNC to SYNCED.
 The only per-node values that the simulation sends are the node's IP address and test messages. Nothing reads them.
 """
 
-from __future__ import annotations
-
 import struct
 from collections.abc import Callable
 

@@ -4,8 +4,6 @@ Entries are immutable, and a change creates a new entry with the same inode. A s
 therefore a snapshot of the tree.
 """
 
-from __future__ import annotations
-
 from enum import IntEnum
 
 import msgspec

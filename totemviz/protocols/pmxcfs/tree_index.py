@@ -4,8 +4,6 @@ Integers in digests and in the index are little-endian, with fixed widths and no
 bytes on every node.
 """
 
-from __future__ import annotations
-
 import hashlib
 import struct
 from collections.abc import Mapping

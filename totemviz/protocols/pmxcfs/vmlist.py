@@ -1,7 +1,5 @@
 """The list of VM and container configurations, which keeps VMIDs unique across the cluster."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 

@@ -8,8 +8,6 @@ decoding functions raise `MalformedMessageError` with the text that pmxcfs logs 
 The typos in these messages come from pmxcfs.
 """
 
-from __future__ import annotations
-
 import struct
 from enum import IntEnum
 

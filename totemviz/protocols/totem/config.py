@@ -4,8 +4,6 @@
 Times are integer milliseconds, as in corosync.conf.
 """
 
-from __future__ import annotations
-
 import tomllib
 from collections.abc import Mapping
 from enum import StrEnum, auto

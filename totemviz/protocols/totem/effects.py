@@ -7,8 +7,6 @@ added to the timeline unchanged, so users see their field names.
 Times are integer nanoseconds. Node IDs and sequence numbers are unsigned 32-bit integers.
 """
 
-from __future__ import annotations
-
 from enum import StrEnum
 
 import msgspec

@@ -4,8 +4,6 @@ The attribute names follow `totemsrp.c`. The handlers in `ordering`, `token`, `m
 `TotemInstance` and append their effects to its `out` list.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Iterable
 

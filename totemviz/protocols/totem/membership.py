@@ -36,8 +36,6 @@ Totem, decides which of them can write.
 See section 6 of the Totem paper (Amir et al., 1995). Section 6.2.1 lists the events that change the membership.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from totemviz.protocols.totem.config import RING_SEQ_STEP

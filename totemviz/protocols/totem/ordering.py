@@ -3,8 +3,6 @@
 Source: `messages_deliver_to_app` and `messages_free` in `totemsrp.c`.
 """
 
-from __future__ import annotations
-
 from zlib import crc32
 
 from totemviz.protocols.totem.effects import DeliverPacket, PacketDelivered, TotemTimer

@@ -31,8 +31,6 @@ See sections 7.1 (the end of the exchange) and 7.2 (the transitional configurati
 1995).
 """
 
-from __future__ import annotations
-
 from totemviz.protocols.totem import ordering
 from totemviz.protocols.totem.effects import ConfigurationChange, LogLevel, MembershipInstalled, TotemTimer
 from totemviz.protocols.totem.instance import TotemInstance

@@ -5,8 +5,6 @@ client's message returns the same immutable result to all of them, a message is 
 of once per node. The lookups are cheap, because Python caches the hash of a `bytes` object and compares identity first.
 """
 
-from __future__ import annotations
-
 from functools import lru_cache
 
 SHARED_RESULTS = 32

@@ -1,7 +1,5 @@
 """The sort queue, which stores messages by sequence number until no member needs them."""
 
-from __future__ import annotations
-
 import msgspec
 
 from totemviz.protocols.totem.config import SORT_QUEUE_SLOTS

@@ -4,8 +4,6 @@ A `TotemStateMachine` lasts as long as one corosync process. It decodes each inp
 `transitions.TRANSITIONS` lists for it. It never reads a clock, so the caller passes the current time with every input.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import partial
 

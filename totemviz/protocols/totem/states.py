@@ -4,8 +4,6 @@ They mirror `memb_state` and `gather_state_from` in `totemsrp.c`. For the transi
 `totemviz.protocols.totem.transitions`.
 """
 
-from __future__ import annotations
-
 from enum import IntEnum, StrEnum
 from typing import Self
 

@@ -6,8 +6,6 @@ reading at `handle_token`, which calls the four stages of a token visit. Each st
 Some comments refer to a puzzle that disables the rule. To try one, run a command such as `totemviz lesson break-order`.
 """
 
-from __future__ import annotations
-
 from functools import lru_cache
 
 from totemviz.protocols.totem import effects as totem

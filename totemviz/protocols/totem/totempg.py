@@ -5,8 +5,6 @@ receiving side. It keeps one buffer for each sender, and uses a second set of bu
 that sync traffic doesn't mix with the fragments of interrupted messages.
 """
 
-from __future__ import annotations
-
 import struct
 from collections.abc import Sequence
 from functools import cache

@@ -5,8 +5,6 @@ documentation, and the tests also read it. In its texts, a number in parentheses
 corosync logs.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from enum import StrEnum
 from typing import Any

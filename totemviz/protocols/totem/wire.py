@@ -4,8 +4,6 @@ All structures are packed and little-endian. Corosync also accepts big-endian me
 big-endian hardware.
 """
 
-from __future__ import annotations
-
 import struct
 from collections.abc import Callable
 

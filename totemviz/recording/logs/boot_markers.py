@@ -4,8 +4,6 @@ Between two boots, `journalctl` prints a marker, or the records change their boo
 booted at some time between two lines of one output. Other outputs can have lines from that period, from either boot.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left, bisect_right
 from collections import defaultdict
 from collections.abc import Iterator, Mapping

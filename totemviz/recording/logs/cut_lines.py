@@ -1,7 +1,5 @@
 """Detection of the log lines that a pager or a narrow window has cut off."""
 
-from __future__ import annotations
-
 import re
 from itertools import takewhile
 

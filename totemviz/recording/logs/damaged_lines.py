@@ -3,8 +3,6 @@
 Every other line is either understood or irrelevant.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator
 from enum import Enum

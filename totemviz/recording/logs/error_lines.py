@@ -3,8 +3,6 @@
 The catalog (`totemviz.events.logcatalog`) is the list of the log messages that totemviz can explain.
 """
 
-from __future__ import annotations
-
 import re
 
 from totemviz.recording.logs.syslog_header import SplitLogLine

@@ -1,7 +1,5 @@
 """The thinning of floods of similar lines, which are counted instead of stored."""
 
-from __future__ import annotations
-
 from collections import Counter
 
 from totemviz.events.logcatalog.rows import LogEvent, Message

@@ -1,7 +1,5 @@
 """Finds the outages of guests that HA recovers on another node or restarts after a reboot."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 
 from totemviz.events.events import WORLD, NodeFenced

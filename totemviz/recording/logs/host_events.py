@@ -4,8 +4,6 @@ The catalog (`totemviz.events.logcatalog`) has a row for each known message. A r
 module handles. It can also specify statuses directly.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left, bisect_right
 from collections import Counter, deque
 from collections.abc import Callable, Hashable, Mapping

@@ -1,7 +1,5 @@
 """Sorting of the lines of several log files by host and time, in one time zone."""
 
-from __future__ import annotations
-
 import re
 from collections import defaultdict
 from collections.abc import Iterator, Sequence

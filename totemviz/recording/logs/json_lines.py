@@ -1,7 +1,5 @@
 """Finding and joining the lines of a JSON record that is indented, wrapped, or quoted."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Iterator
 

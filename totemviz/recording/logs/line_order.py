@@ -5,8 +5,6 @@ of order seems to begin another round. The lines of a second are sorted only if 
 or if their order is impossible, so a log in its true order stays as it is.
 """
 
-from __future__ import annotations
-
 from functools import cache
 from itertools import groupby, pairwise
 from math import inf

@@ -3,8 +3,6 @@
 Logs that were pasted into a forum contain HTML entities, quote markers, and unusual whitespace.
 """
 
-from __future__ import annotations
-
 import html
 import re
 from collections.abc import Iterator

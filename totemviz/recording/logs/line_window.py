@@ -5,8 +5,6 @@ its decimal and hexadecimal digits. Once a shape is known to be irrelevant, no P
 it.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable, Iterator
 from itertools import chain, compress, count

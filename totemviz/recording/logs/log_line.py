@@ -1,7 +1,5 @@
 """A line of a log, with its time and its meaning."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from types import MappingProxyType
 

@@ -1,7 +1,5 @@
 """The events that logs show, before they have a place in a timeline."""
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 from totemviz.events.events import Body

@@ -1,7 +1,5 @@
 """The lookup of a line in the catalog of known messages (`totemviz.events.logcatalog`), even if it was cut off."""
 
-from __future__ import annotations
-
 import re
 from functools import lru_cache
 

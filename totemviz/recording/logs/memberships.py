@@ -9,8 +9,6 @@
 Any one of these lines is enough to report the change.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from typing import NamedTuple

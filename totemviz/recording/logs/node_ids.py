@@ -4,8 +4,6 @@ Corosync logs only IDs, and syslog and HA log only host names. Each host therefo
 which the logs of all hosts then narrow down.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from itertools import chain, count

@@ -3,8 +3,6 @@
 People paste several outputs one after another. Each has its own order, and two of them can repeat the same lines.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from itertools import groupby, pairwise
 

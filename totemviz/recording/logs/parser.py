@@ -5,8 +5,6 @@ A line is relevant if it matches the catalog, looks like an error, or shows when
 never guessed.
 """
 
-from __future__ import annotations
-
 import re
 from bisect import bisect
 from collections import deque

@@ -4,8 +4,6 @@ This is `Rule.RESET`. An alarm is a watchdog-mux log line that announces a reset
 watchdog update cancels, or the final message that watchdog-mux has stopped updating the watchdog.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from totemviz.events.logcatalog.rows import LogEvent

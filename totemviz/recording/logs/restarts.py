@@ -4,8 +4,6 @@ This is `Rule.RESTART`. A node misses a peer if it has lost its last link to the
 without it. The node that reports this is the witness.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterable
 

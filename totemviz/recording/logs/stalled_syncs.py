@@ -12,8 +12,6 @@ A synchronization has one or more rounds, each of which begins with a member lis
 pmxcfs replicates its files.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping
 from itertools import pairwise
 from typing import NamedTuple

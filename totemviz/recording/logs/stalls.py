@@ -5,8 +5,6 @@ the synchronization of corosync's services that follows a new membership (`sync.
 of the series to the last. Afterward, the state is unknown unless a line shows a recovery.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from itertools import pairwise
 

@@ -4,8 +4,6 @@ The supported formats are those of `journalctl -o json`, `-o export`, and `-o ve
 (at any depth) or CSV exports of Graylog, Loki, Elastic, and Splunk.
 """
 
-from __future__ import annotations
-
 import csv
 import re
 from collections.abc import Iterator, Mapping

@@ -20,8 +20,6 @@
     corosync[1316]: [TOTEM ] Configuring link 0                                         a fragment
 """
 
-from __future__ import annotations
-
 import re
 from functools import lru_cache
 from typing import Final, NamedTuple

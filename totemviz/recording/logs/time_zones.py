@@ -4,8 +4,6 @@ A timestamp that states its UTC offset is exact. Logs without an offset are assu
 with the other logs only if their contents show the difference between the zones.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections import Counter
 from collections.abc import Hashable, Iterable

@@ -5,8 +5,6 @@ match what the user reads in the log. A timestamp without a year gets the latest
 file was written. Times since boot aren't used, because they can't be compared with any other time.
 """
 
-from __future__ import annotations
-
 import re
 import tomllib
 from datetime import UTC, datetime, timedelta

@@ -4,8 +4,6 @@ A terminal breaks a line at its last column, even inside a word. A mail program 
 space. The lengths of the nearby lines suggest which happened, if any, and the catalog of known messages decides.
 """
 
-from __future__ import annotations
-
 import quopri
 import re
 from collections.abc import Sequence

@@ -4,8 +4,6 @@ knet answers pings in its own threads, but Totem runs in the main thread, which 
 (corosync's `main.c: corosync_ring_id_store`). A running node would resend its commit token, and then send joins.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from totemviz.events.status import Part, State, Status

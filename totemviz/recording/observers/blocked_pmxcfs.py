@@ -5,8 +5,6 @@ through pmxcfs. If one node stops doing so while the other nodes of the same rin
 through that node.
 """
 
-from __future__ import annotations
-
 import re
 from collections import defaultdict
 from collections.abc import Iterator

@@ -4,8 +4,6 @@ A period without packets can mean that tcpdump wasn't running (a gap), or that t
 Sequence numbers tell the two apart.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterable, Iterator
 from itertools import pairwise

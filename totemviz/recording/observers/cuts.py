@@ -4,8 +4,6 @@ A link is cut if many consecutive packets appear in the sender's capture, but no
 `links` module uses the pings instead.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections.abc import Iterator
 from ipaddress import ip_address

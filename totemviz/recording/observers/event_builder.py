@@ -8,8 +8,6 @@ A transmission is one act of sending a message, with all of its copies. A token 
 visits, which is stored as one event.
 """
 
-from __future__ import annotations
-
 import heapq
 from bisect import bisect_left
 from collections.abc import Callable, Iterable, Iterator

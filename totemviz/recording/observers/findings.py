@@ -1,7 +1,5 @@
 """The results that the observers report after analyzing a capture."""
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 from totemviz.events.events import Body

@@ -1,7 +1,5 @@
 """The counters that describe the captured traffic to each UDP port, and between each pair of addresses."""
 
-from __future__ import annotations
-
 import msgspec
 
 from totemviz.events.events import UNKNOWN

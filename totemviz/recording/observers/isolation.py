@@ -4,8 +4,6 @@ Such a node times out and forms a single-node ring, but none of that appears in 
 it. A proposal is a join message or a commit token that the node sent.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from collections.abc import Iterator
 from itertools import zip_longest

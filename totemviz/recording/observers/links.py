@@ -6,8 +6,6 @@ new link. A failure is noticed at the node's next ping or pong, so its event is 
 As in knet, a host is the node at the other end of a link.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from collections import defaultdict, deque
 from operator import attrgetter

@@ -3,8 +3,6 @@
 A *row* is the index of a packet in the table.
 """
 
-from __future__ import annotations
-
 from array import array
 from collections.abc import MutableSequence, Sequence
 from itertools import islice

@@ -3,8 +3,6 @@
 An address can have several owners in succession, for example if a node is reinstalled with another ID.
 """
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 from collections.abc import Sequence
 from ipaddress import ip_address

@@ -5,8 +5,6 @@ RECOVERY. It is OPERATIONAL when its tokens show that the recovery is complete, 
 For a node without its own capture, only these states are inferred, not token visits or memberships.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable
 from typing import NamedTuple

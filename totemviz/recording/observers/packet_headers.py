@@ -4,8 +4,6 @@ Almost every packet repeats the IDs of an earlier packet in its flow. Such a pac
 every packet would be too slow.
 """
 
-from __future__ import annotations
-
 import msgspec
 
 from totemviz.protocols.totem import wire

@@ -5,8 +5,6 @@ are therefore created in any order, each positioned next to its packet, and get 
 known. An anchor is the event of the packet next to which another event is placed.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from operator import attrgetter
 

@@ -5,8 +5,6 @@ vote changes (`votequorum.c: votequorum_exec_send_nodeinfo`). If the result depe
 show, such as `two_node`, quorum is unknown.
 """
 
-from __future__ import annotations
-
 import re
 from collections import defaultdict
 from collections.abc import Iterator

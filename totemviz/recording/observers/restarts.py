@@ -1,7 +1,5 @@
 """Detection of corosync starts, which reset knet's sequence numbers (`threads_tx.c`)."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from totemviz.events.events import UNKNOWN, ProcessStarted

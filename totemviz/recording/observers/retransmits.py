@@ -5,8 +5,6 @@ message also keeps its ID in the token's `aru_addr`, and every node receives the
 the end of the token visit in which the message was sent, although it becomes evident only several laps later.
 """
 
-from __future__ import annotations
-
 import struct
 from collections import OrderedDict, defaultdict
 from collections.abc import Iterable, Iterator

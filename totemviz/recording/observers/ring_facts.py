@@ -4,8 +4,6 @@ A ring is one Totem membership. Its ID consists of a sequence number and the ID 
 member with the lowest ID.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Callable
 

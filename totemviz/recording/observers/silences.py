@@ -5,8 +5,6 @@ contains a packet from it despite repeated requests. Packets don't show whether 
 isolated.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections.abc import Iterator
 from operator import attrgetter

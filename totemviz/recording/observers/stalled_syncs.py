@@ -6,8 +6,6 @@ with its STATE. These messages are multicast, so the capture of any member shows
 ends a synchronization with UPDATE_COMPLETE, even if it has no updates (`dcdb.c: dcdb_create_and_send_updates`).
 """
 
-from __future__ import annotations
-
 import re
 from collections import defaultdict
 from collections.abc import Iterator

@@ -3,8 +3,6 @@
 A run is a series of visits in which nothing was lost, resent, or held.
 """
 
-from __future__ import annotations
-
 import struct
 
 from totemviz.events.events import UNKNOWN

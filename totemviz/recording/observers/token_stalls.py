@@ -8,8 +8,6 @@ In an idle ring, the representative (the member with the lowest ID) holds the to
 node requests it with a hold cancel message.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 import msgspec

@@ -5,8 +5,6 @@ corosync derives an idle ring's token hold time from the token timeout
 set independently, so the estimate is used only for inference and is never shown.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from itertools import islice

@@ -4,8 +4,6 @@ The difference between the incoming and the outgoing token shows exactly what th
 ring, the representative (the member with the lowest ID) holds the token for a while, unless a node cancels the hold.
 """
 
-from __future__ import annotations
-
 import msgspec
 
 from totemviz.events.compact_token_runs import infer_token_stages

@@ -1,7 +1,5 @@
 """The packets of all captures, with node IDs in place of addresses. All inferences are drawn from this data."""
 
-from __future__ import annotations
-
 import re
 from array import array
 from bisect import bisect_left

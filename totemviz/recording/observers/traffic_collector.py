@@ -6,8 +6,6 @@ totemsrp messages appear belong to the cluster, and all other traffic is ignored
 A bare message is a totemsrp message without a knet header, as the UDP and UDPU transports send it.
 """
 
-from __future__ import annotations
-
 from array import array
 from copy import deepcopy
 

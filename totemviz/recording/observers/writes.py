@@ -6,8 +6,6 @@ rejoin, the pmxcfs with the highest version becomes the leader and sends the ent
 A node's tree is its replica of /etc/pve. dcdb is the process group in which pmxcfs replicates it.
 """
 
-from __future__ import annotations
-
 import re
 from collections import defaultdict
 from collections.abc import Iterator

@@ -5,8 +5,6 @@ was sent, in either direction. This constraint bounds the offset between the two
 single offset satisfies all datagrams, a clock was set or has drifted, and a new segment with its own offset begins.
 """
 
-from __future__ import annotations
-
 from array import array
 from collections import Counter
 from collections.abc import Callable, Iterator, Sequence

@@ -8,8 +8,6 @@ until the HMAC matches.
 The key never leaves this module. No event, title, or message contains any part of it.
 """
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Callable, Sequence
 from functools import cached_property

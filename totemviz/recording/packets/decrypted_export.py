@@ -1,7 +1,5 @@
 """Export of a capture with the same datagrams and addresses, but without knet's encryption."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 

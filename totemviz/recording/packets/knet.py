@@ -4,8 +4,6 @@ knet is the transport library below corosync 3. Its data packets carry Totem mes
 pings, monitor the links. In knet, a compression algorithm is called a model.
 """
 
-from __future__ import annotations
-
 import re
 import struct
 from importlib import import_module

@@ -7,8 +7,6 @@ Damage is always reported. A file that isn't a capture raises `CaptureError`. A 
 the damage and adds a warning. Unreadable packets are listed with their likely cause.
 """
 
-from __future__ import annotations
-
 import re
 import struct
 from collections.abc import Iterator, Sequence

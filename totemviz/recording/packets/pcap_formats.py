@@ -4,8 +4,6 @@ Timestamps are measured in ticks, and the file specifies the length of a tick. T
 link-layer header, such as Ethernet.
 """
 
-from __future__ import annotations
-
 import struct
 from collections.abc import Callable, Iterator
 from typing import BinaryIO

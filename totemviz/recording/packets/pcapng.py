@@ -5,8 +5,6 @@ describe each message, including the file that it writes, so a filter such as `f
 works. `totemviz replay` reads the file like any other capture, and `export --wireshark` prints a dissector.
 """
 
-from __future__ import annotations
-
 import struct
 from collections.abc import Container, Iterable, Iterator
 from functools import cache

@@ -1,7 +1,5 @@
 """Detection of Totem packets that have no knet header, including those of corosync 1 and 2."""
 
-from __future__ import annotations
-
 import re
 
 from totemviz.recording.packets import knet

@@ -3,8 +3,6 @@
 This module handles link layers, VLAN tags, IPv4, and IPv6, and reassembles fragments.
 """
 
-from __future__ import annotations
-
 import struct
 from enum import Enum
 from functools import lru_cache

@@ -16,8 +16,6 @@ Timestamps show the node's wall clock in UTC: the epoch of the simulation, plus 
 omitted by default, because corosync's default level is info.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from datetime import UTC, datetime, timedelta

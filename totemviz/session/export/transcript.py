@@ -4,8 +4,6 @@
 suite do. `narrate_timeline` describes each event in a sentence.
 """
 
-from __future__ import annotations
-
 from collections.abc import Container, Iterator
 from typing import Any, NamedTuple
 

@@ -4,8 +4,6 @@ A process that waits for the disk is in uninterruptible sleep. The wait ends onl
 repaired, or the host loses power.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from random import Random
 

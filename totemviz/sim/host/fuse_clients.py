@@ -6,8 +6,6 @@ Each uninterrupted series of a program's system calls is recorded as one write, 
 those calls. The time that a program spends in between, such as waiting for a lock, doesn't belong to any write.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 import msgspec

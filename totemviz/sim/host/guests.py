@@ -4,8 +4,6 @@ As in Proxmox VE, a guest consists of a process on a node and a configuration fi
 two can disagree, and a guest can run on two nodes at once. Only HA fencing prevents that.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from functools import partial
 from typing import Any

@@ -4,8 +4,6 @@ The daemons keep two kinds of locks there. The CRM that holds the manager lock i
 holds the node's agent lock while it runs guests.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import partial
 from typing import Any

@@ -3,8 +3,6 @@
 The HA daemons are the cluster resource manager (CRM), the local resource manager (LRM), and watchdog-mux.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any, Literal
 

@@ -4,8 +4,6 @@ By default, it is generated once per run with the regular pmxcfs code, and copie
 supply a config.db from a real node or an earlier run.
 """
 
-from __future__ import annotations
-
 import re
 import zlib
 from base64 import b64decode, b64encode

@@ -8,8 +8,6 @@ A connection uses shared memory, so queuing a request or an event takes no time.
 accumulate while corosync is blocked.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable
 from functools import partial

@@ -7,8 +7,6 @@ Corosync doesn't adopt the failed list of a node from another ring, but it still
 the speed of the CPUs limits a real join storm, and simulated CPUs are infinitely fast.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from random import Random
 

@@ -8,8 +8,6 @@ At the start of a run, all links are already up, so that the cluster forms withi
 later must bring its links up first. MTU discovery isn't simulated.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from functools import partial
 from random import Random

@@ -11,8 +11,6 @@ behave like VMs. Anything outside /etc/pve is omitted, such as the locks in /var
 broadcasts.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Generator
 from typing import NamedTuple
 

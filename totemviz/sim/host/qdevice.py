@@ -11,8 +11,6 @@ corosync-qdevice 3.0.3.
 Event IDs increase over time, so `max` picks the most recent of several possible causes.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import partial
 from random import Random

@@ -11,8 +11,6 @@
 The target times out before the LRM does. `Host.stop_service` applies the timeout of pmxcfs to every stop.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from functools import partial
 

@@ -12,8 +12,6 @@
 This module names a unit after its process, so `pve-cluster` is `pmxcfs`.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict, deque
 from collections.abc import Callable, Sequence
 from functools import partial

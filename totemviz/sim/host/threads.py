@@ -7,8 +7,6 @@ The *host model* determines how often SQLite syncs, and which processes share a 
 thread, even while the main loop of pmxcfs waits for the disk.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable
 from enum import StrEnum

@@ -4,8 +4,6 @@ Corosync's timers use the monotonic clock (libqb `util.c: qb_util_nano_current_g
 wall clock is set. Log timestamps, pmxcfs, the HA manager, and watchdog-mux all use the wall clock.
 """
 
-from __future__ import annotations
-
 from totemviz.events.events import NO_CAUSE, EventId
 from totemviz.units import SECOND
 

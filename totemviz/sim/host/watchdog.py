@@ -4,8 +4,6 @@ The watchdog-mux daemon pings the device. Its clients are the HA daemons, which 
 sending updates, the client expires, and watchdog-mux stops pinging.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import partial
 

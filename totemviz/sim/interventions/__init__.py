@@ -8,8 +8,6 @@ In a scenario file, each intervention is an `[[interventions]]` table in which `
 """
 # ruff: noqa: F403 - every intervention class is re-exported
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from functools import reduce
 from operator import or_

@@ -1,7 +1,5 @@
 """The base class for interventions, and the checks that several interventions share."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import TYPE_CHECKING, ClassVar, Final, Literal, NamedTuple, Self
 

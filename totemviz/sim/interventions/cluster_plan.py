@@ -3,8 +3,6 @@
 An intervention's `action` is the name of its type, such as `power_loss`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from itertools import permutations
 from typing import NamedTuple

@@ -1,7 +1,5 @@
 """Changes to the corosync configuration and to quorum."""
 
-from __future__ import annotations
-
 from functools import partial
 from typing import TYPE_CHECKING, Literal
 

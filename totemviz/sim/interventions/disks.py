@@ -1,7 +1,5 @@
 """Disk faults and disk load."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Literal
 
 from totemviz.events.events import DiskWrittenBack, EventId

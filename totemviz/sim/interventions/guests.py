@@ -1,7 +1,5 @@
 """Commands that create and migrate guests."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Literal
 
 from totemviz.events.events import EventId

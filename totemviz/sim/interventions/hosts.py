@@ -1,7 +1,5 @@
 """Failures and changes of nodes and their daemons."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from totemviz.events.events import EventId

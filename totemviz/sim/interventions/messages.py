@@ -1,7 +1,5 @@
 """Messages that show how Totem works, without changing any file."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from totemviz.events.events import EventId

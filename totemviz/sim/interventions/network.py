@@ -5,8 +5,6 @@ rest of the cluster, in both directions, list these nodes in `nodes`. To select 
 `target`, where 0 stands for all nodes. The QNetd host is named `"qnetd"`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import partial
 from typing import TYPE_CHECKING

@@ -1,7 +1,5 @@
 """The interface through which interventions change a simulation."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Protocol
 

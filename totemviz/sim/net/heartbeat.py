@@ -8,8 +8,6 @@ Pings record no events, and they are simulated only while they can change someth
 down and unreachable, schedules nothing until the network or one of the two hosts changes.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable
 from enum import Enum, auto

@@ -4,8 +4,6 @@ A reporter registers listeners, which are called for each event, and readers, wh
 the end of a step. The board records the changes.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Callable
 from typing import Any, NamedTuple, Protocol

@@ -4,8 +4,6 @@ Each node holds its own HA lock while it runs guests. The master is the node tha
 recover the guests of a failed node only after that node's lock has expired.
 """
 
-from __future__ import annotations
-
 from msgspec.structs import replace
 
 from totemviz.events import events as ev

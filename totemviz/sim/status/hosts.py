@@ -1,7 +1,5 @@
 """The status of each host, and of its clock, its disk, and its daemons."""
 
-from __future__ import annotations
-
 from totemviz.events import events as ev
 from totemviz.events.status import Part, State, Status
 from totemviz.protocols.corosync.effects import ConfigReloaded, CpgConfchg, DaemonExited

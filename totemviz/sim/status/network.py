@@ -3,8 +3,6 @@
 `NETWORK` is the actual state of the network, and `KNET` is what corosync's link monitoring has detected so far.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from msgspec.structs import replace

@@ -1,7 +1,5 @@
 """Records a `NotModeled` event when a run first depends on something that the simulator ignores."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from totemviz.events import events as ev

@@ -4,8 +4,6 @@ A ring is a membership, around which the token circulates. While a ring is idle,
 a while before it passes the token on. A corosync is stalled if it is paused or is in a long disk wait.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from itertools import combinations
 

@@ -6,8 +6,6 @@ When pmxcfs synchronizes, the node with the newest files is the leader, and the 
 restored if only a crashed node had it, and that node later becomes the leader.
 """
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 from totemviz.events import events as ev

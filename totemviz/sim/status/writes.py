@@ -3,8 +3,6 @@
 A tree is a node's replica of /etc/pve, and an entry is one version of a file or directory in it.
 """
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 from totemviz.events import events as ev

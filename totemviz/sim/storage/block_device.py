@@ -4,8 +4,6 @@ The queue is shared by the syncs of pmxcfs, journal waits, kernel writeback, and
 requests, then for any backup I/O, and then for its own service time.
 """
 
-from __future__ import annotations
-
 from random import Random
 
 from totemviz.sim.storage.disk_profiles import DiskProfile

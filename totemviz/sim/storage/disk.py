@@ -9,8 +9,6 @@ An operation passes through three states:
 3. Durable: A later sync of the same file has completed. The write survives a power loss.
 """
 
-from __future__ import annotations
-
 import itertools
 import math
 from collections import deque

@@ -8,8 +8,6 @@ Latency follows a log-normal distribution. A profile can add occasional stalls, 
 block erases, spin-up, or retransmissions on a storage network.
 """
 
-from __future__ import annotations
-
 import math
 import re
 import tomllib

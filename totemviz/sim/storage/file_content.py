@@ -4,8 +4,6 @@ The write-ahead log of config.db grows to 4 MB. A host has it up to three times 
 cache, and on the disk), and all hosts write the same pages. Without sharing, 32 nodes would need 400 MB for these logs.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left, bisect_right
 from functools import lru_cache
 

@@ -8,8 +8,6 @@ workloads were a program that writes like corosync and pmxcfs, and a node of a r
 not measured.
 """
 
-from __future__ import annotations
-
 import math
 from random import Random
 

@@ -10,8 +10,6 @@ needs exclusive locking and has no `-shm` file. There are also no file locks, so
 
 # ruff: noqa: N802 -- SQLite defines the names of the VFS methods
 
-from __future__ import annotations
-
 import itertools
 from collections.abc import Callable
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """The command palette, which finds every command and fault by its name or its keywords."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Sequence
 from enum import IntEnum, auto

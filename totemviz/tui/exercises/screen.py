@@ -4,8 +4,6 @@ The results are a series of slides. Each slide has a code listing, and can add a
 for comparison, or the rack.
 """
 
-from __future__ import annotations
-
 import subprocess
 from collections.abc import Callable
 from contextlib import aclosing

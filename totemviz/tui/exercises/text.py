@@ -1,7 +1,5 @@
 """The text of the "Write your own Totem" screen: the progress line, the headline, the task, and the key hints."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from textual.content import Content

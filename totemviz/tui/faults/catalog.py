@@ -4,8 +4,6 @@ Each entry builds an intervention. `catalog.toml` lists the entries. This module
 `sim.fault_syntax` checks them.
 """
 
-from __future__ import annotations
-
 import re
 import tomllib
 from collections.abc import Iterable, Mapping, Sequence

@@ -1,7 +1,5 @@
 """The searchable menu of faults for nodes, links, and packets."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from functools import partial

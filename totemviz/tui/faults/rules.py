@@ -3,8 +3,6 @@
 A rule is a safety mechanism, such as quorum or recovery. Turning a rule off shows why it is needed.
 """
 
-from __future__ import annotations
-
 from msgspec.structs import replace
 
 from totemviz.model.narration.formatting import RULE_NAMES

@@ -3,8 +3,6 @@
 The number is on the watched line, so the Cluster view follows it from node to node.
 """
 
-from __future__ import annotations
-
 import re
 from itertools import count
 from posixpath import basename

@@ -1,7 +1,5 @@
 """The menu of the bundled example recordings, and their introductions."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from textwrap import wrap
 

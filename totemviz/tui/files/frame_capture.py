@@ -1,7 +1,5 @@
 """Captures the frames of an SVG image from a running app."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from dataclasses import replace
 from itertools import islice, pairwise

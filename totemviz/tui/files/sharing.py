@@ -1,7 +1,5 @@
 """The controller for saving a run to a file, and for sharing it as a string or a link."""
 
-from __future__ import annotations
-
 import os
 import shlex
 from collections.abc import Callable

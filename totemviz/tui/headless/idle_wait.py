@@ -1,7 +1,5 @@
 """Waits until an app has handled all input and finished its layout, without depending on timing."""
 
-from __future__ import annotations
-
 import asyncio
 from typing import TYPE_CHECKING
 

@@ -6,8 +6,6 @@ Example:
         svg = recorder.render("A write travels to all nodes")
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager

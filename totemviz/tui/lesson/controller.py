@@ -4,8 +4,6 @@ While a question is open, the user can answer it or look back. No key, click, or
 past the event that the question is about.
 """
 
-from __future__ import annotations
-
 from functools import cached_property, partial
 
 from totemviz.activities.catalog import load_all_lessons

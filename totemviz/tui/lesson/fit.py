@@ -5,8 +5,6 @@ prediction (`step.predict`), with the tasks, with feedback on a likely mistake (
 what happened (`step.saw`). The last screen is the explanation.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 

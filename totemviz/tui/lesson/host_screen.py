@@ -3,8 +3,6 @@
 These are the stall screen and the dial screen. Both also work outside a lesson.
 """
 
-from __future__ import annotations
-
 from typing import ClassVar
 
 from textual import on

@@ -1,7 +1,5 @@
 """The inline markup of lessons and levels: bold, italic, code, and terms that are colored to match the picture."""
 
-from __future__ import annotations
-
 import re
 from typing import NamedTuple
 

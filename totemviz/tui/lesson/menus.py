@@ -1,7 +1,5 @@
 """The menus of lessons, puzzle levels, and challenges."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Sequence
 
 from totemviz.activities.catalog import load_all_levels

@@ -1,7 +1,5 @@
 """The lesson panel, which shows the text of the current step beside or above its tasks or its question."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from typing import NamedTuple
 

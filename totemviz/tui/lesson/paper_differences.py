@@ -4,8 +4,6 @@ Each difference is called a quirk. Each quirk has a scenario that can run with e
 paper's.
 """
 
-from __future__ import annotations
-
 import textwrap
 from collections.abc import Callable
 from functools import partial

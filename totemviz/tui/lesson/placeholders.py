@@ -1,7 +1,5 @@
 """Substitution and validation of the lesson placeholders that refer to keys and faults in the UI."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from typing import NamedTuple

@@ -4,8 +4,6 @@ A repair is a change that might have prevented the outage, such as a redundant l
 downtime and time without quorum.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Literal, NamedTuple
 

@@ -4,8 +4,6 @@ Each step of a lesson consists of text, an optional prediction, a task, an optio
 (`step.saw`), and an explanation.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from typing import Literal, NamedTuple

@@ -1,7 +1,5 @@
 """The controller for undo, redo, and what-if branches."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from totemviz.model.analysis.why import choose_topic, find_root_action

@@ -1,7 +1,5 @@
 """The menu in which the user adds and deletes breakpoints."""
 
-from __future__ import annotations
-
 from functools import partial
 
 from totemviz.tui.widgets.dialogs import MenuChoice, MenuDialog, MenuItem, PromptDialog, PromptField

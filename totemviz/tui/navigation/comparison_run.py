@@ -4,8 +4,6 @@ The second run is a simulation that shares the session's time axis. It can be an
 action, or the run in the other host model.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import partial
 from typing import Any, NamedTuple

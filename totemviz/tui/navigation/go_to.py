@@ -1,7 +1,5 @@
 """The commands that move the cursor to a time, an event, or the next problem."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterable
 from functools import partial

@@ -1,7 +1,5 @@
 """The controller for the comparison of two runs packet by packet, which the Sequence view shows."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from totemviz.events.events import DatagramSent, Event

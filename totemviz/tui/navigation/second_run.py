@@ -1,7 +1,5 @@
 """The controller for the second run of a disk fault, which has a nearly full write-ahead log."""
 
-from __future__ import annotations
-
 import asyncio
 from functools import partial
 

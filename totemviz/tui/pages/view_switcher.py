@@ -1,7 +1,5 @@
 """The container for the four views, which creates each view when it is first shown."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, cast
 
 from textual.reactive import var

@@ -4,8 +4,6 @@ From top to bottom, the screen has captions about earlier moments, a headline, t
 a text color. The app gives the screen the class `-short` or `-tall`, depending on its height.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from textual import events

@@ -3,8 +3,6 @@
 The attack is shown as a list of moments, and `game.review` is a cursor that steps through them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import partial
 from typing import ClassVar

@@ -5,8 +5,6 @@ what triggered the turn, such as a message in flight. The attack is shown as a l
 cursor in that list. `game.damage` is the moment at which the cluster broke.
 """
 
-from __future__ import annotations
-
 import textwrap
 from collections.abc import Collection, Iterable, Iterator
 from typing import Literal, NamedTuple

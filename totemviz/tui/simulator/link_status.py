@@ -1,7 +1,5 @@
 """The text of the dialog that shows the status of a recording's links."""
 
-from __future__ import annotations
-
 from totemviz.events.events import HostLinkChanged
 from totemviz.formatting import format_duration
 from totemviz.model.narration.formatting import format_node

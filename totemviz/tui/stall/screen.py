@@ -4,8 +4,6 @@ A run simulates the same stall in one cluster for each host model. Besides the c
 and a note that explains what is happening.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable
 from time import monotonic

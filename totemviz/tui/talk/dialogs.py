@@ -1,7 +1,5 @@
 """The dialogs that keep a chapter, list the chapters, and show the title slide."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 from typing import ClassVar

@@ -1,7 +1,5 @@
 """The controller that keeps chapters and edits the talk."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from totemviz.formatting import format_count

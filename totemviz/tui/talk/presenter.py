@@ -3,8 +3,6 @@
 The *place* is the step of the talk that was shown last. If the screen shows anything else, the user is on a *detour*.
 """
 
-from __future__ import annotations
-
 from functools import partial
 from typing import NamedTuple, Protocol
 from weakref import WeakKeyDictionary

@@ -4,8 +4,6 @@ The views draw off screen, so the slides don't depend on the terminal's size or 
 view are widgets, which need a running app.
 """
 
-from __future__ import annotations
-
 import base64
 from collections.abc import Callable
 from dataclasses import replace

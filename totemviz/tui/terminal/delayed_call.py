@@ -1,7 +1,5 @@
 """A one-time timer that also works with a short delay."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 

@@ -5,8 +5,6 @@ or close a dialog. A burst of keys, as from a slow SSH connection, would then re
 holds each input event until the previous one has taken effect.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import deque
 from collections.abc import Callable, Collection

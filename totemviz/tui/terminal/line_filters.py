@@ -13,8 +13,6 @@ define colors for such terminals, but Textual creates more colors by blending, s
 conversion would turn these dark tints into saturated colors.
 """
 
-from __future__ import annotations
-
 import os
 from colorsys import rgb_to_hsv
 from functools import lru_cache

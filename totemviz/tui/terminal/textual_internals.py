@@ -3,8 +3,6 @@
 Textual can change these APIs in any release, so nothing else in the terminal app depends on this module.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import Any

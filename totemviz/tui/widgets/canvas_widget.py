@@ -1,7 +1,5 @@
 """The base class of the widgets that draw the session on a canvas."""
 
-from __future__ import annotations
-
 from itertools import groupby
 from typing import ClassVar
 

@@ -4,8 +4,6 @@ Textual's `Select` would capture Enter and the up and down arrow keys, which sub
 fields.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import ClassVar

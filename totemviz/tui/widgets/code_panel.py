@@ -1,7 +1,5 @@
 """The panel that shows a piece of Python code and its values."""
 
-from __future__ import annotations
-
 from textual.reactive import var
 
 from totemviz.tui.widgets.scrolling_page import SCROLLBAR_WIDTH, ScrollingPage

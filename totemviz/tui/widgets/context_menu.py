@@ -1,7 +1,5 @@
 """A context menu that opens beside its target."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from typing import NamedTuple
 

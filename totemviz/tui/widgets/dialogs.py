@@ -1,7 +1,5 @@
 """Generic modal dialogs: a text prompt, a menu, a text viewer, and a progress bar with its `JobRunner`."""
 
-from __future__ import annotations
-
 import textwrap
 import time
 from collections.abc import Callable, Iterable, Mapping, Sequence

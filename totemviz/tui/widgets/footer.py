@@ -1,7 +1,5 @@
 """The footer, which shows the most useful keys."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from typing import NamedTuple
 

@@ -1,7 +1,5 @@
 """The messages with which widgets ask the screen or the app to do something."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from textual.message import Message

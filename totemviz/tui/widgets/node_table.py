@@ -1,7 +1,5 @@
 """A table in which the user chooses the disk type and the file system of each node."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import NamedTuple
 

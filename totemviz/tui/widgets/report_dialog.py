@@ -1,7 +1,5 @@
 """The dialog that shows the diagnosis of logs or a capture."""
 
-from __future__ import annotations
-
 import textwrap
 from typing import ClassVar
 

@@ -1,7 +1,5 @@
 """The base classes of the pages, which leave scrolling to Textual and draw only the visible rows."""
 
-from __future__ import annotations
-
 from collections.abc import Hashable
 
 from textual.geometry import Size

@@ -1,7 +1,5 @@
 """The time bar, which shows the whole run with its notable events and a draggable cursor."""
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from itertools import pairwise
 from typing import NamedTuple

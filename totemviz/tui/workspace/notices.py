@@ -4,8 +4,6 @@ A notice is a one-line message above the view. A demo is a run with a planned en
 example recording, or an excerpt that another screen has opened.
 """
 
-from __future__ import annotations
-
 from totemviz.model.narration.formatting import format_nodes
 from totemviz.model.state.cluster import ClusterState
 from totemviz.session.simulation import Simulation

@@ -1,7 +1,5 @@
 """The part of the workspace that playback and its notices can use."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any, Protocol
 

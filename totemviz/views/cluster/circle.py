@@ -3,8 +3,6 @@
 Coordinates are in cells and can be fractional. The center of the top-left cell is (0.5, 0.5).
 """
 
-from __future__ import annotations
-
 import math
 from collections import defaultdict
 from functools import lru_cache

@@ -1,7 +1,5 @@
 """The labels for the token, the ring, and corosync on each node."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator
 
 from totemviz.events.events import UNKNOWN

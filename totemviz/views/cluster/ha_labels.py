@@ -3,8 +3,6 @@
 The `problems` parameter lists the spans that are worth showing, worst first.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 from itertools import product
 

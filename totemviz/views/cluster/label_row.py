@@ -1,7 +1,5 @@
 """Fits labels side by side into one row. Each label has several wordings, from the longest to the shortest."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from rich.cells import cell_len

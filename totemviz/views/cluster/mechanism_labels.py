@@ -4,8 +4,6 @@ In the gather state, a node's proc set contains the nodes that it knows about, a
 it considers failed.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator
 
 from totemviz.formatting import format_count

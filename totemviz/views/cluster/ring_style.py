@@ -1,7 +1,5 @@
 """Draws the elements that all cluster pictures share: ring lines, token labels, and timer bars."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from totemviz.views.cluster.label_row import PADDING, measure_label

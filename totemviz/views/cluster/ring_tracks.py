@@ -3,8 +3,6 @@
 The token follows one path for each hop, and a packet follows one *route* to each recipient.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterable, Mapping, Sequence
 from functools import lru_cache, partial

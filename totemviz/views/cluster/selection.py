@@ -4,8 +4,6 @@ Selections come from the picture's hotspots, so anything visible can be selected
 drawn as one copy for each recipient.
 """
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 from totemviz.views.drawing.canvas import Canvas, Hotspot

@@ -3,8 +3,6 @@
 The labels for a stage or phase are in order of importance, and the first label is self-contained.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Sequence
 
 from totemviz.events.events import UNKNOWN

@@ -3,8 +3,6 @@
 The panel shows the phases of the ring's witness (see `totemviz.views.cluster.queries.rings`).
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import NamedTuple
 

@@ -4,8 +4,6 @@ In a resync, which follows a membership change, the nodes announce their version
 becomes the leader and sends the entries that the other nodes are missing.
 """
 
-from __future__ import annotations
-
 from totemviz.events.events import UNKNOWN
 from totemviz.model.state.cluster import ClusterState
 from totemviz.model.state.records.file_sync import SyncRole

@@ -1,7 +1,5 @@
 """Positions and rectangles on a grid of cells. Columns (`x`) and rows (`y`) count from the top left corner."""
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 

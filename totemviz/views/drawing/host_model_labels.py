@@ -1,7 +1,5 @@
 """The names of the host models, with brief explanations for newcomers."""
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 

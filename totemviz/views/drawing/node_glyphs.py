@@ -1,7 +1,5 @@
 """The labels for nodes that all views share."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 
 from totemviz.model.state.cluster import ClusterState

@@ -4,8 +4,6 @@ Each hue has one meaning: amber is the token, blue is data, red is a problem, vi
 reaction to one, and green is success. Everything else is gray. No meaning depends on color alone.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from enum import StrEnum
 from typing import NamedTuple

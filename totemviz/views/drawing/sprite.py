@@ -3,8 +3,6 @@
 A moving sprite is drawn as a *chip*, which is a short text on a colored background.
 """
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Mapping, Sequence
 from enum import IntEnum, auto

@@ -3,8 +3,6 @@
 Each frame fits mostly the same labels as the previous one, so the busiest functions cache their results.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from functools import lru_cache
 from io import StringIO

@@ -5,8 +5,6 @@ same information, so the UI also works with `NO_COLOR` and on monochrome termina
 further apart for people with protanopia, deuteranopia, or tritanopia.
 """
 
-from __future__ import annotations
-
 import tomllib
 from collections.abc import Mapping
 from enum import StrEnum

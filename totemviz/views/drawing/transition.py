@@ -5,8 +5,6 @@ sprite arrives. A transition only compares the sprites that the two pictures dec
 sprite traveled, it jumps to its new position.
 """
 
-from __future__ import annotations
-
 import sys
 from collections import defaultdict
 from collections.abc import Callable, Hashable, Iterator, Mapping, Sequence

@@ -1,7 +1,5 @@
 """Traces and draws wires and borders. A wire is the list of its cells, in order."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from enum import Enum
 from functools import lru_cache

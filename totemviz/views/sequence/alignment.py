@@ -5,8 +5,6 @@ Rows with equal keys form a pair, whose fields are then compared. One difference
 so only its first occurrence since the last action or membership change is a *stop*.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Hashable, Iterator, Sequence
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """The comparison of two runs packet by packet: its lines, the selected difference, and the sentences about it."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass
 from itertools import groupby, islice, takewhile

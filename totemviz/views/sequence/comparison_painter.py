@@ -1,7 +1,5 @@
 """Draws two runs side by side, above the fields that differ in the selected packet."""
 
-from __future__ import annotations
-
 from math import inf
 
 from msgspec.structs import replace

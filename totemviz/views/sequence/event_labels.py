@@ -3,8 +3,6 @@
 A label is a `Span`, which pairs text with a color. The `≈` symbol marks an event that is inferred from a recording.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from posixpath import basename
 from typing import Any

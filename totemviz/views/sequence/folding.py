@@ -3,8 +3,6 @@
 A routine row adds no new information. A background row is HA or status traffic, which a cluster sends constantly.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator, Sequence
 from enum import IntEnum

@@ -5,8 +5,6 @@ Each node has a vertical line called a lifeline. Rows that add no new informatio
 `folding` can replace them with a count.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from enum import Enum, auto
 from typing import Any, NamedTuple

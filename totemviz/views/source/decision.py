@@ -1,7 +1,5 @@
 """Looks up the function responsible for the current step, and the event that provides the values to display."""
 
-from __future__ import annotations
-
 from collections.abc import Container
 from itertools import takewhile
 from typing import NamedTuple

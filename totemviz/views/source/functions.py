@@ -5,8 +5,6 @@ cause it. Each function must fit in the source panel. The functions are only dis
 functions are listed too.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from enum import Enum, member
 

@@ -3,8 +3,6 @@
 Values that a recording doesn't provide are `UNKNOWN` and are omitted.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from typing import Any, NamedTuple
 

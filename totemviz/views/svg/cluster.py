@@ -1,7 +1,5 @@
 """Export of the Cluster view as a still SVG image, without running the app."""
 
-from __future__ import annotations
-
 from totemviz.session.session import Session
 from totemviz.views.cluster.layout import measure_ideal_height
 from totemviz.views.cluster.scene_builder import build_scene

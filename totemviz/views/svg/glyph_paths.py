@@ -4,8 +4,6 @@ Fonts draw these characters with gaps between the cells, or lack them altogether
 viewer.
 """
 
-from __future__ import annotations
-
 import re
 import unicodedata
 from functools import cache

@@ -8,8 +8,6 @@ A group of shapes that isn't in all frames has a class such as `f2-5`, which sta
 script `FRAME_SCRIPT` relies on this to show one frame at a time.
 """
 
-from __future__ import annotations
-
 import re
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator, Sequence

@@ -1,7 +1,5 @@
 """Exports the Timeline view as a static SVG image that is tall enough for all of its rows."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import TYPE_CHECKING
 

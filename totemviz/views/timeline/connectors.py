@@ -1,7 +1,5 @@
 """Draws the lines that connect the tiles of the Timeline view to their times in the lanes below."""
 
-from __future__ import annotations
-
 from itertools import pairwise
 from typing import NamedTuple
 

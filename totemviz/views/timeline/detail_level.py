@@ -1,7 +1,5 @@
 """The Timeline view's level of detail, which increases in a fixed order until no rows are left."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import NamedTuple
 

@@ -3,8 +3,6 @@
 Each tile is drawn as a solid block that falls when its step occurs, like the dominoes of a dial.
 """
 
-from __future__ import annotations
-
 from rich.cells import cell_len
 
 from totemviz.views.drawing.canvas import Canvas

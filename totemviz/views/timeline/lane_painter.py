@@ -4,8 +4,6 @@ A segment is the range of columns that a span occupies in a lane. A problem is d
 inactive) span is drawn as a line or a gray bar. A label either overlays the span that it describes or points to it.
 """
 
-from __future__ import annotations
-
 from msgspec.structs import replace
 
 from totemviz.events.state_table import Severity, load_table

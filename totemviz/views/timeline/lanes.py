@@ -1,7 +1,5 @@
 """Defines and selects the lanes of the Timeline view. A lane is a row that shows the states of one part over time."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from dataclasses import dataclass, field
 from functools import partial

@@ -1,7 +1,5 @@
 """The panel for one run in the Timeline view. From top to bottom, it contains the title, tiles, lanes, and plots."""
 
-from __future__ import annotations
-
 from functools import cache, partial
 from itertools import groupby
 from typing import NamedTuple

@@ -1,7 +1,5 @@
 """The plots in the Timeline view: the time since the last token, and any relevant latencies, rates, and queues."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from itertools import pairwise
 from typing import NamedTuple

@@ -3,8 +3,6 @@
 A compressed period is a long, uneventful interval that is drawn in only a few columns.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from datetime import UTC, datetime
 from itertools import pairwise

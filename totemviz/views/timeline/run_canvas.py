@@ -1,7 +1,5 @@
 """The drawing surface for one run in the Timeline view, along with shared colors and helper functions."""
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from collections.abc import Iterable, Iterator
 from functools import partial

@@ -1,7 +1,5 @@
 """Describes what the Timeline view shows, independent of its size."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from functools import cached_property
 from typing import NamedTuple

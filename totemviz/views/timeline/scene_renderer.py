@@ -3,8 +3,6 @@
 The view can be drawn without a running app.
 """
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 from rich.cells import cell_len

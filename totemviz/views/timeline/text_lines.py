@@ -1,7 +1,5 @@
 """The text at the bottom of the Timeline view: an explanation, the list of all steps, or a recording's log lines."""
 
-from __future__ import annotations
-
 import textwrap
 from bisect import bisect_right
 from typing import NamedTuple

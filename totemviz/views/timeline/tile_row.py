@@ -3,8 +3,6 @@
 An arc is an arrow that passes over another tile.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import NamedTuple
 

@@ -1,7 +1,5 @@
 """Defines the time axis, which maps times to columns, and fits the axis to an incident."""
 
-from __future__ import annotations
-
 import math
 from bisect import bisect_right
 from dataclasses import dataclass, replace

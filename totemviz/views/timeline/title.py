@@ -3,8 +3,6 @@
 The title appears above the tiles. The UI calls the tiles "steps."
 """
 
-from __future__ import annotations
-
 from datetime import UTC, datetime
 
 from rich.cells import cell_len

@@ -1,7 +1,5 @@
 """The part of time that the Timeline view shows, and the rules for when it changes."""
 
-from __future__ import annotations
-
 from totemviz.views.timeline.scene import TimelineScene
 from totemviz.views.timeline.time_axis import TimeAxis, fit_axis_to_incident, fit_axis_to_whole_run, list_tile_times
 

@@ -1,7 +1,5 @@
 """The figures of the chapter "Slow disks"."""
 
-from __future__ import annotations
-
 from tests.manual.figures.story import HA_GUESTS, UNCHANGED_VM_100, VM_100, A, B, C, Story, set_cores
 from totemviz.activities.dials.cache import RunCache
 from totemviz.activities.dials.dial import find_dial

@@ -1,7 +1,5 @@
 """The figures of the chapter "Fencing and failover"."""
 
-from __future__ import annotations
-
 from tests.manual.figures.story import HA_GUESTS, A, C, Story
 from totemviz.sim import interventions as do
 

@@ -1,7 +1,5 @@
 """The figures of the chapter "What Totem guarantees"."""
 
-from __future__ import annotations
-
 from tests.manual.figures.story import VM_100, A, B, C, Story, set_cores
 from totemviz.sim import interventions as do
 from totemviz.units import SECOND, Duration

@@ -1,7 +1,5 @@
 """The figure of the introduction."""
 
-from __future__ import annotations
-
 from tests.manual.figures.story import UNCHANGED_VM_100, A, Story, set_cores
 
 

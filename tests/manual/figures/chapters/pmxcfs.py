@@ -1,7 +1,5 @@
 """The figures of the chapter "CPG and pmxcfs"."""
 
-from __future__ import annotations
-
 from tests.manual.figures.story import VM_100, A, B, C, Story, set_cores
 from totemviz.model.steps.resync import ResyncStage, find_resync_stage
 from totemviz.sim import interventions as do

@@ -1,7 +1,5 @@
 """The figures of the chapter "Membership and quorum"."""
 
-from __future__ import annotations
-
 from tests.manual.figures.story import UNCHANGED_VM_100, VM_100, A, B, C, Story, set_cores
 from totemviz.sim import interventions as do
 

@@ -1,7 +1,5 @@
 """The figures of the chapter "Totem"."""
 
-from __future__ import annotations
-
 from tests.manual.figures.story import VM_100, A, B, C, Story
 from totemviz.sim import interventions as do
 from totemviz.units import US, Duration

@@ -4,8 +4,6 @@ A chain's limit is the first domino that is still standing, and the margin is th
 fall.
 """
 
-from __future__ import annotations
-
 from rich.cells import cell_len
 
 from totemviz.activities.dials.chain import Chain

@@ -4,8 +4,6 @@ Each disk has one chain, and one track (`lane`) for its bar. During the animated
 increases. Otherwise, `race_ns` is None, and the bars are drawn at their final lengths.
 """
 
-from __future__ import annotations
-
 from math import ceil
 
 from totemviz.activities.dials.chain import Chain

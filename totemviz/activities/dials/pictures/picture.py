@@ -1,7 +1,5 @@
 """Draws a complete dial: the heading, the positions, a panel for each host model, the limit, and a note."""
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 from rich.cells import cell_len

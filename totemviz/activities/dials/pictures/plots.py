@@ -1,7 +1,5 @@
 """Plots how long the nodes waited for the token during one run of an experiment, and draws the time axis."""
 
-from __future__ import annotations
-
 import re
 from itertools import pairwise
 

@@ -1,7 +1,5 @@
 """The slider for a dial's positions."""
 
-from __future__ import annotations
-
 from itertools import cycle, pairwise
 from math import ceil
 

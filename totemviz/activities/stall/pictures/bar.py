@@ -3,8 +3,6 @@
 The labels are drawn beside the filled cells, so the fill never cuts through a word.
 """
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 from totemviz.activities.stall.cluster import StallCluster

@@ -3,8 +3,6 @@
 The dominoes are drawn as blocks with their times. After a rescue, green blocks follow them, and the bar remains.
 """
 
-from __future__ import annotations
-
 from math import ceil
 from typing import NamedTuple
 

@@ -4,8 +4,6 @@ The ring is on the left, and the boxes for node C's corosync, pmxcfs, and disk a
 below the boxes show the writes from two clients, one on node A (`WITNESS`) and one on node C (`VICTIM`).
 """
 
-from __future__ import annotations
-
 from totemviz.activities.stall.cluster import FIRST_WRITE_NS, VICTIM, WITNESS, StallCluster
 from totemviz.activities.stall.disk_chain import MIN_WAIT_NS
 from totemviz.formatting import format_wait

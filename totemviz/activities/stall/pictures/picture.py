@@ -3,8 +3,6 @@
 The clusters are stacked vertically, and each simulates the same stall with a different host model.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from math import ceil
 from typing import NamedTuple

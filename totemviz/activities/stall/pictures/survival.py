@@ -5,8 +5,6 @@ their write-ahead log grows as fast as it did on the quiet real nodes that we me
 stall replaces the run that began in the same way.
 """
 
-from __future__ import annotations
-
 import tomllib
 from pathlib import Path
 

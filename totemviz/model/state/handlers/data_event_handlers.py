@@ -6,8 +6,6 @@ The *delivery log* lists the messages that Totem has delivered on each node, and
 (*configurations*) between them. A packet capture doesn't show deliveries, so they are inferred from each node's aru.
 """
 
-from __future__ import annotations
-
 from totemviz.events import events as ev
 from totemviz.events.message_contents import has_purpose
 from totemviz.model.state.queries.guarantees import check_replicas, check_writes_without_replicas

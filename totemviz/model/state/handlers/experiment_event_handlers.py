@@ -3,8 +3,6 @@
 `ClusterState` calls these handlers after all others.
 """
 
-from __future__ import annotations
-
 from msgspec.structs import replace
 
 from totemviz.events import events as ev

@@ -1,7 +1,5 @@
 """Updates the cluster state for events about the HA daemons and the guests."""
 
-from __future__ import annotations
-
 from msgspec.structs import replace
 
 from totemviz.events import events as ev

@@ -4,8 +4,6 @@
 become unknown, for example when its log ends.
 """
 
-from __future__ import annotations
-
 from msgspec.structs import replace
 
 from totemviz.events import events as ev

@@ -5,8 +5,6 @@ messages until they agree on two sets: the known nodes (`proc`) and the failed n
 real cluster is missing some nodes, their state is inferred from what the other nodes report.
 """
 
-from __future__ import annotations
-
 from msgspec.structs import replace
 
 from totemviz.events import events as ev

@@ -4,8 +4,6 @@ The token's `seq` is the highest sequence number in use. Its `aru` ("all receive
 node is missing a message, and `aru_addr` then identifies that node.
 """
 
-from __future__ import annotations
-
 from totemviz.events import events as ev
 from totemviz.model.state.handlers import membership_event_handlers
 from totemviz.model.state.queries import kept_copies

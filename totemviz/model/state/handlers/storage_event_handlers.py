@@ -4,8 +4,6 @@ A change to /etc/pve is *applied* when it is in pmxcfs's memory, *committed* whe
 cache, and *durable* when it is on the disk. SQLite writes each change to its write-ahead log (WAL) first.
 """
 
-from __future__ import annotations
-
 from totemviz.events import events as ev
 from totemviz.model.state.records.cluster_data import ClusterData
 from totemviz.model.state.records.node import JOINED_MODES, NodeSnapshot

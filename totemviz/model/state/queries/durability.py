@@ -1,7 +1,5 @@
 """Determines whether a change to /etc/pve has reached the disks, is still pending, or has been overwritten."""
 
-from __future__ import annotations
-
 from totemviz.model.state.records.cluster_data import ClusterData
 from totemviz.model.state.records.node import NodeSnapshot
 from totemviz.model.state.records.writes import FileOperationProgress, WriteProgress

@@ -3,8 +3,6 @@
 These *followed* writes and messages are those that an action started directly. All others are *background* traffic.
 """
 
-from __future__ import annotations
-
 from itertools import islice
 
 from totemviz.events.message_contents import Purpose, has_purpose

@@ -7,8 +7,6 @@ The in-memory replicas are compared by their fingerprints, which are hashes of t
 are the nodes that have it.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from enum import StrEnum, auto
 from itertools import combinations

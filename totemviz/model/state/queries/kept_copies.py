@@ -6,8 +6,6 @@ lacks the message might not have had the token yet. A simulation reports each di
 capture, the discards are inferred from the readings.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from enum import Enum, auto
 

@@ -1,7 +1,5 @@
 """Detects when a watchdog expires while its node waits for long token and consensus timeouts."""
 
-from __future__ import annotations
-
 from totemviz.events.state_table import Severity
 from totemviz.events.status import Part, State
 from totemviz.lint.timeouts import allows_second_attempt

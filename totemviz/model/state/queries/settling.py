@@ -4,8 +4,6 @@ The decision is based on the spans. An *erratic* fault, such as packet loss, has
 observed for longer.
 """
 
-from __future__ import annotations
-
 from totemviz.events.status import Part, State
 from totemviz.model.spans.periods import collect_nodes, list_periods, select_spans
 from totemviz.model.spans.spans import Span

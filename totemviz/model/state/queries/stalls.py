@@ -1,7 +1,5 @@
 """Determines from the spans whether corosync or pmxcfs is unable to run."""
 
-from __future__ import annotations
-
 from totemviz.events.events import FileSystem
 from totemviz.events.status import Part, State
 from totemviz.model.spans.spans import Span, SpanLog

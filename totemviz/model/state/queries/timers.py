@@ -5,8 +5,6 @@ node's other events. A test compares the result with the timers of a simulated d
 timers with which corosync monitors itself aren't included.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from itertools import islice
 from typing import NamedTuple

@@ -3,8 +3,6 @@
 The line's *key* is its first word.
 """
 
-from __future__ import annotations
-
 from totemviz.events.state_table import NEUTRAL_STATES
 from totemviz.events.status import Part
 from totemviz.model.state.records.cluster_data import ClusterData

@@ -3,8 +3,6 @@
 The events come from a simulation or from a *recording* of a real cluster, which consists of logs or packet captures.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from itertools import takewhile
 

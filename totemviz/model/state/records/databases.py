@@ -1,7 +1,5 @@
 """Tracks the contents of each simulated node's config.db, both in the page cache and on the disk."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from totemviz.model.copying import copy_with_fields

@@ -8,8 +8,6 @@ To limit memory use, only each node's latest deliveries are kept. File changes a
 and are also kept in a second list, because a burst of internal messages would otherwise push them out.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict, deque
 from collections.abc import Iterable
 from typing import NamedTuple

@@ -5,8 +5,6 @@ can also begin one. When the actions have had all their effects, the experiment 
 its outcome. `experiment_event_handlers` keeps the current experiment up to date.
 """
 
-from __future__ import annotations
-
 import msgspec
 
 from totemviz.events.actions import ActionTopic

@@ -5,8 +5,6 @@ the entries that differ on any member (`dcdb.c: dcdb_process_state_update`). All
 it works for captures too.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from enum import StrEnum, auto
 from typing import NamedTuple

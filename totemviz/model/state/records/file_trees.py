@@ -5,8 +5,6 @@ built from the rows of config.db that pmxcfs events carry. Each row is one file 
 by inode. Recordings don't contain these rows, so they have no trees.
 """
 
-from __future__ import annotations
-
 import copy
 from collections.abc import Iterable
 

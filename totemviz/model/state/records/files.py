@@ -4,8 +4,6 @@ A simulation reports every change to a replica. A packet capture shows only the 
 cases, the views display the watched line for every node.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 import msgspec

@@ -1,7 +1,5 @@
 """The placement of one guest at a point in a timeline."""
 
-from __future__ import annotations
-
 import msgspec
 
 

@@ -5,8 +5,6 @@ received all messages. A node first *receives* a message from the network, and T
 order. When a new ring forms, its *recovery* phase resends the messages of the old ring that some members lack.
 """
 
-from __future__ import annotations
-
 import copy
 from collections.abc import Collection
 from typing import NamedTuple

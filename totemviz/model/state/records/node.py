@@ -1,7 +1,5 @@
 """The protocol state of one node at a point in a timeline. The history of its faults is in `ClusterState.spans`."""
 
-from __future__ import annotations
-
 from enum import StrEnum
 
 import msgspec

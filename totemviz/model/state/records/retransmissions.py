@@ -1,7 +1,5 @@
 """Groups repeated retransmissions. The user sees the first message in full, and one summary of the rest."""
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 from totemviz.events.events import Event, EventId

@@ -4,8 +4,6 @@ The token has three main fields. `seq` is the highest sequence number in use, `a
 that all nodes have the messages up to that number, and `rtr` lists the messages whose retransmission is requested.
 """
 
-from __future__ import annotations
-
 import msgspec
 
 from totemviz.events.events import UNKNOWN

@@ -4,8 +4,6 @@ The user's latest write determines the line, unless the scenario specifies one. 
 node.
 """
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from enum import StrEnum, auto

@@ -7,8 +7,6 @@ A run can contain thousands of writes, and many copies of the state are kept for
 therefore uses copy-on-write: `copy` duplicates only a few dicts, and a write is duplicated when one copy changes it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import NamedTuple
 

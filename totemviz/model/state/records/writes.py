@@ -5,8 +5,6 @@ seconds are not. One *write* consists of several operations, or *changes*: typic
 file, fills it, and renames it. `write_tracker` updates these records.
 """
 
-from __future__ import annotations
-
 from enum import StrEnum
 
 import msgspec

@@ -1,7 +1,5 @@
 """The Events page of the Details view, which draws only the visible rows and so handles runs of any length."""
 
-from __future__ import annotations
-
 import re
 from bisect import bisect_right
 from collections.abc import Callable, Iterator

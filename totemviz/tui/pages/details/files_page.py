@@ -1,7 +1,5 @@
 """The Files page of the Details view, which shows /etc/pve on one node and compares it with another node."""
 
-from __future__ import annotations
-
 import difflib
 from itertools import zip_longest
 from posixpath import dirname

@@ -1,7 +1,5 @@
 """The Log page of the Details view, which shows the daemons' log messages and explains the current message."""
 
-from __future__ import annotations
-
 from totemviz.events import events as ev
 from totemviz.events.events import Event
 from totemviz.events.timeline import Timeline

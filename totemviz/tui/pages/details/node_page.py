@@ -1,7 +1,5 @@
 """The Node page of the Details view, which shows the selected node, the token holder, or the first node."""
 
-from __future__ import annotations
-
 import math
 from functools import partial
 from itertools import islice

@@ -1,7 +1,5 @@
 """The source code of the current step, as a panel beside the Cluster view and as a page of the Details view."""
 
-from __future__ import annotations
-
 from totemviz.tui.widgets.code_panel import CodePanel
 from totemviz.views.drawing.canvas import Canvas
 from totemviz.views.drawing.palette import Tone

@@ -1,7 +1,5 @@
 """Draws the two sets of a join message and the table of the commit token."""
 
-from __future__ import annotations
-
 from rich.cells import cell_len
 
 from totemviz.model.narration.formatting import format_node, format_nodes

@@ -1,7 +1,5 @@
 """Chooses the place of the inspector, and draws the subject of a scene in it."""
 
-from __future__ import annotations
-
 from totemviz.events.labels import PACKET_LABELS
 from totemviz.events.multicast_dissector import decode_if_valid
 from totemviz.model.narration.formatting import format_node, format_nodes

@@ -1,7 +1,5 @@
 """The canvas of the inspector, which is filled from top to bottom."""
 
-from __future__ import annotations
-
 from rich.cells import cell_len
 
 from totemviz.model.narration.packet_fields import get_field

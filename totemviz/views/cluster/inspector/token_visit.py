@@ -3,8 +3,6 @@
 Each field is listed under the only stage that can change it, so the highlight moves down the token as the user steps.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import NamedTuple
 

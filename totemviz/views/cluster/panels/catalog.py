@@ -3,8 +3,6 @@
 To add a panel, define it in a module in this package, and list it here.
 """
 
-from __future__ import annotations
-
 from totemviz.model.steps.layers import Layer
 from totemviz.views.cluster.panels import kept_copies, order_log
 from totemviz.views.cluster.panels.panel import Panel

@@ -1,7 +1,5 @@
 """The line that names the broken guarantees. Those that hold appear only if a lesson is about them."""
 
-from __future__ import annotations
-
 from totemviz.model.state.queries.guarantees import Guarantee, GuaranteeStatus
 from totemviz.model.steps.layers import Layer
 from totemviz.views.cluster.scene import ClusterScene, Label, create_label

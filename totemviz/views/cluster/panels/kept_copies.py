@@ -4,8 +4,6 @@ A node keeps a copy of each message for retransmission. A copy is discarded when
 number. The panel appears when a lost message makes this rule relevant.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import NamedTuple
 

@@ -1,7 +1,5 @@
 """The lines of a table that has one line per node. If they don't fit, nodes that look the same share a line."""
 
-from __future__ import annotations
-
 from collections.abc import Hashable, Mapping, Sequence
 from typing import NamedTuple
 

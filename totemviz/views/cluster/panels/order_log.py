@@ -6,8 +6,6 @@ messages, picks the most informative columns, and marks omissions with `⋯`. It
 an extension of the rack.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Iterator, Mapping
 from typing import NamedTuple

@@ -1,7 +1,5 @@
 """The definition of a panel, which is a table below or beside the nodes in the Cluster view."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 

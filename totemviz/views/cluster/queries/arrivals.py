@@ -4,8 +4,6 @@ A multicast has one copy for each recipient. A simulation reports the arrival of
 arrivals are inferred from each node's aru, the sequence number up to which the node has received all messages.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from totemviz.events import events as ev

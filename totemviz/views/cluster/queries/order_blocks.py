@@ -3,8 +3,6 @@
 Only nodes that share a membership deliver the same messages, so each block gets its own table.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import NamedTuple
 

@@ -6,8 +6,6 @@ sorted by sequence number, but each node's cells are filled in the order in whic
 items. If a node delivered two messages in the wrong order, its cells don't match their columns.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from enum import Enum, auto
 from itertools import pairwise, zip_longest

@@ -4,8 +4,6 @@ During a membership change, the nodes disagree about who the members are. Each g
 one node, which is called the group's *witness*.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from enum import StrEnum
 

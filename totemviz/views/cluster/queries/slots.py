@@ -3,8 +3,6 @@
 Totem delivers messages only up to the node's aru.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from enum import Enum, auto
 from itertools import islice

@@ -1,7 +1,5 @@
 """Reads the watched line from the three places where a node stores it: pmxcfs, the page cache, and the disk."""
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 from totemviz.events.status import Part, State

@@ -3,8 +3,6 @@
 No event after the cursor is read.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import NamedTuple
 

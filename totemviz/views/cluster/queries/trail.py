@@ -4,8 +4,6 @@ For a write, a resync, or a membership change, the trail lists the stages so far
 a span. The entries reuse the labels of the Timeline view's tiles.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 from functools import partial
 from itertools import filterfalse, groupby, islice, pairwise

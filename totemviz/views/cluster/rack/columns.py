@@ -5,8 +5,6 @@ side panel or the node's status), and another margin. Each element defines five 
 for terminals with about 80, 100, 120, and 160 columns. The actual width is interpolated between these values.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from itertools import accumulate, pairwise
 from math import floor

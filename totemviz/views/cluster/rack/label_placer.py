@@ -1,7 +1,5 @@
 """Fits labels into the rack, and keeps them from overlapping."""
 
-from __future__ import annotations
-
 import re
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
