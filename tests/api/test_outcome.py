@@ -13,8 +13,9 @@ import pytest
 import totemviz
 from tests.commands import run_totemviz
 from tests.paths import ROOT
-from totemviz.session import trials
-from totemviz.session.serialize import load_scenario_from_share_string, restore_session
+from totemviz.session.runs import trials
+from totemviz.session.storage.serialize import restore_session
+from totemviz.session.storage.share_strings import load_scenario_from_share_string
 from totemviz.units import SECOND
 
 SHORT_RUNS = "--no-ha", "--fault", "fail_switch duration=4.3s at=3s", "--for", "12s"
@@ -128,7 +129,7 @@ def test_repeated_runs_are_the_same_on_any_number_of_cpus_and_can_be_opened(monk
 INTERRUPTED_PROGRAM = """
 import os, signal
 signal.signal(signal.SIGINT, signal.default_int_handler)  # A test run in the background inherits SIG_IGN.
-from totemviz.session import trials
+from totemviz.session.runs import trials
 from totemviz.cli import main
 run_trial = trials.run_trial
 def interrupt_after_two(trial):

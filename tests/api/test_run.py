@@ -14,7 +14,7 @@ from tests.commands import run_totemviz
 from tests.manual.api_reference import list_members, split_docstring, split_entries
 from tests.paths import TESTS
 from totemviz.examples.recordings import find_recording
-from totemviz.session.serialize import restore_session
+from totemviz.session.storage.serialize import restore_session
 from totemviz.sim.scenario_files import load_scenario
 
 CONF = TESTS / "protocols/corosync/data/proxmox-5-nodes.conf"

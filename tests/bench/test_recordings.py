@@ -20,7 +20,8 @@ pytestmark = pytest.mark.needs("linux")
 TOTEMVIZ = (sys.executable, "-m", "totemviz")
 OPEN_REPLAY = (
     "import sys; from totemviz.recording.input_files import InputOpener; "
-    "from totemviz.session.input_loading import open_session; open_session(InputOpener().open_inputs(sys.argv[1:]))"
+    "from totemviz.session.storage.input_loading import open_session; "
+    "open_session(InputOpener().open_inputs(sys.argv[1:]))"
 )
 LOG_READERS = {
     "explain": (*TOTEMVIZ, "explain"),

@@ -13,7 +13,7 @@ from tests.examples.talk_script import Lecturer
 from tests.tui.slide_reader import read_headlines, read_picture, read_saved_run
 from totemviz.examples.demos import find_talk_path
 from totemviz.examples.recordings import find_recording
-from totemviz.session.serialize import restore_session, serialize_session
+from totemviz.session.storage.serialize import restore_session, serialize_session
 from totemviz.session.talk import Look
 from totemviz.sim.interventions import WriteFile
 from totemviz.sim.scenario import generate_proxmox_conf

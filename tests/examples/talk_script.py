@@ -9,11 +9,11 @@ from totemviz.examples.demos import find_talk_path
 from totemviz.jobs import run_job
 from totemviz.model.steps.layers import Picture
 from totemviz.session.actions import apply_actions_job, show_actions
-from totemviz.session.chapter_drafts import Draft, list_drafts_job
-from totemviz.session.chapter_viewer import create_viewer, show_step
-from totemviz.session.serialize import restore_session, serialize_session
 from totemviz.session.stepper import Stepper
+from totemviz.session.storage.serialize import restore_session, serialize_session
 from totemviz.session.talk import Chapter, Look, Talk
+from totemviz.session.talks.chapter_drafts import Draft, list_drafts_job
+from totemviz.session.talks.chapter_viewer import create_viewer, show_step
 from totemviz.sim.interventions import AnyIntervention, SendMessage
 from totemviz.sim.interventions.disks import StallDisk
 from totemviz.sim.interventions.hosts import CutPower

@@ -5,8 +5,8 @@ import pytest
 from tests.examples.talk_script import render_talk
 from totemviz.events.status import State
 from totemviz.examples.demos import find_talk_path
-from totemviz.session.chapter_viewer import create_viewer, show_step
-from totemviz.session.serialize import restore_session
+from totemviz.session.storage.serialize import restore_session
+from totemviz.session.talks.chapter_viewer import create_viewer, show_step
 from totemviz.sim.scenario_files import load_scenario
 
 SECONDS_PER_SLIDE = 20

@@ -10,7 +10,7 @@ from tests.invariants import check
 from totemviz.cli.errors import EXIT_CHECK_FAILED
 from totemviz.cli.options import parse_duration_option
 from totemviz.cli.output import print_line
-from totemviz.session.serialize import extract_current_branch
+from totemviz.session.storage.serialize import extract_current_branch
 from totemviz.sim.scenario_files import load_scenario
 from totemviz.sim.world import World
 

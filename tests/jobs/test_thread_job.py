@@ -12,7 +12,7 @@ from totemviz.jobs.thread_job import run_in_thread
 from totemviz.recording.input_files import InputOpener
 from totemviz.recording.observers import event_builder
 from totemviz.recording.packets import pcap
-from totemviz.session.input_loading import open_session
+from totemviz.session.storage.input_loading import open_session
 
 
 def test_job_returns_the_result_or_raises_the_error() -> None:

@@ -14,7 +14,9 @@ from totemviz.filetypes import detection, small_text
 from totemviz.model.state.queries import settling
 from totemviz.recording import input_files
 from totemviz.recording.logs import hosts, line_reader
-from totemviz.session import autosave, branches, reruns, serialize
+from totemviz.session import branches
+from totemviz.session.runs import reruns
+from totemviz.session.storage import autosave, share_strings
 from totemviz.sim import scenario_limits
 from totemviz.tui import base_app, cluster_dialog
 from totemviz.tui.files import frame_capture, sharing
@@ -93,7 +95,7 @@ LIMITS_BY_SECTION = {
         ("The title of a talk or a chapter", f"{scenario_limits.MAX_TITLE_CHARS} characters"),
         ("A note in a talk", f"{scenario_limits.MAX_NOTE_CHARS} characters"),
         ("The name of a branch", f"{branches.MAX_BRANCH_NAME_LENGTH} characters"),
-        ("A share string on the command line", f"{serialize.MAX_ARGUMENT_CHARS:,} characters"),
+        ("A share string on the command line", f"{share_strings.MAX_ARGUMENT_CHARS:,} characters"),
         ("A link to a run on the website", f"{sharing.MAX_LINK_CHARS:,} characters"),
         ("Saved sessions without an action, before older ones can be deleted", autosave.MAX_AUTOSAVES),
     ),

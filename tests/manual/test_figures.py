@@ -10,7 +10,8 @@ from tests.manual.figures.story import VM_100, A, Story
 from tests.manual.reference import DOCS
 from totemviz.model.steps.layers import Picture
 from totemviz.session.pictures import choose_opening_picture
-from totemviz.session.serialize import load_scenario_from_share_string, restore_session
+from totemviz.session.storage.serialize import restore_session
+from totemviz.session.storage.share_strings import load_scenario_from_share_string
 from totemviz.views.cluster.panels.kept_copies import COPIES
 from totemviz.web.figures import FIGURE, list_share_strings
 

@@ -6,8 +6,8 @@ from pathlib import Path
 
 from tests.paths import ROOT
 from totemviz.recording.input_files import InputOpener
-from totemviz.session.input_loading import open_session
 from totemviz.session.session import Session
+from totemviz.session.storage.input_loading import open_session
 
 DATA = Path(__file__).parent / "data"
 COLDBOOT = [DATA / f"coldboot-pve{node}.pcap.gz" for node in (1, 2, 3)]

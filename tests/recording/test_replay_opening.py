@@ -21,9 +21,9 @@ from totemviz.model.steps.layers import PICTURE_LAYERS, Picture
 from totemviz.protocols.totem import wire
 from totemviz.protocols.totem.effects import MembershipInstalled, RetransmitChecked
 from totemviz.recording.packets.pcapng import encode_packet_block, write_capture
-from totemviz.session.comparison_runs import compare_with_scenario
-from totemviz.session.serialize import restore_session, serialize_session
+from totemviz.session.runs.comparison_runs import compare_with_scenario
 from totemviz.session.session import Session
+from totemviz.session.storage.serialize import restore_session, serialize_session
 from totemviz.short_names import shorten_names
 from totemviz.sim.scenario_files import dump_scenario
 from totemviz.units import MS

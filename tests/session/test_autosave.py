@@ -11,9 +11,9 @@ from tests.tui.harness import drive
 from totemviz.api.scenario_builder import ClusterOptions, build_scenario
 from totemviz.fileio.storage_paths import get_autosave_dir, list_autosave_paths, write_private_file
 from totemviz.jobs import run_job
-from totemviz.session.autosave import MAX_AUTOSAVES, PAGE_SIZE, Autosaver, list_autosaves, prepare_autosave
-from totemviz.session.serialize import restore_session
 from totemviz.session.simulation import Simulation
+from totemviz.session.storage.autosave import MAX_AUTOSAVES, PAGE_SIZE, Autosaver, list_autosaves, prepare_autosave
+from totemviz.session.storage.serialize import restore_session
 from totemviz.sim.interventions import WriteFile
 from totemviz.sim.scenario import SavedBranch, SavedSession, Scenario, build_cluster_conf
 from totemviz.sim.scenario_files import dump_scenario, load_scenario

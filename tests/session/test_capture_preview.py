@@ -9,8 +9,8 @@ from tests.recording.capture_files import read_frames, write_frames
 from tests.recording.recordings import DATA
 from totemviz.events.status import Part, State
 from totemviz.recording.input_files import InputOpener
-from totemviz.session.input_loading import open_session
 from totemviz.session.session import Session
+from totemviz.session.storage.input_loading import open_session
 from totemviz.units import SECOND
 
 

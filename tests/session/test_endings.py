@@ -21,9 +21,9 @@ from totemviz.model.steps.stages import VISIT_STAGE_TYPES
 from totemviz.model.steps.step import StepKind
 from totemviz.protocols.totem import effects as totem
 from totemviz.session.pacer import FRAME_S, Pacer
-from totemviz.session.serialize import restore_session, serialize_session
 from totemviz.session.simulation import Simulation
 from totemviz.session.stepper import MoveResult, Stepper
+from totemviz.session.storage.serialize import restore_session, serialize_session
 from totemviz.sim import interventions as do
 from totemviz.sim.host.threads import HostModel
 from totemviz.tui.faults.catalog import (

@@ -11,8 +11,9 @@ import pytest
 from totemviz.activities.assignments import find_assignment_path, load_assignment
 from totemviz.events.events import Intervened
 from totemviz.fileio.storage_paths import get_autosave_dir
-from totemviz.session.autosave import list_autosaves
-from totemviz.session.serialize import load_scenario_from_share_string, restore_session, serialize_session
+from totemviz.session.storage.autosave import list_autosaves
+from totemviz.session.storage.serialize import restore_session, serialize_session
+from totemviz.session.storage.share_strings import load_scenario_from_share_string
 from totemviz.sim.scenario_files import load_scenario
 
 FILES = Path(__file__).parent / "data" / "format-1"

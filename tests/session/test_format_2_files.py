@@ -14,7 +14,7 @@ from totemviz.errors import UserError
 from totemviz.events.events import FileSystem, Intervened
 from totemviz.model.steps.layers import Picture
 from totemviz.session.pictures import choose_opening_picture
-from totemviz.session.serialize import restore_session
+from totemviz.session.storage.serialize import restore_session
 from totemviz.sim.interventions import KillProcess, WriteFile
 from totemviz.sim.scenario_files import load_scenario
 from totemviz.units import SECOND, US

@@ -17,7 +17,7 @@ from tests.commands import run_totemviz
 from totemviz.filetypes.detection import FileType, detect_file_type
 from totemviz.recording.input_files import InputOpener
 from totemviz.report.renderers import render_text
-from totemviz.session.input_loading import open_session
+from totemviz.session.storage.input_loading import open_session
 from totemviz.sim.scenario import Scenario
 from totemviz.web.log_analyzer import analyze_files
 

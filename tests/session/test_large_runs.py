@@ -12,9 +12,9 @@ from tests.commands import run_totemviz
 from tests.tui.harness import drive
 from totemviz.errors import UserError
 from totemviz.fileio.strict_toml import MAX_TOML_BYTES
-from totemviz.session.autosave import Autosaver, list_autosaves
-from totemviz.session.serialize import encode_share_string, load_scenario_from_share_string
 from totemviz.session.simulation import Simulation
+from totemviz.session.storage.autosave import Autosaver, list_autosaves
+from totemviz.session.storage.share_strings import encode_share_string, load_scenario_from_share_string
 from totemviz.sim.host.initial_database import create_initial_database
 from totemviz.sim.interventions import CutPower, WriteFile
 from totemviz.sim.scenario import SavedBranch, SavedSession, Scenario, build_cluster_conf

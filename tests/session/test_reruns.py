@@ -6,7 +6,7 @@ from tests.tui.sessions import simulate
 from totemviz.events.status import State
 from totemviz.jobs import run_job
 from totemviz.model.analysis.why import Change
-from totemviz.session import reruns
+from totemviz.session.runs import reruns
 from totemviz.session.simulation import Simulation
 from totemviz.units import SECOND
 

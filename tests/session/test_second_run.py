@@ -9,8 +9,8 @@ import pytest
 import totemviz
 from tests.commands import run_totemviz
 from totemviz.model.outcomes.outcome import WRITE_TIMES_CAVEAT
-from totemviz.session import second_run
-from totemviz.session.second_run import measure_partial_outcome, plan_second_run
+from totemviz.session.runs import second_run
+from totemviz.session.runs.second_run import measure_partial_outcome, plan_second_run
 
 pytestmark = pytest.mark.slow
 

@@ -13,15 +13,10 @@ from totemviz.api.scenario_builder import ClusterOptions, build_scenario
 from totemviz.jobs import run_job
 from totemviz.model.debugger.event_search import find_last_event
 from totemviz.model.steps.sizes import StepSize
-from totemviz.session.serialize import (
-    encode_share_string,
-    extract_current_branch,
-    load_scenario_from_share_string,
-    restore_session,
-    serialize_session,
-)
 from totemviz.session.simulation import Simulation
 from totemviz.session.stepper import Stepper
+from totemviz.session.storage.serialize import extract_current_branch, restore_session, serialize_session
+from totemviz.session.storage.share_strings import encode_share_string, load_scenario_from_share_string
 from totemviz.sim.host.threads import HostModel
 from totemviz.sim.interventions import CutLinks, CutPower, KillPermanently, WriteFile
 from totemviz.sim.scenario import Scenario, ScenarioError, build_cluster_conf, generate_proxmox_conf

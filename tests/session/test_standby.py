@@ -8,7 +8,12 @@ from tests.tui.harness import drive
 from tests.tui.sessions import started
 from totemviz.examples.recordings import find_recording
 from totemviz.jobs import run_job
-from totemviz.session.comparison_runs import ComparisonRun, compare_without, find_comparison_end_ns, find_last_action
+from totemviz.session.runs.comparison_runs import (
+    ComparisonRun,
+    compare_without,
+    find_comparison_end_ns,
+    find_last_action,
+)
 from totemviz.session.simulation import Simulation
 from totemviz.sim.host.threads import HostModel
 from totemviz.sim.interventions import CutLinks, KillProcess, WriteFile

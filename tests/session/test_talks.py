@@ -14,19 +14,15 @@ from totemviz.jobs import run_job
 from totemviz.model.steps.layers import Picture
 from totemviz.model.steps.sizes import StepSize
 from totemviz.model.steps.step import StepKind
-from totemviz.session.autosave import Autosaver, list_autosaves, prepare_autosave
-from totemviz.session.chapter_drafts import summarize_run_job
-from totemviz.session.chapter_viewer import create_viewer, show_step
 from totemviz.session.document import Document
-from totemviz.session.scenario_input import open_scenario_file
-from totemviz.session.serialize import (
-    encode_share_string,
-    load_scenario_from_share_string,
-    restore_session,
-    serialize_session,
-)
+from totemviz.session.storage.autosave import Autosaver, list_autosaves, prepare_autosave
+from totemviz.session.storage.scenario_input import open_scenario_file
+from totemviz.session.storage.serialize import restore_session, serialize_session
+from totemviz.session.storage.share_strings import encode_share_string, load_scenario_from_share_string
+from totemviz.session.storage.talk_storage import remove_detours, restore_talk, serialize_talk
 from totemviz.session.talk import Look
-from totemviz.session.talk_storage import remove_detours, restore_talk, serialize_talk
+from totemviz.session.talks.chapter_drafts import summarize_run_job
+from totemviz.session.talks.chapter_viewer import create_viewer, show_step
 from totemviz.sim.host.threads import HostModel
 from totemviz.sim.interventions import SendMessage
 from totemviz.sim.interventions.disks import StallDisk

@@ -8,7 +8,7 @@ from totemviz.events.events import NO_CAUSE, DatagramSent
 from totemviz.events.timeline import CompressedTimeline
 from totemviz.jobs import run_job
 from totemviz.model.state.cluster import ClusterState
-from totemviz.session.trials import measure_scenario_job
+from totemviz.session.runs.trials import measure_scenario_job
 from totemviz.sim.scenario import Scenario, build_cluster_conf
 from totemviz.sim.world import World
 from totemviz.units import SECOND, Duration

@@ -10,7 +10,7 @@ import totemviz
 from tests.commands import run_totemviz
 from totemviz.api.run import create_simulation
 from totemviz.api.scenario_builder import ClusterOptions, build_scenario
-from totemviz.session.trials import vary_scenario
+from totemviz.session.runs.variations import vary_scenario
 from totemviz.sim.interventions.disks import FillWal
 from totemviz.units import SECOND
 

@@ -10,14 +10,10 @@ from totemviz.model.state.records.token import InFlightPacket
 from totemviz.model.steps.sizes import StepSize
 from totemviz.protocols.totem.config import TOTEM_KEYS
 from totemviz.protocols.totem.effects import Log, StateEntered
-from totemviz.session.serialize import (
-    encode_share_string,
-    load_scenario_from_share_string,
-    restore_session,
-    serialize_session,
-)
 from totemviz.session.simulation import Simulation
 from totemviz.session.stepper import Stepper
+from totemviz.session.storage.serialize import restore_session, serialize_session
+from totemviz.session.storage.share_strings import encode_share_string, load_scenario_from_share_string
 from totemviz.sim import interventions as do
 from totemviz.sim.interventions.config import RELOADABLE_KEYS
 from totemviz.sim.net.links import MANUAL_DROP_REASON

@@ -11,7 +11,7 @@ from totemviz.examples.paper_scenarios import find_scenario_path, load_quirk_sce
 from totemviz.jobs import run_job
 from totemviz.model.state.queries.kept_copies import CopyStatus, get_copy_status
 from totemviz.protocols.totem.config import Quirks
-from totemviz.session.serialize import prepare_session
+from totemviz.session.storage.serialize import prepare_session
 from totemviz.sim.scenario import build_cluster_conf, switch_off
 from totemviz.sim.scenario_files import load_scenario
 from totemviz.web import paper_differences

@@ -7,7 +7,7 @@ import pytest
 from tests.sim.runs import find_events, run_cluster, run_faults, seconds
 from totemviz.events.events import LrmStateChanged, NodeBooted, NodeFenced, NodePoweredOff, ProcessKilled
 from totemviz.events.status import State, Status
-from totemviz.session.serialize import restore_session
+from totemviz.session.storage.serialize import restore_session
 from totemviz.sim.interventions import PauseProcess, RestartService, ShutDownNode
 from totemviz.sim.scenario_files import load_scenario
 from totemviz.sim.world import World

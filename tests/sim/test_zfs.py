@@ -11,8 +11,8 @@ from totemviz.events import events as ev
 from totemviz.events.status import State
 from totemviz.model.spans.spans import Span
 from totemviz.protocols.pmxcfs.effects import CHECKPOINT_PAGES
-from totemviz.session.serialize import restore_session, serialize_session
 from totemviz.session.simulation import Simulation
+from totemviz.session.storage.serialize import restore_session, serialize_session
 from totemviz.sim import interventions as do
 from totemviz.sim.scenario_files import dump_scenario, parse_scenario
 from totemviz.units import SECOND, Duration

@@ -15,8 +15,8 @@ from totemviz.model.analysis.why import Change, Reason, choose_topic, explain
 from totemviz.model.narration.clauses import Phraser
 from totemviz.model.spans.spans import Span
 from totemviz.model.steps.layers import resolve_layers
-from totemviz.session import reruns
 from totemviz.session.export.transcript import TranscriptFilter, narrate_timeline
+from totemviz.session.runs import reruns
 from totemviz.session.stepper import Stepper
 from totemviz.units import SECOND
 

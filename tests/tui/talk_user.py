@@ -5,8 +5,8 @@ from pathlib import Path
 
 from tests.tui.harness import User
 from totemviz.examples.demos import find_talk_path
-from totemviz.session.scenario_input import open_scenario_file
-from totemviz.session.serialize import restore_session
+from totemviz.session.storage.scenario_input import open_scenario_file
+from totemviz.session.storage.serialize import restore_session
 from totemviz.tui.app import TotemvizApp
 from totemviz.tui.talk import slides
 from totemviz.views.drawing.palette import create_palette

@@ -11,7 +11,7 @@ from totemviz.events.status import State
 from totemviz.examples.recordings import find_recording
 from totemviz.jobs import run_job
 from totemviz.protocols.totem.effects import MembershipInstalled
-from totemviz.session import comparison_runs as compare
+from totemviz.session.runs import comparison_runs as compare
 from totemviz.session.simulation import Simulation
 from totemviz.sim import interventions as do
 from totemviz.sim.scenario import ClusterSpec, Scenario

@@ -6,8 +6,8 @@ from tests.tui.harness import drive
 from totemviz.errors import UserError
 from totemviz.examples.recordings import ExampleRecording, find_recording
 from totemviz.recording.input_files import InputOpener
-from totemviz.session.input_loading import open_session
 from totemviz.session.session import Session
+from totemviz.session.storage.input_loading import open_session
 from totemviz.tui.app import TotemvizApp
 from totemviz.tui.settings import Settings
 from totemviz.tui.simulator.link_status import format_link_status

@@ -11,7 +11,7 @@ from totemviz.activities.progress import ProgressStore
 from totemviz.activities.tracks import COURSE_ORDER
 from totemviz.errors import UserError
 from totemviz.examples.recordings import find_recording
-from totemviz.session.serialize import load_scenario_from_share_string
+from totemviz.session.storage.share_strings import load_scenario_from_share_string
 from totemviz.sim.scenario_files import load_scenario
 from totemviz.tui.app import TotemvizApp
 from totemviz.tui.files import session_opener

@@ -10,7 +10,7 @@ from tests.session.share_strings import encode_share_string
 from totemviz.errors import UserError
 from totemviz.fileio import input_streams
 from totemviz.fileio.strict_toml import MAX_TOML_BYTES
-from totemviz.session.serialize import load_scenario_from_share_string
+from totemviz.session.storage.share_strings import load_scenario_from_share_string
 from totemviz.sim.scenario_files import load_scenario, parse_scenario
 
 

@@ -15,8 +15,8 @@ from tests.paths import ROOT
 from tests.untrusted_input import editing_app
 from tests.untrusted_input.pty_process import LEAVE_ALTERNATE_SCREEN, PtyProcess, PtyShell
 from totemviz.activities.exercises.catalog import STARTER
-from totemviz.session.autosave import list_autosaves
-from totemviz.session.serialize import load_scenario_from_share_string
+from totemviz.session.storage.autosave import list_autosaves
+from totemviz.session.storage.share_strings import load_scenario_from_share_string
 from totemviz.tui.shutdown import AUTOSAVE_INTERVAL_S, lend_terminal
 from totemviz.tui.workspace.notices import BOOTING_NOTICE
 

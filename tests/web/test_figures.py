@@ -6,7 +6,7 @@ from typing import Any
 
 from tests.manual.figures.catalog import record_steps
 from tests.web.browser import BROWSER_TEST, open_site
-from totemviz.session.serialize import load_scenario_from_share_string
+from totemviz.session.storage.share_strings import load_scenario_from_share_string
 
 pytestmark = BROWSER_TEST
 

@@ -13,7 +13,7 @@ from tests.requirements import CHROMIUM
 from tests.tui.slide_reader import read_headlines
 from tests.web.browser import BROWSER_TEST, open_site, wait_until
 from totemviz.examples.demos import find_talk_path
-from totemviz.session.serialize import restore_session
+from totemviz.session.storage.serialize import restore_session
 from totemviz.sim.scenario_files import load_scenario
 from totemviz.tui.headless.recorder import record_slides
 

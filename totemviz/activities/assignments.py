@@ -25,8 +25,8 @@ from totemviz.model.debugger.cursor import Cursor
 from totemviz.model.state.cluster import ClusterState
 from totemviz.model.state.queries.guarantees import Guarantee, GuaranteeStatus, check_guarantees
 from totemviz.protocols.corosync.conf import CorosyncConf
-from totemviz.session.serialize import extract_current_branch
 from totemviz.session.simulation import Simulation
+from totemviz.session.storage.serialize import extract_current_branch
 from totemviz.session.world_jobs import ProgressReportThrottle
 from totemviz.sim.interventions import INTERVENTION_TYPES, Intervention
 from totemviz.sim.scenario import Scenario, resolve_scenario

@@ -12,15 +12,15 @@ from totemviz.errors import UserError, suggest_names
 from totemviz.events.events import FileSystem
 from totemviz.examples.paper_scenarios import find_scenario_path
 from totemviz.protocols.corosync.conf import ConfError, CorosyncConf
-from totemviz.session.scenario_input import ScenarioInput, open_scenario_file
-from totemviz.session.serialize import (
+from totemviz.session.runs.variations import shift_interventions
+from totemviz.session.storage.scenario_input import ScenarioInput, open_scenario_file
+from totemviz.session.storage.serialize import extract_current_branch
+from totemviz.session.storage.share_strings import (
     SHARE_STRING_PREFIX,
-    extract_current_branch,
     is_share_string,
     load_scenario_from_share_string,
     resembles_share_string,
 )
-from totemviz.session.trials import shift_interventions
 from totemviz.sim.conf_edits import copy_with_links, copy_with_qdevice, copy_with_totem_key, find_totem_key_error
 from totemviz.sim.fault_syntax import build_intervention, find_nodeid, split_fault
 from totemviz.sim.host.threads import HostModel

@@ -56,7 +56,7 @@ def _check_answer(selected: Assignment, path: Path) -> int:
     """Print the verdict on an answer in one line, and return the exit code."""
     from totemviz.activities.assignments import check_answer_job
     from totemviz.jobs import run_job
-    from totemviz.session.scenario_input import open_scenario_file
+    from totemviz.session.storage.scenario_input import open_scenario_file
 
     answer = open_scenario_file(path)
     job = check_answer_job(selected, answer.scenario, answer.conf)

@@ -35,7 +35,7 @@ def export_simulation(cluster: ClusterOptions, request: ExportOptions, images: S
     from totemviz.api.scenario_builder import build_scenario
     from totemviz.model.debugger.event_search import select_event_range
     from totemviz.recording.packets.pcapng import iter_packet_blocks, write_capture
-    from totemviz.session.comparison_runs import compare_with_other_model
+    from totemviz.session.runs.comparison_runs import compare_with_other_model
 
     scenario, conf = build_scenario(cluster)
     check_nodeids(request, [node.nodeid for node in conf.nodes])
@@ -58,7 +58,7 @@ def export_simulation(cluster: ClusterOptions, request: ExportOptions, images: S
 def _write_simulation_files(simulation: Simulation, request: ExportOptions) -> None:
     """Write the outputs that always cover the whole run."""
     from totemviz.session.export.logfiles import write_logs
-    from totemviz.session.serialize import describe_private_data
+    from totemviz.session.storage.serialize import describe_private_data
     from totemviz.sim.host.initial_database import CONFIG_DB
     from totemviz.sim.scenario import embed_conf
 
@@ -80,7 +80,7 @@ def export_recording(
     """Read a recording, and write the requested outputs."""
     from totemviz.events.events import RunStarted
     from totemviz.model.debugger.event_search import select_event_range
-    from totemviz.session.comparison_runs import compare_with_scenario
+    from totemviz.session.runs.comparison_runs import compare_with_scenario
 
     if images.compare and example is None:
         raise UserError("--compare needs a simulation or an example recording. Use --example, or remove --compare.")
@@ -133,12 +133,8 @@ def _print_transcript(timeline: Timeline, event_ids: range, request: ExportOptio
 def print_share_string(cluster_options: ClusterOptions) -> None:
     """Print the share string of a scenario, with a warning if it contains private data."""
     from totemviz.api.scenario_builder import open_scenario
-    from totemviz.session.serialize import (
-        MAX_ARGUMENT_CHARS,
-        describe_private_data,
-        encode_share_string,
-        explain_opening,
-    )
+    from totemviz.session.storage.serialize import describe_private_data
+    from totemviz.session.storage.share_strings import MAX_ARGUMENT_CHARS, encode_share_string, explain_opening
     from totemviz.sim.scenario import embed_conf
 
     opened = open_scenario(cluster_options)

@@ -130,7 +130,7 @@ def _select_command(args: list[str]) -> str | None:
     Raises:
         UserError: The first argument looks like the path of a missing file.
     """
-    from totemviz.session.serialize import is_share_string
+    from totemviz.session.storage.share_strings import is_share_string
 
     first = args[0]
     if is_share_string(first):

@@ -17,7 +17,7 @@ def export_simulation_slides(cluster: ClusterOptions, file_name: str) -> None:
     """Write the slides of a talk, or else those of a run from its first action to its outcome."""
     from totemviz.api.scenario_builder import open_scenario
     from totemviz.jobs import run_job
-    from totemviz.session.serialize import prepare_session
+    from totemviz.session.storage.serialize import prepare_session
 
     opened = open_scenario(cluster)
     session, restore_job = prepare_session(opened.scenario, opened.conf, str(opened.path or "session"))
@@ -33,7 +33,7 @@ def export_recording_slides(
 ) -> None:
     """Write the slides of a recording. They begin at `start`, the value of `--from`, or else where a replay does."""
     from totemviz.model.debugger.event_search import select_event_range
-    from totemviz.session.input_loading import open_session
+    from totemviz.session.storage.input_loading import open_session
 
     session = open_session(inputs, load_fully=True)
     session.example_name = example.name if example is not None else ""

@@ -13,7 +13,7 @@ from totemviz.fileio.atomic import write_atomic
 
 if TYPE_CHECKING:
     from totemviz.events.timeline import Timeline
-    from totemviz.session.comparison_runs import ComparisonRun
+    from totemviz.session.runs.comparison_runs import ComparisonRun
 
 VIEWS = ("cluster", "timeline", "sequence", "events", "log", "packet", "source", "files", "node")
 DEFAULT_VIEW = "cluster"

@@ -8,8 +8,8 @@ from totemviz.errors import UserError, suggest_names
 from totemviz.fileio.lessons_directory import find_lessons_dir
 from totemviz.jobs import Job
 from totemviz.protocols.totem.config import Quirks
-from totemviz.session.serialize import prepare_session
 from totemviz.session.simulation import Simulation
+from totemviz.session.storage.serialize import prepare_session
 from totemviz.sim.scenario import Scenario, build_cluster_conf, switch_off
 from totemviz.sim.scenario_files import load_scenario
 

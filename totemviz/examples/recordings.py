@@ -65,7 +65,7 @@ class ExampleRecording:
     def open_session(self) -> Session:
         """Read the recording, and return a session with the cursor at its first anomaly."""
         from totemviz.recording.input_files import InputOpener  # noqa: PLC0415 - Listing the recordings must stay fast.
-        from totemviz.session.input_loading import open_session  # noqa: PLC0415 - Listing the recordings must stay fast.
+        from totemviz.session.storage.input_loading import open_session  # noqa: PLC0415 - Listing the recordings must stay fast.
 
         with InputOpener() as opener:
             session = open_session(opener.open_inputs(self.list_input_paths()), load_fully=True)

@@ -5,11 +5,9 @@ The TUI and the lessons work only with `session.Session`, which holds a timeline
 the past creates a branch (`branches`), which `standby` prepares in advance. `capture_preview` provides a session that
 grows as packets are read.
 
-`stepper` moves the cursor from step to step, and `pacer` plays the steps. `pictures` chooses how the cluster is drawn.
+`stepper` moves the cursor from step to step, and `pacer` plays the steps. `pictures` chooses how the cluster is drawn,
+and `settling` decides when a run can end. Long operations are cancellable `world_jobs` that report their progress.
 
-`input_loading` and `scenario_input` open the user's files. `serialize` and `autosave` save sessions. Long operations
-are cancellable `world_jobs` that report their progress. `export` turns a timeline into text.
-
-`settling` decides when a run can end, and `outcome` measures its result. `trials` runs many variants of a
-scenario, and `reruns` tests which of the user's actions an outcome depends on.
+The subpackages build on these modules. `runs` simulates further runs, `storage` opens and saves sessions, `talks` makes
+and shows chapters, and `export` turns a timeline into text.
 """

@@ -15,8 +15,8 @@ from textual.widgets import Input, Label
 from totemviz.api.scenario_builder import ClusterOptions, build_scenario
 from totemviz.errors import UserError
 from totemviz.protocols.corosync.conf import CorosyncConf
-from totemviz.session.last_cluster import load_last_cluster, save_last_cluster
 from totemviz.session.simulation import Simulation
+from totemviz.session.storage.last_cluster import load_last_cluster, save_last_cluster
 from totemviz.sim.scenario import Scenario
 from totemviz.sim.world import build_node_infos
 from totemviz.tui.widgets import dialogs

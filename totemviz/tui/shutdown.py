@@ -170,14 +170,14 @@ def _describe_exit(code: int, workspace: Workspace) -> ExitResult:
         if workspace.has_autosaved:
             message += "Your session is saved. To continue it, run `totemviz --resume`."
         return ExitResult(code, message, workspace.progress_error)
-    from totemviz.session import serialize  # noqa: PLC0415 - the simulator isn't needed for the first frame
+    from totemviz.session.storage import serialize, share_strings  # noqa: PLC0415 - too slow for the first frame
 
     scenario = serialize.serialize_session(autosaver.session)
     try:
-        text = serialize.encode_share_string(scenario)
+        text = share_strings.encode_share_string(scenario)
     except UserError as error:
         return ExitResult(code, "", f"{workspace.progress_error}\n{error}")
-    warning = f"Your session couldn't be saved. {autosaver.error}. {serialize.explain_opening(text)}"
+    warning = f"Your session couldn't be saved. {autosaver.error}. {share_strings.explain_opening(text)}"
     if private := serialize.describe_private_data(scenario):
         warning += f"\nThe string contains {private}. Share it only with people you trust."
     return ExitResult(code, text, f"{workspace.progress_error}\n{warning}")

@@ -13,7 +13,7 @@ from tempfile import TemporaryDirectory
 from totemviz.errors import UserError
 from totemviz.examples.demos import find_talk_path
 from totemviz.fileio.lessons_directory import find_lessons_dir
-from totemviz.session.serialize import restore_session
+from totemviz.session.storage.serialize import restore_session
 from totemviz.sim.scenario_files import load_scenario
 from totemviz.tui.headless.recorder import record_slides
 from totemviz.version import COMMIT_FILE, DIGEST_FILE, get_code_digest, read_commit

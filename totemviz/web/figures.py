@@ -12,7 +12,7 @@ from xml.etree import ElementTree
 
 from markdown_it import MarkdownIt
 
-from totemviz.session.serialize import SHARE_URL_FRAGMENT, encode_share_string
+from totemviz.session.storage.share_strings import SHARE_URL_FRAGMENT, encode_share_string
 from totemviz.sim.scenario_files import parse_scenario
 
 FIGURE = re.compile(r"(?m)^!\[(?P<title>.*)\]\((?P<stem>.+)\.svg\)\n\n(?P<captions>1\. .*\n(?:.+\n)*)")

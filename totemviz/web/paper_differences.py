@@ -8,7 +8,7 @@ import msgspec
 
 from totemviz.examples.paper_scenarios import load_quirk_scenarios
 from totemviz.protocols.totem.config import Quirks
-from totemviz.session.serialize import SHARE_URL_FRAGMENT, encode_share_string
+from totemviz.session.storage.share_strings import SHARE_URL_FRAGMENT, encode_share_string
 from totemviz.sim.scenario import Scenario, build_cluster_conf, switch_off
 from totemviz.sim.scenario_docs import extract_field_docs
 

@@ -31,8 +31,8 @@ from totemviz.events.status import State
 from totemviz.filetypes.detection import FileType
 from totemviz.protocols.corosync.conf import parse
 from totemviz.recording.input_files import InputOpener
-from totemviz.session.serialize import encode_share_string
-from totemviz.session.trials import run_trial
+from totemviz.session.runs.trials import run_trial
+from totemviz.session.storage.share_strings import encode_share_string
 from totemviz.sim.scenario import Scenario, build_cluster_conf, embed_conf, generate_proxmox_conf, make_default_scenario
 from totemviz.sim.storage.disk_profiles import get_profile
 from totemviz.units import SECOND

@@ -18,9 +18,9 @@ from totemviz.model.state.records.watched_line import WatchedValue
 from totemviz.model.steps.layers import ROUND_RING_LAYERS, Picture, resolve_layers
 from totemviz.model.steps.sizes import StepSize
 from totemviz.protocols.totem.effects import Log
-from totemviz.session.serialize import serialize_session
 from totemviz.session.simulation import Simulation
 from totemviz.session.stepper import Stepper
+from totemviz.session.storage.serialize import serialize_session
 from totemviz.sim.interventions import AnyIntervention, WriteInPlace
 from totemviz.sim.scenario import Scenario, resolve_scenario
 from totemviz.sim.scenario_files import parse_scenario

@@ -10,7 +10,7 @@ from totemviz.events.events import Intervened
 from totemviz.events.state_table import load_table
 from totemviz.jobs import run_job
 from totemviz.model.analysis.why import Change, choose_topic, explain
-from totemviz.session.reruns import find_action_effects_job
+from totemviz.session.runs.reruns import find_action_effects_job
 from totemviz.session.simulation import Simulation
 from totemviz.sim.interventions import INTERVENTION_TYPES
 

@@ -7,7 +7,7 @@ import pytest
 from tests.explain.reading import CASES, SAMPLE_LOGS, open_logs
 from totemviz.errors import UserError
 from totemviz.report.renderers import render_text
-from totemviz.session.input_loading import open_session
+from totemviz.session.storage.input_loading import open_session
 
 LOGS = sorted([*SAMPLE_LOGS.glob("*.log"), *CASES.iterdir()])
 INVALID_NUMBERS = (b"", b"-1", b"9" * 20, b"x", b" ")

@@ -12,7 +12,7 @@ from tests.recording.logs.long_logs import make_failover_log, read_recording_log
 from tests.tiers import mark_all_but
 from totemviz.cli.json_summary import build_json_summary
 from totemviz.explain.report import build_explain_report
-from totemviz.session.input_loading import open_session
+from totemviz.session.storage.input_loading import open_session
 
 pytestmark = pytest.mark.slow
 

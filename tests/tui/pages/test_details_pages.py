@@ -11,8 +11,8 @@ from totemviz.protocols.pmxcfs.tree_entry import EntryType, TreeEntry
 from totemviz.protocols.totem.effects import Log, StateEntered
 from totemviz.recording.capture_loader import load_recording
 from totemviz.recording.input_files import InputOpener
-from totemviz.session.input_loading import open_session
 from totemviz.session.session import Session
+from totemviz.session.storage.input_loading import open_session
 from totemviz.sim import interventions as do
 from totemviz.tui.pages.details.events_page import EventsPage
 from totemviz.tui.pages.details.files_page import FilesPage

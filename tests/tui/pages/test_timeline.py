@@ -8,8 +8,8 @@ from tests.tui.harness import User, drive
 from tests.tui.sessions import started
 from totemviz.examples.recordings import find_recording
 from totemviz.model.steps.layers import Picture
-from totemviz.session.serialize import restore_session
 from totemviz.session.simulation import Simulation
+from totemviz.session.storage.serialize import restore_session
 from totemviz.sim import interventions as do
 from totemviz.sim.scenario_files import load_scenario
 from totemviz.tui.app import TotemvizApp

@@ -15,10 +15,10 @@ from totemviz.protocols.corosync.conf import parse
 from totemviz.protocols.totem import effects as totem
 from totemviz.protocols.totem.config import Rules
 from totemviz.recording.input_files import InputOpener
-from totemviz.session.input_loading import open_session
 from totemviz.session.session import Session
 from totemviz.session.simulation import Simulation
 from totemviz.session.stepper import MoveResult, Stepper
+from totemviz.session.storage.input_loading import open_session
 from totemviz.sim import interventions as do
 from totemviz.sim.host.threads import HostModel
 from totemviz.sim.scenario import ClusterSpec, HaSpec, Scenario, StartSpec, build_cluster_conf

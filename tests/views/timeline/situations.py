@@ -12,7 +12,7 @@ from totemviz.examples.recordings import find_recording
 from totemviz.jobs import run_job
 from totemviz.model.analysis.history import History
 from totemviz.recording.input_files import InputOpener
-from totemviz.session.comparison_runs import compare_with_scenario
+from totemviz.session.runs.comparison_runs import compare_with_scenario
 from totemviz.sim import interventions as do
 from totemviz.sim.host.threads import HostModel
 from totemviz.sim.scenario import ClusterSpec, HaSpec

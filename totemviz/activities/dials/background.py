@@ -8,7 +8,7 @@ from totemviz.activities.dials.dominoes import DialRun
 from totemviz.activities.dials.experiment import DialExperiment
 from totemviz.errors import SimulationLimitError
 from totemviz.jobs.process_pool import count_cpus, open_process_pool
-from totemviz.session.trials import run_trial
+from totemviz.session.runs.trials import run_trial
 
 MAX_PROCESSES = 7
 """The limit on child processes, each of which needs about 100 MB."""

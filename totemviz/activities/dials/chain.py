@@ -17,8 +17,9 @@ from totemviz.jobs import Job
 from totemviz.model.outcomes.endings import Ending, classify_ending
 from totemviz.model.outcomes.outcome import depends_on_luck
 from totemviz.model.state.queries.settling import QUIET_NS
+from totemviz.session.runs.trials import Trial, run_trial_job
+from totemviz.session.runs.variations import SWEEP_RUNS, sweep_timing, vary_scenario
 from totemviz.session.settling import find_faults_end_ns
-from totemviz.session.trials import SWEEP_RUNS, Trial, run_trial_job, sweep_timing, vary_scenario
 from totemviz.sim.host.threads import HostModel
 from totemviz.sim.scenario import Scenario
 from totemviz.sim.scenario_files import convert_to_toml_table, dump_scenario

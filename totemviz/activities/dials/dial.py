@@ -20,8 +20,8 @@ from totemviz.fileio.strict_toml import decode_duration, find_line_number, parse
 from totemviz.filetypes.small_text import read_small_text
 from totemviz.protocols.corosync.conf import CorosyncConf
 from totemviz.sanitize import escape_controls
-from totemviz.session.cluster_differences import iter_cluster_differences
 from totemviz.session.settling import find_faults_end_ns
+from totemviz.session.storage.cluster_differences import iter_cluster_differences
 from totemviz.sim.conf_edits import find_totem_key_error
 from totemviz.sim.host.threads import HostModel
 from totemviz.sim.interventions import AnyIntervention, WriteFile

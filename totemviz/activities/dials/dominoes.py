@@ -14,7 +14,7 @@ from totemviz.model.outcomes.outcome import Outcome, depends_on_luck, is_close_c
 from totemviz.model.outcomes.summary import summarize
 from totemviz.model.spans.periods import is_serious, list_periods
 from totemviz.model.spans.spans import Span
-from totemviz.session.outcome import measure_outcome
+from totemviz.session.runs.outcome import measure_outcome
 from totemviz.session.settling import find_faults_end_ns
 from totemviz.session.simulation import Simulation
 from totemviz.units import SECOND

@@ -10,8 +10,8 @@ from totemviz.activities.dials.chain import Chain
 from totemviz.activities.dials.dial import Dial, Position, Value
 from totemviz.activities.dials.dominoes import DialRun
 from totemviz.activities.dials.limits import Limit, find_borderline_chains, find_limit
-from totemviz.session.trials import run_trials
-from totemviz.session.wal_levels import list_fills
+from totemviz.session.runs.trials import run_trials
+from totemviz.session.runs.wal_levels import list_fills
 from totemviz.sim.host.threads import HostModel
 
 

@@ -3,7 +3,7 @@
 from msgspec.structs import asdict, replace
 
 from totemviz.protocols.corosync.conf import CorosyncConf
-from totemviz.session.wal_levels import list_fills
+from totemviz.session.runs.wal_levels import list_fills
 from totemviz.sim.interventions import AnyIntervention
 from totemviz.sim.scenario import HaSpec, Scenario, build_cluster_conf
 

@@ -1,7 +1,7 @@
 """How a problem differs in a rerun without one of the user's actions.
 
 The table of possible causes finds a path from an action to a problem, but it can't tell whether another action was
-needed too. A simulation can answer that by running again. `session/reruns.py` does the reruns.
+needed too. A simulation can answer that by running again. `session/runs/reruns.py` does the reruns.
 """
 
 from dataclasses import dataclass

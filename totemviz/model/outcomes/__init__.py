@@ -7,5 +7,6 @@ There are two summaries, which share their phrases and causes:
   figures that the shell and the Python API report.
 
 `endings` ranks and groups the outcomes of several runs, and `second_run` compares a disk fault's two runs.
-`totemviz.session.outcome` adds what only a running simulation knows, including the `measurements`.
+`totemviz.session.runs.outcome` adds what only a running simulation knows, including the `measurements`, and
+`simulation_summary` describes that.
 """

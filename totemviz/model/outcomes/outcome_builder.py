@@ -1,6 +1,6 @@
 """Builds the `Outcome` of a simulation or a recording from its spans.
 
-A span's *owner* is the node or guest that it belongs to. `totemviz.session.outcome` adds the figures that only a
+A span's *owner* is the node or guest that it belongs to. `totemviz.session.runs.outcome` adds the figures that only a
 simulation can measure.
 """
 

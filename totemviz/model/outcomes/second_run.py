@@ -1,6 +1,6 @@
 """Compares a run that has a disk fault with its *second run*, in which the write-ahead log is nearly full.
 
-`totemviz.session.second_run` decides whether a second run is needed, and simulates it.
+`totemviz.session.runs.second_run` decides whether a second run is needed, and simulates it.
 """
 
 from collections.abc import Callable

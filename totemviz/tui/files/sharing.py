@@ -9,15 +9,14 @@ from pathlib import Path
 
 from totemviz.fileio.atomic import write_atomic
 from totemviz.session.document import Document
-from totemviz.session.serialize import (
+from totemviz.session.simulation import Simulation
+from totemviz.session.storage.serialize import describe_private_data, serialize_session
+from totemviz.session.storage.share_strings import (
     MAX_ARGUMENT_CHARS,
     SHARE_URL_FRAGMENT,
-    describe_private_data,
     encode_share_string,
     explain_opening,
-    serialize_session,
 )
-from totemviz.session.simulation import Simulation
 from totemviz.sim.scenario import Scenario, ScenarioError
 from totemviz.sim.scenario_files import dump_scenario
 from totemviz.tui.widgets.dialogs import MenuChoice, MenuDialog, MenuItem, PromptDialog, PromptField, TextDialog

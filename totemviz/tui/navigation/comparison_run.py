@@ -8,8 +8,8 @@ from collections.abc import Callable
 from functools import partial
 from typing import Any, NamedTuple
 
-from totemviz.session import comparison_runs as compare
 from totemviz.session.branches import Branch
+from totemviz.session.runs import comparison_runs as compare
 from totemviz.session.session import Session
 from totemviz.session.simulation import Simulation
 from totemviz.sim.host.threads import HostModel

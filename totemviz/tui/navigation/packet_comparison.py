@@ -8,8 +8,8 @@ from totemviz.jobs import Job, scale_progress
 from totemviz.model.steps.layers import Picture
 from totemviz.model.steps.step import Moment
 from totemviz.protocols.totem.effects import MessagesMulticast, RetransmitChecked, StateEntered
-from totemviz.session import comparison_runs as compare
 from totemviz.session.branches import Branch
+from totemviz.session.runs import comparison_runs as compare
 from totemviz.session.simulation import Simulation
 from totemviz.session.world_jobs import run_world_job
 from totemviz.sim.scenario import Scenario

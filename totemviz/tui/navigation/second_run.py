@@ -9,7 +9,7 @@ from totemviz.model.narration.formatting import format_host
 from totemviz.model.outcomes.second_run import FULL_LOG, describe_missing_run
 from totemviz.model.steps.step import Moment
 from totemviz.session.branches import Branch
-from totemviz.session.second_run import SecondRun, plan_second_run, second_run_job
+from totemviz.session.runs.second_run import SecondRun, plan_second_run, second_run_job
 from totemviz.session.simulation import Simulation
 from totemviz.tui.widgets.dialogs import JobRunner
 from totemviz.tui.workspace.state import Workspace

@@ -12,10 +12,10 @@ from textual.widgets import Label
 
 from totemviz.formatting import format_count
 from totemviz.sanitize import escape_controls
-from totemviz.session.chapter_drafts import Draft
-from totemviz.session.chapter_viewer import create_viewer, show_step
 from totemviz.session.simulation import Simulation
 from totemviz.session.talk import Chapter, Talk
+from totemviz.session.talks.chapter_drafts import Draft
+from totemviz.session.talks.chapter_viewer import create_viewer, show_step
 from totemviz.sim.scenario_limits import MAX_CHAPTER_STEPS, MAX_NOTE_CHARS, MAX_TITLE_CHARS
 from totemviz.tui.commands.table import Keymap
 from totemviz.tui.widgets.choice_field import ChoiceField

@@ -6,9 +6,9 @@ from totemviz.formatting import format_count
 from totemviz.jobs import Job
 from totemviz.model.steps.layers import Picture
 from totemviz.sanitize import escape_controls
-from totemviz.session.chapter_drafts import Draft, list_drafts_job
 from totemviz.session.simulation import Simulation
 from totemviz.session.talk import Chapter, Look
+from totemviz.session.talks.chapter_drafts import Draft, list_drafts_job
 from totemviz.sim.scenario_limits import MAX_CHAPTERS
 from totemviz.tui.talk.dialogs import (
     NOTE_LABEL,

@@ -7,11 +7,11 @@ from functools import partial
 from typing import NamedTuple, Protocol
 from weakref import WeakKeyDictionary
 
-from totemviz.session.chapter_viewer import create_viewer, go_to_step, show_step
 from totemviz.session.session import Session
 from totemviz.session.simulation import Simulation
 from totemviz.session.stepper import Stepper
 from totemviz.session.talk import Chapter, Identity, Look
+from totemviz.session.talks.chapter_viewer import create_viewer, go_to_step, show_step
 from totemviz.tui.talk.dialogs import TitleSlide
 from totemviz.tui.terminal.delayed_call import call_after_delay
 from totemviz.tui.widgets.footer import HIGH_PRIORITY, RAISED_PRIORITY, TOP_PRIORITY, KeyHint

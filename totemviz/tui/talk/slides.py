@@ -19,14 +19,15 @@ from totemviz.model.narration.formatting import format_clock, format_host
 from totemviz.model.steps.layers import PICTURE_LAYERS
 from totemviz.model.steps.step import Step, StepKind
 from totemviz.sanitize import escape_controls
-from totemviz.session.chapter_drafts import summarize_run_job
-from totemviz.session.chapter_viewer import borrow_cursor, create_viewer, go_to_step, show_step
-from totemviz.session.second_run import plan_second_run, second_run_job
-from totemviz.session.serialize import SHARE_URL_FRAGMENT, describe_private_data, encode_share_string, serialize_session
+from totemviz.session.runs.second_run import plan_second_run, second_run_job
 from totemviz.session.session import Session
 from totemviz.session.simulation import Simulation
+from totemviz.session.storage.serialize import describe_private_data, serialize_session
+from totemviz.session.storage.share_strings import SHARE_URL_FRAGMENT, encode_share_string
+from totemviz.session.storage.talk_storage import remove_detours
 from totemviz.session.talk import Chapter, Look, Talk
-from totemviz.session.talk_storage import remove_detours
+from totemviz.session.talks.chapter_drafts import summarize_run_job
+from totemviz.session.talks.chapter_viewer import borrow_cursor, create_viewer, go_to_step, show_step
 from totemviz.session.world_jobs import EVENTS_PER_CHUNK
 from totemviz.sim.scenario_files import dump_scenario
 from totemviz.sim.scenario_limits import MAX_CHAPTER_STEPS

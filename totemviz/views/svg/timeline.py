@@ -12,7 +12,7 @@ from totemviz.views.timeline.scene_renderer import draw_timeline
 from totemviz.views.timeline.time_axis import TimeAxis, list_tile_times
 
 if TYPE_CHECKING:
-    from totemviz.session.comparison_runs import ComparisonRun
+    from totemviz.session.runs.comparison_runs import ComparisonRun
 
 
 def build_incident_scene(

@@ -11,9 +11,9 @@ from totemviz.recording.capture_loader import CaptureLoader, Recording
 from totemviz.recording.inputs import Inputs
 from totemviz.session.capture_preview import CapturePreviewSession, read_to_first_problem
 from totemviz.session.first_message import find_start_of_loss, find_start_of_traffic
-from totemviz.session.scenario_input import open_scenario_file
-from totemviz.session.serialize import restore_session
 from totemviz.session.session import Session
+from totemviz.session.storage.scenario_input import open_scenario_file
+from totemviz.session.storage.serialize import restore_session
 from totemviz.sim.scenario import make_default_scenario
 
 

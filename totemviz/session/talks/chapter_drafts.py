@@ -11,11 +11,11 @@ from totemviz.model.narration.clauses import Phraser
 from totemviz.model.spans.periods import list_roots
 from totemviz.model.steps.step import Moment
 from totemviz.session.branches import Branch
-from totemviz.session.chapter_viewer import BranchExcerpt, borrow_cursor
 from totemviz.session.session import Session
 from totemviz.session.simulation import Simulation
 from totemviz.session.stepper import MoveResult, Stepper
 from totemviz.session.talk import Chapter, KeptStep, Look
+from totemviz.session.talks.chapter_viewer import BranchExcerpt, borrow_cursor
 from totemviz.sim.scenario_limits import MAX_CHAPTER_STEPS
 
 _STAGES_PER_VISIT = 4

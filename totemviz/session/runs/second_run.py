@@ -24,12 +24,13 @@ from totemviz.model.state.queries.settling import has_settled
 from totemviz.protocols.corosync.conf import CorosyncConf
 from totemviz.protocols.ha.daemon_base import ROUND_S
 from totemviz.protocols.ha.watchdog_mux import CLIENT_TIMEOUT_S
-from totemviz.session.outcome import measure_outcome
-from totemviz.session.reruns import MAX_RERUN_EVENTS
+from totemviz.session.runs.outcome import measure_outcome
+from totemviz.session.runs.reruns import MAX_RERUN_EVENTS
+from totemviz.session.runs.trials import measure_scenario_job
+from totemviz.session.runs.variations import SWEEP_RUNS, sweep_timing
+from totemviz.session.runs.wal_levels import DiskFault, add_fills, format_fills, list_faults_without_level, list_fills
 from totemviz.session.settling import find_faults_end_ns
 from totemviz.session.simulation import Simulation
-from totemviz.session.trials import SWEEP_RUNS, measure_scenario_job, sweep_timing
-from totemviz.session.wal_levels import DiskFault, add_fills, format_fills, list_faults_without_level, list_fills
 from totemviz.sim.host.threads import HostModel
 from totemviz.sim.interventions import Intervention
 from totemviz.sim.interventions.disks import FillWal, RepairDisk, SetDiskProfile

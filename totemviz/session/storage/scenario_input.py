@@ -10,7 +10,7 @@ from totemviz.fileio.storage_paths import get_autosave_dir
 from totemviz.fileio.strict_toml import find_line_number
 from totemviz.protocols.corosync.conf import CorosyncConf
 from totemviz.session.document import Document
-from totemviz.session.serialize import is_share_string, load_scenario_from_share_string
+from totemviz.session.storage.share_strings import is_share_string, load_scenario_from_share_string
 from totemviz.sim.scenario import Scenario, ScenarioError, iter_inapplicable_interventions
 from totemviz.sim.scenario_files import load_scenario_text, read_scenario_text
 

@@ -19,10 +19,10 @@ from totemviz.fileio.storage_paths import get_autosave_dir, list_autosave_paths,
 from totemviz.formatting import format_count
 from totemviz.jobs import Job
 from totemviz.model.narration.clauses import Phraser
-from totemviz.session.cluster_differences import iter_cluster_differences
 from totemviz.session.document import Document
-from totemviz.session.serialize import extract_current_branch, prepare_session, serialize_session, with_origin
 from totemviz.session.simulation import Simulation
+from totemviz.session.storage.cluster_differences import iter_cluster_differences
+from totemviz.session.storage.serialize import extract_current_branch, prepare_session, serialize_session, with_origin
 from totemviz.session.talk import Talk
 from totemviz.sim.scenario import SavedBranch, SavedOrigin, SavedSession, Scenario, ScenarioError, resolve_scenario
 from totemviz.sim.scenario_files import dump_scenario, load_scenario, parse_scenario, read_scenario_text
