@@ -1,4 +1,4 @@
-"""Second runs to compare a session with. Each is a separate simulation, so comparing never changes the session.
+"""Runs to compare a session with. Each is a separate simulation, so comparing never changes the session.
 
 The Timeline view draws the states of both runs, and the Sequence view draws their packets.
 """
@@ -17,6 +17,7 @@ from totemviz.model.narration.event_text import describe_intervention
 from totemviz.model.steps.step import is_normal_operation
 from totemviz.session.settling import find_faults_end_ns
 from totemviz.session.world_jobs import run_world_job
+from totemviz.sim.scenario import NeededInterventionError, Scenario
 from totemviz.sim.status.routine_writes import RoutineWriteReporter
 from totemviz.sim.world import World
 from totemviz.units import MS, SECOND
@@ -25,14 +26,13 @@ if TYPE_CHECKING:
     from totemviz.protocols.corosync.conf import CorosyncConf
     from totemviz.session.branches import Branch
     from totemviz.session.simulation import Simulation
-    from totemviz.sim.scenario import Scenario
 
 _PACKET_STATES = (State.TOKEN_LOST, State.TOKEN_LATE, State.TOKEN_HELD, State.MESSAGE_LOST)
 """The problems that concern only single packets."""
 
 
 class ComparisonRun:
-    """A second simulation that is shown next to the user's session, and that runs only as far as it is needed.
+    """Another simulation that is shown next to the user's session, and that runs only as far as it is needed.
 
     Nothing is simulated until `advance_job` runs.
 
@@ -85,16 +85,25 @@ def compare_with_other_model(scenario: Scenario, conf: CorosyncConf) -> Comparis
 
 
 class Omission(NamedTuple):
-    """An action to leave out of a run: its `description`, and the `indexes` of its applied interventions."""
+    """An action to leave out: its `description`, the `indexes` of its interventions, and the `scenario` without it."""
 
     description: str
     indexes: frozenset[int]
+    scenario: Scenario
+
+
+def _omit(session: Simulation, description: str, indexes: frozenset[int]) -> Omission | None:
+    """Return the omission of the applied interventions at `indexes`, or None if a later action needs one of them."""
+    try:
+        return Omission(description, indexes, session.to_scenario().without_interventions(indexes, session.conf))
+    except NeededInterventionError:
+        return None
 
 
 def find_root_cause(session: Simulation) -> Omission | None:
     """Return the action that led to the most severe event of the incident at the cursor, or None if there is none.
 
-    This also brings `session.history` up to date.
+    An action that a later one needs doesn't count. This also brings `session.history` up to date.
     """
     history = session.history
     history.update(session.now_ns)
@@ -105,18 +114,18 @@ def find_root_cause(session: Simulation) -> Omission | None:
     # One tile can represent several interventions. An intervention's own event directly follows `after_event`.
     action_ids = {span.id for span in root.spans}
     indexes = (index for index, applied in enumerate(session.world.applied) if applied.after_event + 1 in action_ids)
-    return Omission(history.describe(root), frozenset(indexes))
+    return _omit(session, history.describe(root), frozenset(indexes))
 
 
 def find_last_action(session: Simulation) -> Omission | None:
-    """Return the user's last action, or None if there is none or a script has acted since."""
+    """Return the user's last action, or None if there is none, a script has acted since, or a later one needs it."""
     applied = session.world.applied
     starts = [index for index, intervention in enumerate(applied) if not intervention.with_previous]
     if not starts or applied[-1].scripted:
         return None
     indexes = frozenset(range(starts[-1], len(applied)))
     description = describe_intervention(session.timeline[applied[-1].after_event + 1], session.cursor.state)
-    return Omission(description if len(indexes) == 1 else "your last action", indexes)
+    return _omit(session, description if len(indexes) == 1 else "your last action", indexes)
 
 
 def compare_without(session: Simulation, find: Callable[[Simulation], Omission | None]) -> ComparisonRun | None:
@@ -124,16 +133,7 @@ def compare_without(session: Simulation, find: Callable[[Simulation], Omission |
     omission = find(session)
     if omission is None:
         return None
-    scenario = session.to_scenario()  # It begins with the interventions that have been applied.
-    # The earlier ones keep their exact positions. Otherwise, a dropped packet might no longer be in flight.
-    first_index = min(omission.indexes)
-    kept = tuple(
-        intervention if index < first_index else intervention.without_position()
-        for index, intervention in enumerate(scenario.interventions)
-        if index not in omission.indexes
-    )
-    label = f"Without “{omission.description}”"
-    return ComparisonRun(msgspec.structs.replace(scenario, interventions=kept), session.conf, label)
+    return ComparisonRun(omission.scenario, session.conf, f"Without “{omission.description}”")
 
 
 def compare_with_branch(session: Simulation, branch: Branch) -> ComparisonRun | None:

@@ -8,11 +8,10 @@ from totemviz.model.analysis.counterfactuals import ActionEffect, Problem
 from totemviz.model.analysis.history import History
 from totemviz.model.analysis.why import Change, Topic
 from totemviz.protocols.corosync.conf import CorosyncConf
-from totemviz.protocols.corosync.conf_parser import ConfError
 from totemviz.session.simulation import Simulation
 from totemviz.session.world_jobs import run_world_job
 from totemviz.sim.interventions import Intervention
-from totemviz.sim.scenario import Scenario
+from totemviz.sim.scenario import NeededInterventionError, Scenario
 from totemviz.sim.world import World
 
 MAX_TESTED_ACTIONS = 6
@@ -77,8 +76,10 @@ def _list_actions_to_test(problem: Problem) -> list[ev.EventId]:
 def _rerun_job(
     scenario: Scenario, conf: CorosyncConf, problem: Problem, action: ev.EventId
 ) -> Job[ActionEffect | None]:
-    variant = _omit_action(scenario, conf, action)
-    if variant is None:
+    index = list(map(_get_event_id, scenario.interventions)).index(action)
+    try:
+        variant = scenario.without_interventions({index}, conf)
+    except NeededInterventionError:
         return None
     world = World(variant, conf)
     return (yield from limit_events(_compare_job(world, problem), world.timeline, MAX_RERUN_EVENTS))
@@ -100,20 +101,3 @@ def _compare_job(world: World, problem: Problem) -> Job[ActionEffect | None]:
         if effect is not None and not effect.matters:
             break
     return effect
-
-
-def _omit_action(scenario: Scenario, conf: CorosyncConf, action: ev.EventId) -> Scenario | None:
-    """Return a scenario without an action, or None if a later action needs it, such as a fault on an added node."""
-    interventions = scenario.interventions
-    index = list(map(_get_event_id, interventions)).index(action)
-    # The later interventions keep their times, but their event IDs no longer apply.
-    later = (intervention.without_position() for intervention in interventions[index + 1 :])
-    kept = (*interventions[:index], *later)
-    try:
-        for intervention in kept:
-            if intervention.validate(conf) is not None:
-                return None
-            conf = intervention.get_resulting_conf(conf)
-    except ConfError:
-        return None
-    return msgspec.structs.replace(scenario, interventions=kept)
