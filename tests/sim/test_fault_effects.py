@@ -18,7 +18,7 @@ from totemviz.events.status import Part, State, Status
 from totemviz.protocols.pmxcfs.effects import DiskIo
 from totemviz.session.simulation import Simulation
 from totemviz.sim.interventions import INTERVENTION_TYPES, BreakWatchdog
-from totemviz.sim.interventions.disks import DiskIntervention
+from totemviz.sim.interventions.disks import DiskFault
 from totemviz.sim.interventions.simulation_api import SimulationApi
 from totemviz.sim.scenario import iter_inapplicable_interventions
 from totemviz.sim.scenario_files import load_scenario
@@ -287,7 +287,7 @@ def test_a_repair_before_its_fault_is_refused() -> None:
         build_scenario(ClusterOptions(fault=("partition nodes=3 at=30s", "heal")))
 
 
-class StutterDisk(DiskIntervention, frozen=True, kw_only=True, tag="stutter_disk"):
+class StutterDisk(DiskFault, frozen=True, kw_only=True, tag="stutter_disk"):
     """A fault that the package doesn't know, which stalls a disk for the first 2 s of every 3 s."""
 
     undone_by = "repair_disk"

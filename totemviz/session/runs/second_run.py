@@ -28,12 +28,12 @@ from totemviz.session.runs.outcome import measure_outcome
 from totemviz.session.runs.reruns import MAX_RERUN_EVENTS
 from totemviz.session.runs.trials import measure_scenario_job
 from totemviz.session.runs.variations import SWEEP_RUNS, sweep_timing
-from totemviz.session.runs.wal_levels import DiskFault, add_fills, format_fills, list_faults_without_level, list_fills
+from totemviz.session.runs.wal_levels import add_fills, format_fills, list_faults_without_level, list_fills
 from totemviz.session.settling import find_faults_end_ns
 from totemviz.session.simulation import Simulation
 from totemviz.sim.host.threads import HostModel
 from totemviz.sim.interventions import Intervention
-from totemviz.sim.interventions.disks import FillWal, RepairDisk, SetDiskProfile
+from totemviz.sim.interventions.disks import DiskFault, FillWal, RepairDisk, SetDiskProfile
 from totemviz.sim.scenario import DEFAULT_STOP_AFTER, Scenario
 from totemviz.sim.scenario_limits import MAX_EVENTS
 from totemviz.units import SECOND, Duration

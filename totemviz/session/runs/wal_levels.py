@@ -5,35 +5,21 @@ but the log of a real node can be at any level, so a disk fault has to be tested
 """
 
 from collections.abc import Sequence
-from typing import TypeGuard
+from typing import cast
 
 from msgspec.structs import replace
 
 from totemviz.sim.interventions import Intervention
-from totemviz.sim.interventions.disks import (
-    NEARLY_FULL_PERCENT,
-    AddDiskLoad,
-    FillWal,
-    InjectDiskFault,
-    SetDiskProfile,
-    StallDisk,
-)
+from totemviz.sim.interventions.disks import NEARLY_FULL_PERCENT, DiskFault, FillWal
 from totemviz.sim.scenario import Scenario
 from totemviz.units import Duration
 
-DiskFault = StallDisk | AddDiskLoad | SetDiskProfile | InjectDiskFault
-
-
-def affects_fsync(action: Intervention) -> TypeGuard[DiskFault]:
-    """Return whether an action is a disk fault whose effect depends on a checkpoint. Write errors don't need one."""
-    fails_writes = isinstance(action, InjectDiskFault) and action.fault in ("full", "io_error")
-    return isinstance(action, DiskFault) and not fails_writes
-
 
 def list_faults_without_level(actions: Sequence[Intervention]) -> list[DiskFault]:
-    """Return the disk faults for which `actions` have no `fill_wal` on the same node and at the same time."""
+    """Return the faults that affect an fsync, unless `actions` have a `fill_wal` for the same node and time."""
     filled = {(action.node, action.at) for action in actions if isinstance(action, FillWal)}
-    return [fault for fault in filter(affects_fsync, actions) if (fault.node, fault.at) not in filled]
+    faults = (cast(DiskFault, action) for action in actions if action.affects_fsync)
+    return [fault for fault in faults if (fault.node, fault.at) not in filled]
 
 
 def list_fills(actions: Sequence[Intervention], percent: float = NEARLY_FULL_PERCENT) -> tuple[FillWal, ...]:

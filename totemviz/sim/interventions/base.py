@@ -179,6 +179,14 @@ class Intervention(
         return False
 
     @property
+    def affects_fsync(self) -> bool:
+        """Whether the intervention changes how an fsync behaves on the disk of its `node`. See `disks.DiskFault`.
+
+        Its effect then depends on whether a checkpoint runs, and on the host model.
+        """
+        return False
+
+    @property
     def arguments(self) -> dict[str, object]:
         """The fields that this type of intervention adds to the base class, with times as integer nanoseconds."""
         return {

@@ -20,17 +20,21 @@ _SAME_DISK_TYPE = NoEffect("the node already has this type of disk", "choose ano
 _NO_DISK_FAULT = NoEffect("the disk has no fault")
 
 
-class DiskIntervention(Intervention, frozen=True, kw_only=True):
-    """The base class for the interventions that change the disk of `node`, even while that node is off."""
+class DiskFault(Intervention, frozen=True, kw_only=True):
+    """The base class for the interventions that can impair the disk of `node`. Most also apply while it is off."""
 
     node: int
+
+    @property
+    def affects_fsync(self) -> bool:
+        return True
 
     def explain_delayed_effect(self, world: SimulationApi) -> str:
         host = world.hosts[self.node]
         return "" if host.processes.powered or host.is_boot_stalled else "the node is off"
 
 
-class StallDisk(DiskIntervention, frozen=True, kw_only=True, tag="stall_disk"):
+class StallDisk(DiskFault, frozen=True, kw_only=True, tag="stall_disk"):
     """Make the disk of `node` unresponsive for `duration`."""
 
     undone_by = "repair_disk"
@@ -44,7 +48,7 @@ class StallDisk(DiskIntervention, frozen=True, kw_only=True, tag="stall_disk"):
         world.hosts[self.node].storage.stall(int(self.duration), event)
 
 
-class SetDiskProfile(DiskIntervention, frozen=True, kw_only=True, tag="set_disk"):
+class SetDiskProfile(DiskFault, frozen=True, kw_only=True, tag="set_disk"):
     """Change the disk of `node` to another `profile`, such as `usb-stick`. The data is kept."""
 
     profile: str
@@ -68,7 +72,7 @@ class SetDiskProfile(DiskIntervention, frozen=True, kw_only=True, tag="set_disk"
         world.hosts[self.node].storage.set_profile(get_profile(self.profile), event)
 
 
-class AddDiskLoad(Intervention, frozen=True, kw_only=True, tag="disk_load"):
+class AddDiskLoad(DiskFault, frozen=True, kw_only=True, tag="disk_load"):
     """Keep the disk of `node` busy with other I/O for `duration`.
 
     `kind` is `backup` (large requests) or `vm-io` (small writes by guests).
@@ -76,7 +80,6 @@ class AddDiskLoad(Intervention, frozen=True, kw_only=True, tag="disk_load"):
 
     needs_power = True
 
-    node: int
     duration: Duration = Duration(60 * SECOND)
     kind: Literal["backup", "vm-io"] = "backup"
 
@@ -88,7 +91,7 @@ class AddDiskLoad(Intervention, frozen=True, kw_only=True, tag="disk_load"):
             world.hosts[self.node].storage.add_load(self.kind, int(self.duration), event)
 
 
-class InjectDiskFault(DiskIntervention, frozen=True, kw_only=True, tag="disk_fault"):
+class InjectDiskFault(DiskFault, frozen=True, kw_only=True, tag="disk_fault"):
     """Make the disk of `node` fail until it is repaired.
 
     `fault` is `full` (ENOSPC), `io_error` (EIO), `stuck` (requests never complete), `slow` (requests take `factor`
@@ -99,6 +102,10 @@ class InjectDiskFault(DiskIntervention, frozen=True, kw_only=True, tag="disk_fau
 
     fault: Literal["full", "io_error", "stuck", "slow", "lies"]
     factor: int = 10
+
+    @property
+    def affects_fsync(self) -> bool:
+        return self.fault not in ("full", "io_error")  # These fail the write, which comes before any fsync.
 
     def explain_inapplicable(self, plan: ClusterPlan) -> str:
         if self.fault == "slow" and self.factor == 1 and not plan.follows(self.action_name):
