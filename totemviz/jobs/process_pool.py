@@ -16,11 +16,7 @@ if TYPE_CHECKING:
 
 def count_cpus() -> int:
     """Return the number of CPUs that this process can use, which is 1 in a browser."""
-    if sys.platform == "emscripten":
-        return 1
-    if hasattr(os, "sched_getaffinity"):
-        return len(os.sched_getaffinity(0))
-    return os.cpu_count() or 1
+    return 1 if sys.platform == "emscripten" else os.process_cpu_count() or 1
 
 
 @contextmanager
