@@ -170,7 +170,7 @@ def test_every_field_on_the_wire_has_a_meaning_that_fits():
         for event in session.timeline
         if isinstance(event.body, ev.DatagramSent)
     }
-    used = {get_field(sent.kind, field.name) for sent in packets.values() for field in dissect_packet(sent.data)}
+    used = {field.documentation for sent in packets.values() for field in dissect_packet(sent.data)}
     documented = {field for table in FIELDS.values() for field in table.values()}
     assert documented - used == {FIELDS["mcast"]["payload"]}
     assert all(len(field.meaning) <= 30 for field in documented)

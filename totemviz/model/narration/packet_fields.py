@@ -1,9 +1,8 @@
 """The fields of the Totem packets: their values as text, and their meanings, which are in `packet_fields.toml`."""
 
-import re
 from collections.abc import Iterable
-from functools import cache
 from pathlib import Path
+from typing import NamedTuple
 
 import msgspec
 
@@ -28,9 +27,6 @@ TABLE_TITLES = {
     COMMON: "Several types of packets",
 }
 
-_ENTRY_PREFIX = re.compile(r"^(memb\[\d+\]\.|.*'s )")
-_SUFFIX = re.compile(r"[.\[].*")
-
 
 class Field(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """The documentation of one field. The attributes are described in `packet_fields.toml`."""
@@ -49,21 +45,19 @@ FIELDS = msgspec.toml.decode(Path(__file__).with_suffix(".toml").read_bytes(), t
 """The fields by name, for each key of `TABLE_TITLES`."""
 
 
-@cache
+class FieldValue(NamedTuple):
+    """The `text` of a value in one packet, and the documentation of its `field`."""
+
+    text: str
+    field: Field
+
+
 def get_field(kind: str, name: str) -> Field:
-    """Return the documentation of a field in a type of packet, such as `orf_token`.
+    """Return the documentation of a field. `kind` is a type of packet, such as `orf_token`, or `ENTRY`.
 
-    The name can refer to a part of a field, as in `rtr[0].seq`, or to an entry of the commit token, as in `memb[1].aru`
-    or `B's aru`. An unknown name raises `KeyError`.
+    An unknown name raises `KeyError`.
     """
-    name, is_in_entry = _ENTRY_PREFIX.subn("", name)
-    fields = FIELDS[COMMON] | FIELDS.get(ENTRY if is_in_entry else kind, {})
-    return fields[_SUFFIX.sub("", name)]
-
-
-def get_meaning(kind: str, name: str) -> str:
-    """Return the short meaning of a field. See `get_field`."""
-    return get_field(kind, name).meaning
+    return FIELDS.get(kind, {}).get(name) or FIELDS[COMMON][name]
 
 
 def read_token(state: ClusterState, token: wire.Token | totem.TokenReceived | totem.TokenPassed) -> dict[str, str]:
@@ -88,9 +82,26 @@ def read_entry(entry: wire.CommitEntry) -> dict[str, str]:
     return {name: EMPTY if entry == wire.EMPTY_ENTRY else str(getattr(entry, name)) for name in FIELDS[ENTRY]}
 
 
-def read_fields(state: ClusterState, data: bytes) -> dict[str, str]:
-    """Return the fields of an encoded packet by name, with the most important first. An invalid packet has none."""
-    match packet := decode_if_valid(data):
+def read_fields(state: ClusterState, data: bytes) -> dict[str, FieldValue]:
+    """Return the fields of an encoded packet by label, with the most important first. An invalid packet has none.
+
+    A label is the field's name. For an entry of the commit token, it also names the member, as in `B's aru`.
+    """
+    packet = decode_if_valid(data)
+    if packet is None:
+        return {}
+    kind = wire.peek_type_name(data)
+    texts = _read_own_fields(state, packet, data)
+    fields = {name: FieldValue(text, get_field(kind, name)) for name, text in texts.items()}
+    if isinstance(packet, wire.CommitToken):
+        for nodeid, entry in zip(packet.addr, packet.entries, strict=True):
+            for name, text in read_entry(entry).items():
+                fields[f"{format_node(state, nodeid)}'s {name}"] = FieldValue(text, get_field(ENTRY, name))
+    return fields
+
+
+def _read_own_fields(state: ClusterState, packet: wire.TotemMessage, data: bytes) -> dict[str, str]:
+    match packet:
         case wire.Token():
             return read_token(state, packet)
         case wire.Mcast():
@@ -106,14 +117,9 @@ def read_fields(state: ClusterState, data: bytes) -> dict[str, str]:
         case wire.Join():
             return {"proc": _format_set(state, packet.proc), "failed": _format_set(state, packet.failed)}
         case wire.CommitToken():
-            fields = {"addr": _format_set(state, packet.addr)}
-            for nodeid, entry in zip(packet.addr, packet.entries, strict=True):
-                owner = format_node(state, nodeid)
-                fields |= {f"{owner}'s {name}": text for name, text in read_entry(entry).items()}
-            return fields
+            return {"addr": _format_set(state, packet.addr)}
         case wire.MergeDetect() | wire.HoldCancel():
             return {"ring_id": str(packet.ring_id)}
-    return {}
 
 
 def _format_set(state: ClusterState, nodeids: Iterable[int]) -> str:

@@ -17,7 +17,7 @@ from totemviz.events import events as ev
 from totemviz.events.message_contents import FOREGROUND_PURPOSES, Purpose, has_purpose
 from totemviz.events.multicast_dissector import decode_if_valid
 from totemviz.model.narration.message_text import label_message
-from totemviz.model.narration.packet_fields import read_fields
+from totemviz.model.narration.packet_fields import Field, FieldValue, read_fields
 from totemviz.model.state.cluster import ClusterState
 from totemviz.protocols.totem import wire
 from totemviz.protocols.totem.effects import MembershipInstalled
@@ -33,7 +33,8 @@ class Item(NamedTuple):
     Attributes:
         identity: What the row has in common with its counterpart in the other run.
         occurrence: Counts the rows with this identity, such as the resends of a message, from 1.
-        fields: The fields of the packet by name. An event has none.
+        fields: The values of the packet's fields by label. An event has none.
+        documentation: The documentation of these fields, by the same labels.
         contents: The label of each daemon's message in a multicast.
         is_routine: Whether a difference in the row is unimportant. This includes the messages of corosync's services
             after a membership change, whose order depends on which node happens to have the token.
@@ -43,6 +44,7 @@ class Item(NamedTuple):
     identity: Hashable
     occurrence: int
     fields: dict[str, str]
+    documentation: dict[str, Field]
     contents: tuple[str, ...]
     is_routine: bool
 
@@ -105,7 +107,7 @@ def iter_items(rows: Sequence[Row], state: ClusterState) -> Iterator[Item]:
     counts = Counter[Hashable]()
     for row in rows:
         body = row.event.body
-        fields: dict[str, str] = {}
+        fields: dict[str, FieldValue] = {}
         identity: Hashable = row.text
         contents: tuple[str, ...] = ()
         is_routine = False
@@ -116,7 +118,9 @@ def iter_items(rows: Sequence[Row], state: ClusterState) -> Iterator[Item]:
             if "payload" in fields:
                 contents = tuple(label_message(state, [part])[0] for part in state.deliveries.read_packet(body.data))
         counts[identity] += 1
-        yield Item(row, identity, counts[identity], fields, contents, is_routine)
+        texts = {label: value.text for label, value in fields.items()}
+        documentation = {label: value.field for label, value in fields.items()}
+        yield Item(row, identity, counts[identity], texts, documentation, contents, is_routine)
 
 
 def _identify_packet(row: Row, data: bytes, state: ClusterState) -> tuple[Hashable, bool]:

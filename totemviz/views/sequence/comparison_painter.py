@@ -5,9 +5,7 @@ from math import inf
 from msgspec.structs import replace
 from rich.cells import cell_len
 
-from totemviz.events.events import DatagramSent
 from totemviz.formatting import format_duration
-from totemviz.model.narration.packet_fields import get_field, get_meaning
 from totemviz.views.drawing.canvas import Canvas
 from totemviz.views.drawing.context import RenderContext
 from totemviz.views.drawing.geometry import Region
@@ -110,23 +108,21 @@ def _relabel(item: Item, pair: Pair, spacing: int, room: int) -> Row:
 
 def _wrap_definition(pair: Pair, width: int) -> list[str]:
     """Return the lines that define the field in the headline, if there is one."""
-    body = pair.first.row.event.body
-    if not pair.new_fields or not isinstance(body, DatagramSent):
+    if not pair.new_fields:
         return []
-    definition = get_field(body.kind, pair.new_fields[0]).definition
+    definition = pair.first.documentation[pair.new_fields[0]].definition
     return wrap_text(f"{pair.new_fields[0]}: {definition}", width - 2, _MAX_DEFINITION_ROWS) if definition else []
 
 
 def _draw_fields(canvas: Canvas, pair: Pair, names: list[str], definition: list[str], top: int) -> None:
     """Draw the name, both values, and the meaning of each of the fields `names` from row `top`, and `definition`."""
-    assert isinstance(pair.first.row.event.body, DatagramSent)
     canvas.fill(Region(0, top, canvas.width, len(names) + len(definition)), Tone.BOX)
     for y, line in enumerate(definition, top + len(names)):
         canvas.put(1, y, line, Tone.DIM)
     columns = (
         (names, Tone.TEXT),
         ([contrast_field(pair, name) for name in names], Tone.HEAD),
-        ([get_meaning(pair.first.row.event.body.kind, name) for name in names], Tone.DIM),
+        ([pair.first.documentation[name].meaning for name in names], Tone.DIM),
     )
     x = 1
     for texts, tone in columns:

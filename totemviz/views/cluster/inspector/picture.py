@@ -117,7 +117,7 @@ class Inspector:
                 self._add_heading(f"◆ token {route}", Tone.TOKEN, decoded.ring_id)
                 for name, value in read_fields(self._state, sent.data).items():
                     if name != "retrans_flg" or self._node.state == RECOVERY:
-                        self._sheet.add_field(sent.kind, name, value)
+                        self._sheet.add_field(sent.kind, name, value.text)
             case _:
                 self._add_heading(f"● packet from {sender}", Tone.DATA)
                 self._sheet.add_note(f"It is {PACKET_LABELS.get(sent.kind, sent.kind)}.", Tone.TEXT)
@@ -137,7 +137,7 @@ class Inspector:
         }
         for name, value in read_fields(state, packet.body.data).items():
             if is_shown.get(name):
-                self._sheet.add_field("mcast", name, value)
+                self._sheet.add_field("mcast", name, value.text)
         if message is None:
             return
         members = self._find_members(mcast.ring_id, message)

@@ -63,7 +63,7 @@ def read_visit(state: ClusterState, timeline: Timeline, visit: TokenVisit) -> di
         packets = find_causing_packet(timeline, visit.start_id), find_outgoing_token(state, timeline, visit)
         for values, packet in zip((arrived, now), packets, strict=True):
             if packet is not None and (flag := read_fields(state, packet.body.data).get("retrans_flg")):
-                values["retrans_flg"] = flag
+                values["retrans_flg"] = flag.text
     reasons = dict(_explain_requests(state, visit))
     reasons |= _explain_packing(state, visit)
     if visit.received.aru == NO_ARU:
