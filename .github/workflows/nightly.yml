@@ -1,4 +1,4 @@
-# Runs what is too slow or too random for every change. Each job prints its command, which reproduces a failure.
+# Runs each job of .ci/nightly on its own computer.
 name: Nightly
 on:
   schedule:
@@ -7,43 +7,39 @@ on:
 permissions:
   contents: read
 jobs:
+  list:
+    runs-on: ubuntu-latest
+    outputs:
+      jobs: ${{ steps.list.outputs.jobs }}
+    steps:
+      - uses: actions/checkout@v7
+      - id: list
+        run: echo "jobs=$(bash .ci/nightly --list | jq --raw-input --null-input --compact-output '[inputs]')" >>"$GITHUB_OUTPUT"
   nightly:
-    name: ${{ matrix.name }}
+    name: ${{ matrix.job }}
+    needs: list
     runs-on: ubuntu-latest
     timeout-minutes: 300
     strategy:
       fail-fast: false
       matrix:
-        include:
-          - name: Long tests
-            command: pytest -n auto -m 'not needs' --ignore tests/bench --hypothesis-seed ${{ github.run_number }}
-          - name: Invariants with new seeds
-            command: python -m tests.sim.search --examples 1000 --seed ${{ github.run_number }}00 --keep failures
-          - name: Oracle with new seeds
-            command: python -m tests.oracle --varied --seeds 100 --first-seed ${{ github.run_number }}00
-          - name: Fuzzing
-            command: python -m tests.untrusted_input.fuzz --count 500 --seed ${{ github.run_number }} --keep failures
-          - name: Citations of upstream sources
-            command: |
-              export TOTEMVIZ_UPSTREAM=$(mktemp -d)
-              for name in corosync/corosync proxmox/pve-{cluster,docs,ha-manager}; do
-                git -C "$TOTEMVIZ_UPSTREAM" clone --quiet --depth 1 "https://github.com/$name"
-              done
-              pytest -n 0 -m needs tests/claims
-          - name: Benchmarks
-            command: pytest -n 0 tests/bench
+        job: ${{ fromJSON(needs.list.outputs.jobs) }}
+    container: # As in ci.yml.
+      image: python:3.14-bookworm
+      options: --privileged --init
     env:
-      TOTEMVIZ_SEARCH: deep
+      LANG: C.UTF-8
+      SEED: ${{ github.run_number }}
     steps:
-      - uses: actions/checkout@v4
-      - uses: actions/setup-python@v5
+      - uses: actions/checkout@v7
+      - uses: actions/setup-node@v7
         with:
-          python-version-file: .python-version
-      - run: pip install -e '.[test]' && mkdir failures
-      - run: ${{ matrix.command }}
+          node-version: 26
+      - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - run: bash .ci/nightly ${{ matrix.job }}
       - if: failure()
-        uses: actions/upload-artifact@v4
+        uses: actions/upload-artifact@v7
         with:
-          name: ${{ matrix.name }}
+          name: ${{ matrix.job }}
           path: failures
           if-no-files-found: ignore
