@@ -1,0 +1,302 @@
+"""The controller for the comparison of the session with another run.
+
+The Timeline view compares the states of the two runs, and the Sequence view compares their packets.
+"""
+
+from functools import partial
+from typing import TYPE_CHECKING, Protocol
+
+from totemviz.session.branches import Branch
+from totemviz.session.runs import comparison_runs as compare
+from totemviz.session.session import Session
+from totemviz.session.simulation import Simulation
+from totemviz.sim.host.threads import HostModel
+from totemviz.sim.scenario import Scenario
+from totemviz.tui.navigation.branches import HOST_MODEL_DESCRIPTIONS
+from totemviz.tui.navigation.comparison_options import (
+    ComparisonOption,
+    create_branch_option,
+    create_model_option,
+    list_menu_items,
+    list_options,
+)
+from totemviz.tui.widgets.dialogs import JobRunner, MenuDialog
+from totemviz.tui.widgets.footer import HIGH_PRIORITY, KeyHint
+from totemviz.tui.workspace.notices import NOTICE_MARGIN
+from totemviz.tui.workspace.playback import FRAME_BUDGET_S
+from totemviz.tui.workspace.state import Workspace
+from totemviz.units import SECOND
+from totemviz.views.names import Page
+from totemviz.views.timeline.scene import DisplayedRun, KnownFault
+
+if TYPE_CHECKING:
+    from totemviz.tui.navigation.packet_comparison import PacketComparisonController
+    from totemviz.views.sequence.comparison import PacketComparison
+
+PAUSED_BUDGET_S = 0.15
+"""The time for which the second run is simulated between two frames while playback is paused."""
+
+MODEL_CONTRAST = "The models differ in how they treat a slow disk."
+
+LOOKAHEAD_NS = 300 * SECOND
+"""How far beyond the cursor the second run is simulated, if the session is known that far."""
+
+
+_PACKET_HINTS = (
+    KeyHint("step.next", "difference", HIGH_PRIORITY),
+    KeyHint("lesson.next", "inspect", HIGH_PRIORITY),
+    KeyHint("back", "close", HIGH_PRIORITY),
+    KeyHint("zoom", "folds"),
+)
+
+
+class Stage(Protocol):
+    """The part of the simulator's screen that a comparison controls. `WorkspaceScreen` documents the members."""
+
+    workspace: Workspace
+    page_before_why: Page | None
+
+    @property
+    def page(self) -> Page: ...
+
+    def switch_page(self, page: Page) -> None: ...
+
+    def open_inspector(self, event_id: int | None = None) -> None: ...
+
+
+class ComparisonController:
+    """Opens, switches, and closes comparisons, and handles the keys of a comparison of packets.
+
+    Call `update` before each frame of the Timeline view.
+    """
+
+    def __init__(self, stage: Stage) -> None:
+        self._stage = stage
+        self.workspace = stage.workspace
+        self._packets: PacketComparisonController | None = None
+        """The latest comparison in the Sequence view. Read `open_packets`, which checks that it is still current."""
+        self._previous_page = Page.TIMELINE
+        """The page that Escape returns to from a comparison of timelines."""
+        self.option: ComparisonOption | None = None  # The option that is shown.
+        self._comparison: compare.ComparisonRun | None = None
+        # The session and scenario that the second run is based on, which are used to detect a stale run.
+        self._session: Session | None = None
+        self._scenario: Scenario | None = None
+        self._notice = ""
+
+    # Opening a comparison
+
+    def open_next(self) -> None:
+        """Open the most useful comparison, or switch to the next one if the Timeline view shows one."""
+        if self._stage.page is Page.TIMELINE and self.workspace.is_comparing:
+            self._show_timelines(self._find_next_option())
+            return
+        wants_packets = self._stage.page is Page.SEQUENCE and not self.workspace.suggested_model
+        if not (wants_packets and self.workspace.is_comparing):  # The run of the Timeline view takes priority.
+            self.set_visible(False)
+        option = self.option or self._find_next_option()
+        if option is None:
+            self.choose()
+        else:
+            self._compare_with(option, wants_packets=wants_packets)
+
+    def choose(self) -> None:
+        """Pause playback, and open a menu of runs to compare the session with."""
+        compare_with = partial(self._compare_with, wants_packets=self._stage.page is Page.SEQUENCE)
+        self.workspace.playback.pause()
+        menu = MenuDialog("Compare this run with", list_menu_items(self.workspace.session), {"enter": "compare"})
+        self.workspace.show_dialog(menu, lambda choice: compare_with(choice.value))
+
+    def compare_with_branch(self, branch: Branch, notice: str) -> None:
+        """Compare the simulation with one of its branches, and show `notice`, or the usual one if that is ""."""
+        self._compare_with(create_branch_option(self.workspace.simulation, branch), notice=notice)
+
+    def _find_next_option(self) -> ComparisonOption | None:
+        """Return the option after the one that is shown, or the first if none is. Return None if there is no more."""
+        self.update()
+        options = list_options(self.workspace.session)
+        if self.option is not None:
+            identifiers = [option.identifier for option in options]
+            shown = self.option.identifier
+            options = options[identifiers.index(shown) + 1 :] if shown in identifiers else []
+        return next(iter(options), None)
+
+    def _compare_with(self, option: ComparisonOption, *, wants_packets: bool = False, notice: str = "") -> None:
+        """Compare the packets of two runs if they are wanted or only they differ. Otherwise, compare the timelines."""
+        from totemviz.tui.navigation.packet_comparison import PacketComparisonController, compare_job  # noqa: PLC0415 - slow to import
+
+        workspace = self.workspace
+        stage = self._stage
+        # The packets of a recording differ from those of any simulation by chance.
+        other = option.create() if workspace.session.can_intervene and workspace.guiding_lesson is None else None
+
+        def show(packets: PacketComparison | None) -> None:
+            if packets is None or other is None:
+                previous_page = self._previous_page if workspace.is_comparing else stage.page_before_why or stage.page
+                self._show_timelines(option, notice)
+                self._previous_page = previous_page
+                return
+            previous_page = Page.TIMELINE if wants_packets and workspace.is_comparing else stage.page
+            workspace.playback.pause()
+            stage.switch_page(Page.SEQUENCE)
+            self._packets = PacketComparisonController(workspace, packets, other, previous_page)
+            workspace.show_notice(notice or f"The right side shows {option.subject}.")
+
+        if other is None:
+            show(None)
+        else:
+            workspace.run_job(
+                compare_job(workspace.simulation, other, always=wants_packets), show, "Comparing the runs"
+            )
+
+    # The packets, in the Sequence view
+
+    @property
+    def open_packets(self) -> PacketComparisonController | None:
+        """The comparison of packets, which stays open while the user inspects one of them, or None."""
+        if self._packets is not None and not self._packets.is_current(self._stage.page):
+            self._packets = None
+        return self._packets
+
+    @property
+    def shown_packets(self) -> PacketComparison | None:
+        """The packets that replace the diagram of the Sequence view, or None."""
+        packets = self.open_packets
+        return None if packets is None or packets.is_inspecting else packets.comparison
+
+    @property
+    def sentences(self) -> tuple[str, str] | None:
+        """The headline and the notice about the selected difference, or None."""
+        return None if (packets := self.open_packets) is None else packets.sentences
+
+    @property
+    def hints(self) -> tuple[KeyHint, ...]:
+        """The keys that replace those of the footer while packets are shown, and otherwise ()."""
+        return () if self.shown_packets is None else _PACKET_HINTS
+
+    def step(self, direction: int) -> None:
+        """Select the next (1) or previous (-1) difference. This requires `shown_packets`."""
+        assert self._packets is not None
+        self._packets.comparison.select_next(direction)
+        self.workspace.show_notice("")
+
+    def confirm(self) -> None:
+        """Inspect the packet of the selected difference. This requires `shown_packets`."""
+        assert self._packets is not None
+        self._packets.inspect(self._stage.open_inspector)
+
+    def back(self) -> None:
+        """Return from an inspected packet to the comparison, or else close it. This requires `open_packets`."""
+        assert self._packets is not None
+        if self._packets.is_inspecting:
+            self._packets.stop_inspecting()
+            self._stage.switch_page(Page.SEQUENCE)
+        else:
+            self._stage.switch_page(self._packets.previous_page)
+            self._packets = None
+        self.workspace.show_notice("")
+
+    def discard(self) -> None:
+        """End all comparisons, without changing the page or the cursor."""
+        self._packets = None
+        if self.workspace.is_comparing:
+            self.set_visible(False)
+
+    # The timelines, in the Timeline view
+
+    def close_timelines(self) -> None:
+        """End the comparison of timelines, and return to the page from which it was opened."""
+        self.set_visible(False)
+        self._stage.switch_page(self._previous_page)
+        self.workspace.show_notice("")
+
+    @property
+    def run(self) -> DisplayedRun | None:
+        """The second run as the Timeline view draws it, or None if no comparison is active."""
+        if self._comparison is None:
+            return None
+        return DisplayedRun(self._comparison.history, self._comparison.offset_ns, self._comparison.label)
+
+    @property
+    def fault(self) -> KnownFault | None:
+        """The fault of the bundled example recording, for the Timeline view.
+
+        This is None unless the recording is being compared with a simulation of that fault.
+        """
+        return None if self.option is None else self.option.fault
+
+    def update(self) -> bool:
+        """Simulate the second run for a fraction of a second, and return whether it has caught up with the session.
+
+        Without a comparison, the result is True. The second run restarts if the user has changed the session's run, and
+        ends if another session was opened.
+        """
+        session = self.workspace.session
+        if session is not self._session:
+            self._start(None)
+        elif self.option is not None and self._get_scenario() != self._scenario:  # The user has changed the run.
+            self._start(self.option)
+        if self._comparison is None:
+            return True
+        session_end_ns = max(session.now_ns, session.cursor_time_ns)
+        until_ns = min(session_end_ns, session.cursor_time_ns + LOOKAHEAD_NS)
+        budget_s = FRAME_BUDGET_S if self.workspace.playback.is_moving else PAUSED_BUDGET_S
+        return JobRunner(self._comparison.advance_job(until_ns)).run_for(budget_s)
+
+    def _start(self, option: ComparisonOption | None) -> None:
+        if self._session is not self.workspace.session:
+            self._previous_page = Page.TIMELINE
+        self._scenario = self._get_scenario()
+        self._session = self.workspace.session
+        self._comparison = None if option is None else option.create()
+        self.option = None if self._comparison is None else option
+        self.workspace.is_comparing = self._comparison is not None
+
+    def _get_scenario(self) -> Scenario | None:
+        session = self.workspace.session
+        return session.to_scenario().without_positions() if isinstance(session, Simulation) else None
+
+    def set_visible(self, visible: bool) -> None:
+        """Start or end the comparison with a second run, without switching to the Timeline view.
+
+        A simulation is compared with the same run in the other host model, and an example recording with a simulation
+        of its fault. For any other session, no comparison starts.
+        """
+        session = self.workspace.session
+        options = [create_model_option(session)] if isinstance(session, Simulation) else list_options(session)
+        self._start(options[0] if visible and options else None)
+
+    def set_run(self, comparison: compare.ComparisonRun) -> None:
+        """Start a comparison with a second run that the caller has prepared, without switching to the Timeline view."""
+        self._start(ComparisonOption(comparison.label, lambda: comparison))
+
+    def _show_timelines(self, option: ComparisonOption | None, notice: str = "") -> None:
+        """Show a second run in the Timeline view, with `notice` or the usual one. None ends the comparison."""
+        workspace = self.workspace
+        self._start(option)
+        workspace.show_page(Page.TIMELINE)
+        if option is None or self._comparison is None:
+            workspace.show_notice("The comparison has ended.")
+            return
+        model = self._comparison.world.scenario.host_model
+        is_other_model = isinstance(workspace.session, Simulation) and workspace.simulation.scenario.host_model != model
+        remark = HOST_MODEL_DESCRIPTIONS[model] if is_other_model else ""
+        hint = ""
+        if workspace.session.is_demo_unfinished and not workspace.playback.is_moving:
+            remark = f"Press {workspace.keymap.describe('play')} to run both to the end."
+        elif workspace.session.can_intervene and workspace.guiding_lesson is None and not workspace.suggested_model:
+            view_key, compare_key = map(workspace.keymap.describe, ("view.sequence", "compare.next"))
+            hint = f" For the packets, press {view_key} and then {compare_key}."
+            if is_other_model and not workspace.simulation.has_disk_fault:
+                remark = MODEL_CONTRAST
+        # When two models are compared, the article model is always on top.
+        place = "upper" if is_other_model and model is HostModel.ARTICLE else "lower"
+        notice = notice or f"The {place} timeline shows {option.subject}. {remark}".strip()
+        two_lines_width = 2 * (workspace.screen.size.width - NOTICE_MARGIN)
+        self._notice = notice + hint if len(notice + hint) <= two_lines_width else notice
+        workspace.show_notice(self._notice)
+
+    def dismiss_notice(self) -> None:
+        """Clear the notice about the second run if it is still shown, because it applies only to the Timeline view."""
+        if self.workspace.notice == self._notice:
+            self.workspace.show_notice("")
