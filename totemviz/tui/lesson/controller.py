@@ -4,6 +4,7 @@ While a question is open, the user can answer it or look back. No key, click, or
 past the event that the question is about.
 """
 
+from dataclasses import dataclass
 from functools import cached_property, partial
 
 from totemviz.activities.catalog import load_all_lessons
@@ -28,10 +29,29 @@ from totemviz.tui.lesson.placeholders import find_mentioned_commands, find_menti
 from totemviz.tui.lesson.repairs import RepairController
 from totemviz.tui.lesson.text import LessonText, TextInputs, build_lesson_text
 from totemviz.tui.widgets.dialogs import ReflowingTextDialog
+from totemviz.tui.widgets.footer import KeyHint
+from totemviz.tui.workspace.open_things import OpenThing
 from totemviz.tui.workspace.playback import Motion
 from totemviz.tui.workspace.state import Workspace
 
 MAX_SUMMARY_WIDTH = 76
+
+
+@dataclass(eq=False)
+class _RereadPage(OpenThing):
+    """An earlier page of the lesson. Closing it returns to the current step."""
+
+    controller: LessonController
+
+    hint = KeyHint("back", "current step")
+
+    @property
+    def is_open(self) -> bool:
+        run = self.controller.workspace.guiding_lesson
+        return run is not None and run.pages.shown is not None
+
+    def close(self) -> None:
+        self.controller.show_page(None)
 
 
 class LessonController:
@@ -184,7 +204,7 @@ class LessonController:
     def list_key_captions(self) -> dict[str, str]:
         """Return the footer captions of the commands whose meaning is temporarily different, keyed by command ID."""
         if self.run.pages.shown is not None:
-            return {"lesson.back": "earlier", "back": "current step"}
+            return {"lesson.back": "earlier"}
         return {"lesson.next": "skip"} if self.can_skip else {}
 
     def _list_step_commands(self) -> list[str]:
@@ -344,6 +364,8 @@ class LessonController:
         workspace.playback.pause()
         workspace.save_progress()
         self.run.pages.show(page)
+        if page is not None:
+            workspace.open_things.push(_RereadPage(self))
         self._show_jump()
 
     def _close_challenge(self, run: LessonRun) -> None:

@@ -3,8 +3,9 @@
 The Timeline view compares the states of the two runs, and the Sequence view compares their packets.
 """
 
+from dataclasses import dataclass
 from functools import partial
-from typing import TYPE_CHECKING, Protocol
+from typing import TYPE_CHECKING
 
 from totemviz.session.branches import Branch
 from totemviz.session.runs import comparison_runs as compare
@@ -20,17 +21,18 @@ from totemviz.tui.navigation.comparison_options import (
     list_menu_items,
     list_options,
 )
+from totemviz.tui.navigation.comparison_stage import Stage
 from totemviz.tui.widgets.dialogs import JobRunner, MenuDialog
-from totemviz.tui.widgets.footer import HIGH_PRIORITY, KeyHint
+from totemviz.tui.widgets.footer import HIGH_PRIORITY, RAISED_PRIORITY, KeyHint
 from totemviz.tui.workspace.notices import NOTICE_MARGIN
+from totemviz.tui.workspace.open_things import OpenThing
 from totemviz.tui.workspace.playback import FRAME_BUDGET_S
-from totemviz.tui.workspace.state import Workspace
 from totemviz.units import SECOND
 from totemviz.views.names import Page
 from totemviz.views.timeline.scene import DisplayedRun, KnownFault
 
 if TYPE_CHECKING:
-    from totemviz.tui.navigation.packet_comparison import PacketComparisonController
+    from totemviz.tui.navigation.packet_comparison import OpenPackets
     from totemviz.views.sequence.comparison import PacketComparison
 
 PAUSED_BUDGET_S = 0.15
@@ -45,23 +47,33 @@ LOOKAHEAD_NS = 300 * SECOND
 _PACKET_HINTS = (
     KeyHint("step.next", "difference", HIGH_PRIORITY),
     KeyHint("lesson.next", "inspect", HIGH_PRIORITY),
-    KeyHint("back", "close", HIGH_PRIORITY),
+    KeyHint("back"),  # The thing that was opened last supplies the caption.
     KeyHint("zoom", "folds"),
 )
 
 
-class Stage(Protocol):
-    """The part of the simulator's screen that a comparison controls. `WorkspaceScreen` documents the members."""
+@dataclass(eq=False)
+class _OpenTimelines(OpenThing):
+    """The comparison in the Timeline view. Closing it returns to `previous_page`. During a lesson, it stays open."""
 
-    workspace: Workspace
-    page_before_why: Page | None
+    stage: Stage
+    controller: ComparisonController
+    previous_page: Page
+
+    hint = KeyHint("back", "close", RAISED_PRIORITY)
 
     @property
-    def page(self) -> Page: ...
+    def is_open(self) -> bool:
+        return self.stage.workspace.is_comparing
 
-    def switch_page(self, page: Page) -> None: ...
+    @property
+    def is_reachable(self) -> bool:
+        return self.stage.page is Page.TIMELINE and self.stage.workspace.guiding_lesson is None
 
-    def open_inspector(self, event_id: int | None = None) -> None: ...
+    def close(self) -> None:
+        self.controller.set_visible(False)
+        self.stage.switch_page(self.previous_page)
+        self.stage.workspace.show_notice("")
 
 
 class ComparisonController:
@@ -73,10 +85,8 @@ class ComparisonController:
     def __init__(self, stage: Stage) -> None:
         self._stage = stage
         self.workspace = stage.workspace
-        self._packets: PacketComparisonController | None = None
+        self._packets: OpenPackets | None = None
         """The latest comparison in the Sequence view. Read `open_packets`, which checks that it is still current."""
-        self._previous_page = Page.TIMELINE
-        """The page that Escape returns to from a comparison of timelines."""
         self.option: ComparisonOption | None = None  # The option that is shown.
         self._comparison: compare.ComparisonRun | None = None
         # The session and scenario that the second run is based on, which are used to detect a stale run.
@@ -123,7 +133,7 @@ class ComparisonController:
 
     def _compare_with(self, option: ComparisonOption, *, wants_packets: bool = False, notice: str = "") -> None:
         """Compare the packets of two runs if they are wanted or only they differ. Otherwise, compare the timelines."""
-        from totemviz.tui.navigation.packet_comparison import PacketComparisonController, compare_job  # noqa: PLC0415 - slow to import
+        from totemviz.tui.navigation.packet_comparison import OpenPackets, compare_job  # noqa: PLC0415 - slow to import
 
         workspace = self.workspace
         stage = self._stage
@@ -132,14 +142,15 @@ class ComparisonController:
 
         def show(packets: PacketComparison | None) -> None:
             if packets is None or other is None:
-                previous_page = self._previous_page if workspace.is_comparing else stage.page_before_why or stage.page
                 self._show_timelines(option, notice)
-                self._previous_page = previous_page
                 return
-            previous_page = Page.TIMELINE if wants_packets and workspace.is_comparing else stage.page
+            previous_page = Page.SEQUENCE if stage.page is Page.SEQUENCE else stage.underlying_page
+            if wants_packets and workspace.is_comparing:
+                previous_page = Page.TIMELINE
             workspace.playback.pause()
             stage.switch_page(Page.SEQUENCE)
-            self._packets = PacketComparisonController(workspace, packets, other, previous_page)
+            self._packets = OpenPackets(stage, packets, other, previous_page)
+            workspace.open_things.push(self._packets)
             workspace.show_notice(notice or f"The right side shows {option.subject}.")
 
         if other is None:
@@ -152,9 +163,9 @@ class ComparisonController:
     # The packets, in the Sequence view
 
     @property
-    def open_packets(self) -> PacketComparisonController | None:
+    def open_packets(self) -> OpenPackets | None:
         """The comparison of packets, which stays open while the user inspects one of them, or None."""
-        if self._packets is not None and not self._packets.is_current(self._stage.page):
+        if self._packets is not None and self._packets not in self.workspace.open_things:
             self._packets = None
         return self._packets
 
@@ -183,32 +194,21 @@ class ComparisonController:
     def confirm(self) -> None:
         """Inspect the packet of the selected difference. This requires `shown_packets`."""
         assert self._packets is not None
-        self._packets.inspect(self._stage.open_inspector)
+        self._packets.inspect()
 
     def back(self) -> None:
         """Return from an inspected packet to the comparison, or else close it. This requires `open_packets`."""
         assert self._packets is not None
-        if self._packets.is_inspecting:
-            self._packets.stop_inspecting()
-            self._stage.switch_page(Page.SEQUENCE)
-        else:
-            self._stage.switch_page(self._packets.previous_page)
-            self._packets = None
-        self.workspace.show_notice("")
+        self.workspace.open_things.close(self._packets.innermost)
 
     def discard(self) -> None:
         """End all comparisons, without changing the page or the cursor."""
-        self._packets = None
+        if self._packets is not None:
+            self.workspace.open_things.remove(type(self._packets))
         if self.workspace.is_comparing:
             self.set_visible(False)
 
     # The timelines, in the Timeline view
-
-    def close_timelines(self) -> None:
-        """End the comparison of timelines, and return to the page from which it was opened."""
-        self.set_visible(False)
-        self._stage.switch_page(self._previous_page)
-        self.workspace.show_notice("")
 
     @property
     def run(self) -> DisplayedRun | None:
@@ -243,9 +243,12 @@ class ComparisonController:
         budget_s = FRAME_BUDGET_S if self.workspace.playback.is_moving else PAUSED_BUDGET_S
         return JobRunner(self._comparison.advance_job(until_ns)).run_for(budget_s)
 
+    def _open_timelines(self, option: ComparisonOption | None, previous_page: Page = Page.TIMELINE) -> None:
+        self._start(option)
+        if self.workspace.is_comparing:
+            self.workspace.open_things.push(_OpenTimelines(self._stage, self, previous_page))
+
     def _start(self, option: ComparisonOption | None) -> None:
-        if self._session is not self.workspace.session:
-            self._previous_page = Page.TIMELINE
         self._scenario = self._get_scenario()
         self._session = self.workspace.session
         self._comparison = None if option is None else option.create()
@@ -264,16 +267,17 @@ class ComparisonController:
         """
         session = self.workspace.session
         options = [create_model_option(session)] if isinstance(session, Simulation) else list_options(session)
-        self._start(options[0] if visible and options else None)
+        self._open_timelines(options[0] if visible and options else None)
 
     def set_run(self, comparison: compare.ComparisonRun) -> None:
         """Start a comparison with a second run that the caller has prepared, without switching to the Timeline view."""
-        self._start(ComparisonOption(comparison.label, lambda: comparison))
+        self._open_timelines(ComparisonOption(comparison.label, lambda: comparison))
 
     def _show_timelines(self, option: ComparisonOption | None, notice: str = "") -> None:
         """Show a second run in the Timeline view, with `notice` or the usual one. None ends the comparison."""
         workspace = self.workspace
-        self._start(option)
+        shown = workspace.open_things.find(_OpenTimelines) if self._stage.page is Page.TIMELINE else None
+        self._open_timelines(option, self._stage.underlying_page if shown is None else shown.previous_page)
         workspace.show_page(Page.TIMELINE)
         if option is None or self._comparison is None:
             workspace.show_notice("The comparison has ended.")

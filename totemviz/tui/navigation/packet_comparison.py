@@ -1,6 +1,6 @@
-"""The controller for the comparison of two runs packet by packet, which the Sequence view shows."""
+"""The comparison of two runs packet by packet, which the Sequence view shows."""
 
-from collections.abc import Callable
+from dataclasses import dataclass
 
 from totemviz.events.events import DatagramSent, Event
 from totemviz.events.timeline import Timeline
@@ -13,7 +13,9 @@ from totemviz.session.runs import comparison_runs as compare
 from totemviz.session.simulation import Simulation
 from totemviz.session.world_jobs import run_world_job
 from totemviz.sim.scenario import Scenario
-from totemviz.tui.workspace.state import Workspace
+from totemviz.tui.navigation.comparison_stage import Stage
+from totemviz.tui.widgets.footer import HIGH_PRIORITY, TOP_PRIORITY, KeyHint
+from totemviz.tui.workspace.open_things import OpenThing
 from totemviz.views.names import Page
 from totemviz.views.sequence.comparison import PacketComparison, compare_packets_job
 
@@ -47,7 +49,7 @@ def _find_stage_end(timeline: Timeline, event: Event) -> int:
     return next((end.id for end in ends if end.node == event.node), event.id)
 
 
-class PacketComparisonController:
+class OpenPackets(OpenThing):
     """One open comparison with the run `other`. It leads from a difference to its packet in the session, and back.
 
     Attributes:
@@ -55,13 +57,16 @@ class PacketComparisonController:
         previous_page: The page to show after the comparison.
     """
 
+    hint = KeyHint("back", "close", HIGH_PRIORITY)
+
     def __init__(
-        self, workspace: Workspace, comparison: PacketComparison, other: compare.ComparisonRun, previous_page: Page
+        self, stage: Stage, comparison: PacketComparison, other: compare.ComparisonRun, previous_page: Page
     ) -> None:
-        self.workspace = workspace
+        self._stage = stage
+        self.workspace = stage.workspace
         self.comparison = comparison
         self.previous_page = previous_page
-        self._session = workspace.simulation
+        self._session = self.workspace.simulation
         self._branch = self._session.branch
         self._moment = self._session.moment
         self._other_branch = other.branch or Branch(other.label, self._session.conf, other.world.scenario, self._branch)
@@ -74,14 +79,20 @@ class PacketComparisonController:
         """Whether the user has left the comparison to inspect a packet, and can return to it."""
         return self._inspected is not None
 
-    def is_current(self, page: Page) -> bool:
-        """Return whether the user hasn't moved on. While a packet is inspected, only a change to the run counts."""
+    @property
+    def innermost(self) -> OpenThing:
+        """The inspected packet, or else the comparison itself."""
+        return self.workspace.open_things.find(InspectedPacket) or self
+
+    @property
+    def is_open(self) -> bool:
+        """Whether the user hasn't moved on. While a packet is inspected, only a change to the run counts."""
         session = self._session
         if session is not self.workspace.session:
             return False
         if self._inspected is not None:
             return session.to_scenario().without_positions() == self._inspected[0]
-        return (session.branch, session.moment, page) == (self._branch, self._moment, Page.SEQUENCE)
+        return (session.branch, session.moment, self._stage.page) == (self._branch, self._moment, Page.SEQUENCE)
 
     @property
     def sentences(self) -> tuple[str, str] | None:
@@ -93,8 +104,12 @@ class PacketComparisonController:
         place = "" if self._session.branch is self._branch else "This is the other run. "
         return self.comparison.sentences[0], f"{place}Press {self.workspace.keymap.describe('back')} to go back."
 
-    def inspect(self, open_inspector: Callable[[int | None], None]) -> None:
-        """Go to the selected packet, in the other run if only that has it, and pass its event's ID to the callback."""
+    def close(self) -> None:
+        self._stage.switch_page(self.previous_page)
+        self.workspace.show_notice("")
+
+    def inspect(self) -> None:
+        """Go to the selected packet, in the other run if only that has it, and show it in the inspector."""
         if (pair := self.comparison.selected) is None:
             return
         event = pair.first.row.event
@@ -105,7 +120,10 @@ class PacketComparisonController:
             self.workspace.picture = Picture.RING
             self.workspace.playback.seek_to_event(_find_stage_end(branch.timeline, event))
             self._inspected = self._session.to_scenario().without_positions(), self._session.moment
-            open_inspector(event.id if isinstance(event.body, DatagramSent) else None)
+            inspected = InspectedPacket(self._stage, self, wanted_inspector=self._stage.wants_inspector)
+            self._stage.show_in_inspector(event.id if isinstance(event.body, DatagramSent) else None)
+            self.workspace.open_things.push(inspected)
+            self.workspace.refresh()
 
         self.workspace.run_job(run_world_job(branch.world, max(branch.world.now_ns, event.time_ns)), on_done)
 
@@ -119,3 +137,30 @@ class PacketComparisonController:
             session.branch_tree.remove(self._other_branch)
         session.seek(self._moment.event_id, self._moment.time_ns)
         self._inspected = None
+
+
+@dataclass(eq=False)
+class InspectedPacket(OpenThing):
+    """A packet that the user has opened from a comparison. Closing it returns to the comparison.
+
+    Attributes:
+        stage: The screen.
+        packets: The comparison.
+        wanted_inspector: The value of the screen's `wants_inspector` before the packet was opened.
+    """
+
+    stage: Stage
+    packets: OpenPackets
+    wanted_inspector: bool | None
+
+    hint = KeyHint("back", "comparison", TOP_PRIORITY)
+
+    @property
+    def is_open(self) -> bool:
+        return self.packets in self.stage.workspace.open_things
+
+    def close(self) -> None:
+        self.packets.stop_inspecting()
+        self.stage.switch_page(Page.SEQUENCE)
+        self.stage.wants_inspector = self.wanted_inspector
+        self.stage.workspace.show_notice("")

@@ -1,20 +1,49 @@
 """The explanation of what is happening at the cursor, which the Timeline view or the Sequence view shows."""
 
+from dataclasses import dataclass
 from functools import partial
-from typing import TYPE_CHECKING
 
 from totemviz.jobs import Job
 from totemviz.model.steps.focus import get_focus
+from totemviz.tui.simulator.screen_api import ScreenApi
+from totemviz.tui.widgets.footer import RAISED_PRIORITY, KeyHint
+from totemviz.tui.workspace.open_things import OpenThing
 from totemviz.tui.workspace.state import Workspace
 from totemviz.views.names import Page
-
-if TYPE_CHECKING:
-    from totemviz.tui.simulator.workspace_screen import WorkspaceScreen
 
 EVENTS_PER_SLICE = 5_000
 
 
-def explain(screen: WorkspaceScreen) -> None:
+@dataclass(eq=False)
+class OpenExplanation(OpenThing):
+    """The explanation on `page`. Closing it returns to `previous_page`. During a lesson, it stays open."""
+
+    screen: ScreenApi
+    page: Page
+    previous_page: Page
+
+    hint = KeyHint("back", "back", RAISED_PRIORITY)
+
+    @property
+    def is_open(self) -> bool:
+        return self.screen.page is self.page
+
+    @property
+    def is_reachable(self) -> bool:
+        return self.screen.workspace.guiding_lesson is None
+
+    def close(self) -> None:
+        self.screen.switch_page(self.previous_page)
+
+
+def reset_explanation(screen: ScreenApi) -> None:
+    """Forget where an explanation was opened. If the screen is on the page of causes, that leads to the timeline."""
+    screen.open_things.remove(OpenExplanation)
+    if screen.page is Page.WHY:
+        screen.open_things.push(OpenExplanation(screen, Page.WHY, Page.TIMELINE))
+
+
+def explain(screen: ScreenApi) -> None:
     """Show the causes of what is happening at the cursor. For a packet on the ring, open the Sequence view."""
     workspace = screen.workspace
     is_on_ring = get_focus(workspace.layers).stops_at_visits and screen.page.view != Page.TIMELINE
@@ -40,12 +69,13 @@ def _find_packet_job(workspace: Workspace) -> Job[int | None]:
     return find_packet_event(topic)
 
 
-def _show_explanation(screen: WorkspaceScreen, packet_id: int | None) -> None:
-    previous_page = screen.page_before_why or screen.page
+def _show_explanation(screen: ScreenApi, packet_id: int | None) -> None:
+    previous_page = screen.underlying_page
     if screen.page is Page.WHY and screen.views.timeline is not None:
         screen.views.timeline.fit()
     screen.switch_page(Page.WHY if packet_id is None else Page.SEQUENCE)
     if packet_id is not None and screen.views.sequence is not None:
         screen.views.sequence.reveal(packet_id, screen.workspace.session.moment)
     if screen.page is not previous_page:
-        screen.page_before_why = previous_page
+        screen.open_things.push(OpenExplanation(screen, screen.page, previous_page))
+        screen.redraw()
