@@ -36,12 +36,12 @@ if TYPE_CHECKING:
     from totemviz.views.sequence.comparison import PacketComparison
 
 PAUSED_BUDGET_S = 0.15
-"""The time for which the second run is simulated between two frames while playback is paused."""
+"""The time for which the comparison run is simulated between two frames while playback is paused."""
 
 MODEL_CONTRAST = "The models differ in how they treat a slow disk."
 
 LOOKAHEAD_NS = 300 * SECOND
-"""How far beyond the cursor the second run is simulated, if the session is known that far."""
+"""How far beyond the cursor the comparison run is simulated, if the session is known that far."""
 
 
 _PACKET_HINTS = (
@@ -89,7 +89,7 @@ class ComparisonController:
         """The latest comparison in the Sequence view. Read `open_packets`, which checks that it is still current."""
         self.option: ComparisonOption | None = None  # The option that is shown.
         self._comparison: compare.ComparisonRun | None = None
-        # The session and scenario that the second run is based on, which are used to detect a stale run.
+        # The session and scenario that the comparison run is based on, which are used to detect a stale run.
         self._session: Session | None = None
         self._scenario: Scenario | None = None
         self._notice = ""
@@ -212,7 +212,7 @@ class ComparisonController:
 
     @property
     def run(self) -> DisplayedRun | None:
-        """The second run as the Timeline view draws it, or None if no comparison is active."""
+        """The comparison run as the Timeline view draws it, or None if no comparison is active."""
         if self._comparison is None:
             return None
         return DisplayedRun(self._comparison.history, self._comparison.offset_ns, self._comparison.label)
@@ -226,9 +226,9 @@ class ComparisonController:
         return None if self.option is None else self.option.fault
 
     def update(self) -> bool:
-        """Simulate the second run for a fraction of a second, and return whether it has caught up with the session.
+        """Simulate the other run for a fraction of a second, and return whether it has caught up with the session.
 
-        Without a comparison, the result is True. The second run restarts if the user has changed the session's run, and
+        Without a comparison, the result is True. The other run restarts if the user has changed the session's run, and
         ends if another session was opened.
         """
         session = self.workspace.session
@@ -260,7 +260,7 @@ class ComparisonController:
         return session.to_scenario().without_positions() if isinstance(session, Simulation) else None
 
     def set_visible(self, visible: bool) -> None:
-        """Start or end the comparison with a second run, without switching to the Timeline view.
+        """Start or end the comparison of timelines, without switching to the Timeline view.
 
         A simulation is compared with the same run in the other host model, and an example recording with a simulation
         of its fault. For any other session, no comparison starts.
@@ -270,11 +270,11 @@ class ComparisonController:
         self._open_timelines(options[0] if visible and options else None)
 
     def set_run(self, comparison: compare.ComparisonRun) -> None:
-        """Start a comparison with a second run that the caller has prepared, without switching to the Timeline view."""
+        """Start a comparison with a run that the caller has prepared, without switching to the Timeline view."""
         self._open_timelines(ComparisonOption(comparison.label, lambda: comparison))
 
     def _show_timelines(self, option: ComparisonOption | None, notice: str = "") -> None:
-        """Show a second run in the Timeline view, with `notice` or the usual one. None ends the comparison."""
+        """Show a comparison run in the Timeline view, with `notice` or the usual one. None ends the comparison."""
         workspace = self.workspace
         shown = workspace.open_things.find(_OpenTimelines) if self._stage.page is Page.TIMELINE else None
         self._open_timelines(option, self._stage.underlying_page if shown is None else shown.previous_page)
@@ -301,6 +301,6 @@ class ComparisonController:
         workspace.show_notice(self._notice)
 
     def dismiss_notice(self) -> None:
-        """Clear the notice about the second run if it is still shown, because it applies only to the Timeline view."""
+        """Clear the notice about the other run if it is still shown, because it applies only to the Timeline view."""
         if self.workspace.notice == self._notice:
             self.workspace.show_notice("")

@@ -22,7 +22,7 @@ class ComparisonOption(NamedTuple):
 
     Attributes:
         title: The name in the menu.
-        create: Returns the second run, or None if the option no longer applies.
+        create: Returns the comparison run, or None if the option no longer applies.
         fault: The fault of an example recording, or None.
         key: A stable identifier for an option whose title can change. If it is "", the title identifies the option.
     """

@@ -144,7 +144,7 @@ class TimelineScene:
     def list_stops(self) -> list[Stop]:
         """Return additional stops for the arrow keys.
 
-        These are the causes if an explanation is shown, and the second run's tiles otherwise.
+        These are the causes if an explanation is shown, and the comparison run's tiles otherwise.
         """
         if self.explanation is not None:
             events = (reason.event for reason in self.explanation.reasons)
