@@ -130,7 +130,12 @@ def _upgrade_settings(file: dict[str, Any], path: Path, ignored: list[str]) -> d
         raise
     except UserError as error:
         ignored.append(str(error))
-    return {name: value for name, value in file.items() if name != "format"}
+    settings = {name: value for name, value in file.items() if name != "format"}
+    keys = _as_table(settings.get("keys"))
+    has_compare_key = isinstance(keys.get("compare"), str)  # An unquoted compare.next makes it a table.
+    if has_compare_key and not keys.get("compare.choose"):
+        keys["compare.choose"] = keys.pop("compare")
+    return settings
 
 
 def _read_custom_keys(file: dict[str, Any], path: Path, ignored: list[str]) -> dict[str, str]:
@@ -143,8 +148,6 @@ def _read_custom_keys(file: dict[str, Any], path: Path, ignored: list[str]) -> d
             keys[name] = value
     # `totemviz settings` writes "" for a command without a key, and a later version can give that command a key.
     keys = {name: key for name, key in keys.items() if key != ""}
-    if "compare" in keys and "compare.choose" not in keys:  # Version 2.5 had both commands.
-        keys["compare.choose"] = keys.pop("compare")
     for name in [*keys]:
         try:
             keys[name] = _parse_keys(keys[name])
