@@ -11,7 +11,7 @@ from totemviz.activities.lessons.schema import Lesson, LessonError
 from totemviz.errors import suggest_names
 from totemviz.events.events import BODY_BY_KIND
 from totemviz.filetypes.small_text import read_small_text
-from totemviz.model.steps.layers import SHOW_NAMES
+from totemviz.model.steps.layers import SHOW_NAMES, Layer
 from totemviz.model.steps.sizes import StepSize
 from totemviz.tui.commands.table import COMMANDS, Keymap
 from totemviz.tui.faults.catalog import ALL_FAULTS
@@ -108,6 +108,8 @@ def validate_ui_references(lesson: Lesson) -> None:
     """
     for step in lesson.steps:
         for name in step.show:
+            if name == Layer.CACHE:
+                raise _create_error(lesson, 'the page cache is shown with the disk; use "disk"', f'"{name}"')
             if name not in SHOWABLE_NAMES:
                 raise _create_error(lesson, f"unknown layer or page; {suggest_names(SHOWABLE_NAMES, name)}", name)
     problems = _find_problems(msgspec.to_builtins(lesson.steps, enc_hook=str))
