@@ -43,6 +43,7 @@ MODEL_CONTRAST = "The models differ in how they treat a slow disk."
 LOOKAHEAD_NS = 300 * SECOND
 """How far beyond the cursor the comparison run is simulated, if the session is known that far."""
 
+_ENDED_NOTICE = "The comparison has ended."
 
 _PACKET_HINTS = (
     KeyHint("step.next", "difference", HIGH_PRIORITY),
@@ -98,6 +99,7 @@ class ComparisonController:
 
     def open_next(self) -> None:
         """Open the most useful comparison, or switch to the next one if the Timeline view shows one."""
+        self._follow_session()
         if self._stage.page is Page.TIMELINE and self.workspace.is_comparing:
             self._show_timelines(self._find_next_option())
             return
@@ -123,7 +125,6 @@ class ComparisonController:
 
     def _find_next_option(self) -> ComparisonOption | None:
         """Return the option after the one that is shown, or the first if none is. Return None if there is no more."""
-        self.update()
         options = list_options(self.workspace.session)
         if self.option is not None:
             identifiers = [option.identifier for option in options]
@@ -228,20 +229,25 @@ class ComparisonController:
     def update(self) -> bool:
         """Simulate the other run for a fraction of a second, and return whether it has caught up with the session.
 
-        Without a comparison, the result is True. The other run restarts if the user has changed the session's run, and
-        ends if another session was opened.
+        Without a comparison, the result is True.
         """
+        self._follow_session()
         session = self.workspace.session
-        if session is not self._session:
-            self._start(None)
-        elif self.option is not None and self._get_scenario() != self._scenario:  # The user has changed the run.
-            self._start(self.option)
         if self._comparison is None:
             return True
         session_end_ns = max(session.now_ns, session.cursor_time_ns)
         until_ns = min(session_end_ns, session.cursor_time_ns + LOOKAHEAD_NS)
         budget_s = FRAME_BUDGET_S if self.workspace.playback.is_moving else PAUSED_BUDGET_S
         return JobRunner(self._comparison.advance_job(until_ns)).run_for(budget_s)
+
+    def _follow_session(self) -> None:
+        """Restart the other run if the user has changed the session's run. End it if it no longer applies."""
+        if self.workspace.session is not self._session:
+            self._start(None)
+        elif self.option is not None and self._get_scenario() != self._scenario:
+            self._start(self.option)
+            if not self.workspace.is_comparing and self.workspace.notice in ("", self._notice):
+                self.workspace.show_notice(_ENDED_NOTICE)
 
     def _open_timelines(self, option: ComparisonOption | None, previous_page: Page = Page.TIMELINE) -> None:
         self._start(option)
@@ -280,7 +286,7 @@ class ComparisonController:
         self._open_timelines(option, self._stage.underlying_page if shown is None else shown.previous_page)
         workspace.show_page(Page.TIMELINE)
         if option is None or self._comparison is None:
-            workspace.show_notice("The comparison has ended.")
+            workspace.show_notice(_ENDED_NOTICE)
             return
         model = self._comparison.world.scenario.host_model
         is_other_model = isinstance(workspace.session, Simulation) and workspace.simulation.scenario.host_model != model
