@@ -167,7 +167,10 @@ def _render_lesson(simulator: SimulatorScreen) -> str:
     if simulator.workspace.guiding_lesson is None:
         return f"<p>{_render_button('command', 'lesson.free', 'Back to the lesson')}</p>"
     keymap = simulator.workspace.keymap
-    buttons = _render_footer(simulator.footer, keymap, simulator.lessons.list_key_captions())
+    required_ids = [*simulator.lessons.list_key_captions()]
+    if simulator.lessons.run.pages.shown is not None:
+        required_ids.append("back")
+    buttons = _render_footer(simulator.footer, keymap, required_ids)
     heading_class = "challenge" if simulator.hides_cause else ""
     return _render_lesson_text(simulator.lessons.text, keymap, buttons, heading_class)
 
