@@ -42,7 +42,7 @@ class SvgOptions(NamedTuple):
         animation: The file for the animation.
         view: The view to animate, which is one of `VIEWS`.
         size: The size of the animation. The timeline uses only the columns.
-        compare: Whether the Timeline view shows a second run.
+        compare: Whether the Timeline view shows a comparison run.
     """
 
     timeline: str | None
@@ -109,7 +109,7 @@ def add_svg_options[CommandT: Callable[..., Any]](command: CommandT) -> CommandT
         click.option(
             "--compare",
             is_flag=True,
-            help="Add a second run to the Timeline view in the image. For a simulation, the second run uses the other "
+            help="Add another run to the Timeline view in the image. For a simulation, the other run uses the other "
             "host model. For an example recording, it simulates the same fault.",
         ),
     )
@@ -123,7 +123,7 @@ def write_svg_images(timeline: Timeline, options: SvgOptions, events: range, com
         timeline: All events of the run or recording.
         options: The output files, the view, and the size.
         events: The IDs of the events to show. The Timeline image shows the incident at the start of this range.
-        comparison: The second run for `--compare`, which this function simulates, or None.
+        comparison: The comparison run for `--compare`, which this function simulates, or None.
 
     Raises:
         UserError: An image was requested, but the range is empty or can't be drawn.
