@@ -5,7 +5,7 @@ from typing import TYPE_CHECKING
 
 from totemviz.sentinels import NO_NODE
 from totemviz.tui.simulator.screen_api import ScreenApi
-from totemviz.tui.widgets.footer import HIGH_PRIORITY, LOW_PRIORITY, KeyHint
+from totemviz.tui.widgets.footer import HIGH_PRIORITY, LOW_PRIORITY, RAISED_PRIORITY, KeyHint
 from totemviz.tui.widgets.header import NODE_PAGES
 from totemviz.tui.workspace.open_things import OpenThing
 from totemviz.views.names import Page
@@ -39,7 +39,7 @@ class OpenStepList(OpenThing):
     screen: ScreenApi
     view: TimelineView
 
-    hint = KeyHint("back", "close list", LOW_PRIORITY)
+    hint = KeyHint("back", "close list", RAISED_PRIORITY)
 
     @property
     def is_open(self) -> bool:
