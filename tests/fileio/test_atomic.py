@@ -1,9 +1,6 @@
 """Tests that writes are atomic and that commands don't overwrite existing files."""
 
 import os
-import signal
-import subprocess
-import sys
 import threading
 from pathlib import Path
 
@@ -48,47 +45,30 @@ def test_write_to_pipe_through_dev_fd():
     os.close(write_fd)
 
 
-KILLED_WRITER = """
-import os, signal, sys
-from pathlib import Path
-from totemviz.fileio.atomic import write_atomic
-if sys.argv[2] == "named":
-    os.O_TMPFILE = os.O_DIRECTORY  # Opening it fails, as on a file system without unnamed files.
-os.fsync = lambda _: os.kill(os.getpid(), signal.SIGKILL)
-write_atomic(Path(sys.argv[1]), "new", private=True)
-"""
+def test_ctrl_c_leaves_only_the_old_file(tmp_path):
+    def interrupt():
+        yield b"half"
+        raise KeyboardInterrupt
 
-
-def kill_writer(path, temporary_file):
-    assert subprocess.call([sys.executable, "-c", KILLED_WRITER, path, temporary_file]) == -signal.SIGKILL
-
-
-@pytest.mark.needs("linux")
-def test_killed_write_leaves_only_the_old_file(tmp_path):
     (tmp_path / "old").write_text("old")
-    kill_writer(tmp_path / "old", "unnamed")
-    kill_writer(tmp_path / "new", "unnamed")
+    for name in ("old", "new"):
+        with pytest.raises(KeyboardInterrupt):
+            write_atomic(tmp_path / name, interrupt())
     assert {path.name: path.read_text() for path in tmp_path.iterdir()} == {"old": "old"}
 
 
 @pytest.mark.needs("unix")
-def test_later_write_deletes_only_abandoned_temporary_files(tmp_path):
-    kill_writer(tmp_path / "killed", "named")
-    (leftover,) = tmp_path.iterdir()
-    assert leftover.stat().st_mode & 0o777 == 0o600
-    write_atomic(tmp_path / "saved", "")
-    assert leftover.exists(), "it could belong to a write that is in progress"
-    others = {"video.partial", ".notes.partial", ".0123456789abcdef.partial.txt"}
-    for name in (leftover.name, ".3f9a1c0b7d2e4a68.partial", *others):
-        (tmp_path / name).touch()
-        os.utime(tmp_path / name, (0, 0))
-    write_atomic(tmp_path / "saved", "")
-    assert set(os.listdir(tmp_path)) == {"saved", *others}
+@pytest.mark.parametrize(("umask", "permissions"), [(0o002, 0o664), (0o027, 0o640)])
+def test_new_file_follows_the_umask(umask, permissions, tmp_path):
+    original = os.umask(umask)
+    try:
+        write_atomic(tmp_path / "new", "")
+    finally:
+        assert os.umask(original) == umask
+    assert (tmp_path / "new").stat().st_mode & 0o777 == permissions
 
 
-@pytest.mark.parametrize("platform", [sys.platform, "darwin"])
-def test_file_that_appears_during_the_write_is_kept_on_request(platform, tmp_path, monkeypatch):
-    monkeypatch.setattr(sys, "platform", platform)
+def test_file_that_appears_during_the_write_is_kept_on_request(tmp_path):
     path = tmp_path / "mine.py"
 
     def save_in_an_editor():

@@ -3,21 +3,14 @@
 import errno
 import os
 import stat
-import sys
-import time
+import threading
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager, suppress
-from functools import partial
-from glob import glob
 from pathlib import Path
 
 from totemviz.errors import UserError
 
-_TEMPORARY_FILES = f".{'[0-9a-f]' * 16}.partial"
-"""Matches the temporary files that `write_atomic` creates."""
-
-ABANDONED_AFTER_S = 600
-"""The age at which a temporary file is deleted. Another process might still be writing a newer one."""
+_UMASK_LOCK = threading.Lock()
 
 
 @contextmanager
@@ -38,8 +31,7 @@ def write_atomic(
     """Write a file atomically, so that it has either its old or its complete new content.
 
     The content is written to a temporary file, synced to disk, and renamed. Symbolic links are followed, and an
-    existing file keeps its permissions. Pipes and devices are written to directly. Temporary files that killed
-    processes have left in the same directory are deleted.
+    existing file keeps its permissions. Pipes and devices are written to directly.
 
     Args:
         path: The file to create or replace.
@@ -60,45 +52,35 @@ def write_atomic(
         with add_path_to_errors(path), path.open("wb") as file:
             file.writelines(chunks)
         return
+    import tempfile  # noqa: PLC0415 - slow to import
+
     target = Path(os.path.realpath(path))
-    _delete_abandoned_files(target.parent)
-    temporary = target.with_name(f".{os.urandom(8).hex()}.partial")
-    try:
-        with add_path_to_errors(path):
-            _write_new_file(temporary, chunks, 0o600 if private else 0o666)
-            if target.exists():
-                if not overwrite:  # It was created during the write.
-                    return
-                if not private:
-                    temporary.chmod(stat.S_IMODE(target.stat().st_mode))
-            temporary.replace(target)
-    finally:
-        with suppress(OSError):
-            temporary.unlink()
+    with add_path_to_errors(path):
+        descriptor, temporary = tempfile.mkstemp(prefix=".", suffix=".partial", dir=target.parent)
+        try:
+            with open(descriptor, "wb") as file:
+                file.writelines(chunks)
+                file.flush()
+                os.fsync(descriptor)
+            if not overwrite and target.exists():  # It was created during the write.
+                return
+            if not private:  # A temporary file starts out private.
+                with suppress(OSError):  # FAT and /etc/pve, for example, have fixed permissions.
+                    os.chmod(temporary, _choose_permissions(target))
+            os.replace(temporary, target)
+        finally:
+            with suppress(OSError):
+                os.unlink(temporary)
 
 
-def _write_new_file(path: Path, chunks: Iterable[bytes], permissions: int) -> None:
-    """Create a file, and sync it to disk. The umask applies to `permissions`.
-
-    On the local file systems of Linux, the file has no name until it is complete, so a kill leaves nothing behind.
-    """
-    unnamed = None
-    if sys.platform == "linux" and os.path.isdir("/proc/self/fd"):
-        with suppress(OSError):  # NFS and FAT, for example, don't have unnamed files.
-            unnamed = os.open(path.parent, os.O_WRONLY | os.O_TMPFILE, permissions)
-    with open(path if unnamed is None else unnamed, "xb", opener=partial(os.open, mode=permissions)) as file:
-        file.writelines(chunks)
-        file.flush()
-        os.fsync(file.fileno())
-        if unnamed is not None:  # Python follows this symbolic link only if it also gets a `src_dir_fd`.
-            os.link(f"/proc/self/fd/{unnamed}", path, src_dir_fd=unnamed)
-
-
-def _delete_abandoned_files(directory: Path) -> None:
-    for name in glob(_TEMPORARY_FILES, root_dir=directory):
-        with suppress(OSError):  # The file might be gone, or belong to another user.
-            if time.time() - (directory / name).lstat().st_mtime > ABANDONED_AFTER_S:
-                (directory / name).unlink()
+def _choose_permissions(path: Path) -> int:
+    """Return the permissions of an existing file, or else those that `open` would give a new one."""
+    if path.exists():
+        return stat.S_IMODE(path.stat().st_mode)
+    with _UMASK_LOCK:  # The umask can be read only by changing it.
+        umask = os.umask(0o077)
+        os.umask(umask)
+    return 0o666 & ~umask
 
 
 def check_output_path(name: str, *, overwrite: bool) -> None:
