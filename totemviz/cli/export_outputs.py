@@ -71,7 +71,7 @@ def _write_simulation_files(simulation: Simulation, request: ExportOptions) -> N
     if request.logs is not None:
         write_logs(world.timeline, Path(request.logs), world.epoch_s)
     for nodeid, name in request.databases:
-        write_atomic(Path(name), world.hosts[nodeid].disk.export(CONFIG_DB), private=True)
+        write_atomic(Path(name), world.hosts[nodeid].disk.export(CONFIG_DB, vacuum=True), private=True)
 
 
 def export_recording(
@@ -131,10 +131,15 @@ def _print_transcript(timeline: Timeline, event_ids: range, request: ExportOptio
 
 
 def print_share_string(cluster_options: ClusterOptions) -> None:
-    """Print the share string of a scenario, with a warning if it contains private data."""
+    """Print the share string of a scenario, with a warning if it contains private data or several branches."""
     from totemviz.api.scenario_builder import open_scenario
     from totemviz.session.storage.serialize import describe_private_data
-    from totemviz.session.storage.share_strings import MAX_ARGUMENT_CHARS, encode_share_string, explain_opening
+    from totemviz.session.storage.share_strings import (
+        MAX_ARGUMENT_CHARS,
+        SHARED_CONTENT_NOTE,
+        encode_share_string,
+        explain_opening,
+    )
     from totemviz.sim.scenario import embed_conf
 
     opened = open_scenario(cluster_options)
@@ -143,6 +148,8 @@ def print_share_string(cluster_options: ClusterOptions) -> None:
     standalone = embed_conf(opened.scenario, opened.conf)
     if private_data := describe_private_data(standalone):
         warn(f"Warning: This string contains {private_data}. Share it only with people you trust.")
+    if len(standalone.saved_session.branches) > 1:
+        warn(SHARED_CONTENT_NOTE)
     text = encode_share_string(standalone)
     if len(text) > MAX_ARGUMENT_CHARS:
         warn(explain_opening(text))

@@ -26,6 +26,8 @@ SHARE_URL_FRAGMENT = "#run="
 MAX_ARGUMENT_CHARS = 128 * 1024 - 1
 """The longest argument that Linux passes to a command (`MAX_ARG_STRLEN`)."""
 
+SHARED_CONTENT_NOTE = "A shared or saved run includes all branches, even undone actions."
+
 CHECKSUM_BYTES = 4
 SHARE_STRING_LABEL = "shared scenario"
 

@@ -7,15 +7,12 @@ elsewhere.
 
 from collections.abc import Mapping
 
-from msgspec.structs import replace
-
 from totemviz.model.steps.layers import Picture
 from totemviz.model.steps.sizes import StepSize
 from totemviz.model.steps.step import Moment
-from totemviz.session.branches import MAIN_BRANCH_NAME, Branch
+from totemviz.session.branches import Branch
 from totemviz.session.talk import Chapter, KeptStep, Look, Talk
 from totemviz.sim.saved_talk import SavedChapter, SavedStep, SavedTalk
-from totemviz.sim.scenario import SavedBranch, Scenario
 from totemviz.units import Duration
 
 
@@ -64,22 +61,3 @@ def _restore_step(saved: SavedStep, branch: Branch) -> KeptStep:
     timeline = branch.timeline
     event_id = min(timeline.position_at(time_ns - 1) + saved.events, timeline.position_at(time_ns))
     return KeptStep(Moment(time_ns, event_id), saved.hidden, saved.note)
-
-
-def remove_detours(scenario: Scenario) -> Scenario:
-    """Return a saved run with only the branches that its chapters need, or else that its current branch needs."""
-    saved = scenario.saved_session
-    shown_names = [chapter.branch for chapter in saved.talk.chapters] or [saved.current]
-    needed_names = set(shown_names)
-    branches: list[SavedBranch] = []
-    for branch in reversed(saved.branches):  # A branch is saved after its parent.
-        if branch.name not in needed_names:
-            continue
-        shares_events = branch.forked_at >= 0
-        if shares_events:
-            needed_names.add(branch.parent)
-        branches.insert(0, branch if shares_events or not branch.parent else replace(branch, parent=MAIN_BRANCH_NAME))
-    if MAIN_BRANCH_NAME not in needed_names:  # Every saved run begins with this branch, so leave it empty.
-        branches.insert(0, SavedBranch())
-        scenario = replace(scenario, interventions=())
-    return replace(scenario, session=replace(saved, current=shown_names[0], branches=tuple(branches)))

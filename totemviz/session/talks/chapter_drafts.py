@@ -16,7 +16,7 @@ from totemviz.session.simulation import Simulation
 from totemviz.session.stepper import MoveResult, Stepper
 from totemviz.session.talk import Chapter, KeptStep, Look
 from totemviz.session.talks.chapter_viewer import BranchExcerpt, borrow_cursor
-from totemviz.sim.scenario_limits import MAX_CHAPTER_STEPS
+from totemviz.sim.scenario_limits import MAX_CHAPTER_STEPS, MAX_TITLE_CHARS
 
 _STAGES_PER_VISIT = 4
 
@@ -114,7 +114,7 @@ def summarize_run_job(session: Session, look: Look) -> Job[Chapter]:
     title = "A recording of a real cluster" if is_named_after_files else run.title or "A simulated run"
     ends_demo = moments[-1].time_ns == session.demo_end_ns
     steps = tuple(map(KeptStep, moments))
-    return Chapter(title, session.branch, look, steps, ends_demo=ends_demo)
+    return Chapter(title[:MAX_TITLE_CHARS], session.branch, look, steps, ends_demo=ends_demo)
 
 
 def _play_simulation_job(session: Simulation, look: Look) -> Job[list[Moment]]:

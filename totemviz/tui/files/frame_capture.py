@@ -1,10 +1,11 @@
 """Captures the frames of an SVG image from a running app."""
 
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from dataclasses import replace
 from itertools import islice, pairwise
-from typing import Any, NamedTuple
+from typing import TYPE_CHECKING, Any, NamedTuple
 
+import msgspec
 from rich.segment import Segment
 from textual.screen import Screen
 
@@ -12,12 +13,15 @@ from totemviz.events.timeline import Timeline
 from totemviz.jobs import Job
 from totemviz.model.steps.step import Moment
 from totemviz.session.pacer import get_hold_s
+from totemviz.session.session import Session
 from totemviz.session.stepper import Stepper
 from totemviz.session.world_jobs import EVENTS_PER_CHUNK
 from totemviz.tui.terminal.textual_internals import render_screen
-from totemviz.tui.workspace.state import Workspace
 from totemviz.units import SECOND
 from totemviz.views.svg.renderer import Frame
+
+if TYPE_CHECKING:
+    from totemviz.tui.simulator.workspace_screen import WorkspaceScreen
 
 MAX_FRAMES = 48
 WAIT_FRAMES = 2
@@ -112,17 +116,16 @@ def _list_wait_frames(timeline: Timeline, before: Keyframe, after: Keyframe) -> 
 
 
 def capture_keyframes_job(
-    screen: Screen[Any], workspace: Workspace, keyframes: list[Keyframe], redraw: Callable[[], None]
+    screen: WorkspaceScreen, keyframes: list[Keyframe], viewer: Session | None = None
 ) -> Job[list[Frame]]:
     """Capture a screenshot at each of several points in time, and then restore the cursor.
 
     This is a generator, so the work happens only while it is iterated.
 
     Args:
-        screen: The screen that displays the session.
-        workspace: The workspace whose cursor is moved.
+        screen: The screen that displays the session, whose cursor is moved.
         keyframes: The points in time, in the order of the frames.
-        redraw: Updates the widgets of the screen immediately.
+        viewer: An excerpt of the session for the widgets to draw, or None for the whole session.
 
     Yields:
         The progress, from 0 to 1.
@@ -130,23 +133,28 @@ def capture_keyframes_job(
     Returns:
         One frame for each keyframe.
     """
+    workspace = screen.workspace
     session = workspace.session
     origin = session.moment
     frames = list[Frame]()
 
-    def show(moment: Moment, *, is_wait: bool = False) -> None:
+    def show(moment: Moment, drawn: Session, *, is_wait: bool = False) -> None:
         workspace.playback.pose(moment, is_wait=is_wait)
-        redraw()
+        screen.redraw_for_export()
+        if drawn is not session and (context := screen.render_context) is not None:
+            drawn.seek_exactly(session.moment)
+            screen.render_context = msgspec.structs.replace(context, session=drawn, only_stage_changed=False)
         screen.query("*").refresh()  # Some widgets would invalidate their rows only after this job has yielded.
 
+    viewer = viewer or session
     # The Timeline view would otherwise be incomplete in the first frames.
-    while not session.history.update(session.now_ns, EVENTS_PER_CHUNK):
+    while not viewer.history.update(viewer.now_ns, EVENTS_PER_CHUNK):
         yield 0.0
     try:
         for keyframe in keyframes:
             yield len(frames) / len(keyframes)
-            show(keyframe.moment, is_wait=keyframe.is_wait)
+            show(keyframe.moment, viewer, is_wait=keyframe.is_wait)
             frames.append(Frame(capture_screen(screen), keyframe.duration_s))
     finally:
-        show(origin)
+        show(origin, session)
     return frames

@@ -14,6 +14,7 @@ from totemviz.session.storage.serialize import describe_private_data, serialize_
 from totemviz.session.storage.share_strings import (
     MAX_ARGUMENT_CHARS,
     SHARE_URL_FRAGMENT,
+    SHARED_CONTENT_NOTE,
     encode_share_string,
     explain_opening,
 )
@@ -113,6 +114,7 @@ class SaveAndShareController:
         except ScenarioError as error:
             self.workspace.show_dialog(TextDialog("Save or share this run", [str(error)]))
             return
+        label = f"{SHARED_CONTENT_NOTE}\n\n{label}"
         field = PromptField(label, _format_file_name(self.workspace.simulation) or self._suggest_new_name())
         prompt = PromptDialog("Save or share this run", [field], partial(self._save, scenario), "save")
         self.workspace.show_dialog(prompt, self._report_saved)

@@ -22,9 +22,9 @@ from totemviz.sanitize import escape_controls
 from totemviz.session.runs.second_run import plan_second_run, second_run_job
 from totemviz.session.session import Session
 from totemviz.session.simulation import Simulation
-from totemviz.session.storage.serialize import describe_private_data, serialize_session
+from totemviz.session.storage.handout import create_handout, trim_chapter
+from totemviz.session.storage.serialize import describe_private_data
 from totemviz.session.storage.share_strings import SHARE_URL_FRAGMENT, encode_share_string
-from totemviz.session.storage.talk_storage import remove_detours
 from totemviz.session.talk import Chapter, Look, Talk
 from totemviz.session.talks.chapter_drafts import summarize_run_job
 from totemviz.session.talks.chapter_viewer import borrow_cursor, create_viewer, go_to_step, show_step
@@ -90,13 +90,14 @@ def render_slides_job(session: Session, look: Look, page_url: str = "") -> Job[S
     """
     warnings = []
     talk = session.talk if isinstance(session, Simulation) else Talk()
-    reopening = _describe_reopening(session, page_url)
     if not talk.chapters:
         chapter = yield from summarize_run_job(session, look)
         if len(chapter.steps) > MAX_CHAPTER_STEPS:
             chapter = replace(chapter, steps=chapter.steps[:MAX_CHAPTER_STEPS], ends_demo=False)
             warnings.append(f"The slides stop after {MAX_CHAPTER_STEPS} steps.")
         talk = replace(talk, title=talk.title or chapter.title, chapters=(chapter,))
+    talk = talk.with_chapters(map(trim_chapter, talk.chapters))
+    reopening = _describe_reopening(session, talk, page_url)
     if not reopening and any(chapter.look.view in DETAILS_PAGES for chapter in talk.chapters):
         warnings.append("The Details view could reveal your own files, so the slides show the Cluster view instead.")
         talk = talk.with_chapters(map(_avoid_details, talk.chapters))
@@ -118,15 +119,14 @@ def render_slides_job(session: Session, look: Look, page_url: str = "") -> Job[S
     return Slides(html, 1 + step_count + bool(reopening), warnings)
 
 
-def _describe_reopening(session: Session, page_url: str) -> dict[str, str]:
-    """Return the `command`, `file_url`, and `web_url` that reopen a session, or {} if it has the user's own files."""
+def _describe_reopening(session: Session, talk: Talk, page_url: str) -> dict[str, str]:
+    """Return the `command`, `file_url`, and `web_url` that reopen a talk, or {} if it has the user's own files."""
     if not isinstance(session, Simulation):
         command = f"totemviz replay --example {session.example_name}"
         return {"command": command, "file_url": "", "web_url": ""} if session.example_name else {}
-    scenario = serialize_session(session)
+    scenario = create_handout(session, talk)
     if describe_private_data(scenario):
         return {}
-    scenario = remove_detours(scenario)
     return {
         "command": "totemviz talk.toml",
         "file_url": "data:application/toml;base64," + base64.b64encode(dump_scenario(scenario).encode()).decode(),
