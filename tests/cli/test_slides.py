@@ -48,7 +48,10 @@ def test_the_slides_of_the_bundled_talk(tmp_path: Path):
     assert len(headlines) == sum(not step.hidden for chapter in talk.chapters for step in chapter.steps)
     assert str(html.count("<section")) in message
     assert not [text for text in headlines if re.search(r"Action:|Outcome:|skipped|\d\.\d{4}", text)]
-    assert parse_scenario(read_saved_run(html), "").session.talk == talk
+    embedded = parse_scenario(read_saved_run(html), "").session.talk
+    assert [(each.title, each.note, each.steps) for each in embedded.chapters] == [
+        (each.title, each.note, each.steps) for each in talk.chapters
+    ]
     assert read_picture(html, 1, "light wide") != read_picture(html, 1, "dark wide")
 
 

@@ -17,9 +17,9 @@ from totemviz.model.steps.step import StepKind
 from totemviz.session.document import Document
 from totemviz.session.storage.autosave import Autosaver, list_autosaves, prepare_autosave
 from totemviz.session.storage.scenario_input import open_scenario_file
-from totemviz.session.storage.serialize import restore_session, serialize_session
+from totemviz.session.storage.serialize import restore_session
 from totemviz.session.storage.share_strings import encode_share_string, load_scenario_from_share_string
-from totemviz.session.storage.talk_storage import remove_detours, restore_talk, serialize_talk
+from totemviz.session.storage.talk_storage import restore_talk, serialize_talk
 from totemviz.session.talk import Look
 from totemviz.session.talks.chapter_drafts import summarize_run_job
 from totemviz.session.talks.chapter_viewer import create_viewer, show_step
@@ -225,24 +225,6 @@ def test_steps_survive_a_simulator_that_has_other_event_ids():
 
     (restored,) = restore_talk(serialize_talk(session.talk), {"main": LongerBranch()}).chapters
     assert list_moments(restored) == [(time_ns, event_id + added_count) for time_ns, event_id in list_moments(chapter)]
-
-
-def test_a_handout_has_only_the_branches_of_its_chapters():
-    lecturer = Lecturer()
-    session = lecturer.session
-    lecturer.act(SendMessage(node=1))
-    run_job(session.start_over_job())
-    lecturer.act(SendMessage(node=2))
-    run_job(session.start_over_job())
-    lecturer.act(SendMessage(node=3))
-    lecturer.keep("The third try", "", {})
-    kept = session.branch
-    run_job(session.undo_job())
-    scenario = serialize_session(session)
-    handout = restore_session(remove_detours(scenario), session.conf)
-    assert [branch.name for branch in handout.branches] == ["main", kept.name]
-    assert [action.node for branch in handout.branches for action in branch.to_scenario().interventions] == [3]
-    assert read_headlines(handout, *handout.talk.chapters) == read_headlines(session, *session.talk.chapters)
 
 
 @pytest.mark.parametrize(

@@ -139,11 +139,11 @@ class Disk:
             operation.apply(self._vfs.files)
         return [operation.io for operation in operations]
 
-    def export(self, name: str) -> bytes:
+    def export(self, name: str, *, vacuum: bool = False) -> bytes:
         """Return the SQLite database `name` as one self-contained file, with its write-ahead log merged into it.
 
-        The result reflects the page cache, so it excludes operations that haven't completed. Raises `FileNotFoundError`
-        if the database doesn't exist.
+        The result reflects the page cache, so it excludes operations that haven't completed. `vacuum` drops the
+        remains of deleted rows. Raises `FileNotFoundError` if the database doesn't exist.
         """
         cache = self._build_page_cache()
         if name not in cache:
@@ -151,6 +151,8 @@ class Disk:
         scratch = Disk(self.profile, Random(0), cache)
         connection = scratch.connect(name)
         connection.execute("PRAGMA locking_mode=EXCLUSIVE").fetchall()
+        if vacuum:
+            connection.execute("VACUUM")
         busy, frames, checkpointed = connection.execute("PRAGMA wal_checkpoint(TRUNCATE)").fetchall()[0]
         if busy or frames != checkpointed:
             raise RuntimeError("SQLite didn't checkpoint the WAL into the database")

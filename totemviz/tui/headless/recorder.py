@@ -53,7 +53,7 @@ class ScreenRecorder:
         screen = self.app.simulator
         workspace = self.app.workspace
         keyframes = choose_keyframes(workspace.stepper, events)
-        self.frames += run_job(capture_keyframes_job(screen, workspace, keyframes, screen.redraw_for_export))
+        self.frames += run_job(capture_keyframes_job(screen, keyframes))
 
     def render(self, title: str, *, still_index: int = -1) -> str:
         """Return the frames as an animated SVG image that pauses at its end, or the current screen if there are none.
