@@ -40,7 +40,7 @@ def write_atomic(
         overwrite: Replace an existing file. Otherwise, that file is kept, and `content` is discarded.
 
     Raises:
-        OSError: The write failed. The error names `path`, and the old file is unchanged.
+        OSError: The file is read-only, or the write failed. The error names `path`, and the old file is unchanged.
     """
     if not overwrite and os.path.lexists(path):
         return
@@ -52,6 +52,7 @@ def write_atomic(
         with add_path_to_errors(path), path.open("wb") as file:
             file.writelines(chunks)
         return
+    refuse_read_only(path)
     import tempfile  # noqa: PLC0415 - slow to import
 
     target = Path(os.path.realpath(path))
@@ -83,6 +84,15 @@ def _choose_permissions(path: Path) -> int:
     return 0o666 & ~umask
 
 
+def refuse_read_only(path: Path | str) -> None:
+    """Raise `OSError` if a regular file is read-only. A rename would ignore that, and so does root's access."""
+    if not os.path.isfile(path):
+        return
+    has_write_bit = os.stat(path).st_mode & (stat.S_IWUSR | stat.S_IWGRP | stat.S_IWOTH)
+    if not has_write_bit or not os.access(path, os.W_OK):
+        raise OSError(errno.EACCES, "The file is read-only", str(path))
+
+
 def check_output_path(name: str, *, overwrite: bool) -> None:
     """Fail early if an output file can't be written. Nothing is created.
 
@@ -91,7 +101,7 @@ def check_output_path(name: str, *, overwrite: bool) -> None:
         overwrite: Allow an existing, non-empty file.
 
     Raises:
-        OSError: The path is a directory, or its parent is missing or not writable.
+        OSError: The path is a directory or a read-only file, or its parent is missing or not writable.
         UserError: The file exists and isn't empty, and `overwrite` is false.
     """
     is_pipe_or_device = os.path.exists(name) and not os.path.isfile(name) and not os.path.isdir(name)
@@ -103,6 +113,7 @@ def check_output_path(name: str, *, overwrite: bool) -> None:
     if not path.parent.is_dir():
         raise _make_os_error(errno.ENOENT, name)
     check_directory_writable(path.parent, name)
+    refuse_read_only(name)
     has_content = path.is_file() and path.stat().st_size > 0
     if has_content and not overwrite:
         raise UserError(f"{name} already exists. Use a different file name, or add --force to overwrite it.")

@@ -5,9 +5,15 @@ import os
 from pathlib import Path
 from typing import NamedTuple
 
+from totemviz.fileio.input_streams import decode_text
+from totemviz.sim.scenario_limits import MAX_SCENARIO_BYTES
+
 
 class Document(NamedTuple):
-    """The absolute `path` of a saved run, and the `digest` of its content when totemviz last read or wrote it."""
+    """The absolute `path` of a saved run, and the `digest` of its text when totemviz last read or wrote it.
+
+    The text is as `decode_text` returns it, so line ends and a byte order mark make no difference.
+    """
 
     path: str
     digest: str
@@ -23,6 +29,7 @@ class Document(NamedTuple):
             return not os.path.lexists(self.path)
         try:
             with open(self.path, "rb") as file:
-                return hashlib.file_digest(file, "sha256").hexdigest() == self.digest
+                text = decode_text(file.read(MAX_SCENARIO_BYTES + 1))
         except OSError:
             return False
+        return self.from_text(Path(self.path), text).digest == self.digest

@@ -26,7 +26,7 @@ import msgspec
 from totemviz.events.events import ClockSet, NodeAdded, ProcessStarted, RunStarted
 from totemviz.events.logcatalog.matcher import COROSYNC, PMXCFS, identify_process
 from totemviz.events.timeline import Timeline
-from totemviz.fileio.atomic import write_atomic
+from totemviz.fileio.atomic import refuse_read_only, write_atomic
 from totemviz.protocols.totem.effects import Log, LogLevel
 from totemviz.sanitize import escape_controls
 from totemviz.units import US
@@ -134,6 +134,8 @@ def write_logs(timeline: Timeline, directory: Path, epoch_s: int, since_ns: int 
         lines_by_file.setdefault(f"{line.process}-{node}.log", []).append(f"{text}\n")
     directory.mkdir(parents=True, exist_ok=True)
     paths = [directory / name for name in sorted(lines_by_file)]
+    for path in paths:  # Otherwise, the directory could end up with logs of two runs.
+        refuse_read_only(path)
     for path in paths:
         write_atomic(path, "".join(lines_by_file[path.name]))
     return paths
