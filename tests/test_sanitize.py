@@ -3,18 +3,26 @@
 import ast
 import io
 import json
+import re
 from pathlib import Path
 
 import pytest
+from rich.cells import cell_len
 
 import totemviz
 from tests import commands
-from totemviz.sanitize import SanitizingStream, escape_controls, escape_controls_multiline
+from totemviz.sanitize import SanitizingStream, escape_controls, escape_controls_multiline, sanitize_paste
+from totemviz.views.drawing.canvas import Canvas
+from totemviz.views.drawing.palette import create_palette
+from totemviz.views.drawing.text import fit_text
+from totemviz.views.drawing.theme import DARK
+from totemviz.views.svg.glyph_paths import CELL_WIDTH_PX
+from totemviz.views.svg.renderer import render_canvas_svg
 
 PACKAGE = Path(totemviz.__file__).parent
 
-HOSTILE = "\x1b]52;c;Y3VybA==\x07\r\x9b2J\x7f\u202e\u2066\u200b\u2028\ufeff\U000e0041\ud800"
-"""One of each: a clipboard sequence, CR, C1, DEL, bidi, invisible, line separator, and surrogate."""
+HOSTILE = "\x1b]52;c;Y3VybA==\x07\r\x9b2J\x7f\u202e\u2066\u200f\u2028\ud800"
+"""One of each: a clipboard sequence, CR, C1, DEL, bidi, line separator, and surrogate."""
 
 ALLOWED_WRITERS = {
     "sanitize.py",
@@ -42,7 +50,7 @@ ALLOWED_SUBPROCESS_USERS = {"version.py"}
 """The modules that run another program and capture its output."""
 
 
-def test_control_and_invisible_characters_are_escaped_as_in_json():
+def test_control_characters_are_escaped_as_in_json():
     assert escape_controls("a\x1b[2J\n\u202eb\x9b") == r"a\u001b[2J\n\u202eb\u009b"
     assert escape_controls_multiline("a\n\tb\rc") == "a\n\tb\\rc"
     assert escape_controls(HOSTILE).isprintable()
@@ -50,6 +58,39 @@ def test_control_and_invisible_characters_are_escaped_as_in_json():
     printable = "Zoë, 東京, ⏳ ✖ … “pve1”"
     assert escape_controls(printable) == printable
     assert json.loads(escape_controls(json.dumps([HOSTILE], ensure_ascii=False))) == [HOSTILE]
+
+
+TYPED_WIDTHS = {
+    "\u26a0\ufe0f": 2,  # A warning sign.
+    "1\ufe0f\u20e3": 2,  # A keycap.
+    "\U0001f469\U0001f3fd\u200d\U0001f4bb": 2,  # A technologist with a skin tone.
+    "\U0001f1e9\U0001f1ea": 2,  # The flag of Germany.
+    "\U0001f3f4\U000e0067\U000e0062\U000e0073\U000e0063\U000e0074\U000e007f": 2,  # The flag of Scotland.
+    "\u845b\U000e0100": 2,  # A variant of a kanji.
+    "\u0645\u06cc\u200c\u0631\u0648\u062f \u0647\u0645": 8,  # Persian.
+    "\u0915\u094d\u200c\u0937": 2,  # Devanagari.
+    "Zoe\u0308": 3,  # An umlaut, as macOS writes it in file names.
+}
+
+
+@pytest.mark.parametrize(("text", "width"), TYPED_WIDTHS.items(), ids=range(len(TYPED_WIDTHS)))
+def test_text_appears_as_typed_and_keeps_the_columns(text, width):
+    assert escape_controls(f"{text}\xa0!") == sanitize_paste(f"\ufeff{text}\xa0!\n") == f"{text}\xa0!"
+    canvas = Canvas(16, 1)
+    canvas.put(12, 0, "end")
+    assert canvas.put(1, 0, text) == 1 + width
+    assert canvas.get_text(0) == f" {text}{' ' * (11 - width)}end "
+    assert [cell_len(fit_text(text * 9, room)) for room in range(9)] == list(range(9))
+    svg = render_canvas_svg(canvas, create_palette(DARK), "")
+    pieces = re.findall(r'<text x="(\d+)"[^>]*>([^<]*)', svg)
+    assert pieces == [(str(CELL_WIDTH_PX), text), (str(12 * CELL_WIDTH_PX), "end")]
+
+
+@pytest.mark.parametrize("text", ["a\u200d", "\u200da", "\ufe0f", "\u0301a", "東e\u0301", "a\u200d\u200d"])
+def test_a_stray_joiner_or_accent_does_not_shift_a_row(text):
+    canvas = Canvas(8, 1)
+    canvas.put(1, 0, text)
+    assert cell_len(canvas.get_text(0)) == 8
 
 
 def test_sanitizing_stream_escapes_text_and_bytes():

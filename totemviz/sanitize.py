@@ -1,8 +1,8 @@
 """Escaping of control characters, so that untrusted text never reaches the terminal raw.
 
 Terminals interpret escape sequences, so a crafted node name could move the cursor, set the clipboard, or overwrite the
-previous line. This module replaces every control character and invisible character with its JSON escape sequence, which
-also keeps valid JSON valid.
+previous line. This module replaces every character that can control a terminal or reorder text with its JSON escape
+sequence, which also keeps valid JSON valid. Other invisible characters stay, because emoji and many scripts need them.
 
 `install_sanitizer` applies the escaping to standard output and standard error. In the TUI,
 `totemviz.tui.terminal.line_filters` applies it to every line that is drawn.
@@ -14,17 +14,17 @@ import re
 import sys
 from typing import Any, TextIO
 
-_CONTROL_CHARS = r"\x00-\x1f\x7f-\x9f\u2028\u2029\ufff9-\ufffb\ud800-\udfff"
-"""C0 and C1 controls, DEL, line separators, annotation marks, and surrogates (which can't be encoded)."""
+_CONTROL_CHARS = r"\x00-\x1f\x7f-\x9f\u2028\u2029\ud800-\udfff"
+"""C0 and C1 controls, DEL, line separators, and surrogates (which can't be encoded)."""
 
-_INVISIBLE_CHARS = (
-    r"\xad\u034f\u061c\u115f\u1160\u17b4\u17b5\u180b-\u180f\u200b-\u200f\u202a-\u202e\u2060-\u206f\u3164\ufe00-\ufe0f"
-    r"\ufeff\uffa0\U0001bca0-\U0001bca3\U0001d173-\U0001d17a\U000e0000-\U000e0fff"
-)
-"""Unicode's default-ignorable code points, which can reverse text or make two names look the same."""
+_BIDI_CONTROLS = r"\u061c\u200e\u200f\u202a-\u202e\u2066-\u2069"
+"""The characters with Unicode's property Bidi_Control, which can reorder text."""
 
-_UNSAFE = re.compile(f"[{_CONTROL_CHARS}{_INVISIBLE_CHARS}]")
-_UNSAFE_IN_MULTILINE = re.compile(f"(?![\t\n])[{_CONTROL_CHARS}{_INVISIBLE_CHARS}]")
+_UNSAFE = re.compile(f"[{_CONTROL_CHARS}{_BIDI_CONTROLS}]")
+_UNSAFE_IN_MULTILINE = re.compile(f"(?![\t\n])[{_CONTROL_CHARS}{_BIDI_CONTROLS}]")
+
+_PASTE_DEBRIS = re.compile(r"[\xad\u200b\ufeff]")
+"""Matches the line-breaking hints of web pages and a byte order mark, which would spoil a pasted path or value."""
 
 
 def _escape_match(match: re.Match[str]) -> str:
@@ -34,7 +34,7 @@ def _escape_match(match: re.Match[str]) -> str:
 
 
 def escape_controls(text: str) -> str:
-    """Escape all control and invisible characters in `text`, including newlines and tabs.
+    """Escape all control characters in `text`, including newlines and tabs.
 
     Each character is replaced by its JSON escape sequence, so that it can't affect the terminal. Escaping the result
     again doesn't change it.
@@ -43,16 +43,16 @@ def escape_controls(text: str) -> str:
 
 
 def escape_controls_multiline(text: str) -> str:
-    """Replace the control and invisible characters in `text` with JSON escape sequences, except newlines and tabs."""
+    """Replace the control characters in `text` with JSON escape sequences, except newlines and tabs."""
     return text if text.isascii() and text.isprintable() else _UNSAFE_IN_MULTILINE.sub(_escape_match, text)
 
 
 def sanitize_paste(text: str) -> str:
     """Convert pasted text to a single line.
 
-    Newlines and tabs become spaces. Other control and invisible characters, and surrounding whitespace, are removed.
+    Newlines and tabs become spaces. Other control characters, `_PASTE_DEBRIS`, and surrounding whitespace are removed.
     """
-    return _UNSAFE.sub(lambda match: " " if match[0] in "\t\n\r" else "", text.strip())
+    return _UNSAFE.sub(lambda match: " " if match[0] in "\t\n\r" else "", _PASTE_DEBRIS.sub("", text).strip())
 
 
 class SanitizingStream(io.TextIOBase):

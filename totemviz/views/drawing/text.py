@@ -8,7 +8,7 @@ from functools import lru_cache
 from io import StringIO
 from itertools import zip_longest
 
-from rich.cells import cell_len, set_cell_size
+from rich.cells import cell_len, set_cell_size, split_graphemes
 from rich.console import Console
 from rich.text import Text
 
@@ -21,6 +21,14 @@ type Line = list[Span]
 
 _CONSOLE = Console(file=StringIO())
 """Rich needs a console to wrap text. Nothing is printed to it."""
+
+
+def split_symbols(text: str) -> list[str]:
+    """Split text into symbols of one or two cells, such as a letter with its accents, or an emoji sequence."""
+    if text.isascii() or all(cell_len(character) == 1 for character in set(text)):
+        return list(text)
+    spans, _ = split_graphemes(text)
+    return [text[start:end] for start, end, width in spans if width]
 
 
 def choose_label(labels: Iterable[str], width: int) -> str:
