@@ -27,6 +27,7 @@ from totemviz.sanitize import escape_controls
 from totemviz.views.drawing.canvas import Canvas
 from totemviz.views.drawing.geometry import Region
 from totemviz.views.drawing.palette import Palette
+from totemviz.views.drawing.text import split_symbols
 from totemviz.views.svg.glyph_paths import (
     CELL_HEIGHT_PX,
     CELL_WIDTH_PX,
@@ -43,8 +44,12 @@ BASELINE_PX = 14
 _DIM_BACKGROUND_SHARE = 0.35
 
 _WORD = r"[!-~¡-ſ]+"  # Printable ASCII, Latin-1, and Latin Extended-A.
-_TEXT_PIECE = re.compile(rf"(?P<words>{_WORD}(?: {_WORD})*)|(?P<graphic>[─-▟⠀-⣿])(?P=graphic)*|\S")
-"""Matches Latin words, repetitions of a graphic character, or one other character, whose width depends on the font."""
+_SHAPED_WORD = r"[\u0590-\u109f\u1780-\u17ff\ufb1d-\ufdff\ufe70-\ufefc]+"  # Hebrew, Arabic, and South Asian scripts.
+_TEXT_PIECE = re.compile(
+    rf"{_WORD}(?: {_WORD})*|(?P<shaped>{_SHAPED_WORD}(?: {_SHAPED_WORD})*)|(?P<graphic>[─-▟⠀-⣿])(?P=graphic)*"
+    r"|[\U0001f1e6-\U0001f1ff]{2}|\S"
+)
+"""Matches words, repetitions of a graphic character, a flag, or one other symbol, whose width depends on the font."""
 
 type Rows = Sequence[Iterable[Segment]]
 
@@ -185,15 +190,18 @@ def _draw_runs(runs: list[_Run], page_color: str) -> Iterator[_Shape]:
             rectangle = build_rectangle_path(0, 0, sum(cell_len(run.text) for run in adjacent), 1)
             yield _place_path(_Layer.BACKGROUND, rectangle, adjacent[0].column, row, background)
     for run in runs:
-        for match in _TEXT_PIECE.finditer(run.text):
-            text = match[0]
-            column = run.column + cell_len(run.text[: match.start()])
-            paths = build_glyph_paths(text[0], count=len(text))
+        symbols = split_symbols(run.text)
+        for match in _TEXT_PIECE.finditer("".join(symbol[0] for symbol in symbols)):
+            text = "".join(symbols[match.start() : match.end()])
+            column = run.column + cell_len("".join(symbols[: match.start()]))
+            paths = build_glyph_paths(text[0], count=len(match[0]))
             if paths is not None:
                 yield from (_place_path(_Layer.GRAPHICS, path, column, run.row, run.color) for path in paths)
                 continue
             # The viewer's font might be wider or narrower than the grid.
-            length = f' textLength="{cell_len(text) * CELL_WIDTH_PX}"' if len(text) > 1 else ""
+            length = f' textLength="{cell_len(text) * CELL_WIDTH_PX}"' if len(match[0]) > 1 else ""
+            if match["shaped"]:  # Spacing would tear joined letters apart.
+                length += ' lengthAdjust="spacingAndGlyphs"'
             position = f'x="{column * CELL_WIDTH_PX}" y="{run.row * CELL_HEIGHT_PX + BASELINE_PX}"'
             markup = f"<text {position}{length}>{_escape_text(text)}</text>"
             yield _Shape(_Layer.TEXT, f'fill="{run.color}"{run.font}', markup)
