@@ -241,8 +241,6 @@ def save_theme(name: str) -> None:
     template = format_settings(Settings(), "# ")
     if not os.path.lexists(path):
         write_private_file(path, template)
-    if path.exists() and not os.access(path, os.W_OK):  # An atomic write would ignore the file's permissions.
-        raise UserError(f"{path} is read-only.")
     text = read_small_text(path)
     file = parse_toml(text, path, dict[str, Any], _SettingsError, lambda _: "")
     read_format_number(file, SETTINGS_FORMAT, path)
