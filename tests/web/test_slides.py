@@ -21,6 +21,8 @@ pytestmark = BROWSER_TEST
 
 MARKUP = '</title></script></template><img src="x.png" onerror="document.title=1"><b>{{ 1 }} &amp;'
 
+PHONE = {"viewport": {"width": 360, "height": 740}, "has_touch": True, "is_mobile": True}
+
 READ_THEME_JS = """[
     getComputedStyle(document.body).backgroundColor, document.querySelector(".current figure").dataset.variant
 ]"""
@@ -44,7 +46,7 @@ def slides_file(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 
 @contextmanager
-def open_slides(path: Path, **device) -> Iterator:
+def open_slides(path: Path, site_scheme: str = "", **device) -> Iterator:
     """Open the slides, and check afterward that they have made no request and caused no error."""
     from playwright.sync_api import sync_playwright
 
@@ -54,6 +56,7 @@ def open_slides(path: Path, **device) -> Iterator:
         page.on("request", lambda request: requests.append(request.url))
         page.on("pageerror", errors.append)
         page.on("console", lambda message: errors.append(message.text))
+        page.add_init_script(f"localStorage.setItem('totemviz-color-scheme', '{site_scheme}')")
         page.goto(path.as_uri())
         yield page
     assert (requests, errors) == ([path.as_uri()], [])
@@ -94,7 +97,7 @@ def test_keys_markup_themes_and_the_handout(slides_file: Path):
 
 
 def test_a_phone_taps_through_every_slide(slides_file: Path):
-    with open_slides(slides_file, viewport={"width": 360, "height": 740}, has_touch=True, is_mobile=True) as page:
+    with open_slides(slides_file, **PHONE) as page:
         headlines = []
         slide_count = page.locator("section").count()
         page.touchscreen.tap(350, 20)
@@ -110,6 +113,30 @@ def test_a_phone_taps_through_every_slide(slides_file: Path):
         assert get_number(page) == slide_count - 1
         page.tap("nav a:nth-child(3)")
         page.wait_for_selector("#chapter-3.current")
+
+
+def swipe(page, *points: tuple[int, int]) -> None:
+    """Drag a finger through the points, as the browser itself sees it, so that its own gestures apply too."""
+    devtools = page.context.new_cdp_session(page)
+    for index, (x, y) in enumerate(points):
+        touch = {"type": "touchMove" if index else "touchStart", "touchPoints": [{"x": x, "y": y}]}
+        devtools.send("Input.dispatchTouchEvent", touch)
+    devtools.send("Input.dispatchTouchEvent", {"type": "touchEnd", "touchPoints": []})
+
+
+def test_a_phone_follows_the_cover_and_swipes_in_the_sites_dark_mode(slides_file: Path):
+    rightward = [(x, 400) for x in range(10, 350, 20)]
+    with open_slides(slides_file, "dark", **PHONE) as page:
+        page.tap(".current li:nth-child(2) a")  # This also gives Back a place to go to, which is the cover.
+        page.wait_for_selector("#chapter-2.current")
+        assert page.evaluate(READ_THEME_JS)[1] == "dark narrow"
+        first = get_number(page)
+        numbers = []
+        for points in (rightward[::-1], [(200 + y // 8, y) for y in range(200, 600, 40)], rightward, rightward):
+            swipe(page, *points)
+            numbers.append(get_number(page) - first)
+        assert numbers == [1, 1, 0, -1]
+        assert page.evaluate("navigation.canGoForward") is False
 
 
 def test_the_websites_slides_open_the_talk_which_can_be_exported_again(site: Path):

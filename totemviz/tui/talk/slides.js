@@ -7,7 +7,9 @@ const findSlide = hash => slides.findIndex(slide => `#${slide.id}` === hash);
 const chapterStarts = chapterLinks.map(link => findSlide(link.hash));
 const isNarrow = matchMedia("(max-width: 700px) and (orientation: portrait)");
 const prefersDark = matchMedia("(prefers-color-scheme: dark)");
+const MIN_SWIPE_PX = 40;
 let current = 0;
+let swipeStart = null;
 
 const FIT_STYLE = new CSSStyleSheet();
 FIT_STYLE.replaceSync("svg { height: 100%; }");
@@ -47,6 +49,17 @@ function setDark(isDark) {
     show(current);
 }
 
+/** Return whether to begin in dark mode. On the website, color-scheme.js stores the visitor's choice. */
+function startsDark() {
+    try {
+        const choice = localStorage.getItem("totemviz-color-scheme");
+        if (choice) return choice === "dark";
+    } catch {
+        // Storage is blocked.
+    }
+    return prefersDark.matches;
+}
+
 const switchTheme = () => setDark(!root.classList.contains("dark"));
 
 function findTarget(event) {
@@ -74,6 +87,15 @@ document.querySelector("main").addEventListener("click", event => {
     const isSelecting = !getSelection().isCollapsed;
     if (!event.target.closest("a, code") && !isSelecting) show(current + (event.clientX < innerWidth / 3 ? -1 : 1));
 });
+addEventListener("touchstart", ({ touches }) => {
+    const isZooming = touches.length > 1 || visualViewport.scale > 1;
+    swipeStart = isZooming ? null : touches[0];
+});
+addEventListener("touchend", ({ changedTouches: [end] }) => {
+    if (!swipeStart) return;
+    const [right, down] = [end.clientX - swipeStart.clientX, end.clientY - swipeStart.clientY];
+    if (Math.abs(right) > Math.max(MIN_SWIPE_PX, Math.abs(down))) show(current - Math.sign(right));
+});
 document.querySelector("nav button").addEventListener("click", switchTheme);
 addEventListener("hashchange", followLink);
 addEventListener("beforeprint", () => slides.forEach(slide => drawPicture(slide, "light wide")));
@@ -82,5 +104,5 @@ isNarrow.addEventListener("change", () => show(current));
 prefersDark.addEventListener("change", () => setDark(prefersDark.matches));
 
 root.classList.add("live");
-root.classList.toggle("dark", prefersDark.matches);
+root.classList.toggle("dark", startsDark());
 followLink();
