@@ -134,7 +134,7 @@ def list_assignment_paths() -> dict[str, Path]:
 def find_assignment_path(name: str) -> Path:
     """Return the file for a bundled assignment's name or a path that ends with `.toml`, or raise `UserError`."""
     paths = list_assignment_paths()
-    if name not in paths and not name.endswith(".toml"):
+    if name not in paths and not name.lower().endswith(".toml"):
         raise UserError(f"There is no assignment {name!r}; {suggest_names(paths, name)}, or the path of a .toml file.")
     return paths.get(name, Path(name))
 

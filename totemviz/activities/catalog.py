@@ -30,7 +30,7 @@ def find_lesson(name: str) -> Lesson:
     Raises:
         LessonError: The lesson doesn't exist or is invalid.
     """
-    if name.endswith(".toml"):
+    if name.lower().endswith(".toml"):
         return load_lesson(Path(name))
     if name.startswith(CHALLENGE_PREFIX):
         return _find_challenge(name)
@@ -67,7 +67,7 @@ def find_level(name: str) -> Level | None:
 
 def _is_level_file(name: str) -> bool:
     try:
-        return name.endswith(".toml") and bool(LEVEL_LINE.search(read_small_text(name)))
+        return name.lower().endswith(".toml") and bool(LEVEL_LINE.search(read_small_text(name)))
     except OSError, UserError:  # `find_lesson` reports a file that can't be read.
         return False
 

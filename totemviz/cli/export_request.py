@@ -78,7 +78,7 @@ def check_output_paths(request: ExportOptions, images: SvgOptions, inputs: list[
             warn(f"Warning: {name} will be an SVG image. To open it, use a name that ends in .svg.")
     if request.logs is not None:
         check_directory_writable(Path(request.logs), request.logs)
-        has_logs = any(Path(request.logs).glob("*.log"))
+        has_logs = any(Path(request.logs).glob("*.log", case_sensitive=False))
         if has_logs and not request.force:
             raise UserError(f"{request.logs} already contains log files. Use a different directory, or add --force.")
 

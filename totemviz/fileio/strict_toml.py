@@ -6,6 +6,7 @@ exhaust memory is rejected before parsing.
 
 import re
 import tomllib
+import unicodedata
 from collections.abc import Callable
 from typing import Any
 
@@ -22,6 +23,9 @@ MAX_ERROR_LENGTH = 400
 
 _LONG_KEY = re.compile(r"(?:^|[\[{,])[ \t]*(?:[\w\"'-]+[ \t]*\.[ \t]*){16}", re.MULTILINE)
 """Matches a dotted key with so many parts that the parser's quadratic running time matters."""
+
+_TYPOGRAPHIC_CATEGORIES = ("Z", "P", "Sm", "Sk", "Cf")
+"""The Unicode categories of spaces, punctuation, mathematical signs, accents, and invisible characters."""
 
 _TABLE_HEADER = re.compile(r"\s*(\[\[?)\s*([\w.\-]+)\s*\]")
 _ASSIGNED_KEY = re.compile(r"\s*([\w\-\"']+)\s*=")
@@ -112,15 +116,24 @@ def _load_document(text: str, path: object, error_type: type[UserError]) -> Any:
     try:
         return tomllib.loads(text)
     except tomllib.TOMLDecodeError as error:
-        match = re.search(r"\(at line (\d+), column \d+\)", str(error))
-        last_line = text.count("\n") + 1  # An error at the end of the document has no line number.
-        line = match[1] if match else last_line
-        message = re.sub(r"\s*\(at .*\)", "", str(error))
-        raise error_type(f"{path}:{line}: {_truncate(message)}; fix the TOML syntax") from None
+        raise error_type(f"{path}:{error.lineno}: {_describe_syntax_error(error)}") from None
     except ValueError:
         raise error_type(f"{path}:1: a number has too many digits; use a smaller number") from None
     except RecursionError:
         raise error_type(f"{path}:1: arrays or tables are nested too deeply; remove some brackets") from None
+
+
+def _describe_syntax_error(error: tomllib.TOMLDecodeError) -> str:
+    """Return the problem and the fix. A character from a web page or a word processor is hard to see, so name it."""
+    before = error.doc[error.pos - error.colno + 1 : error.pos]
+    rest, _, _ = error.doc[error.pos :].partition("\n")
+    # If a curly quote closes a string, the parser fails only at the end of the line.
+    suspects = rest[:1] or reversed(re.findall("[‘’“”]", before))
+    for character in suspects:
+        if not character.isascii() and unicodedata.category(character).startswith(_TYPOGRAPHIC_CATEGORIES):
+            name = f"{unicodedata.name(character).lower()} (U+{ord(character):04X})"
+            return f"TOML doesn't allow the {name} here; retype the line with plain spaces and punctuation"
+    return f"{_truncate(error.msg)}; fix the TOML syntax"
 
 
 def _truncate(message: str) -> str:
@@ -153,6 +166,13 @@ TYPE_DESCRIPTIONS = {
 }
 """Plain-English descriptions of the type names in msgspec errors."""
 
+_LENGTH_ERRORS = {
+    ("array", "<="): "there are too many {name}; use at most {length}",
+    ("array", ">="): "there are too few {name}; use at least {length}",
+    ("str", "<="): "the text of {name} is too long; use at most {length} characters",
+    ("str", ">="): "the text of {name} is too short; use {length} or more characters",
+}
+
 
 def parse_validation_error(error_text: str) -> tuple[str, list[str]]:
     """Split a msgspec error into a plain-English message and a key path.
@@ -160,12 +180,16 @@ def parse_validation_error(error_text: str) -> tuple[str, list[str]]:
     For example, the location `$.interventions[1].node` becomes `["interventions", "1", "node"]`.
     """
     message, _, location = error_text.partition(" - at ")
+    key_path = re.findall(r"[A-Za-z_][A-Za-z_0-9]*|\d+", location.strip("`").removeprefix("$"))
+    names = [key for key in key_path if not key.isdecimal()]  # The other keys are list indexes.
+    if names and (limit := re.fullmatch(r"Expected `(array|str)` of length ([<>]=) (\d+)", message)):
+        kind, comparison, length = limit.groups()
+        return _LENGTH_ERRORS[kind, comparison].format(name=names[-1], length=length), key_path
     message = re.sub(
         r"Expected `(\w+)`(, got `\w+`)?",
         lambda expected: f"write {TYPE_DESCRIPTIONS.get(expected[1], expected[1])}",
         message,
     )
-    key_path = re.findall(r"[A-Za-z_][A-Za-z_0-9]*|\d+", location.strip("`").removeprefix("$"))
     if match := re.search(r"unknown field `(.*)`", message):
         key_path.append(match[1])
     return message, key_path

@@ -222,7 +222,7 @@ def find_dial(name: str, cluster: Scenario | None = None, *, allows_ha: bool = T
         UserError: The dial doesn't exist, is invalid, or doesn't fit `cluster`.
         OSError: The file can't be read.
     """
-    if name.endswith(".toml"):
+    if name.lower().endswith(".toml"):
         path = Path(name)
     elif name in list_dial_names():
         path = find_lessons_dir() / "dials" / f"{name}.toml"

@@ -67,7 +67,7 @@ def resembles_share_string(text: str) -> bool:
 
     The name of a TOML file doesn't count. Use this to choose an error message after `is_share_string` has failed.
     """
-    return re.match(r"totemviz\d*[.:]", text.strip()) is not None and not text.strip().endswith(".toml")
+    return re.match(r"totemviz\d*[.:]", text.strip()) is not None and not text.strip().lower().endswith(".toml")
 
 
 def load_scenario_from_share_string(text: str) -> tuple[Scenario, CorosyncConf]:
