@@ -27,6 +27,7 @@ _LONG_KEY = re.compile(r"(?:^|[\[{,])[ \t]*(?:[\w\"'-]+[ \t]*\.[ \t]*){16}", re.
 _TYPOGRAPHIC_CATEGORIES = ("Z", "P", "Sm", "Sk", "Cf")
 """The Unicode categories of spaces, punctuation, mathematical signs, accents, and invisible characters."""
 
+_LENGTH_ERROR = re.compile(r"Expected `(array|str)` of length ([<>]=) (\d+)")
 _TABLE_HEADER = re.compile(r"\s*(\[\[?)\s*([\w.\-]+)\s*\]")
 _ASSIGNED_KEY = re.compile(r"\s*([\w\-\"']+)\s*=")
 
@@ -98,7 +99,8 @@ def parse_toml[T](
     except msgspec.ValidationError as error:
         message, key_path = parse_validation_error(str(error))
         line = find_line_number(text, key_path)
-        raise error_type(f"{path}:{line}: {_truncate(message)}{get_hint(message)}") from None
+        hint = "" if _LENGTH_ERROR.match(str(error)) else get_hint(message)  # That message already has the fix.
+        raise error_type(f"{path}:{line}: {_truncate(message)}{hint}") from None
 
 
 def escape_long_keys(text: str) -> str:
@@ -166,7 +168,7 @@ TYPE_DESCRIPTIONS = {
 }
 """Plain-English descriptions of the type names in msgspec errors."""
 
-_LENGTH_ERRORS = {
+_LENGTH_MESSAGES = {
     ("array", "<="): "there are too many {name}; use at most {length}",
     ("array", ">="): "there are too few {name}; use at least {length}",
     ("str", "<="): "the text of {name} is too long; use at most {length} characters",
@@ -182,9 +184,9 @@ def parse_validation_error(error_text: str) -> tuple[str, list[str]]:
     message, _, location = error_text.partition(" - at ")
     key_path = re.findall(r"[A-Za-z_][A-Za-z_0-9]*|\d+", location.strip("`").removeprefix("$"))
     names = [key for key in key_path if not key.isdecimal()]  # The other keys are list indexes.
-    if names and (limit := re.fullmatch(r"Expected `(array|str)` of length ([<>]=) (\d+)", message)):
+    if names and (limit := _LENGTH_ERROR.match(message)):
         kind, comparison, length = limit.groups()
-        return _LENGTH_ERRORS[kind, comparison].format(name=names[-1], length=length), key_path
+        return _LENGTH_MESSAGES[kind, comparison].format(name=names[-1], length=length), key_path
     message = re.sub(
         r"Expected `(\w+)`(, got `\w+`)?",
         lambda expected: f"write {TYPE_DESCRIPTIONS.get(expected[1], expected[1])}",
