@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 from dataclasses import replace
 from itertools import islice, pairwise
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import Any, NamedTuple, Protocol
 
 import msgspec
 from rich.segment import Segment
@@ -17,11 +17,10 @@ from totemviz.session.session import Session
 from totemviz.session.stepper import Stepper
 from totemviz.session.world_jobs import EVENTS_PER_CHUNK
 from totemviz.tui.terminal.textual_internals import render_screen
+from totemviz.tui.workspace.state import Workspace
 from totemviz.units import SECOND
+from totemviz.views.drawing.context import RenderContext
 from totemviz.views.svg.renderer import Frame
-
-if TYPE_CHECKING:
-    from totemviz.tui.simulator.workspace_screen import WorkspaceScreen
 
 MAX_FRAMES = 48
 WAIT_FRAMES = 2
@@ -31,6 +30,15 @@ WAIT_FRAMES = 2
 STEP_DURATION_S = 1.2
 TIME_LAPSE_DURATION_S = 0.4
 FINAL_DURATION_S = 4.0
+
+
+class ExportedScreen(Protocol):
+    """The part of the simulator's screen that an animation needs. `WorkspaceScreen` documents the members."""
+
+    workspace: Workspace
+    render_context: RenderContext | None
+
+    def redraw_for_export(self) -> None: ...
 
 
 class Keyframe(NamedTuple):
@@ -116,7 +124,7 @@ def _list_wait_frames(timeline: Timeline, before: Keyframe, after: Keyframe) -> 
 
 
 def capture_keyframes_job(
-    screen: WorkspaceScreen, keyframes: list[Keyframe], viewer: Session | None = None
+    screen: ExportedScreen, keyframes: list[Keyframe], viewer: Session | None = None
 ) -> Job[list[Frame]]:
     """Capture a screenshot at each of several points in time, and then restore the cursor.
 
@@ -144,7 +152,8 @@ def capture_keyframes_job(
         if drawn is not session and (context := screen.render_context) is not None:
             drawn.seek_exactly(session.moment)
             screen.render_context = msgspec.structs.replace(context, session=drawn, only_stage_changed=False)
-        screen.query("*").refresh()  # Some widgets would invalidate their rows only after this job has yielded.
+        # Some widgets would invalidate their rows only after this job has yielded.
+        workspace.screen.query("*").refresh()
 
     viewer = viewer or session
     # The Timeline view would otherwise be incomplete in the first frames.
@@ -154,7 +163,7 @@ def capture_keyframes_job(
         for keyframe in keyframes:
             yield len(frames) / len(keyframes)
             show(keyframe.moment, viewer, is_wait=keyframe.is_wait)
-            frames.append(Frame(capture_screen(screen), keyframe.duration_s))
+            frames.append(Frame(capture_screen(workspace.screen), keyframe.duration_s))
     finally:
         show(origin, session)
     return frames
