@@ -6,6 +6,7 @@ import pytest
 
 import totemviz
 from tests.commands import run_totemviz
+from tests.sim.first_runs import measure_first_run
 from totemviz.events.events import FileSystem
 from totemviz.sim.scenario import generate_proxmox_conf
 
@@ -16,7 +17,7 @@ MIXED = {1: "zfs", 2: "zfs"}
 @pytest.mark.parametrize(("node", "is_blocked"), [(2, False), (3, True)])
 def test_hung_disk_blocks_pmxcfs_at_once_only_on_the_node_with_ext4(node: int, is_blocked: bool) -> None:
     run = totemviz.simulate(filesystem=MIXED, faults=[f"disk_fault node={node} fault=stuck"]).advance("30s")
-    assert ("pmxcfs_blocked" in run.outcome().states_s) == is_blocked
+    assert ("pmxcfs_blocked" in measure_first_run(run).states_s) == is_blocked
 
 
 @pytest.mark.slow
@@ -36,7 +37,7 @@ def test_redundant_link_survives_a_failed_switch(
     tmp_path: Path, links: int, keeps_quorum: bool, has_own_conf: bool
 ) -> None:
     (conf := tmp_path / "corosync.conf").write_text(generate_proxmox_conf(3))
-    run = totemviz.simulate(conf=conf if has_own_conf else None, links=links, faults=["fail_switch duration=20s"])
+    run = totemviz.simulate(conf=conf if has_own_conf else None, links=links, faults=["fail_switch duration=20s at=5s"])
     assert bool(run.advance("15s").outcome().quorate) == keeps_quorum
 
 

@@ -10,6 +10,7 @@ import totemviz
 from tests.commands import run_totemviz
 from totemviz.api.run import create_simulation
 from totemviz.api.scenario_builder import ClusterOptions, build_scenario
+from totemviz.session.runs import second_run
 from totemviz.session.runs.variations import vary_scenario
 from totemviz.sim.interventions.disks import FillWal
 from totemviz.units import SECOND
@@ -75,7 +76,8 @@ def test_only_an_exact_level_can_be_lower_than_the_current_one(exact, expected_p
 
 
 @pytest.mark.slow
-def test_each_example_reproduces_its_run():
+def test_each_example_reproduces_its_run(monkeypatch):
+    monkeypatch.setattr(second_run, "plan_second_run", lambda _: None)  # It belongs to no group.
     fault = "stall_disk node=2 duration=3min at=30s"
     output = run_totemviz("run", "--filesystem", "zfs", "--fault", fault, "--shift", "1s", "--runs", 2, "--json")
     fenced, survived = json.loads(output.stdout)["groups"]

@@ -9,9 +9,11 @@ import totemviz
 from tests import invariants
 from tests.oracle.checks import check_world
 from tests.paths import ROOT
+from tests.sim.first_runs import measure_first_run
 from tests.stories.script import Line
 from totemviz.api.scenario_builder import ClusterOptions, build_scenario
 from totemviz.examples.recordings import find_recording
+from totemviz.model.outcomes.outcome import Outcome
 from totemviz.session.session import Session
 from totemviz.session.simulation import Simulation
 from totemviz.units import Duration
@@ -53,6 +55,10 @@ class Player:
             self.api.finish()
         else:
             self.move_to(self.session.now_ns)
+
+    def measure_outcome(self) -> Outcome:
+        """Return the outcome without the second run, which only a story that prints the outcome needs."""
+        return measure_first_run(self.api) if isinstance(self.api, totemviz.Run) else self.api.outcome()
 
     def list_violations(self) -> list[str]:
         """Check what must hold in every simulation, and describe the first violations."""

@@ -173,10 +173,10 @@ def list_named_timeouts(player: Player) -> set[str]:
 
 
 FACTS = {
-    "fenced": lambda player: player.api.outcome().fenced,
-    "removed": lambda player: player.api.outcome().removed,
-    "lost_quorum": lambda player: player.api.outcome().without_quorum_s,
-    "quorate": lambda player: player.api.outcome().quorate,
+    "fenced": lambda player: player.measure_outcome().fenced,
+    "removed": lambda player: player.measure_outcome().removed,
+    "lost_quorum": lambda player: player.measure_outcome().without_quorum_s,
+    "quorate": lambda player: player.measure_outcome().quorate,
     "had": list_nodes_that_had,
     "root": list_roots,
     "awaited": list_awaited_nodes,

@@ -1,0 +1,16 @@
+"""Outcomes without the second run, which can take several times as long as the first after a disk fault."""
+
+from totemviz.api.run import Run
+from totemviz.model.outcomes.outcome import Outcome
+from totemviz.session.runs.outcome import measure_outcome
+
+
+def measure_first_run(run: Run) -> Outcome:
+    """Return what `Run.outcome` says about the run itself."""
+    return measure_outcome(run._session)
+
+
+def finish_first_run(run: Run) -> Outcome:
+    """Return what `Run.finish` says about the run itself."""
+    run._advance_until_settled()
+    return measure_first_run(run)
