@@ -73,14 +73,17 @@ def step_to_stage(tour: Tour, stage: int) -> int:
 # Every menu
 
 
-TYPICAL_KINDS = (do.CutPower, do.StartNode, do.StallDisk, do.CutLinks, do.DropToken, do.DropMessage, do.WriteFile)
-"""CI follows every entry on the rack. It adds the ring and the way back only for these kinds of entry."""
+BRIEF_KINDS = (do.DropToken, do.DropMessage, do.WriteFile)
+"""CI follows every entry on the rack, and these on the ring too. Other tests follow longer faults on the ring."""
+
+TYPICAL_KINDS = (*BRIEF_KINDS, do.CutPower, do.StartNode, do.StallDisk, do.CutLinks)
+"""The kinds of entry for which CI also checks the way back."""
 
 
 def list_menu_cases() -> Iterator[object]:
     for entry in *ALL_FAULTS, *list_link_faults(3, 1, "the link"):
         yield pytest.param(entry, Picture.RACK, id=f"{entry.label}-rack")
-        marks = [] if entry.kind in TYPICAL_KINDS else [pytest.mark.nightly]
+        marks = [] if entry.kind in BRIEF_KINDS else [pytest.mark.nightly]
         yield pytest.param(entry, Picture.RING, id=f"{entry.label}-ring", marks=marks)
 
 
@@ -115,14 +118,16 @@ def test_way_back_through_a_split_on_the_ring() -> None:
 MOMENTS = [(1, 0, True), (2, 0, True), (3, 0, True), (4, 0, True), (2, 0, False), (4, 3, True), (4, 1, False)]
 """The stage of the visit, the number of steps back from it, and whether the node holds the token."""
 
+CI_MOMENTS = [[(1, 0, True)], [(4, 3, True)], [(2, 0, False)], MOMENTS]
+"""The moments at which CI tries each entry of the node menu. The last entry has a brief experiment."""
+
 
 @pytest.mark.slow
 @pytest.mark.parametrize(
     ("entry", "stage", "backward", "is_holder"),
     [
-        # CI tries each moment with one entry, and the entries take turns.
-        pytest.param(entry, *moment, marks=[] if entry == index % 4 else [pytest.mark.nightly])
-        for index, moment in enumerate(MOMENTS)
+        pytest.param(entry, *moment, marks=[] if moment in CI_MOMENTS[entry] else [pytest.mark.nightly])
+        for moment in MOMENTS
         for entry in range(4)
     ],
 )
@@ -317,12 +322,11 @@ def test_recurring_problem_hides_the_stages_unless_a_lesson_guides_the_user() ->
 
 RESTARTS = list(product([3, 4, 5], range(14_000, 15_000, 125)))
 """The number of nodes, and the time in milliseconds at which the last node starts again."""
-PROMPT_LINKS = (3, 14_000)
 LATE_LINK = (4, 14_375)
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("restart", mark_all_but([PROMPT_LINKS, LATE_LINK], RESTARTS, pytest.mark.nightly), ids=str)
+@pytest.mark.parametrize("restart", mark_all_but([LATE_LINK], RESTARTS, pytest.mark.nightly), ids=str)
 def test_restart_takes_few_presses(restart: tuple[int, int]) -> None:
     """Depending on the phase of knet's pings, one link comes up only after the node has rejoined."""
     nodes, restart_ms = restart
@@ -356,7 +360,7 @@ def test_versions_are_compared_in_one_step() -> None:
     tour.act(do.PauseProcess(node=3, duration=Duration(8 * SECOND)))
     for _ in range(6):
         tour.forward()
-    tour.act(do.PauseProcess(node=3, duration=Duration(300 * SECOND), process="pmxcfs"))
+    tour.act(do.PauseProcess(node=3, duration=Duration(80 * SECOND), process="pmxcfs"))
     tour.finish(30)
     assert sum(step.kind is StepKind.SYNC for step in tour.steps) == len(ResyncStage)
 
@@ -444,9 +448,14 @@ PAUSE = "pause node=2 process=pmxcfs duration=40s"
         (["break_watchdog node=3", "pause node=3 process=host duration=3min"], "recovered", False),
     ],
 )
-def test_outcome_says_what_was_and_was_not_tested(faults: list[str], words: str, is_said: bool) -> None:
+def test_outcome_says_what_was_and_was_not_tested(
+    faults: list[str], words: str, is_said: bool, exhaustive: bool
+) -> None:
     tour = start(Picture.RACK, fault=tuple(fault if " at=" in fault else f"{fault} at=5s" for fault in faults))
-    tour.finish(40)
+    if exhaustive:
+        tour.finish(40)
+    else:
+        tour.skip_to_outcome()
     assert (words in " ".join(tour.stepper.headline)) == is_said, tour.stepper.headline
 
 
@@ -465,7 +474,7 @@ _PAIRED_ENTRIES = [entry for entry in ALL_FAULTS if entry not in FAULT_GROUPS[QD
 
 
 @pytest.mark.slow
-@settings(max_examples=60 if IS_NIGHTLY else 4, phases=[Phase.generate])  # Shrinking would take hours.
+@settings(max_examples=60 if IS_NIGHTLY else 2, phases=[Phase.generate])  # Shrinking would take hours.
 @given(data=st.data())
 def test_any_two_actions(data: st.DataObject) -> None:
     node_count = data.draw(st.integers(2, 5), label="nodes")

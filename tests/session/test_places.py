@@ -4,7 +4,7 @@ Each run is interrupted at a storage event of node C. The values in the boxes ar
 SQLite loads.
 """
 
-from collections.abc import Iterator
+from collections.abc import Container, Iterator
 
 import pytest
 
@@ -95,13 +95,18 @@ def restart(session: Simulation, *interventions: do.Intervention) -> str:
     return entry.data.decode().splitlines()[0]
 
 
-EVERY_STORY = pytest.mark.parametrize(
-    "story", [pytest.param(story, marks=() if story == "write" else pytest.mark.slow) for story in STORIES]
+def list_cases(*, measured: Container[str], article: Container[str]) -> Iterator[object]:
+    """Yield each story in each host model. CI runs only the given stories, and only a plain write is quick."""
+    for model, kept in (HostModel.ARTICLE, article), (HostModel.MEASURED, measured):
+        for story in STORIES:
+            marks = [] if story == "write" else [pytest.mark.slow]
+            yield pytest.param(model, story, marks=marks if story in kept else [pytest.mark.nightly])
+
+
+@pytest.mark.parametrize(
+    ("model", "story"),
+    list(list_cases(measured=["write", "flush", "resync", "checkpoint"], article=["write", "stall", "lying disk"])),
 )
-
-
-@EVERY_STORY
-@pytest.mark.parametrize("model", HostModel)
 def test_node_boots_with_the_value_of_its_disk_box(story: str, model: HostModel) -> None:
     for session in iter_moments(story, model):
         shown = read_places(session).disk.wordings[0]
@@ -109,8 +114,7 @@ def test_node_boots_with_the_value_of_its_disk_box(story: str, model: HostModel)
 
 
 @pytest.mark.slow
-@EVERY_STORY
-@pytest.mark.parametrize("model", HostModel)
+@pytest.mark.parametrize(("model", "story"), list(list_cases(measured=["save", "full disk"], article=["write"])))
 def test_restarted_pmxcfs_loads_the_value_of_its_page_cache_box(story: str, model: HostModel) -> None:
     for session in iter_moments(story, model):
         shown = read_places(session).cache

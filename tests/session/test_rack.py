@@ -172,8 +172,8 @@ def test_trail_is_drawn_at_every_step_of_a_fault_and_starts_at_its_root(picture:
     ("node", "keep_qnetd", "root", "loser"),
     [
         (1, True, "network split", "B"),
-        (2, True, "network split", "B"),
-        (1, False, "A isolated", "A"),
+        pytest.param(2, True, "network split", "B", marks=pytest.mark.nightly),
+        pytest.param(1, False, "A isolated", "A", marks=pytest.mark.nightly),
         (2, False, "B isolated", "B"),
     ],
 )
@@ -196,7 +196,7 @@ def test_trail_calls_a_node_isolated_only_if_it_loses_the_qnetd_host_too(
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("count", "away"), [(3, 1), (5, 4)])
+@pytest.mark.parametrize(("count", "away"), [(3, 1), pytest.param(5, 4, marks=pytest.mark.nightly)])
 def test_resync_compares_versions_chooses_a_leader_and_sends_the_value(count: int, away: int) -> None:
     tour = start(Picture.RACK, nodes=count)
     tour.act(do.CutLinks(nodes=(away,)))

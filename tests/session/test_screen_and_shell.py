@@ -4,6 +4,7 @@ import pytest
 from hypothesis import Phase, example, given, settings
 from hypothesis import strategies as st
 
+from tests.sim.first_runs import finish_first_run
 from tests.tiers import IS_NIGHTLY
 from totemviz.api.run import Run, create_simulation
 from totemviz.api.scenario_builder import ClusterOptions, build_scenario
@@ -38,6 +39,9 @@ FAULTS = (
 )
 """Faults that can have an effect in the default cluster, which has three nodes and HA."""
 
+PHASES = [Phase.explicit, Phase.generate] if IS_NIGHTLY else [Phase.explicit]
+"""CI tries only the explicit examples. Shrinking is too slow for any tier."""
+
 
 @st.composite
 def draw_faults(draw: st.DrawFn) -> tuple[str, ...]:
@@ -64,13 +68,13 @@ def step_to_last_outcome(options: ClusterOptions) -> Simulation:
 
 
 @pytest.mark.slow
-@settings(max_examples=30 if IS_NIGHTLY else 3, phases=[Phase.explicit, Phase.generate])  # Shrinking is too slow.
+@settings(max_examples=30, phases=PHASES)
 @given(faults=draw_faults(), seed=st.integers(1, 20), filesystem=st.sampled_from(["ext4", "zfs"]))
 @example(faults=("loss percent=8",), seed=2, filesystem="ext4")
 @example(faults=("disk_fault node=3 fault=stuck",), seed=1, filesystem="zfs")
 def test_same_nodes_are_fenced_and_same_guests_are_down(faults: tuple[str, ...], seed: int, filesystem: str) -> None:
     options = ClusterOptions(fault=faults, seed=seed, filesystem=(filesystem,))
-    shell = Run(create_simulation(*build_scenario(options))).finish()
+    shell = finish_first_run(Run(create_simulation(*build_scenario(options))))
 
     state = step_to_last_outcome(options).cursor.state
 

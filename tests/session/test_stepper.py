@@ -7,6 +7,7 @@ import pytest
 
 from tests.headlines import open_stepper
 from tests.session.tour import Tour, look
+from tests.tiers import mark_all_but
 from tests.views.cluster.situations import CUT, DROP, HANG, at, open_capture, simulate, start_write
 from totemviz.api.scenario_builder import ClusterOptions, build_scenario
 from totemviz.events.status import State
@@ -53,7 +54,9 @@ def check_steps(stepper: Stepper, limit_ns: int = FOREVER_NS, count: int = MAX_S
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("path", list_demo_paths(), ids=lambda path: path.stem)
+@pytest.mark.parametrize(
+    "path", mark_all_but(list_demo_paths()[1::3], list_demo_paths(), pytest.mark.nightly), ids=lambda path: path.stem
+)
 def test_steps_of_a_demo(path: Path) -> None:
     session = Simulation(*load_scenario(path))
     session.advance(SECOND)
@@ -61,7 +64,11 @@ def test_steps_of_a_demo(path: Path) -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("recording", list_recordings(), ids=lambda recording: recording.name)
+@pytest.mark.parametrize(
+    "recording",
+    mark_all_but(list_recordings()[::2], list_recordings(), pytest.mark.nightly),
+    ids=lambda recording: recording.name,
+)
 def test_steps_of_a_recording(recording: ExampleRecording) -> None:
     session = recording.open_session()
     session.seek(0, 0)
@@ -80,7 +87,7 @@ def test_article_stall_topples_one_domino_per_step_and_explains_each() -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("nodes", [2, 5, 9])
+@pytest.mark.parametrize("nodes", mark_all_but([2, 5], [2, 5, 9], pytest.mark.nightly))
 def test_steps_have_a_highlight_in_other_cluster_sizes(nodes: int) -> None:
     check_steps(Stepper(simulate(4.9, do.CutLinks(at=at(5), nodes=(1,)), nodes=nodes, ha=True), FAULT), at(22))
 
@@ -128,8 +135,17 @@ def test_save_takes_at_most_16_steps_and_its_content_is_followed_in_detail(optio
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("layers", [TOKEN, WRITE], ids=["token", "write"])
-@pytest.mark.parametrize("fault", [DROP, CUT, HANG], ids=["drop", "cut", "hang"])
+@pytest.mark.parametrize(
+    ("fault", "layers"),
+    [
+        pytest.param(DROP, TOKEN, id="drop-token"),
+        pytest.param(DROP, WRITE, id="drop-write", marks=pytest.mark.nightly),
+        pytest.param(CUT, TOKEN, id="cut-token", marks=pytest.mark.nightly),
+        pytest.param(CUT, WRITE, id="cut-write"),
+        pytest.param(HANG, TOKEN, id="hang-token", marks=pytest.mark.nightly),
+        pytest.param(HANG, WRITE, id="hang-write"),
+    ],
+)
 def test_stages_during_a_fault(fault, layers) -> None:
     steps = check_steps(Stepper(start_write(fault), layers, skips_idle_ring=True), at(20))
     assert any(step.kind is StepKind.WRITE for step in steps) == (layers == WRITE)

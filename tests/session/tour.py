@@ -13,6 +13,8 @@ from totemviz.model.narration.clauses import Phraser
 from totemviz.model.narration.formatting import format_clock
 from totemviz.model.spans.periods import is_part_of, list_periods
 from totemviz.model.spans.spans import Span
+from totemviz.model.state.handlers.experiment_event_handlers import list_ended_experiments
+from totemviz.model.state.queries.settling import find_next_check_ns
 from totemviz.model.steps.layers import PICTURE_LAYERS, Picture
 from totemviz.model.steps.step import Moment, Step, StepKind
 from totemviz.session.actions import apply_actions_job, show_actions
@@ -148,6 +150,17 @@ class Tour:
                 break
         assert self.stepper.is_at_outcome, "\n".join(frame.headline[0] for frame in self.frames)
         check_order(self.frames)
+
+    def skip_to_outcome(self) -> None:
+        """Simulate until the next experiment has ended, and show its outcome. This is much faster than stepping."""
+        session = self.session
+        count = len(session.cursor.state.ended_experiments)
+        while len(ended := list_ended_experiments(session.cursor.state, session.cursor_time_ns)) == count:
+            session.world.run_until(find_next_check_ns(session.world.now_ns))
+            session.seek_to_simulated_end()
+        session.seek(ended[count].end_id, ended[count].end_ns)
+        assert self.stepper.is_at_outcome
+        self.frames.append(look(self.stepper))
 
     def check_way_back(self) -> None:
         """Check that each step has changed the picture, and that the other arrow key retraces all steps."""
