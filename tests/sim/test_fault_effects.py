@@ -16,6 +16,7 @@ from totemviz.events import events as ev
 from totemviz.events.state_table import get_row
 from totemviz.events.status import Part, State, Status
 from totemviz.protocols.pmxcfs.effects import DiskIo
+from totemviz.session.runs.outcome import measure_outcome
 from totemviz.session.simulation import Simulation
 from totemviz.sim.interventions import INTERVENTION_TYPES, BreakWatchdog
 from totemviz.sim.interventions.disks import DiskFault
@@ -26,6 +27,8 @@ from totemviz.units import Duration
 
 FAULT_S = 5
 END_S = 30
+CHECK_TIMES_S = (FAULT_S + 1, 15, END_S)
+"""CI stops a run at the first of these times at which its fault has changed something."""
 
 ALWAYS_ACCEPTED = (
     "add_node",
@@ -145,10 +148,15 @@ def is_accepted(fault: str, *, ha: bool, qdevice: bool) -> bool:
     return fault in ALWAYS_ACCEPTED
 
 
-def simulate(*faults: str, ha: bool, qdevice: bool) -> Simulation:
+def choose_cluster(fault: str) -> tuple[bool, bool]:
+    """Return whether CI tries a fault with HA, and whether with a QDevice."""
+    return fault not in NEED_NO_HA, fault in NEED_QDEVICE
+
+
+def simulate(*faults: str, ha: bool, qdevice: bool, end_s: int = END_S) -> Simulation:
     timed = tuple(f"{fault} at={FAULT_S}s" for fault in faults)
     simulation = Simulation(*build_scenario(ClusterOptions(nodes=2, ha=ha, qdevice=qdevice, fault=timed)))
-    simulation.advance(seconds(END_S))
+    simulation.advance(seconds(end_s))
     return simulation
 
 
@@ -163,8 +171,8 @@ def list_behavior(simulation: Simulation) -> list[tuple[int, int, object]]:
 
 
 @cache
-def list_healthy_behavior(*, ha: bool, qdevice: bool) -> list[tuple[int, int, object]]:
-    return list_behavior(simulate(ha=ha, qdevice=qdevice))
+def list_healthy_behavior(*, ha: bool, qdevice: bool, end_s: int = END_S) -> list[tuple[int, int, object]]:
+    return list_behavior(simulate(ha=ha, qdevice=qdevice, end_s=end_s))
 
 
 @pytest.mark.slow
@@ -200,18 +208,21 @@ def test_a_running_cluster_refuses_the_same_faults(ha: bool, qdevice: bool) -> N
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(
-    ("ha", "qdevice"),
-    [(True, True), (False, False), *(pytest.param(ha, not ha, marks=pytest.mark.nightly) for ha in (True, False))],
-)
-def test_an_accepted_fault_changes_the_run_or_is_reported(ha: bool, qdevice: bool) -> None:
+@CLUSTERS
+def test_an_accepted_fault_changes_the_run_or_is_reported(ha: bool, qdevice: bool, exhaustive: bool) -> None:
     ignored = []
     for fault in FAULTS:
         if not is_accepted(fault, ha=ha, qdevice=qdevice):
             continue
-        simulation = simulate(fault, ha=ha, qdevice=qdevice)
-        has_changed = list_behavior(simulation) != list_healthy_behavior(ha=ha, qdevice=qdevice)
-        outcome = Run(simulation).outcome()
+        if not exhaustive and (ha, qdevice) != choose_cluster(fault):
+            continue
+        simulation = simulate(fault, ha=ha, qdevice=qdevice, end_s=0)
+        for end_s in [END_S] if exhaustive else CHECK_TIMES_S:
+            simulation.advance(seconds(end_s) - simulation.cursor_time_ns)
+            has_changed = list_behavior(simulation) != list_healthy_behavior(ha=ha, qdevice=qdevice, end_s=end_s)
+            if has_changed:
+                break
+        outcome = measure_outcome(simulation)
         is_dormant = any(get_row(State(state)).dormant for state in outcome.states_s)
         experiment = simulation.cursor.state.experiment
         awaits_fsync = experiment is not None and bool(experiment.untested_disks)

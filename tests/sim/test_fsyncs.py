@@ -122,7 +122,7 @@ def test_all_workload_writes_succeed(measured: World) -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("kind", "size"), WORKLOADS)
+@pytest.mark.parametrize(("kind", "size"), [*WORKLOADS[:2], pytest.param(*WORKLOADS[2], marks=pytest.mark.nightly)])
 def test_article_model_syncs_every_transaction(kind: str, size: int) -> None:
     world = run_cluster(4.0, *make_workload(BEGIN_S, kind, size, 60), host_model=HostModel.ARTICLE)
     for node in (1, 2, 3):

@@ -23,7 +23,7 @@ def test_every_node_has_its_own_label(count: int, last_label: str) -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("nodes", mark_all_but((10, 20), (*range(1, 21), 24, 28, 32, 48, 64), pytest.mark.nightly))
+@pytest.mark.parametrize("nodes", mark_all_but((10,), (*range(1, 21), 24, 28, 32, 48, 64), pytest.mark.nightly))
 def test_cluster_starts_without_a_timeout(nodes: int) -> None:
     world = run_faults(3, nodes=nodes)
     assert all(len(host.totem.members) == nodes and host.processes.is_quorate for host in world.hosts.values())

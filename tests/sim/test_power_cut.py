@@ -7,6 +7,7 @@ import pytest
 
 from tests.sim.database_rows import get_tree_rows, read_rows
 from tests.sim.runs import find_events, seconds
+from tests.tiers import mark_all_but
 from totemviz.events.events import DatagramSent, ProcessKilled, ProcessStarted, RingIdStored
 from totemviz.protocols.pmxcfs.effects import ChangeCommitted
 from totemviz.sim.host.initial_database import CONFIG_DB
@@ -52,7 +53,7 @@ def read_stored_version(path: Path) -> int:
         return int(connection.execute("SELECT version FROM tree WHERE inode = 0").fetchone()[0])
 
 
-@pytest.mark.parametrize("point", range(POINTS))
+@pytest.mark.parametrize("point", mark_all_but([0], range(POINTS), pytest.mark.nightly))
 @pytest.mark.parametrize("model", list(HostModel))
 def test_database_opens_and_cluster_converges_after_power_loss(model: HostModel, point: int, tmp_path: Path) -> None:
     world = make_world(model)

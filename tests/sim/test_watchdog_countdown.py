@@ -33,6 +33,8 @@ FAULTS = (
     "skew_clock node={node} offset=45s",
     "power_loss node=2",
 )
+CI_SEEDS = (17, 19, 22, 23, 28, 29, 32)
+"""These choose an isolation, a brief switch failure, two crashes, a pause, a hung disk, and a clock that jumps."""
 
 
 def list_reports(world: World, node: int) -> list[tuple[int, Status]]:
@@ -72,7 +74,7 @@ def test_master_without_quorum_announces_the_exact_expiry(at_s):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("seed", mark_all_but(range(17, 39), range(8 * len(FAULTS)), pytest.mark.nightly))
+@pytest.mark.parametrize("seed", mark_all_but(CI_SEEDS, range(8 * len(FAULTS)), pytest.mark.nightly))
 def test_watchdog_expires_when_it_was_announced(seed):
     rng = Random(seed)
     at_s = round(rng.uniform(11, 31), 1)

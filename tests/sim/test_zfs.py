@@ -6,6 +6,8 @@ import pytest
 import totemviz
 from tests.commands import run_totemviz
 from tests.paths import ROOT
+from tests.sim.first_runs import measure_first_run
+from tests.tiers import mark_all_but
 from totemviz.api.scenario_builder import ClusterOptions, build_scenario
 from totemviz.events import events as ev
 from totemviz.events.status import State
@@ -60,15 +62,7 @@ def run_until_state(simulation: Simulation, state: State) -> Span:
 
 
 @pytest.mark.parametrize(
-    "name",
-    [
-        "late-w1",
-        *(
-            pytest.param(name, marks=pytest.mark.slow)
-            for name in REAL_RUNS
-            if REAL_RUNS[name].blocked_s and name != "late-w1"
-        ),
-    ],
+    "name", mark_all_but(["late-w1"], [name for name, run in REAL_RUNS.items() if run.blocked_s], pytest.mark.nightly)
 )
 def test_pmxcfs_blocks_at_the_checkpoint_and_the_reset_follows(name: str) -> None:
     real = REAL_RUNS[name]
@@ -86,7 +80,7 @@ def test_pmxcfs_blocks_at_the_checkpoint_and_the_reset_follows(name: str) -> Non
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("name", REAL_RUNS)
+@pytest.mark.parametrize("name", mark_all_but(["early-y2", "late-w1"], REAL_RUNS, pytest.mark.nightly))
 def test_restart_elsewhere_blocks_the_healthy_nodes_only_after_the_checkpoint(name: str) -> None:
     real = REAL_RUNS[name]
     simulation = hang(real, "break_watchdog")
@@ -170,7 +164,7 @@ def test_power_loss_tears_no_write_on_zfs() -> None:
 @pytest.mark.parametrize("fault", ["disk_load", *(f"disk_fault fault={name}" for name in ("slow", "full", "io_error"))])
 def test_outcome_says_that_other_disk_faults_on_zfs_are_not_modeled(fault: str) -> None:
     run = totemviz.simulate(filesystem="zfs", faults=[f"{fault} node=3 at=2s"]).advance("5s")
-    assert any("ZFS" in subject for subject in run.outcome().not_modeled)
+    assert any("ZFS" in subject for subject in measure_first_run(run).not_modeled)
 
 
 def test_unknown_file_system_is_refused_in_one_line() -> None:
