@@ -1,10 +1,12 @@
 """The outcome blames the token and consensus timeouts only if the defaults would have spared a node."""
 
+from functools import cache
 from pathlib import Path
 
 import pytest
 
 from tests.lint.lint_cases import make_conf_text
+from tests.sim.first_runs import measure_first_run
 from totemviz import simulate
 from totemviz.model.outcomes.outcome import Outcome
 
@@ -15,31 +17,34 @@ def blames_timeouts(outcome: Outcome) -> bool:
     return "consensus timeouts" in outcome.summary and "Enough votes remained" in outcome.summary
 
 
+@cache
+def simulate_fault(nodes: int, qdevice: bool, fault: str, **totem: int) -> Outcome:
+    return simulate(nodes=nodes, qdevice=qdevice, totem=totem, faults=[fault]).advance("150s").outcome()
+
+
 @pytest.mark.parametrize(
     ("nodes", "qdevice", "token_s", "fault", "is_blamed"),
     [
-        (3, False, 10, "partition nodes=3", False),
-        (3, False, 15, "partition nodes=3", False),
+        pytest.param(3, False, 10, "partition nodes=3", False, marks=pytest.mark.nightly),
+        pytest.param(3, False, 15, "partition nodes=3", False, marks=pytest.mark.nightly),
         (3, False, 20, "partition nodes=3", False),
         (3, False, 25, "partition nodes=3", True),
-        (3, False, 30, "pause node=3 duration=100s", True),
-        (3, False, 30, "fail_switch duration=38s", True),
+        pytest.param(3, False, 30, "pause node=3 duration=100s", True, marks=pytest.mark.nightly),
+        pytest.param(3, False, 30, "fail_switch duration=38s", True, marks=pytest.mark.nightly),
         (3, False, 30, "fail_switch duration=120s", False),
-        (3, False, 30, "partition_one_way source=1 target=2", False),
-        (3, False, 30, "loss percent=50", False),
+        pytest.param(3, False, 30, "partition_one_way source=1 target=2", False, marks=pytest.mark.nightly),
+        pytest.param(3, False, 30, "loss percent=50", False, marks=pytest.mark.nightly),
         (2, False, 30, "power_loss node=2", False),
         (2, True, 30, "power_loss node=2", True),
-        (4, False, 30, "partition nodes=1,2", False),
-        (4, True, 30, "partition nodes=1,2 keep_qnetd=true", True),
+        pytest.param(4, False, 30, "partition nodes=1,2", False, marks=pytest.mark.nightly),
+        pytest.param(4, True, 30, "partition nodes=1,2 keep_qnetd=true", True, marks=pytest.mark.nightly),
     ],
 )
 def test_timeouts_are_blamed_if_the_defaults_fence_fewer_nodes(
     nodes: int, qdevice: bool, token_s: int, fault: str, is_blamed: bool
 ) -> None:
-    usual, slow = (
-        simulate(nodes=nodes, qdevice=qdevice, totem=totem, faults=[fault]).advance("150s").outcome()
-        for totem in ({}, {"token": 1000 * token_s})
-    )
+    usual = simulate_fault(nodes, qdevice, fault)
+    slow = simulate_fault(nodes, qdevice, fault, token=1000 * token_s)
     assert (len(slow.fenced) > len(usual.fenced)) == is_blamed
     assert blames_timeouts(slow) == is_blamed
     assert not blames_timeouts(usual)
@@ -57,7 +62,7 @@ def test_timeouts_are_blamed_if_the_defaults_fence_fewer_nodes(
 def test_timeouts_arent_blamed_if_another_fault_would_have_had_the_same_effect(
     faults: list[str], duration: str
 ) -> None:
-    assert not blames_timeouts(simulate(totem={"token": 30_000}, faults=faults).advance(duration).outcome())
+    assert not blames_timeouts(measure_first_run(simulate(totem={"token": 30_000}, faults=faults).advance(duration)))
 
 
 def test_packet_loss_at_another_time_does_not_alter_the_blame() -> None:

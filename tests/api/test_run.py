@@ -148,7 +148,7 @@ def test_options_apply_to_the_users_configuration(tmp_path: Path) -> None:
 
 @pytest.mark.slow
 def test_a_qdevice_does_not_change_the_letters_of_ten_nodes() -> None:
-    run = totemviz.simulate(nodes=10, qdevice=True, ha=False)
+    run = totemviz.simulate(nodes=10, qdevice=True, ha=False, faults=["send node=1 at=1s"])
     assert list(run.outcome().letters.items()) == [(f"pve{i}", letter) for i, letter in enumerate("ABCDEFGHIJ", 1)]
 
 

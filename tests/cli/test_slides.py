@@ -69,7 +69,13 @@ async def test_a_scrolling_view_can_be_freed_while_later_slides_are_drawn():
 @pytest.mark.parametrize(
     ("arguments", "first", "last"),
     [
-        (("--nodes", "5", "--fault", "power_loss node=3"), "Cut the power to C", "VM 130 now runs"),
+        (("--fault", "power_loss node=3"), "Cut the power to C", "VM 130 now runs"),
+        pytest.param(
+            ("--nodes", "5", "--fault", "power_loss node=3"),
+            "Cut the power to C",
+            "VM 130 now runs",
+            marks=pytest.mark.nightly,
+        ),
         (("--example", "corosync-paused"), "pve3 is paused", "out of the membership for 6.93 s"),
         (("--example", "one-write"), "pve1 receives the token", "6 messages"),
     ],
@@ -143,7 +149,10 @@ def test_the_slides_of_an_own_capture_have_no_path_and_no_key(tmp_path: Path):
 
 @pytest.mark.slow
 def test_a_discarding_option_is_reported(tmp_path: Path):
-    _, message = export(tmp_path, find_talk_path(), "--seed", "2")
+    lecturer = Lecturer()
+    lecturer.act(WriteFile(node=1))
+    save_every_view(lecturer.session, tmp_path / "talk.toml")
+    _, message = export(tmp_path, "talk.toml", "--seed", "2")
     assert "chapters" in message
 
 

@@ -23,6 +23,7 @@ from tests.recording.capture_files import (
     write_node_capture,
 )
 from tests.recording.recordings import DATA
+from tests.tiers import mark_all_but
 from totemviz.events.timeline import Timeline
 from totemviz.protocols.corosync.cpg import CpgService
 from totemviz.protocols.totem import membership, recovery, token, wire
@@ -107,7 +108,7 @@ RUNS = {
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("name", RUNS)
+@pytest.mark.parametrize("name", mark_all_but(["kill and restart", "loss"], RUNS, pytest.mark.nightly))
 def test_captures_of_simulated_nodes_match_completely(name: str, tmp_path: Path) -> None:
     nodes, seconds, loss, interventions = RUNS[name]
     timeline = simulate(nodes, seconds, *interventions, loss=loss)

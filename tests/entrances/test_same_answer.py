@@ -14,14 +14,17 @@ from pathlib import Path
 from unittest.mock import Mock, patch
 
 import pytest
+from msgspec.structs import replace
 
 import totemviz
 from tests.commands import run_totemviz
 from tests.paths import TESTS
+from tests.tiers import mark_all_but
 from tests.tui.harness import drive
 from totemviz.api.recording import Recording
 from totemviz.errors import UserError
 from totemviz.examples.recordings import find_recording, list_recordings
+from totemviz.lint import fault_tolerance
 from totemviz.report.renderers import render_json
 from totemviz.tui.app import TotemvizApp
 from totemviz.tui.files.session_opener import SessionOpener
@@ -46,6 +49,31 @@ RECORDINGS = [
     *(logs for directory in EXAMPLES if (logs := sorted(directory.glob("*.log")))),
     *([directory] for directory in sorted(TESTS.glob("recording/data/*-logs"))),
 ]
+
+CI_RECORDINGS = [
+    *([path] for path in sorted(SINGLE_LOGS)[::5]),
+    *([path] for path in SINGLE_LOGS if path.name.startswith("post-") or path.is_dir()),
+    *([find_recording(name).directory] for name in ("one-write", "power-loss")),
+    sorted(LOGS.glob("*.log")),
+    [TESTS / "recording/data/two-links-logs"],
+]
+CI_CONFS = [*DATA.glob("*.conf"), *POSTS_WITH_CONF, *sorted(TESTS.glob("lint/cases/*/*.conf"))[::4]]
+
+
+@pytest.fixture(scope="module", autouse=True)
+def simulate_each_cluster_once():
+    """Share the simulations of `lint`, which would otherwise be repeated for each entrance."""
+    simulate_failures = fault_tolerance.simulate_failures
+    results = {}
+
+    def simulate_once(conf):
+        key = repr(replace(conf, path="", warnings=()))
+        if key not in results:
+            results[key] = simulate_failures(conf)
+        return results[key]
+
+    with patch.object(fault_tolerance, "simulate_failures", simulate_once):
+        yield
 
 
 def name_sample(paths):
@@ -77,7 +105,7 @@ def get_error(function, *arguments, **options):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("paths", RECORDINGS, ids=name_sample)
+@pytest.mark.parametrize("paths", mark_all_but(CI_RECORDINGS, RECORDINGS, pytest.mark.nightly), ids=name_sample)
 def test_recording_gets_one_answer(paths):
     typed = shlex.join(map(str, paths))
     explained = run_totemviz("explain", *paths, "--json")
@@ -112,7 +140,7 @@ def test_recording_gets_one_answer(paths):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("path", CONFS, ids=name_sample)
+@pytest.mark.parametrize("path", mark_all_but(CI_CONFS, CONFS, pytest.mark.nightly), ids=name_sample)
 def test_configuration_gets_one_answer(path):
     linted = run_totemviz("lint", path, "--markdown")
     for command in ([], ["explain"]):

@@ -99,6 +99,8 @@ def iter_source_messages() -> Iterator[tuple[str, str, str]]:
 
 def can_match(text: str, template: str) -> bool:
     """Return whether any line matches both a message with wildcards and a template with `{}`."""
+    if not (text.startswith((template[0], WILDCARD)) or template.startswith("{}")):
+        return False
 
     @cache
     def match_from(i: int, j: int) -> bool:

@@ -1,5 +1,6 @@
 """Going anywhere in a timeline shows what a fold from the beginning shows there."""
 
+from operator import itemgetter
 from random import Random
 
 import pytest
@@ -41,12 +42,18 @@ def test_anywhere_as_from_the_beginning(timeline: Timeline, monkeypatch: pytest.
     cursor = Cursor(timeline)
     chance = Random(4)
     position = -1
+    visits = []
     for _ in range(60):
         leap = chance.choice((1, -1, 7, -7, 60, -60, 10**6, -(10**6), chance.randrange(-3000, 3000)))
         position = max(-1, min(len(timeline) - 1, position + leap))
         cursor.move_to(position)
         assert cursor.position == position
-        assert state(cursor.state) == state(folded(timeline, position))
+        visits.append((position, state(cursor.state)))
+    view = ClusterState()
+    for position, seen in sorted(visits, key=itemgetter(0)):
+        for event in timeline[view.event_id + 1 : position + 1]:
+            view.apply(event)
+        assert seen == state(view), position
 
 
 @pytest.mark.slow

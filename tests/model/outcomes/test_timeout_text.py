@@ -15,7 +15,7 @@ def finish(nodes, token_ms, *faults, **options):
 @pytest.mark.parametrize(
     ("nodes", "token_ms", "stall"),
     [
-        (3, 10_000, "duration=7s"),
+        pytest.param(3, 10_000, "duration=7s", marks=pytest.mark.nightly),
         (2, 3000, "duration=1.5s"),
         (3, 10_000, "duration=6s process=host"),
         (5, 39_000, "duration=15.6s"),  # The links come back one by one, long after the pause.
@@ -32,7 +32,11 @@ def test_knet_explains_a_timeout_after_a_shorter_stall(nodes, token_ms, stall):
 
 @pytest.mark.parametrize(
     ("token_ms", "fault"),
-    [(10_000, "pause node=2 duration=13s"), (39_000, "pause node=2 duration=50s"), (10_000, "power_loss node=2")],
+    [
+        (10_000, "pause node=2 duration=13s"),
+        pytest.param(39_000, "pause node=2 duration=50s", marks=pytest.mark.nightly),
+        (10_000, "power_loss node=2"),
+    ],
 )
 def test_knet_is_not_named_if_the_fault_outlasts_the_timeout(token_ms, fault):
     outcome = finish(3, token_ms, fault)

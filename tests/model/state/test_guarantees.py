@@ -8,6 +8,7 @@ from hypothesis import strategies as st
 
 from tests.model.state.runs import CROSSED, FILES, ORDER, OWNER, PATH, WRITES, Run, at, edit, lose_a_write, write
 from tests.paths import ROOT
+from tests.tiers import IS_NIGHTLY
 from totemviz.events import events as ev
 from totemviz.model.state.cluster import ClusterState
 from totemviz.model.state.queries.guarantees import GuaranteeStatus, Verdict, check_guarantees
@@ -120,6 +121,7 @@ def test_only_fencing_keeps_an_isolated_guest_from_running_twice(rule, status):
     assert (len(run.state.guests["vm:130"].runs_on) == 2) == (status is GuaranteeStatus.BROKEN)
 
 
+MAX_EXAMPLES = 15 if IS_NIGHTLY else 4
 NODES = st.integers(1, 3)
 TIMES = st.integers(0, 40).map(lambda step: 3 + step * 0.00005)
 DELAYS = st.one_of(
@@ -135,7 +137,7 @@ DELAYS = st.one_of(
 
 
 @pytest.mark.slow
-@settings(max_examples=15, deadline=None)
+@settings(max_examples=MAX_EXAMPLES)
 @given(st.lists(DELAYS, min_size=2, max_size=6))
 @example(
     [
@@ -152,7 +154,7 @@ def test_delays_and_lost_packets_break_nothing(actions):
 
 
 @pytest.mark.slow
-@settings(max_examples=15, deadline=None)
+@settings(max_examples=MAX_EXAMPLES)
 @given(st.lists(DELAYS, min_size=2, max_size=6), st.sampled_from(["total_order", "retransmit_list"]))
 def test_verdicts_match_the_simulation_without_a_rule(actions, rule):
     Run(6, *sorted(actions, key=lambda action: action.at), without=rule).check_against_the_simulation()

@@ -6,6 +6,7 @@ from random import Random
 import pytest
 
 from tests.model.state.runs import get_buffered_seqs
+from tests.tiers import mark_all_but
 from totemviz.jobs import run_job
 from totemviz.model.debugger.conditions import compile_condition
 from totemviz.model.debugger.cursor import Cursor
@@ -48,7 +49,7 @@ def make_lossy_world(seed: int) -> World:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("seed", [1, 5, 6])
+@pytest.mark.parametrize("seed", mark_all_but([6], [1, 5, 6], pytest.mark.nightly))
 def test_derived_receive_state_matches_daemons(seed):
     world = make_lossy_world(seed)
     rng = Random(seed)

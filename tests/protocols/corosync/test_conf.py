@@ -321,7 +321,7 @@ def test_options_that_conflict_with_qdevice_are_rejected(text: str, message: str
 
 # Fuzzing
 
-MAX_EXAMPLES = 3000 if IS_NIGHTLY else 150
+MAX_EXAMPLES = 3000 if IS_NIGHTLY else 40
 KEY_NAMES = sorted(
     {key for keys in CONF_SCHEMA.values() for key in keys} | {"totem", "nodelist", "node", "quorum", "interface"}
 )

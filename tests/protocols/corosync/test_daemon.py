@@ -7,6 +7,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from tests.protocols.corosync.bus import CorosyncBus
+from tests.tiers import IS_NIGHTLY
 from totemviz.protocols.corosync import wire
 from totemviz.protocols.corosync.conf import CorosyncConf, parse
 from totemviz.protocols.corosync.effects import (
@@ -335,7 +336,7 @@ PARTITIONS = st.lists(
 
 
 @pytest.mark.slow
-@settings(max_examples=60)
+@settings(max_examples=60 if IS_NIGHTLY else 15)
 @given(PARTITIONS, st.data())
 def test_views_agree_after_any_sequence_of_partitions(steps: list[list[int]], data: st.DataObject) -> None:
     """Check invariants 36 (equal process lists), 37 (consistent confchgs), and 38 (one quorum)."""

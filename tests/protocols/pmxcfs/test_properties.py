@@ -20,8 +20,6 @@ from totemviz.protocols.pmxcfs.tree_index import encode_index
 from totemviz.protocols.pmxcfs.vmlist import parse_guest_path
 from totemviz.protocols.pmxcfs.wire import NormalMessage, decode_message
 
-EXAMPLE_MULTIPLIER = 20 if IS_NIGHTLY else 1
-
 DIRECTORIES = ["nodes", "nodes/n1", "nodes/n1/lxc", "nodes/n1/qemu-server", "priv", "priv/lock"]
 GUESTS = ["nodes/n1/lxc/100.conf", "nodes/n1/qemu-server/100.conf", "nodes/n1/lxc/101.conf"]
 PATHS = ["a", "b", "a/x", "a/y", "b/x", "a/x/z", "priv/lock/l", *GUESTS, *DIRECTORIES[:2]]
@@ -229,7 +227,7 @@ def check_history(bus: PmxcfsBus, host: BusHost) -> None:
 
 
 @pytest.mark.slow
-@settings(max_examples=60 * EXAMPLE_MULTIPLIER)
+@settings(max_examples=1200 if IS_NIGHTLY else 25)
 @given(st.lists(st.tuples(nodes, calls, st.integers(0, 4)), max_size=40))
 @example([(1, (name, GUESTS[index], "", {}), 0) for name, index in (("create", 1), ("mkdir", 0), ("delete", 0))])
 def test_all_nodes_apply_the_same_operations_with_the_same_results(script):
@@ -309,7 +307,7 @@ REORDERED_RESEND = [
 
 
 @pytest.mark.slow
-@settings(max_examples=150 * EXAMPLE_MULTIPLIER)
+@settings(max_examples=3000 if IS_NIGHTLY else 45)
 @given(st.lists(actions, max_size=40))
 @example(REORDERED_RESEND)
 def test_all_trees_converge_after_any_faults(script):

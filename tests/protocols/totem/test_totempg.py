@@ -4,6 +4,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
+from tests.tiers import IS_NIGHTLY
 from totemviz.protocols.totem.config import TotemConfig, Transport
 from totemviz.protocols.totem.totempg import (
     Packer,
@@ -28,7 +29,7 @@ def make_parts(number: int, sizes: list[int]) -> list[bytes]:
 
 @pytest.mark.slow
 @given(SCRIPT, st.sampled_from([SMALL_MTU, 120, 300]))
-@settings(max_examples=300)
+@settings(max_examples=300 if IS_NIGHTLY else 75)
 def test_packed_messages_are_reassembled(script: list, net_mtu: int) -> None:
     """Use arbitrary messages, buffer boundaries, and token arrival times."""
     packer = Packer(net_mtu)
