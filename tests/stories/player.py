@@ -9,7 +9,7 @@ import totemviz
 from tests import invariants
 from tests.oracle.checks import check_world
 from tests.paths import ROOT
-from tests.sim.first_runs import measure_first_run
+from tests.sim.first_runs import finish_first_run, measure_first_run
 from tests.stories.script import Line
 from totemviz.api.scenario_builder import ClusterOptions, build_scenario
 from totemviz.examples.recordings import find_recording
@@ -52,7 +52,7 @@ class Player:
     def finish(self) -> None:
         if isinstance(self.api, totemviz.Run):
             self.previous_ns = self.session.cursor_time_ns
-            self.api.finish()
+            finish_first_run(self.api)
         else:
             self.move_to(self.session.now_ns)
 
