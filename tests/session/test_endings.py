@@ -391,7 +391,7 @@ def test_failed_start_is_one_step_per_node_and_a_useless_repair_says_so() -> Non
     failures = [span for step in tour.steps for span in step.spans if span.state is State.GUEST_START_FAILED]
     assert len(failures) == len({span.status.peers for span in failures}) == 2
     tour.act(do.RepairGuest())
-    tour.finish(30)
+    tour.skip_to_outcome()
     assert "VM 130" in " ".join(tour.stepper.headline)
 
 
