@@ -14,6 +14,7 @@ from totemviz.session.storage.serialize import restore_session, serialize_sessio
 from totemviz.session.talk import Chapter, Look, Talk
 from totemviz.session.talks.chapter_drafts import Draft, list_drafts_job
 from totemviz.session.talks.chapter_viewer import create_viewer, show_step
+from totemviz.session.undo import start_over_job
 from totemviz.sim.interventions import AnyIntervention, SendMessage
 from totemviz.sim.interventions.disks import StallDisk
 from totemviz.sim.interventions.hosts import CutPower
@@ -124,7 +125,7 @@ def keep_membership_change(lecturer: Lecturer) -> None:
 
 
 def keep_fsync_cascade(lecturer: Lecturer) -> None:
-    run_job(lecturer.session.start_over_job())
+    run_job(start_over_job(lecturer.session))
     lecturer.look = Look(picture=Picture.RACK)
     lecturer.act(StallDisk(node=3, duration=Duration.parse("90s")))
     lecturer.step_to("out of the membership")

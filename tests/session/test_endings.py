@@ -24,6 +24,7 @@ from totemviz.session.pacer import FRAME_S, Pacer
 from totemviz.session.simulation import Simulation
 from totemviz.session.stepper import MoveResult, Stepper
 from totemviz.session.storage.serialize import restore_session, serialize_session
+from totemviz.session.variants import switch_host_model_job
 from totemviz.sim import interventions as do
 from totemviz.sim.host.threads import HostModel
 from totemviz.tui.faults.catalog import (
@@ -216,7 +217,7 @@ def test_action_does_not_come_back_after_a_step_back(detour: str) -> None:
     if detour == "restored":
         tour = Tour(Stepper(restore_session(serialize_session(tour.session), tour.session.conf)))
     elif detour == "other model":
-        run_job(tour.session.switch_host_model_job(HostModel.ARTICLE))
+        run_job(switch_host_model_job(tour.session, HostModel.ARTICLE))
     while tour.session.cursor.state.last_intervention is not None:
         tour.back()
     tour.act(do.CutPower(node=2))

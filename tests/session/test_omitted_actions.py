@@ -8,6 +8,7 @@ from totemviz.api.scenario_builder import ClusterOptions, build_scenario
 from totemviz.jobs import run_job
 from totemviz.session.runs.comparison_runs import compare_without, find_root_cause
 from totemviz.session.simulation import Simulation
+from totemviz.session.undo import undo_job, what_if_job
 from totemviz.sim import interventions as do
 from totemviz.units import MS, SECOND
 
@@ -42,7 +43,7 @@ def list_other_names(index):
 def test_what_if_keeps_the_other_actions_or_is_refused(index):
     session = play_actions()
     original, moment = session.branch, session.moment
-    job = session.what_if_job(session.world.applied[index].after_event + 1)
+    job = what_if_job(session, session.world.applied[index].after_event + 1)
     if index == ADD_NODE:
         with pytest.raises(ValueError, match="“cut the power to D”"):
             run_job(job)
@@ -70,6 +71,6 @@ def test_undo_is_refused_if_a_planned_action_needs_the_last_one():
     session = Simulation(*build_scenario(options))
     session.advance(1500 * MS)
     with pytest.raises(ValueError, match="“cut the power to D”"):
-        run_job(session.undo_job())
+        run_job(undo_job(session))
     session.advance(SECOND)
     assert list_action_names(session.world) == ["add_node", "power_loss"]

@@ -17,6 +17,8 @@ from totemviz.session.simulation import Simulation
 from totemviz.session.stepper import Stepper
 from totemviz.session.storage.serialize import extract_current_branch, restore_session, serialize_session
 from totemviz.session.storage.share_strings import encode_share_string, load_scenario_from_share_string
+from totemviz.session.undo import redo, undo_job, what_if_job
+from totemviz.session.variants import switch_host_model_job
 from totemviz.sim.host.threads import HostModel
 from totemviz.sim.interventions import CutLinks, CutPower, KillPermanently, WriteFile
 from totemviz.sim.scenario import Scenario, ScenarioError, build_cluster_conf, generate_proxmox_conf
@@ -38,7 +40,7 @@ def session() -> Simulation:
     session.rewind(SECOND // 2)
     session.intervene(CutLinks(nodes=(2,)))
     session.advance(SECOND)
-    run_job(session.switch_host_model_job(HostModel.MEASURED))
+    run_job(switch_host_model_job(session, HostModel.MEASURED))
     Stepper(session, size=StepSize.HOP).back()
     session.add_breakpoint("token.age > 2s")
     return session
@@ -66,7 +68,7 @@ def test_each_branch_is_restored_at_its_exact_time() -> None:
         restored = restore_session(*load_scenario_from_share_string(encode_share_string(serialize_session(session))))
         assert restored.cursor.state.time_ns < restored.cursor_time_ns == expected_s * SECOND
         if expected_s == 5:
-            run_job(session.undo_job())
+            run_job(undo_job(session))
     restored.switch_branch(restored.branches[0])
     assert restored.cursor_time_ns == 5 * SECOND
 
@@ -138,7 +140,7 @@ def test_inconsistent_session_is_rejected(session: Simulation) -> None:
 
 def test_a_reopened_what_if_branch_keeps_its_name():
     session = simulate(4, CutPower(at=at(3), node=1))
-    name = run_job(session.what_if_job(find_last_event(session.timeline, "intervened"))).name
+    name = run_job(what_if_job(session, find_last_event(session.timeline, "intervened"))).name
     reopened = restore_session(serialize_session(session), session.conf)
     reopened.intervene(CutPower(node=3))
     assert reopened.branch.name == name
@@ -149,8 +151,8 @@ def test_a_reopened_branch_keeps_its_name_and_undo_returns_to_its_parent():
     session.seek(session.timeline.position_at(3 * SECOND), 3 * SECOND)
     session.intervene(CutPower(node=3))
     reopened = restore_session(serialize_session(session), session.conf)
-    run_job(reopened.undo_job())
+    run_job(undo_job(reopened))
     assert reopened.branch.name == "main"
-    reopened.redo()
+    redo(reopened)
     reopened.intervene(CutPower(node=2))
     assert reopened.branch.name == session.branch.name

@@ -15,6 +15,8 @@ from totemviz.session.runs.comparison_runs import (
     find_last_action,
 )
 from totemviz.session.simulation import Simulation
+from totemviz.session.undo import undo_job
+from totemviz.session.variants import switch_host_model_job
 from totemviz.sim.host.threads import HostModel
 from totemviz.sim.interventions import CutLinks, KillProcess, WriteFile
 from totemviz.sim.scenario import Scenario
@@ -56,7 +58,7 @@ def catch_up(session: Simulation) -> None:
 
 
 def undo(session: Simulation) -> None:
-    run_job(session.undo_job())
+    run_job(undo_job(session))
 
 
 def act_in_the_past(session: Simulation) -> None:
@@ -78,7 +80,7 @@ def undo_on_another_branch(session: Simulation) -> None:
 
 
 def act_in_the_other_host_model(session: Simulation) -> None:
-    run_job(session.switch_host_model_job(HostModel.ARTICLE))
+    run_job(switch_host_model_job(session, HostModel.ARTICLE))
     act_in_the_past(session)
 
 

@@ -23,6 +23,8 @@ from totemviz.session.storage.talk_storage import restore_talk, serialize_talk
 from totemviz.session.talk import Look
 from totemviz.session.talks.chapter_drafts import summarize_run_job
 from totemviz.session.talks.chapter_viewer import create_viewer, show_step
+from totemviz.session.undo import redo, start_over_job
+from totemviz.session.variants import switch_host_model_job
 from totemviz.sim.host.threads import HostModel
 from totemviz.sim.interventions import SendMessage
 from totemviz.sim.interventions.disks import StallDisk
@@ -130,13 +132,13 @@ def test_starting_over_gives_the_cluster_of_a_new_sandbox_and_can_be_canceled():
     start = session.moment
     lecturer.act(CutPower(node=3))
     left = session.branch, session.moment
-    job = session.start_over_job()
+    job = start_over_job(session)
     next(job)
     job.close()
     assert (session.branches, session.moment) == ([left[0]], left[1])
-    run_job(session.start_over_job())
+    run_job(start_over_job(session))
     assert (session.moment, session.world.applied) == (start, [])
-    session.redo()
+    redo(session)
     assert (session.branch, session.moment) == left
 
 
@@ -145,10 +147,10 @@ def test_a_clean_cluster_keeps_the_host_model_and_a_demo_keeps_its_end():
     opened = open_scenario(ClusterOptions(fault=("drop_token at=6s",)))
     session = restore_session(opened.scenario, opened.conf)
     session.demo_end_ns = 9 * SECOND
-    run_job(session.switch_host_model_job(HostModel.ARTICLE))
-    run_job(session.start_over_job())
+    run_job(switch_host_model_job(session, HostModel.ARTICLE))
+    run_job(start_over_job(session))
     assert (session.scenario.host_model, session.demo_end_ns, session.script_end_ns) == (HostModel.ARTICLE, -1, -1)
-    session.redo()
+    redo(session)
     assert (session.demo_end_ns, session.script_end_ns) == (9 * SECOND, 6 * SECOND)
 
 

@@ -20,6 +20,7 @@ from totemviz.jobs import run_job
 from totemviz.session.storage.serialize import restore_session, serialize_session
 from totemviz.session.storage.share_strings import load_scenario_from_share_string
 from totemviz.session.talk import Look
+from totemviz.session.undo import redo, start_over_job, undo_job, what_if_job
 from totemviz.sim.interventions import WriteFile
 from totemviz.sim.scenario import ClusterSpec, Scenario, build_cluster_conf
 from totemviz.sim.scenario_files import dump_scenario, load_scenario_text
@@ -67,14 +68,14 @@ class MarkingLecturer(Lecturer):
         self.session.seek(self.session.cursor.position - 5, 0)
 
     def undo(self):
-        run_job(self.session.undo_job())
+        run_job(undo_job(self.session))
 
     def redo(self):
-        self.session.redo()
+        redo(self.session)
 
     def what_if(self):
         for action in self.session.world.applied[:1]:
-            run_job(self.session.what_if_job(action.after_event + 1))
+            run_job(what_if_job(self.session, action.after_event + 1))
 
     def fork(self):
         run_job(self.session.fork_job(self.make_marker()))
@@ -84,7 +85,7 @@ class MarkingLecturer(Lecturer):
         self.session.switch_branch(branches[branches.index(self.session.branch) - 1])
 
     def start_over(self):
-        run_job(self.session.start_over_job())
+        run_job(start_over_job(self.session))
 
     def set_breakpoint(self):
         self.session.add_breakpoint(f'log("{self.make_marker()}")')

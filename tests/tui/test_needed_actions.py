@@ -5,6 +5,7 @@ import pytest
 from tests.tui.harness import drive
 from tests.tui.sessions import started
 from totemviz.session.runs import comparison_runs as compare
+from totemviz.session.undo import what_if_job
 from totemviz.sim import interventions as do
 from totemviz.tui.app import TotemvizApp
 from totemviz.tui.widgets import dialogs
@@ -32,7 +33,7 @@ async def test_what_if_is_refused_with_a_notice() -> None:
     session.intervene(do.CutPower(node=4))
     session.seek(action_id, session.timeline[action_id].time_ns)
     with pytest.raises(ValueError) as refusal:
-        next(session.what_if_job(action_id))
+        next(what_if_job(session, action_id))
     async with drive(TotemvizApp(session), (80, 24)) as user:
         await user.command("whatif")
         assert str(refusal.value) in user.workspace.notice

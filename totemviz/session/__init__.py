@@ -2,8 +2,8 @@
 
 The TUI and the lessons work only with `session.Session`, which holds a timeline, a cursor, and breakpoints.
 `simulation.Simulation` adds a simulated cluster that extends the timeline and accepts interventions. An intervention in
-the past creates a branch (`branches`), which `standby` prepares in advance. `capture_preview` provides a session that
-grows as packets are read.
+the past creates a branch (`branches`), which `standby` prepares in advance. `undo` and `variants` create branches with
+other interventions or settings. `capture_preview` provides a session that grows as packets are read.
 
 `stepper` moves the cursor from step to step, and `pacer` plays the steps. `pictures` chooses how the cluster is drawn,
 and `settling` decides when a run can end. Long operations are cancellable `world_jobs` that report their progress.

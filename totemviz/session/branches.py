@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING
 from totemviz.events.timeline import Timeline
 from totemviz.jobs import Job
 from totemviz.model.debugger.cursor import Cursor
+from totemviz.model.steps.step import Moment
 from totemviz.session.standby import Standby
 from totemviz.session.world_jobs import replay_job
 
@@ -120,6 +121,8 @@ class BranchTree:
         self.current = root
         self.previous: Branch | None = None
         """The branch that the session has left most recently, or None if a later action has outdated it."""
+        self.redo_stack: list[tuple[Branch, Moment]] = []
+        """The places that an undo, a what-if run, or a clean start has left, oldest first."""
 
     def add(self, branch: Branch) -> None:
         """Add a branch, and rename it if its name is already in use."""

@@ -23,6 +23,7 @@ from totemviz.events.events import WatchdogExpired
 from totemviz.jobs import run_job
 from totemviz.model.steps.sizes import StepSize
 from totemviz.session.stepper import Stepper
+from totemviz.session.undo import undo_job
 from totemviz.sim.interventions import DropPacket, RestoreLinks, StallDisk
 from totemviz.tui.lesson.fit import find_overflows
 from totemviz.tui.lesson.placeholders import validate_ui_references
@@ -64,14 +65,14 @@ def test_undo_is_limited_to_the_current_task() -> None:
     run.session.intervene(StallDisk(node=3, duration=Duration(10 * SECOND)))
     run.update()
     assert run.guide.near_miss_text.startswith("10.0 s is too short")
-    run_job(run.session.undo_job())
+    run_job(undo_job(run.session))
     run.update()
     assert run.guide.near_miss_text == ""
     run.session.intervene(StallDisk(node=3, duration=Duration(20 * SECOND)))
     assert [step.title for step in run.update()] == ["Stall"]
     run.next_step()
     with pytest.raises(ValueError, match="nothing to undo"):
-        run_job(run.session.undo_job())
+        run_job(undo_job(run.session))
     assert run.step_counter == (2, 4)
 
 

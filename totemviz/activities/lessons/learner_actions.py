@@ -14,6 +14,7 @@ from totemviz.model.debugger.conditions import compile_condition
 from totemviz.model.steps.sizes import StepSize
 from totemviz.session.simulation import Simulation
 from totemviz.session.stepper import Stepper
+from totemviz.session.undo import undo_job, what_if_job
 from totemviz.sim.interventions import (
     AnyIntervention,
     Intervention,
@@ -105,7 +106,7 @@ def perform_action(stepper: Stepper, action: LessonAction) -> None:
     elif not isinstance(session, Simulation):
         raise ValueError("A recording can't be changed.")
     elif isinstance(action, UndoAction):
-        run_job(session.undo_job())
+        run_job(undo_job(session))
     elif isinstance(action, WhatIfAction):
         _rerun_without_cause(session)
     else:
@@ -121,4 +122,4 @@ def _rerun_without_cause(session: Simulation) -> None:
     cause = find_root_action(session.history, effect)
     if cause is None:
         raise ValueError("No fault or write caused this event.")
-    run_job(session.what_if_job(cause.id))
+    run_job(what_if_job(session, cause.id))

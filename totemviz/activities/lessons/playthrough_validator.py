@@ -28,6 +28,7 @@ from totemviz.events.events import Intervened
 from totemviz.jobs import run_job
 from totemviz.model.steps.sizes import StepSize
 from totemviz.session.simulation import Simulation
+from totemviz.session.undo import undo_job
 from totemviz.sim.interventions import Intervention
 from totemviz.units import SECOND, Duration
 
@@ -251,7 +252,7 @@ def _validate_near_miss(run: LessonRun, near_miss: AnticipatedMistake, number: i
             yield f"{_format_step_label(run)}: The example of near miss {number} gets no feedback."
     for action in near_miss.example:
         if isinstance(action, Intervention):
-            run_job(session.undo_job())
+            run_job(undo_job(session))
     run.update()
     if run.index != index or run.guide.near_miss_text:
         yield f"{_format_step_label(run)}: Undoing near miss {number} doesn't restore the task."

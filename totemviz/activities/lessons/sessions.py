@@ -5,6 +5,7 @@ from totemviz.examples.recordings import find_recording
 from totemviz.jobs import Job
 from totemviz.session.session import Session
 from totemviz.session.simulation import Simulation
+from totemviz.session.variants import with_host_model
 from totemviz.sim.host.threads import HostModel
 from totemviz.sim.scenario import Scenario
 from totemviz.units import MS
@@ -47,7 +48,7 @@ def restart_in_host_model(lesson: Lesson, simulation: Simulation, model: HostMod
 
     The new simulation has run to the lesson's start time, or to just before its first intervention if that is earlier.
     """
-    restarted = simulation.with_host_model(model)
+    restarted = with_host_model(simulation, model)
     start_ns = int(lesson.start)
     first_intervention_ns = min((int(action.at) for action in restarted.scenario.interventions), default=start_ns)
     stop_ns = min(start_ns, first_intervention_ns - MS)

@@ -5,6 +5,8 @@ from collections.abc import Callable
 from totemviz.model.analysis.why import choose_topic, find_root_action
 from totemviz.model.narration.event_text import describe_intervention
 from totemviz.session.branches import Branch
+from totemviz.session.undo import redo, start_over_job, undo_job, what_if_job
+from totemviz.session.variants import switch_host_model_job
 from totemviz.sim.host.threads import HostModel
 from totemviz.sim.interventions import InjectDiskFault
 from totemviz.tui.widgets.dialogs import MenuChoice, MenuDialog, MenuItem
@@ -43,7 +45,7 @@ class BranchController:
         if workspace.lesson is not None:
             workspace.lesson.guide.seek_for_intervention()
         workspace.run_job(
-            workspace.simulation.undo_job(),
+            undo_job(workspace.simulation),
             lambda undone: workspace.show_notice(f"Undone: {undone}."),
         )
 
@@ -59,13 +61,13 @@ class BranchController:
             advice = f" To go back, press {workspace.keymap.describe('redo')}." if has_switched else ""
             workspace.show_notice(f"This is a clean cluster.{advice}")
 
-        workspace.run_job(workspace.simulation.start_over_job(), on_started, "Starting the cluster")
+        workspace.run_job(start_over_job(workspace.simulation), on_started, "Starting the cluster")
 
     def redo(self) -> None:
         """Return to the state before the last undo, or show a notice if there is nothing to redo."""
         self.workspace.playback.pause()
         try:
-            self.workspace.simulation.redo()
+            redo(self.workspace.simulation)
         except ValueError as error:
             self.workspace.show_error(error)
         else:
@@ -96,7 +98,7 @@ class BranchController:
             else:
                 compare(original, notice)
 
-        workspace.run_job(session.what_if_job(cause.id), on_branched)
+        workspace.run_job(what_if_job(session, cause.id), on_branched)
 
     def switch_host_model(self, compare: Callable[[Branch, str], None]) -> None:
         """Rerun the simulation up to the current time in the other host model, and switch to that new branch.
@@ -119,7 +121,7 @@ class BranchController:
             if actions:
                 compare(original, notice)
 
-        workspace.run_job(session.switch_host_model_job(other), on_branched)
+        workspace.run_job(switch_host_model_job(session, other), on_branched)
 
     def show_branch_menu(self, compare: Callable[[Branch, str], None]) -> None:
         """Pause playback, and open a menu in which the user can switch to, compare, or delete a branch."""

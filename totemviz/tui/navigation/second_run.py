@@ -11,6 +11,7 @@ from totemviz.model.steps.step import Moment
 from totemviz.session.branches import Branch
 from totemviz.session.runs.second_run import SecondRun, plan_second_run, second_run_job
 from totemviz.session.simulation import Simulation
+from totemviz.session.variants import switch_variant_job
 from totemviz.tui.widgets.dialogs import JobRunner
 from totemviz.tui.workspace.state import Workspace
 from totemviz.units import MS
@@ -129,7 +130,7 @@ class SecondRunController:
         actions = (replace(action, scripted=True) if action in fills else action for action in scenario.interventions)
         scenario = replace(scenario, interventions=tuple(actions))
         filled_ns = fills[0].at + MS  # pmxcfs needs a moment to fill the log.
-        workspace.run_job(workspace.simulation.switch_variant_job("nearly full log", scenario, filled_ns), on_opened)
+        workspace.run_job(switch_variant_job(workspace.simulation, "nearly full log", scenario, filled_ns), on_opened)
 
     def close(self) -> None:
         """Return from the open second run to the outcome of the first."""
