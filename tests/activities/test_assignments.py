@@ -7,6 +7,7 @@ import pytest
 import totemviz
 from tests.commands import run_totemviz
 from tests.paths import ROOT
+from tests.tiers import mark_all_but
 from totemviz.activities import assignments
 from totemviz.sim.scenario import generate_proxmox_conf
 
@@ -53,7 +54,7 @@ def test_the_solution_passes(check, name):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("name", [case(name) for name in NAMES])
+@pytest.mark.parametrize("name", mark_all_but(set(NAMES) - set(SLOW_NAMES), NAMES, pytest.mark.nightly))
 def test_the_starting_file_follows_the_rules_but_misses_a_requirement(check, name):
     requirements = assignments.load_assignment(assignments.find_assignment_path(name)).requirements
     assert check(name, run_totemviz("assignment", name).stdout) in [each.unmet for each in requirements]
@@ -87,9 +88,9 @@ def test_a_cheat_in_a_saved_branch_fails(check):
 @pytest.mark.parametrize(
     ("name", "old", "new", "expected"),
     [
-        case("two-rooms", "nodes = 4, qdevice = true", "nodes = 5", "Solved."),
+        pytest.param("two-rooms", "nodes = 4, qdevice = true", "nodes = 5", "Solved.", marks=pytest.mark.nightly),
         case("two-rooms", '"105s", action = "power_loss", node = 4', '"139s", action = "power_loss", node = 4', "105s"),
-        case("run-twice", '"35s"', '"65s"', "Solved."),
+        pytest.param("run-twice", '"35s"', '"65s"', "Solved.", marks=pytest.mark.nightly),
         case("run-twice", '"35s"', '"85s"', "A node was fenced"),
         case("lost-write", '"write", node = 2', '"write", node = 1', "must get an OK and then disappear"),
         case("lost-write", '"20s", action = "heal"', '"41s", action = "heal"', "ends at 40s"),
@@ -110,7 +111,7 @@ def test_variations_of_the_solutions(check, name, old, new, expected):
 @pytest.mark.parametrize(
     ("old", "new", "expected"),
     [
-        ("quorum_votes: 1", "quorum_votes: 2", "Node C must accept"),
+        pytest.param("quorum_votes: 1", "quorum_votes: 2", "Node C must accept", marks=pytest.mark.nightly),
         ("provider: corosync_votequorum", "provider: corosync_votequorum\n  auto_tie_breaker: 1", "Node C must accept"),
     ],
 )

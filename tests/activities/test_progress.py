@@ -39,7 +39,15 @@ def play_until(index: int, phase: Phase = Phase.TASK) -> LessonRun:
     return run
 
 
-@pytest.mark.parametrize(("index", "phase"), [(0, Phase.TASK), (1, Phase.PREDICT), (1, Phase.TASK), (2, Phase.EXPLAIN)])
+@pytest.mark.parametrize(
+    ("index", "phase"),
+    [
+        pytest.param(0, Phase.TASK, marks=pytest.mark.nightly),
+        (1, Phase.PREDICT),
+        pytest.param(1, Phase.TASK, marks=pytest.mark.nightly),
+        (2, Phase.EXPLAIN),
+    ],
+)
 @pytest.mark.slow
 def test_resume_restores_the_same_cluster(tmp_path: Path, index: int, phase: Phase) -> None:
     old = play_until(index, phase)
@@ -59,7 +67,14 @@ def test_resume_restores_the_same_cluster(tmp_path: Path, index: int, phase: Pha
         complete_phase(new)
 
 
-@pytest.mark.parametrize(("index", "phase"), [(0, Phase.TASK), (1, Phase.TASK), (2, Phase.EXPLAIN)])
+@pytest.mark.parametrize(
+    ("index", "phase"),
+    [
+        pytest.param(0, Phase.TASK, marks=pytest.mark.nightly),
+        (1, Phase.TASK),
+        pytest.param(2, Phase.EXPLAIN, marks=pytest.mark.nightly),
+    ],
+)
 @pytest.mark.slow
 def test_lesson_that_was_left_while_looking_back_resumes(tmp_path: Path, index: int, phase: Phase) -> None:
     old = play_until(index, phase)

@@ -130,7 +130,7 @@ def test_saved_run_with_renamed_event_fields_continues_at_its_explanation(tmp_pa
         ("2.3-unfinished", "virtual-synchrony", "virtual-synchrony", "Two changes, one gap", True),
         ("2.3-unfinished", "diagnose", "diagnose", "The fix", False),
         ("2.4", "dead-node", "dead-node", "Shorten the timeouts", False),
-        ("2.4", "hung-disk", "hung-disk", "A close call", True),
+        pytest.param("2.4", "hung-disk", "hung-disk", "A close call", True, marks=pytest.mark.nightly),
         ("2.4", "membership-sets", "membership-sets", "After the agreement", False),
         ("2.4", "one-disk", "one-disk", "Turn off node C", True),
     ],

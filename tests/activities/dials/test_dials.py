@@ -56,6 +56,11 @@ def complete_chain(experiment: DialExperiment, value: object, chain_index: int =
     return chain
 
 
+def open_bundled(name: str) -> DialExperiment:
+    """Return an experiment with the stored results, which `test_bundled_results_equal_new_simulations` checks."""
+    return DialExperiment(find_dial(name), cache=RunCache())
+
+
 def parse_cluster(text: str) -> Scenario:
     conf = parse(text, "own.conf")
     return embed_conf(make_default_scenario(conf), conf)
@@ -66,7 +71,8 @@ def run_headless(*arguments: object) -> dict:
 
 
 @pytest.mark.slow
-def test_every_position_has_the_outcome_of_a_headless_run(example: Path) -> None:
+def test_every_position_has_the_outcome_of_a_headless_run(example: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(chain_module, "EXTRA_RUNS", 1)  # These follow the two runs, and aren't compared.
     positions = json.loads(run_totemviz("dial", example, "--runs", 2, "--json").stdout)["positions"]
     runs = [position["runs"][1] for position in positions]
     assert [sum(each["fell_after_s"] is not None for each in run["dominoes"]) for run in runs] == [1, 2, 3]
@@ -77,19 +83,19 @@ def test_every_position_has_the_outcome_of_a_headless_run(example: Path) -> None
 @pytest.mark.slow
 @pytest.mark.parametrize(("name", "value", "repetition"), [("system-disk", "usb-stick", 1), ("fsync-stall", "55s", 4)])
 def test_run_with_a_filled_log_opens_as_it_was_reported(name: str, value: str, repetition: int) -> None:
-    experiment = DialExperiment(find_dial(name), cache=RunCache())
+    experiment = open_bundled(name)
     chain = experiment.results[experiment.dial.file.values.index(value)][-1]
     run = chain.runs[repetition]
     assert run_headless(encode_share_string(chain.create_scenario(run))) == json.loads(json_encode(run.outcome))
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("value", "chain_index"), [("45s", 0), ("55s", 1)])
+@pytest.mark.parametrize(("value", "chain_index"), [("45s", 0), pytest.param("55s", 1, marks=pytest.mark.nightly)])
 def test_near_miss_agrees_with_a_headless_run_of_full_length(value: str, chain_index: int) -> None:
-    chain = complete_chain(DialExperiment(find_dial("fsync-stall"), 1), value, chain_index)
+    chain = complete_chain(open_bundled("fsync-stall"), value, chain_index)
     faults = ("--fault", f"stall_disk node=3 duration={value} at=12s", "--fault", "write node=1 at=12s")
     outcome = run_headless("--host-model", chain.model.value, *faults)
-    del chain.runs[1:]  # The second run has a nearly full log.
+    del chain.runs[1:]  # The later runs have other timings and a fuller log.
     run = chain.worst_run
     assert run.outcome.duration_s < outcome["duration_s"]
     assert run.outcome.states_s == outcome["states_s"]
@@ -102,7 +108,7 @@ def test_near_miss_agrees_with_a_headless_run_of_full_length(value: str, chain_i
 @pytest.mark.slow
 @pytest.mark.parametrize(("stall_s", "state"), [(1, State.TOKEN_TIMEOUT), (5, State.REMOVED)])
 def test_margin_is_how_much_longer_the_stall_could_last(stall_s: int, state: State) -> None:
-    experiment = DialExperiment(find_dial("fsync-stall"), 1)
+    experiment = DialExperiment(find_dial("fsync-stall"), 1, RunCache())
     limit = complete_chain(experiment, f"{stall_s}s").next_limit
     assert limit.state is state
     assert not limit.is_close_call
@@ -115,8 +121,7 @@ def test_margin_is_how_much_longer_the_stall_could_last(stall_s: int, state: Sta
 
 @pytest.mark.slow
 def test_result_that_depends_on_timing_is_marked() -> None:
-    experiment = DialExperiment(find_dial("fsync-stall"))
-    chain = complete_chain(experiment, "7s", 1)
+    chain = complete_chain(open_bundled("fsync-stall"), "7s", 1)
     assert [state for state in chain.states if chain.depends_on_timing(Domino(state))] == [State.PMXCFS_BLOCKED]
     assert chain.worst_run.fallen[-1].state is State.PMXCFS_BLOCKED
     assert "of 3" in describe_worst_fall(chain, chain.worst_run)
@@ -136,7 +141,7 @@ def test_every_position_runs_once_before_any_is_repeated() -> None:
 
 @pytest.mark.slow
 def test_worst_run_has_the_most_fenced_nodes() -> None:
-    experiment = DialExperiment(find_dial("packet-loss"))
+    experiment = open_bundled("packet-loss")
     chain = complete_chain(experiment, 20)
     counts = [len(run.outcome.fenced) for run in chain.runs]
     assert len(set(counts)) > 1
@@ -205,13 +210,16 @@ def test_every_file_of_results_belongs_to_a_dial() -> None:
 @pytest.mark.slow
 @pytest.mark.parametrize("name", list_dial_names())
 def test_bundled_results_equal_new_simulations(name: str, exhaustive: bool) -> None:
-    """Repeat the first and last runs at each position. The nightly tier repeats every run."""
+    """Repeat one run each of the first, middle, and last chains. The nightly tier repeats every run."""
     advice = f"The results of the dial {name} have changed. Run `poe update dials`."
-    for chain in DialExperiment(find_dial(name), cache=RunCache()).list_all_chains():
-        assert chain.is_complete, advice
-        for repetition in range(len(chain.runs)) if exhaustive else {0, len(chain.runs) - 1}:
-            is_equal = encode_run(chain.runs[repetition]) == encode_run(run_trial(chain.create_trial(repetition)))
-            assert is_equal, advice
+    chains = open_bundled(name).list_all_chains()
+    assert all(chain.is_complete for chain in chains), advice
+    middle = chains[len(chains) // 2]
+    sample = [(chains[0], 0), (middle, len(middle.runs) - 1), (chains[-1], 1)]
+    every_run = [(chain, repetition) for chain in chains for repetition in range(len(chain.runs))]
+    for chain, repetition in every_run if exhaustive else sample:
+        is_equal = encode_run(chain.runs[repetition]) == encode_run(run_trial(chain.create_trial(repetition)))
+        assert is_equal, advice
     assert not RunCache().directory.exists()
 
 
@@ -323,7 +331,7 @@ def test_bundled_dial_fits_a_cluster_without_its_nodes(name: str) -> None:
 
 @pytest.mark.slow
 def test_worst_run_decides_the_verdict_on_a_disk() -> None:
-    chain = complete_chain(DialExperiment(find_dial("system-disk"), 1), "nvme")
+    chain = complete_chain(DialExperiment(find_dial("system-disk"), 1, RunCache()), "nvme")
     assert judge_disk(chain) is Verdict.GOOD
     chain.run_count = 3
     assert judge_disk(chain) is None

@@ -1,5 +1,6 @@
 """Tests that the checker tells right answers from wrong ones, and that its runs show what the code did."""
 
+import gc
 import re
 import sys
 from unittest.mock import patch
@@ -33,8 +34,17 @@ COSTLY = (
     "repairs-only-when-idle",
 )
 """Answers that take long to refute, and whose kind of test another answer covers."""
-TYPICAL_RIGHT = ("delivers-on-token", "keeps-own-copy-when-sending", "only-the-sender-resends", "random-and-print")
+TYPICAL_RIGHT = ("delivers-on-token",)
 """The right answers that CI checks with the quick search. The others get only some attacks there."""
+TYPICAL_WRONG = {sample.exercise: name for name, sample in WRONG.items() if name not in COSTLY}.values()
+"""One wrong answer for each exercise, which CI also checks against the earlier exercises."""
+
+
+@pytest.fixture(scope="module", autouse=True)
+def freeze_heap() -> None:
+    """Exempt the objects of earlier tests from the checker's many garbage collections, as its child process does."""
+    gc.collect()
+    gc.freeze()
 
 
 def fail(name: str) -> Run:
@@ -61,7 +71,7 @@ def test_wrong_answer_fails_with_a_short_run(name: str) -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("name", mark_all_but(set(WRONG) - set(COSTLY), WRONG, pytest.mark.nightly))
+@pytest.mark.parametrize("name", mark_all_but(TYPICAL_WRONG, WRONG, pytest.mark.nightly))
 def test_wrong_answer_passes_the_earlier_exercises(name: str) -> None:
     assert check_quickly(WRONG[name].source).passed == WRONG[name].exercise - 1
 

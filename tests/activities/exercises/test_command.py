@@ -6,7 +6,7 @@ from unittest.mock import patch
 
 import pytest
 
-from tests.activities.exercises.samples import WRONG
+from tests.activities.exercises.samples import WRONG, check_quickly_in_child
 from tests.commands import run_totemviz
 from totemviz.activities.exercises.catalog import STARTER, assemble_solution
 from totemviz.activities.exercises.files import build_editor_command, prepare_file
@@ -112,6 +112,15 @@ def test_interrupt_has_no_traceback(file: Path) -> None:
 
 
 @pytest.mark.slow
+def test_solution_passes_the_quick_search(file: Path) -> None:
+    file.write_text(assemble_solution())
+    with patch("totemviz.activities.exercises.process.check_in_child", check_quickly_in_child):
+        result = run_totemviz("build", file, "--headless")
+    assert result.returncode == 0
+    assert re.search(r"passed \d{3} tests", result.stdout)
+
+
+@pytest.mark.nightly
 def test_solution_passes_after_the_full_search(file: Path) -> None:
     file.write_text(assemble_solution())
     result = run_totemviz("build", file, "--headless")

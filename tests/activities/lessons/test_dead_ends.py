@@ -5,7 +5,7 @@ from random import Random
 import pytest
 
 from tests.activities.lessons.curious_learner import Learner, inject_random_fault, is_told_to_undo
-from tests.tiers import IS_NIGHTLY, mark_all_but
+from tests.tiers import IS_NIGHTLY
 from totemviz.activities.catalog import find_lesson
 from totemviz.activities.lessons.live_tasks import Goal, StallTask
 from totemviz.activities.lessons.model_run import restart_task_job, watch_for_dead_ends
@@ -21,6 +21,9 @@ from totemviz.units import SECOND, SignedDuration
 
 SEEDS = range(8 if IS_NIGHTLY else 1)
 MAX_MOVES_BEFORE_FAULT = 3
+QUICK_LESSONS = {"lost-packet", "quorum"}
+SAMPLED_LESSONS = {"token", "write-path", "dead-node", "two-nodes", "change-conf", "recovery", "catching-up"}
+"""The other lessons that get a random fault in CI. The rest get theirs in the nightly tier."""
 
 
 def list_simulated_tasks(name: str) -> list[int]:
@@ -63,7 +66,15 @@ def test_only_the_lessons_without_a_fault_key_get_no_random_fault() -> None:
 
 @pytest.mark.parametrize("seed", SEEDS)
 @pytest.mark.parametrize(
-    "name", mark_all_but({"lost-packet", "quorum"}, filter(list_simulated_tasks, COURSE_ORDER), pytest.mark.slow)
+    "name",
+    [
+        *sorted(QUICK_LESSONS),
+        *(
+            pytest.param(name, marks=pytest.mark.slow if name in SAMPLED_LESSONS else pytest.mark.nightly)
+            for name in COURSE_ORDER
+            if name not in QUICK_LESSONS and list_simulated_tasks(name)
+        ),
+    ],
 )
 def test_random_fault_ends_in_success_or_in_an_offer_that_works(name: str, seed: int) -> None:
     rng = Random(f"{name}/{seed}")

@@ -1,5 +1,6 @@
 """Tests that `totemviz lesson --check` reports unchecked tasks, skipped events, and unsuitable speeds."""
 
+from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
@@ -38,12 +39,16 @@ check = [{ event = "membership_installed" }]
 LATER_CHECK = '{ event = "change_committed", count = 12, name = "last" },'
 
 
-def validate(*replacements: tuple[str, str]) -> list[str]:
+def iter_problems(*replacements: tuple[str, str]) -> Iterator[str]:
     text = LESSON
     for old, new in replacements:
         assert text.count(old) == 1
         text = text.replace(old, new)
-    return list(validate_lesson(parse_lesson(text, Path("mine.toml"))))
+    return validate_lesson(parse_lesson(text, Path("mine.toml")))
+
+
+def validate(*replacements: tuple[str, str]) -> list[str]:
+    return list(iter_problems(*replacements))
 
 
 @pytest.mark.slow
@@ -53,8 +58,8 @@ def test_well_paced_lesson_passes() -> None:
 
 @pytest.mark.slow
 def test_task_that_stays_unchecked_is_reported() -> None:
-    problems = validate(('"write_started", node = 1', '"change_queued", node = 1, count = 2'))
-    assert "The task “Press {key:write}.” stays unchecked" in problems[0]
+    problems = iter_problems(('"write_started", node = 1', '"change_queued", node = 1, count = 2'))
+    assert "The task “Press {key:write}.” stays unchecked" in next(problems)
 
 
 @pytest.mark.slow
@@ -80,8 +85,8 @@ def test_unsuitable_speed_is_reported_with_a_better_one(speed: str, fragment: st
 @pytest.mark.slow
 def test_order_dependent_dead_end_is_reported() -> None:
     """Check a task that waits for a scripted write, which can finish before the learner's write."""
-    problems = validate(("node = 1 },\n", 'node = 1, name = "mine" },\n'), ('name = "first"', 'after = "mine"'))
-    assert "steps forward and back before each action, the task can't be completed" in problems[0]
+    problems = iter_problems(("node = 1 },\n", 'node = 1, name = "mine" },\n'), ('name = "first"', 'after = "mine"'))
+    assert "steps forward and back before each action, the task can't be completed" in next(problems)
 
 
 def test_prediction_must_be_about_an_existing_check() -> None:

@@ -29,20 +29,21 @@ from totemviz.tui.lesson.fit import find_overflows
 from totemviz.tui.lesson.placeholders import validate_ui_references
 from totemviz.units import SECOND, Duration
 
-SLOW_LESSONS = (
-    *("domino", "hung-disk", "checkpoint", "dead-node", "ha-error", "write-safety", "system-disk"),
-    *("quorum", "maintenance", "failover", "watchdog"),
-)
+SAMPLED_LESSONS = {"token", "lost-packet", "aru", "write-path", "real-recording", "recovery", "what-ok-means"}
+"""The lessons that CI validates, which plays them many times. `test_stops.py` plays every lesson once."""
 SOURCE = Path(__file__).parent / "data" / "stalled-disk.toml"
 
 
-@pytest.mark.parametrize("name", mark_all_but(set(COURSE_ORDER) - set(SLOW_LESSONS), COURSE_ORDER, pytest.mark.nightly))
+@pytest.mark.slow
+def test_bundled_lessons_refer_only_to_existing_ui_elements() -> None:
+    for name in COURSE_ORDER:
+        validate_ui_references(find_lesson(name))
+
+
+@pytest.mark.parametrize("name", mark_all_but(SAMPLED_LESSONS, COURSE_ORDER, pytest.mark.nightly))
 @pytest.mark.slow
 def test_bundled_lesson_is_valid(name: str) -> None:
-    """Validate a lesson. Slow ones are in the nightly tier, because the TUI tests also play them."""
-    lesson = find_lesson(name)
-    validate_ui_references(lesson)
-    assert list(validate_lesson(lesson)) == []
+    assert list(validate_lesson(find_lesson(name))) == []
 
 
 @pytest.mark.slow

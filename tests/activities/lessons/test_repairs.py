@@ -19,7 +19,7 @@ REPAIRABLE = {
     for variant, challenge in zip(DIAGNOSE.variants, list_challenges(DIAGNOSE), strict=True)
     if variant.prevented_by
 }
-QUICK_SUBSET = ("flapping", "only-two")
+QUICK_SUBSET = ("only-two",)
 
 
 @pytest.mark.slow

@@ -9,7 +9,10 @@ from tests.tui.snapshots import TextSnapshot
 from totemviz.activities.catalog import find_lesson
 from totemviz.activities.lessons.phases import Phase
 from totemviz.activities.lessons.runner import LessonRun
-from totemviz.activities.lessons.task_solver import complete_phase
+from totemviz.activities.lessons.task_solver import complete_phase, solve_steps_job
+from totemviz.activities.tracks import COURSE_ORDER
+from totemviz.jobs import run_job
+from totemviz.units import SECOND
 
 LIVE_LESSONS = {"domino", "hung-disk"}
 """These lessons use the stall screen, which has no steps to play back."""
@@ -23,6 +26,8 @@ def test_lesson_stops_at_its_subject(name: str, snapshot: SnapshotAssertion) -> 
     run = LessonRun.open(find_lesson(name))
     stops = []
     while not run.finished:
+        if name not in QUICK_LESSONS and run.phase is Phase.PREDICT and run.question.is_duration:
+            run.answer(SECOND)  # Finding the right answer would simulate the task twice.
         is_at_task = run.phase is Phase.TASK and not run.needs_new_session
         stepper = run.stepper
         start = run.session.moment
@@ -32,3 +37,12 @@ def test_lesson_stops_at_its_subject(name: str, snapshot: SnapshotAssertion) -> 
     assert_stops_include([stop for stop, _ in stops], EXPECTED_STOPS[name])
     headlines = "".join(" ".join(headline) + "\n" for _, headline in stops)
     assert headlines == snapshot(extension_class=TextSnapshot)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("name", [name for name in COURSE_ORDER if name not in LESSONS])
+def test_lesson_without_stops_can_be_finished(name: str) -> None:
+    """Together with the previous test, this plays every lesson to its end."""
+    run = LessonRun.open(find_lesson(name))
+    assert run_job(solve_steps_job(run, len(run.lesson.steps)))
+    assert run.finished

@@ -21,7 +21,7 @@ from tests.activities.puzzles.solutions import (
 )
 from tests.commands import run_totemviz
 from tests.paths import ROOT
-from tests.tiers import mark_all_but
+from tests.tiers import IS_NIGHTLY
 from totemviz.activities.catalog import find_level
 from totemviz.activities.progress import ProgressStore
 from totemviz.activities.puzzles import attack as attack_module
@@ -95,8 +95,8 @@ def test_the_guarantees_on_the_screen_agree_with_the_verdict(name: str) -> None:
         assert damage in broken if damage and review.attack.is_won else not broken
 
 
-@pytest.mark.slow
-@pytest.mark.parametrize("name", mark_all_but(["break-order", "break-resend"], LEVELS, pytest.mark.nightly))
+@pytest.mark.nightly
+@pytest.mark.parametrize("name", LEVELS)
 def test_exhaustive_search_finds_no_problem(name: str) -> None:
     assert check_level(LEVELS[name]).problems == []
 
@@ -181,7 +181,7 @@ def test_safe_delivery_still_acknowledges_the_write_of_an_isolated_sender() -> N
 
 
 @pytest.mark.slow
-@settings(max_examples=8, deadline=None)
+@settings(max_examples=8 if IS_NIGHTLY else 4, deadline=None)
 @given(st.sampled_from([name for name in LEVELS if name != "break-fencing"]), st.data())
 def test_undo_returns_to_the_same_turn_and_moves_replay_the_same_run(name: str, data: st.DataObject) -> None:
     game = Game(LEVELS[name])

@@ -1,16 +1,18 @@
 """Compares the characters of the stall picture with the spans of the simulations that it shows."""
 
 import re
+from collections import defaultdict
+from functools import lru_cache
 from itertools import product
 
 import pytest
-from hypothesis import Phase, example, given, settings
+from hypothesis import Phase, given, settings
 from hypothesis import strategies as st
 
-from tests.tiers import IS_NIGHTLY
+from tests.tiers import IS_NIGHTLY, mark_all_but
 from totemviz.activities.stall.cluster import START_NS, VICTIM, WITNESS, StallCluster
 from totemviz.activities.stall.pictures.picture import draw_stall
-from totemviz.activities.stall.run import StallRun
+from totemviz.activities.stall.run import TICK_NS, StallRun
 from totemviz.activities.stall.text import choose_note, describe_cluster, format_title
 from totemviz.events.events import FileSystem
 from totemviz.events.status import State
@@ -25,6 +27,7 @@ from totemviz.units import MS, SECOND
 SIZE = (80, 23)
 ENDING_SIZE = (80, 39)
 BRIEF_NS = 50 * MS
+TICKS_PER_S = SECOND // TICK_NS
 LIMITS = {"C is removed": State.REMOVED, "expires": State.WATCHDOG_EXPIRED, "C is reset": State.FENCED}
 DOMINOES = {
     "disk stalled": State.DISK_HUNG,
@@ -49,16 +52,24 @@ def read_figures(run: StallRun) -> list[list[str]]:
     return [lines[start : start + starts[1] - starts[0]] for start in starts]
 
 
+@lru_cache(maxsize=2)
+def group_spans(cluster: StallCluster, _position: int) -> dict[State, list[Span]]:
+    """Return a cluster's spans by state. The result is reused until the cursor has another position."""
+    groups = defaultdict(list)
+    for span in cluster.simulation.cursor.state.spans:
+        groups[span.state].append(span)
+    return groups
+
+
 def list_spans(cluster: StallCluster, state: State) -> list[Span]:
     """Return the spans of a state since the first stall: the token timeouts of A and B, and otherwise those of C."""
-    spans = list(cluster.simulation.cursor.state.spans)
-    start_ns = min((span.start_ns for span in spans if span.state is State.DISK_HUNG), default=cluster.now_ns)
+    spans = group_spans(cluster, cluster.simulation.cursor.position)
+    start_ns = min((span.start_ns for span in spans[State.DISK_HUNG]), default=cluster.now_ns)
     is_wait = state in (State.PMXCFS_BLOCKED, State.COROSYNC_BLOCKED, State.TOKEN_STUCK)
     return [
         span
-        for span in spans
-        if span.state is state
-        and span.start_ns >= start_ns
+        for span in spans[state]
+        if span.start_ns >= start_ns
         and (span.node == VICTIM) != (state is State.TOKEN_TIMEOUT)
         and (span.get_duration_ns(cluster.now_ns) >= BRIEF_NS or not is_wait)
     ]
@@ -285,43 +296,83 @@ def test_first_seconds_of_a_stall_agree_with_the_spans() -> None:
         check_picture(run, bars)
 
 
+class CheckedRun:
+    """Plays a run, and checks its pictures.
+
+    The nightly tier checks every tick. CI checks every tick soon after a change, and otherwise one in a second.
+    """
+
+    def __init__(self, filesystem: FileSystem, has_ha: bool) -> None:
+        self.run = StallRun(filesystem=filesystem, has_ha=has_ha)
+        self._bars = BarChecker()
+        self._unchanged_ticks = 0
+
+    def wait(self, tick_count: int) -> None:
+        for _ in range(tick_count):
+            if self.run.has_ended:
+                return
+            has_changed = self.run.tick()
+            self._unchanged_ticks = 0 if has_changed else self._unchanged_ticks + 1
+            if IS_NIGHTLY or self._unchanged_ticks < TICKS_PER_S or self._unchanged_ticks % TICKS_PER_S == 0:
+                check_picture(self.run, self._bars)
+
+    def press_after(self, waits: list[int]) -> None:
+        """Stall or release the disk after each wait, which is a number of ticks."""
+        for tick_count in waits:
+            self.wait(tick_count)
+            if self.run.can_toggle:
+                self.run.toggle_disk()
+                self._unchanged_ticks = 0
+                check_picture(self.run, self._bars)
+
+    def stall_until_the_ending(self) -> None:
+        run = self.run
+        if not run.is_stalled:
+            self.press_after([0])
+        self.wait(115 * TICKS_PER_S)
+        assert run.has_ended
+        for cluster in run.clusters:
+            assert {span.node for span in select_spans(cluster.simulation.cursor.state.spans, State.FENCED)} <= {VICTIM}
+            assert is_in(cluster, State.FENCED) == run.has_ha
+
+
+SERIES = {
+    "release saves only one cluster": (FileSystem.EXT4, True, [40, 1090, 400]),
+    "double press after the removal": (FileSystem.EXT4, True, [0, 240, 0]),
+    "release between the two timeouts": (FileSystem.EXT4, False, [7, 100, 30]),
+    "release before the checkpoint": (FileSystem.ZFS, True, [30, 60, 20]),
+    "release after the upper watchdog has expired": (FileSystem.ZFS, True, [30, 1300, 400]),
+    "stall after the ending of a rescue": (FileSystem.ZFS, True, [30, 700, 300]),
+    "stall during the checkpoint": (FileSystem.ZFS, False, [0, 620, 0]),
+}
+"""The file system, whether the clusters have HA, and the number of ticks before each key press."""
+NIGHTLY_SERIES = {"release after the upper watchdog has expired", "stall after the ending of a rescue"}
+SERIES_WITH_ENDING = {"double press after the removal", "stall during the checkpoint"}
+"""The series that CI plays to the ending, which takes another minute or two of simulated time."""
 TICKS = st.one_of(st.integers(0, 3), st.integers(0, 160), st.integers(0, 1200))
 
 
 @pytest.mark.slow
-@settings(max_examples=20 if IS_NIGHTLY else 2, phases=[Phase.explicit, Phase.generate])  # Shrinking takes minutes.
+@pytest.mark.parametrize("name", mark_all_but(SERIES.keys() - NIGHTLY_SERIES, SERIES, pytest.mark.nightly))
+def test_picture_agrees_with_the_spans_in_a_series_of_stalls(name: str, exhaustive: bool) -> None:
+    filesystem, has_ha, waits = SERIES[name]
+    checked = CheckedRun(filesystem, has_ha)
+    checked.press_after(waits)
+    if exhaustive or name in SERIES_WITH_ENDING:
+        checked.stall_until_the_ending()
+    else:
+        checked.wait(10 * TICKS_PER_S)
+
+
+@pytest.mark.nightly
+@settings(max_examples=20, phases=[Phase.generate])  # Shrinking takes minutes.
 @given(filesystem=st.sampled_from(FileSystem), has_ha=st.booleans(), waits=st.lists(TICKS, min_size=1, max_size=5))
-@example(filesystem=FileSystem.EXT4, has_ha=True, waits=[40, 1090, 400])  # The release saves only one cluster.
-@example(filesystem=FileSystem.EXT4, has_ha=True, waits=[0, 240, 0])  # A double press follows the removal.
-@example(filesystem=FileSystem.EXT4, has_ha=False, waits=[7, 100, 30])  # A release between the two timeouts.
-@example(filesystem=FileSystem.ZFS, has_ha=True, waits=[30, 60, 20])  # The first stall ends before the checkpoint.
-@example(filesystem=FileSystem.ZFS, has_ha=True, waits=[30, 1300, 400])  # The upper watchdog has already expired.
-@example(filesystem=FileSystem.ZFS, has_ha=True, waits=[30, 700, 300])  # The next stall follows a rescue's ending.
-@example(filesystem=FileSystem.ZFS, has_ha=False, waits=[0, 620])  # The next stall begins during the checkpoint.
 def test_picture_agrees_with_the_spans_after_any_series_of_stalls(
     filesystem: FileSystem, has_ha: bool, waits: list[int]
 ) -> None:
-    """Each wait is a number of ticks before a key press. The disk is finally left stalled until the ending."""
-    run = StallRun(filesystem=filesystem, has_ha=has_ha)
-    bars = BarChecker()
-    for tick_count in waits:
-        for _ in range(tick_count):
-            if not run.has_ended:
-                run.tick()
-                check_picture(run, bars)
-        if run.can_toggle:
-            run.toggle_disk()
-            check_picture(run, bars)
-    if run.can_toggle and not run.is_stalled:
-        run.toggle_disk()
-    limit_ns = run.now_ns + 115 * SECOND
-    while not run.has_ended:
-        assert run.now_ns < limit_ns
-        run.tick()
-        check_picture(run, bars)
-    for cluster in run.clusters:
-        assert {span.node for span in cluster.simulation.cursor.state.spans if span.state is State.FENCED} <= {VICTIM}
-        assert is_in(cluster, State.FENCED) == has_ha
+    checked = CheckedRun(filesystem, has_ha)
+    checked.press_after(waits)
+    checked.stall_until_the_ending()
 
 
 @pytest.mark.slow
@@ -331,6 +382,7 @@ def test_every_state_is_whole_from_a_phone_to_a_large_terminal(filesystem: FileS
     run.toggle_disk()
     while not run.has_ended:
         run_job(run.skip_job())
+        check_picture(run, BarChecker())
         for size in product((1, 9, 30), (1, 5, 12)):
             read_lines(run, *size)
         for size in (45, 18), (45, 29), (60, 17), (80, 17), (80, 23), (120, 39), (200, 59):
@@ -347,7 +399,7 @@ def test_every_state_is_whole_from_a_phone_to_a_large_terminal(filesystem: FileS
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("idle_ticks", [0, 70, 170])
+@pytest.mark.parametrize("idle_ticks", mark_all_but([70], [0, 70, 170], pytest.mark.nightly))
 def test_ending_on_zfs_takes_less_than_a_minute_and_little_of_it_follows_the_expiry(idle_ticks: int) -> None:
     run = StallRun(filesystem=FileSystem.ZFS)
     for _ in range(idle_ticks):
@@ -364,7 +416,13 @@ def test_ending_on_zfs_takes_less_than_a_minute_and_little_of_it_follows_the_exp
 @pytest.mark.slow
 @pytest.mark.parametrize(
     ("has_ha", "presses_s"),
-    [(True, [8.2]), (True, [8.2, 84]), (False, [2]), (True, [1, 30, 30.3, 98]), (False, [1, 4, 30])],
+    [
+        (True, [1, 30, 30.3, 98]),
+        pytest.param(True, [8.2], marks=pytest.mark.nightly),
+        pytest.param(True, [8.2, 84], marks=pytest.mark.nightly),
+        pytest.param(False, [2], marks=pytest.mark.nightly),
+        pytest.param(False, [1, 4, 30], marks=pytest.mark.nightly),
+    ],
 )
 def test_scenario_for_stepping_repeats_a_live_run_on_zfs(has_ha: bool, presses_s: list[float]) -> None:
     cluster = StallCluster(HostModel.MEASURED, FileSystem.ZFS, has_ha=has_ha)

@@ -6,7 +6,7 @@ from statistics import linear_regression
 
 import pytest
 
-from tests.activities.stall.survival_results import format_results
+from tests.activities.stall.survival_results import CASES, format_result, format_results
 from tests.paths import TESTS
 from totemviz.activities.event_patterns import LessonFieldError
 from totemviz.activities.lessons.live_tasks import Goal, LiveSetup, StallTask, validate_live_setup
@@ -23,6 +23,14 @@ from totemviz.views.drawing.geometry import Region
 
 
 @pytest.mark.slow
+def test_stored_results_of_the_short_runs_are_current() -> None:
+    """The run with an empty log on ZFS lasts eight minutes, so only the nightly tier repeats it."""
+    lines = RESULTS_PATH.read_text(encoding="utf-8").splitlines()
+    for case in CASES[:-1]:
+        assert format_result(*case) in lines, "run `poe update survival`"
+
+
+@pytest.mark.nightly
 def test_stored_results_are_current() -> None:
     assert RESULTS_PATH.read_text(encoding="utf-8") == format_results(), "run `poe update survival`"
 
@@ -46,11 +54,16 @@ def read_chart(run: StallRun, width: int, height: int) -> list[str]:
     return [canvas.get_text(y) for y in range(height)]
 
 
+@pytest.fixture(scope="module")
+def healthy_run() -> StallRun:
+    return StallRun([HostModel.MEASURED])
+
+
 @pytest.mark.slow
 @pytest.mark.parametrize("width", [43, 66, 76, 104])
 @pytest.mark.parametrize("height", [MIN_HEIGHT, MAX_HEIGHT])
-def test_all_runs_are_drawn_to_the_scale_of_the_axis(width: int, height: int) -> None:
-    lines = read_chart(StallRun([HostModel.MEASURED]), width, height)
+def test_all_runs_are_drawn_to_the_scale_of_the_axis(healthy_run: StallRun, width: int, height: int) -> None:
+    lines = read_chart(healthy_run, width, height)
     axis = next(line for line in lines if " 8 min" in line)
     origin = axis.index("0")
     columns_per_s = (axis.index("8 min") - origin) / (8 * 60)
@@ -66,8 +79,15 @@ def test_all_runs_are_drawn_to_the_scale_of_the_axis(width: int, height: int) ->
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("filesystem", "marked_row"), [(FileSystem.EXT4, 0), (FileSystem.ZFS, 1)])
-@pytest.mark.parametrize("press_count", [1, 3])
+@pytest.mark.parametrize(
+    ("filesystem", "marked_row", "press_count"),
+    [
+        (FileSystem.ZFS, 1, 1),
+        (FileSystem.EXT4, 0, 3),
+        pytest.param(FileSystem.EXT4, 0, 1, marks=pytest.mark.nightly),
+        pytest.param(FileSystem.ZFS, 1, 3, marks=pytest.mark.nightly),
+    ],
+)
 def test_single_stall_appears_with_its_own_time(filesystem: FileSystem, marked_row: int, press_count: int) -> None:
     run = StallRun([HostModel.MEASURED], filesystem)
     for _ in range(press_count):
